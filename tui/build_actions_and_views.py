@@ -16,7 +16,6 @@ from tui.actions.move import MoveAction
 from tui.actions.registry import ACTIONS, SPECS
 from tui.actions.services import Services
 from tui.session.action_runner import ActionRunner
-from tui.session.dependencies_and_nondefault_cluster_options import ResourceSettingsService
 from tui.session.doctor import DoctorService
 from tui.session.earlier_events import SessionHistory
 from tui.session.event_log import SessionEvents
@@ -25,6 +24,7 @@ from tui.session.logs import LogService, LogSubject
 from tui.session.migration_warnings import MigrationWarnings
 from tui.session.node_losses import AuditService
 from tui.session.queue import QueueService
+from tui.session.resource_tree_details import ResourceSettingsService
 from tui.ui import UserInterface
 from tui.views.registry import VIEWS
 from widgets.board import Board

@@ -15,11 +15,11 @@ from textual.widgets import Static
 from backends.analysis.health_types import Assessment, ProblemKind
 from backends.analysis.migration_forecast import Forecast, reboots_in_s
 from backends.analysis.mobility import Mobility
-from backends.analysis.settings_that_prevent_aborting_a_migration_or_changing_standby import (
+from backends.analysis.vm_operation_history import in_words_where
+from backends.analysis.workflow_preconditions import (
     Unmet,
     unprotected,
 )
-from backends.analysis.vm_operation_history import in_words_where
 from backends.model.cluster import VM, Cluster, Migration, Operation, Phase, VMState
 from backends.model.findings import Report
 from backends.model.quantities import (

@@ -5,10 +5,10 @@ They return the change with its commands, or why it is not possible now.
 
 from __future__ import annotations
 
-from backends.analysis.settings_that_prevent_aborting_a_migration_or_changing_standby import (
+from backends.analysis.vm_operation_history import failed_migration
+from backends.analysis.workflow_preconditions import (
     unprotected,
 )
-from backends.analysis.vm_operation_history import failed_migration
 from backends.model import build_commands
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import LOST, VM, Cluster, ConstraintKind

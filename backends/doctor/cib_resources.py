@@ -7,14 +7,14 @@ from dataclasses import dataclass, field
 
 from lxml import etree
 
-from backends.model.how_commands_can_change_vm_settings import Options
+from backends.model.vm_rescue_settings import Options
 from backends.pacemaker.dates import Clock
-from backends.pacemaker.how_commands_can_change_vm_settings import own_operation
 from backends.pacemaker.locations import members_of, permanent_bans
 from backends.pacemaker.options_as_applied import allows_migration
 from backends.pacemaker.release_differences import Release
 from backends.pacemaker.resolved_config import ResolvedConfig
 from backends.pacemaker.vm_agents import KNOWN, Agents
+from backends.pacemaker.vm_rescue_settings import own_operation
 from backends.pacemaker.xml import parse
 
 

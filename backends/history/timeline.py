@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 from types import MappingProxyType
 
-from backends.history.date_rules_and_expiring_failures_text import rules_on_time
 from backends.history.differences_between_inputs import changes, lost_text
 from backends.history.earlier_cib_with_changes import TIME, Change, attributes_of, history_of
 from backends.history.group_by_cause import (
@@ -21,6 +20,7 @@ from backends.history.group_by_cause import (
 from backends.history.guest_ends import Ends
 from backends.history.inputs_of_cut_off_nodes import GONE, of_the_cluster, went_on_alone
 from backends.history.outages import with_outages
+from backends.history.time_dependent_settings import rules_on_time
 from backends.history.transition_input import TransitionInput
 from backends.history.vm_events import LATELY_S, VMEvent, other_failures, vm_events, vms_down
 from backends.model.cluster import NodeState

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from backends.model.escape_xml import escaped
-from backends.model.how_commands_can_change_vm_settings import Options
 from backends.model.plan import Command
+from backends.model.vm_rescue_settings import Options
 
 MAINTENANCE = "maintenance"
 ROLLING_REBOOT = "vmferry-rolling-reboot"

@@ -5,7 +5,7 @@ following order prevents this. It was found on real clusters: put the VM into ma
 migration end, remove the constraint, have Pacemaker delete the VM's history and probe it again, ask
 the scheduler what it would do next, and end the maintenance only if that is nothing. The
 requirements of these steps are checked before the first one
-(`backends.analysis.settings_that_prevent_aborting_a_migration_or_changing_standby`).
+(`backends.analysis.workflow_preconditions`).
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from typing import NamedTuple
 from backends.analysis.deliberate_constraints import clear_command
 from backends.analysis.guests_stopped_by_actions import stopped_guests
 from backends.analysis.pacemaker_too_old import why_unsupported
-from backends.analysis.settings_that_prevent_aborting_a_migration_or_changing_standby import (
+from backends.analysis.vm_operation_history import calls, failed_migration
+from backends.analysis.vm_state_text import state_text
+from backends.analysis.workflow_preconditions import (
     NEEDED,
     Need,
     Workflow,
     unmet,
 )
-from backends.analysis.vm_operation_history import calls, failed_migration
-from backends.analysis.vm_state_text import state_text
 from backends.backend import Backend
 from backends.model import build_commands
 from backends.model.cluster import VM, Cluster, Migration, NodeState, Phase, VMState

@@ -15,10 +15,10 @@ from enum import StrEnum
 from functools import partial
 
 from backends.analysis.guests_stopped_by_actions import stopped_guests
-from backends.analysis.settings_that_prevent_aborting_a_migration_or_changing_standby import (
+from backends.analysis.vm_operation_history import calls, was_started
+from backends.analysis.workflow_preconditions import (
     unprotected,
 )
-from backends.analysis.vm_operation_history import calls, was_started
 from backends.backend import Backend
 from backends.model import build_commands
 from backends.model.cluster import VM, Cluster, ConstraintKind, Fencing, VMState

@@ -10,7 +10,7 @@ from contextlib import aclosing
 from backends.analysis.batches import with_history_cleared
 from backends.analysis.guests_stopped_by_actions import stopped_guests
 from backends.analysis.move_queue import Move
-from backends.analysis.settings_that_prevent_aborting_a_migration_or_changing_standby import (
+from backends.analysis.workflow_preconditions import (
     ending_standby,
     standby_unended,
 )

@@ -17,22 +17,22 @@ from backends.analysis.deliberate_constraints import clear_command, removed_by_m
 from backends.analysis.evacuation import EvacuatedVM, on_node
 from backends.analysis.guests_stopped_by_actions import stopped_guests
 from backends.analysis.move_outcome import MoveOutcome, outcome_so_far
-from backends.analysis.settings_that_prevent_aborting_a_migration_or_changing_standby import (
+from backends.analysis.vm_state_text import standing_text, state_text
+from backends.analysis.workflow_preconditions import (
     unprotected,
 )
-from backends.analysis.vm_state_text import standing_text, state_text
 from backends.backend import Backend
 from backends.model import build_commands
 from backends.model.cluster import VM, Cluster, ConstraintKind, VMState
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.workflows.abort_or_recover_migration import guard_all
 from backends.workflows.check_before_sending import wait_until_safe
-from backends.workflows.journal import Evacuee, JournalEntry
-from backends.workflows.queue import STOPPED
-from backends.workflows.running_migrations_that_pacemaker_forgot_or_would_stop import (
+from backends.workflows.detect_migrations_at_risk import (
     EndangeredCopies,
     UntrackedCopies,
 )
+from backends.workflows.journal import Evacuee, JournalEntry
+from backends.workflows.queue import STOPPED
 from backends.workflows.shared_steps import (
     CLEARED_WITHIN_S,
     Progress,

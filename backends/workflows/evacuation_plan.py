@@ -12,10 +12,10 @@ from backends.analysis.balance import best_target
 from backends.analysis.evacuation import EvacuationPlan, make_evacuation_plan, on_node
 from backends.analysis.nodes_that_cannot_run_vms import why_cannot_host, why_no_libvirt
 from backends.analysis.pacemaker_too_old import why_unsupported
-from backends.analysis.settings_that_prevent_aborting_a_migration_or_changing_standby import (
+from backends.analysis.without_quorum import why_no_move
+from backends.analysis.workflow_preconditions import (
     standby_unset,
 )
-from backends.analysis.without_quorum import why_no_move
 from backends.backend import Backend
 from backends.doctor.apply_findings_to_plan import adjust_evacuation, adjust_verdict, failures
 from backends.model import build_commands

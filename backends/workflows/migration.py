@@ -13,11 +13,11 @@ from contextlib import aclosing
 from backends.analysis.deliberate_constraints import clear_command, clearing_all, removed_by_move
 from backends.analysis.guests_stopped_by_actions import stopped_guests
 from backends.analysis.move_outcome import MoveOutcome, called_off, is_preferred_on, outcome_so_far
-from backends.analysis.settings_that_prevent_aborting_a_migration_or_changing_standby import (
-    unprotected,
-)
 from backends.analysis.vm_operation_history import calls
 from backends.analysis.vm_state_text import standing_text
+from backends.analysis.workflow_preconditions import (
+    unprotected,
+)
 from backends.backend import Backend
 from backends.model import build_commands
 from backends.model.cluster import VM, Migration, Phase
@@ -25,12 +25,12 @@ from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Action, ActionKind, Plan
 from backends.workflows.abort_or_recover_steps import finish_rescue
 from backends.workflows.check_before_sending import predict_side_effects, wait_until_safe
-from backends.workflows.failed_move_text import failed_move
-from backends.workflows.journal import Intent, Journal, JournalEntry, Note
-from backends.workflows.running_migrations_that_pacemaker_forgot_or_would_stop import (
+from backends.workflows.detect_migrations_at_risk import (
     EndangeredCopies,
     UntrackedCopies,
 )
+from backends.workflows.failed_move_text import failed_move
+from backends.workflows.journal import Intent, Journal, JournalEntry, Note
 from backends.workflows.shared_steps import (
     CLEARED_WITHIN_S,
     Progress,

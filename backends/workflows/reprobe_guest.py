@@ -7,10 +7,10 @@ import time
 from collections.abc import Collection
 from functools import partial
 
-from backends.analysis.settings_that_prevent_aborting_a_migration_or_changing_standby import (
+from backends.analysis.vm_operation_history import calls, operation_key
+from backends.analysis.workflow_preconditions import (
     unprotected,
 )
-from backends.analysis.vm_operation_history import calls, operation_key
 from backends.backend import Backend
 from backends.model import build_commands
 from backends.model.cluster import LOST, VM, Cluster, Fencing, NodeState

@@ -9,13 +9,13 @@ from app_scene import at_the_doctor, colleague_moves, confirm
 from backends.clusters.simulated import SimulatedBackend
 from backends.workflows.journal import Journal
 from tui.views.board import BOARD
+from tui.views.cluster_tables import CLUSTER
 from tui.views.doctor import DOCTOR
 from tui.views.logs import LOGS
-from tui.views.nodes_vms_failures_and_constraints import CLUSTER
 from tui.views.queue import QUEUE
 from tui.views.registry import VIEWS
 from tui.views.vm_and_node_list import LIST
-from widgets.rows_of_nodes_vms_failures_and_constraints import SHEETS
+from widgets.cluster_table_rows import SHEETS
 from widgets.table import KeyedTable
 
 NO_TABLES = (BOARD.name, LIST.name, LOGS.name)

@@ -17,8 +17,8 @@ from tui.connecting_screen import ConnectScreen
 from tui.dialogs.help import HelpScreen, own_bindings
 from tui.main_screen import MainScreen
 from widgets.board import Board
+from widgets.cluster_tables import ClusterTables
 from widgets.doctor.view import DoctorView
-from widgets.tables_of_nodes_vms_failures_and_constraints import ClusterTables
 
 
 class Unwilling(SimulatedBackend):

@@ -12,9 +12,9 @@ from typing import Protocol
 
 from backends.analysis.assess_move import make_plan
 from backends.analysis.balance import best_target
-from backends.analysis.cluster_state_that_predictions_depend_on import deciding_state
 from backends.analysis.deliberate_constraints import deliberate_removed_by_move
 from backends.analysis.move_queue import confirmed
+from backends.analysis.prediction_cache_key import deciding_state
 from backends.doctor.apply_findings_to_plan import adjust_plan
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError

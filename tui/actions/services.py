@@ -7,7 +7,6 @@ from dataclasses import dataclass
 
 from tui.actions.move import MoveAction
 from tui.session.action_runner import ActionRunner
-from tui.session.dependencies_and_nondefault_cluster_options import ResourceSettingsService
 from tui.session.doctor import DoctorService
 from tui.session.earlier_events import SessionHistory
 from tui.session.event_log import SessionEvents
@@ -16,6 +15,7 @@ from tui.session.logs import LogService, LogSubject
 from tui.session.migration_warnings import MigrationWarnings
 from tui.session.node_losses import AuditService
 from tui.session.queue import QueueService
+from tui.session.resource_tree_details import ResourceSettingsService
 from widgets.board import Board
 
 

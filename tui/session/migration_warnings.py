@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from backends.analysis.cluster_events import Event
 from backends.analysis.migration_forecast import CopyTrend, Forecast, ForecastKind, reboots_in_s
-from backends.analysis.settings_that_prevent_aborting_a_migration_or_changing_standby import (
+from backends.analysis.workflow_preconditions import (
     unprotected,
 )
 from backends.model.cluster import Cluster

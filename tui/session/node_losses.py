@@ -8,7 +8,7 @@ from collections import deque
 from collections.abc import Callable
 from types import ModuleType
 
-from backends.analysis.cluster_state_that_predictions_depend_on import deciding_state
+from backends.analysis.prediction_cache_key import deciding_state
 from backends.model.cluster import Cluster, NodeState
 from backends.model.errors import VmferryError
 from backends.model.node_loss import Audit

@@ -8,10 +8,10 @@ from typing import NamedTuple
 from tui.actions.services import Services
 from tui.views.audit import AUDIT, AuditView
 from tui.views.board import BOARD, BoardView
+from tui.views.cluster_tables import CLUSTER, ClusterView
 from tui.views.commands import COMMANDS, CommandsView
 from tui.views.doctor import DOCTOR, DoctorsView
 from tui.views.logs import LOGS, LogsView
-from tui.views.nodes_vms_failures_and_constraints import CLUSTER, ClusterView
 from tui.views.queue import QUEUE, QueuesView
 from tui.views.resources import RESOURCES, ResourcesView
 from tui.views.timeline import TIMELINE, TimelineView

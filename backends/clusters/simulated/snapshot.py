@@ -36,9 +36,9 @@ from backends.model.cluster import (
     StaleSource,
     VMState,
 )
-from backends.model.how_commands_can_change_vm_settings import VMSettings
 from backends.model.other_resources import FailCount
 from backends.model.plan import ActionKind
+from backends.model.vm_rescue_settings import VMSettings
 from backends.pacemaker.options_as_applied import shutdown_limit_s
 
 _OVERHEAD_BYTES = 3 * GiB

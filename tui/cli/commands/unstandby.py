@@ -10,10 +10,10 @@ import click
 
 from backends.analysis.batches import with_history_cleared
 from backends.analysis.guests_stopped_by_actions import stopped_guests
-from backends.analysis.settings_that_prevent_aborting_a_migration_or_changing_standby import (
+from backends.analysis.shutdown_limits_text import limits_of
+from backends.analysis.workflow_preconditions import (
     ending_standby,
 )
-from backends.analysis.shutdown_limits_text import limits_of
 from backends.backend import Backend
 from backends.model.cluster import Cluster, Node
 from backends.model.errors import VmferryError

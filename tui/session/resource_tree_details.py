@@ -52,6 +52,6 @@ def _edition(cluster: Cluster) -> object:
 
 def _load() -> ModuleType:
     """Imported late: the first board does not wait for it."""
-    from backends.pacemaker import dependencies_and_nondefault_cluster_options
+    from backends.pacemaker import resource_tree_details
 
-    return dependencies_and_nondefault_cluster_options
+    return resource_tree_details

@@ -5,7 +5,7 @@ from __future__ import annotations
 from backends.model.cluster import Cluster
 from tui.session.health import HealthMonitor
 from tui.views.view import Opened, Tab, TableView
-from widgets.tables_of_nodes_vms_failures_and_constraints import ClusterTables
+from widgets.cluster_tables import ClusterTables
 from widgets.what_is_selected import Selection
 
 CLUSTER = Tab(

@@ -13,7 +13,7 @@ from textual.widgets import TabbedContent, TabPane
 
 from backends.analysis.health_types import Assessment
 from backends.model.cluster import Cluster
-from widgets.rows_of_nodes_vms_failures_and_constraints import SHEETS
+from widgets.cluster_table_rows import SHEETS
 from widgets.table import KeyedTable
 
 

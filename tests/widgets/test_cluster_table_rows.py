@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from backends.analysis.health_types import Assessment
 from core.clusters import NODES, GiB, make_cluster
-from widgets.rows_of_nodes_vms_failures_and_constraints import SHEETS
+from widgets.cluster_table_rows import SHEETS
 
 
 def test_the_table_of_nodes_says_how_full_they_are() -> None:
