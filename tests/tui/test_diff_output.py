@@ -19,7 +19,8 @@ from textual.strip import Strip
 from tui.terminal.diff_output import DiffOutput
 
 WIDTH, LINES = 24, 3
-STYLES = (Style(), Style(bold=True), Style(color="red"), Style(bgcolor="blue"))
+MIXED = ("on blue", "red on blue", "green on blue", "bold green on blue", "green")
+STYLES = (Style(), Style(bold=True), Style(color="red"), *map(Style.parse, MIXED))
 CONSOLE = Console(file=StringIO(), color_system="256", force_terminal=True)
 
 texts = st.text("ab ▁虚", min_size=1, max_size=6)
@@ -71,6 +72,19 @@ def test_what_the_terminal_shows_already_is_not_written():
     assert written(output, [*busier, *strips[1:]]) == "\x1b[1;3H3"
     restyled = [[Strip([Segment(" 43%  "), Segment("web01", STYLES[2]), Segment(" " * 13)])]]
     assert "web01" in written(output, [*restyled, *strips[1:]])
+
+
+def test_a_full_update_writes_every_cell_and_does_not_repeat_the_background():
+    output = DiffOutput()
+    red, green = Style.parse("red on blue"), Style.parse("green on blue")
+    strips = [[Strip([Segment("web1", red), Segment("web2", green)] * 3)]] * LINES
+    for _ in range(2):
+        update = wholly(strips)
+        output.shorten(update)
+        text = update.render_segments(CONSOLE)
+        assert text.count("web") == 6 * LINES
+        assert text.count("44m") == 1
+    assert written(output, strips) == ""
 
 
 def written(output, strips, ends=(WIDTH,)):

@@ -4,7 +4,7 @@ Textual knows which part of a line has changed, but writes the line from the wid
 and resets the style after each piece. On a board that is about ten times what has changed, and the
 connection to the operator may be slow.
 
-Textual has no public way to change this, and nothing private is imported: its partial updates are
+Textual has no public way to change this, and nothing private is imported: its updates are
 recognised by their attributes. If these are missing or hold something else, Textual writes
 everything.
 """
@@ -12,27 +12,25 @@ everything.
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import lru_cache, partial
+from functools import partial
 from typing import Protocol, runtime_checkable
 
+from rich.cells import get_character_cell_size
 from rich.console import Console
 from rich.segment import Segment
-from rich.style import Style
+from textual.geometry import Region
 from textual.strip import Strip
 
-from widgets.diff_painted_lines import changed_cells
+from tui.terminal.escape_sequences import Piece, encode
 
 log = logging.getLogger(__name__)
-
-Piece = tuple[int, int, Strip]
-"""Column, line, and the text that is written from there on."""
 
 
 @runtime_checkable
 class PartialUpdate(Protocol):
-    """Textual's `ChopsUpdate`: lines, cut into pieces at the edges of the widgets."""
+    """Textual's `ChopsUpdate`: lines, cut into strips at the edges of the widgets."""
 
     chops: Sequence[Mapping[int, Strip | None]]
     spans: Sequence[tuple[int, int, int]]
@@ -40,77 +38,106 @@ class PartialUpdate(Protocol):
     render_segments: Callable[[Console], str]
 
 
+@runtime_checkable
+class FullUpdate(Protocol):
+    """Textual's `LayoutUpdate`: the strips of all lines."""
+
+    strips: Sequence[Iterable[Strip]]
+    region: Region
+    render_segments: Callable[[Console], str]
+
+
 @dataclass(slots=True)
 class _Row:
-    """One line of the terminal, cut into pieces at the edges of its widgets."""
+    """One line of the terminal, cut into strips at the edges of its widgets."""
 
     ends: tuple[int, ...]
-    strips: dict[int, Strip] = field(default_factory=dict)
+    strips: dict[int, dict[int, Segment]] = field(default_factory=dict)
+    """The segments of each strip. Both keys are the column where it begins."""
+
+    def replace(self, x: int, y: int, strip: Strip) -> Iterator[Piece]:
+        """What has to be written to show this strip. It is remembered as shown from now on."""
+        before = self.strips.get(x, {})
+        now = self.strips[x] = {}
+        for segment in strip:
+            now[x] = segment
+            if (shown := before.get(x)) != segment:
+                skipped, text = _difference(shown, segment)
+                yield Piece(x + skipped, y, text, segment.style)
+            x += segment.cell_length
 
 
 class DiffOutput:
-    """Remembers what was written to the terminal since the last full update."""
+    """Remembers what was written to the terminal."""
 
     def __init__(self) -> None:
         self._rows: dict[int, _Row] = {}
         self._works = True
 
     def shorten(self, update: object) -> None:
-        """Make a partial update write only the cells that differ. A full update is left
-        as it is."""
+        """Make a partial update write only the cells that differ. A full update writes all cells,
+        with fewer escape sequences."""
+        if not self._works:
+            return
         if isinstance(update, PartialUpdate):
-            if self._works:
-                update.render_segments = partial(self._render, update, update.render_segments)
-        elif hasattr(update, "render_segments"):
-            self._rows.clear()
+            pieces = self._changed(update)
+        elif isinstance(update, FullUpdate):
+            pieces = self._all(update)
+        else:
+            if hasattr(update, "render_segments"):
+                self._rows.clear()
+            return
+        update.render_segments = partial(self._render, update, update.render_segments, pieces)
 
     def _render(
-        self, update: PartialUpdate, in_full: Callable[[Console], str], console: Console
+        self,
+        update: PartialUpdate | FullUpdate,
+        in_full: Callable[[Console], str],
+        pieces: Iterator[Piece],
+        console: Console,
     ) -> str:
+        del update.render_segments  # this reference cycle would keep all its lines in memory
         try:
-            return _written(self._pieces(update), console)
+            return encode(pieces, console)
         except (AttributeError, LookupError, TypeError, ValueError):
-            log.warning("this Textual writes its updates otherwise: all is written", exc_info=True)
+            log.warning("Textual's updates have changed: they are written in full", exc_info=True)
             self._works = False
             return in_full(console)
 
-    def _pieces(self, update: PartialUpdate) -> Iterator[Piece]:
-        """The pieces that have to be written. They are remembered as shown from now on."""
+    def _changed(self, update: PartialUpdate) -> Iterator[Piece]:
+        done: set[tuple[int, int]] = set()
         for y, start, end in update.spans:
             ends = tuple(update.chop_ends[y])
             row = self._rows.get(y)
             if row is None or row.ends != ends:
                 row = self._rows[y] = _Row(ends)
             for right, (x, strip) in zip(ends, update.chops[y].items(), strict=True):
-                if strip is None or x >= end or right <= start:
-                    continue
-                known = row.strips.get(x)
-                row.strips[x] = strip
-                if known is None or known.cell_length != strip.cell_length:
-                    yield x, y, strip
-                    continue
-                for left, after in changed_cells(list(known), list(strip)):
-                    yield x + left, y, strip.crop(left, after)
+                if strip is not None and x < end and right > start and (x, y) not in done:
+                    done.add((x, y))
+                    yield from row.replace(x, y, strip)
+
+    def _all(self, update: FullUpdate) -> Iterator[Piece]:
+        self._rows.clear()
+        for y, line in enumerate(update.strips, update.region.y):
+            row = self._rows[y] = _Row(())
+            x = update.region.x
+            for strip in line:
+                yield from row.replace(x, y, strip)
+                x += strip.cell_length
+                row.ends += (x,)
 
 
-def _written(pieces: Iterator[Piece], console: Console) -> str:
-    """The pieces as text with escape sequences. A style is set where it begins, and only the last
-    one is reset."""
-    written: list[str] = []
-    before = after = ""
-    for x, y, strip in pieces:
-        written.append(f"\x1b[{y + 1};{x + 1}H")
-        for segment in strip:
-            begins, ends = _codes(segment.style, console)
-            if begins != before:
-                written += (after, begins)
-                before, after = begins, ends
-            written.append(segment.text)
-    return "".join((*written, after))
+def _difference(shown: Segment | None, new: Segment) -> tuple[int, str]:
+    """How many cells at the beginning of a segment are shown already, and the text to write after
+    them."""
+    if shown is None or shown.style != new.style or not _is_narrow(shown.text + new.text):
+        return 0, new.text
+    differing = [at for at, letter in enumerate(new.text) if shown.text[at : at + 1] != letter]
+    if not differing:
+        return 0, ""
+    return differing[0], new.text[differing[0] : differing[-1] + 1]
 
 
-@lru_cache(maxsize=4096)
-def _codes(style: Style | None, console: Console) -> tuple[str, str]:
-    """The escape sequences before and after text of a style."""
-    before, _, after = Strip([Segment("x", style)], 1).render(console).partition("x")
-    return before, after
+def _is_narrow(text: str) -> bool:
+    """Whether each character takes one cell."""
+    return text.isascii() or all(get_character_cell_size(letter) == 1 for letter in text)

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
-from dataclasses import replace
+from collections.abc import Callable, Sequence
+from dataclasses import fields
+from operator import attrgetter
 
-from backends.model.cluster import Cluster, Migration
+from backends.model.cluster import VM, Cluster, Node
 
 LOADS_S = 1.0
 """Seconds between two drawings if only loads differ."""
@@ -63,36 +64,28 @@ def rest_s(before: Cluster, now: Cluster) -> float:
     return LOADS_S if before.migrations == now.migrations else COPY_S
 
 
+def _all_but(kind: type[Cluster | Node | VM], *ignored: str) -> Callable[[object], object]:
+    return attrgetter(*(f.name for f in fields(kind) if f.compare and f.name not in ignored))
+
+
+_of_cluster = _all_but(Cluster, "nodes", "vms", "migrations")
+_of_node = _all_but(Node, "cpu_percent", "memory_used_bytes")
+_of_vm = _all_but(VM, "cpu_percent")
+_of_migration = attrgetter("vm", "source", "target", "phase", "iteration")
+
+
 def numbers_only(before: Cluster, now: Cluster) -> bool:
     """Whether only loads and the progress of migrations differ."""
-    pairs = (
-        (before.nodes, now.nodes),
-        (before.vms, now.vms),
-        (before.migrations, now.migrations),
-    )
-    if any(len(old) != len(new) for old, new in pairs):
-        return False
-    numbers = replace(now, nodes=before.nodes, vms=before.vms, migrations=before.migrations)
     return (
         before.version == now.version
-        and numbers == before
-        and all(
-            old is new or replace(new, cpu_percent=old.cpu_percent) == old
-            for old, new in zip(before.vms, now.vms, strict=True)
-        )
-        and all(
-            old is new
-            or replace(new, cpu_percent=old.cpu_percent, memory_used_bytes=old.memory_used_bytes)
-            == old
-            for old, new in zip(before.nodes, now.nodes, strict=True)
-        )
-        and all(
-            _course(old) == _course(new)
-            for old, new in zip(before.migrations, now.migrations, strict=True)
-        )
+        and _of_cluster(before) == _of_cluster(now)
+        and _same(_of_node, before.nodes, now.nodes)
+        and _same(_of_vm, before.vms, now.vms)
+        and _same(_of_migration, before.migrations, now.migrations)
     )
 
 
-def _course(migration: Migration) -> tuple[object, ...]:
-    """A migration without the numbers that change all the time."""
-    return migration.vm, migration.source, migration.target, migration.phase, migration.iteration
+def _same(key: Callable[[object], object], before: Sequence[object], now: Sequence[object]) -> bool:
+    return len(before) == len(now) and all(
+        old is new or key(old) == key(new) for old, new in zip(before, now, strict=True)
+    )

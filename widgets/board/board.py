@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import ClassVar, TypeAlias
 
 from textual import events
 from textual.binding import BindingType
+from textual.filter import ANSIToTruecolor, LineFilter
 from textual.geometry import Offset
 from textual.reactive import reactive
 from textual.scroll_view import ScrollView
@@ -158,6 +159,11 @@ class Board(ScrollView, can_focus=True):
 
     def render_line(self, y: int) -> Strip:
         return self._painter.strip(self._shown, y, self.size.width)
+
+    def get_line_filters(self) -> Sequence[LineFilter]:
+        """The board has ANSI colours only in themes that keep them. Looking for them in each
+        segment would take a tenth of the CPU time at rest."""
+        return [f for f in super().get_line_filters() if not isinstance(f, ANSIToTruecolor)]
 
     def _renew(self) -> None:
         """Paint what has changed, and post where the cursor went."""

@@ -124,9 +124,7 @@ class Painter:
         """Line `y` of the view, `width` cells of it."""
         self._begin(shown)
         left, top = shown.sight.scroll
-        strip = Strip(self._line(y + top, left, width)).crop_extend(
-            left, left + width, self._look(Tone.TEXT, Background.PLAIN)
-        )
+        strip = self._line(y + top, left, width).crop(left, left + width)
         for region, over in self._overlays:
             if y == region.y:
                 before, after = strip.crop(0, region.x), strip.crop(region.right, width)
@@ -140,11 +138,12 @@ class Painter:
             self._held = frozenset(shown.session.vms)
             self._overlays = self._above(shown)
 
-    def _line(self, y: int, left: int, width: int) -> Line:
+    def _line(self, y: int, left: int, width: int) -> Strip:
+        """A line of the whole board, at least up to the right edge of the view."""
         layout = self._shown.sight.layout
         band = layout.band_at(y)
         if band is None:
-            return []
+            return Strip([self._blank(left + width)], left + width)
         head_line = y - layout.head_top(band, self._shown.sight.scroll.y)
         line: Line = []
         x = 0
@@ -159,7 +158,9 @@ class Painter:
             else:
                 line += self._body_line(column, y - region.y)
             x = region.right
-        return line
+        if x < left + width:
+            line.append(self._blank(left + width - x))
+        return Strip(line, max(x, left + width))
 
     def _blank(self, width: int) -> Segment:
         return Segment(" " * width, self._look(Tone.TEXT, Background.PLAIN))

@@ -1,0 +1,57 @@
+"""Writes styled text at places of the screen with few escape sequences. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from functools import lru_cache
+from typing import NamedTuple
+
+from rich.cells import cell_len
+from rich.console import Console
+from rich.segment import Segment
+from rich.style import Style
+from textual.strip import Strip
+
+
+class Piece(NamedTuple):
+    """Text of one style that begins in column `x` of line `y`."""
+
+    x: int
+    y: int
+    text: str
+    style: Style | None
+
+
+def encode(pieces: Iterable[Piece], console: Console) -> str:
+    """The output for a terminal. It leaves no style set."""
+    written: list[str] = []
+    cursor, current = (-1, -1), None
+    for x, y, text, style in pieces:
+        if not text:
+            continue
+        if (x, y) != cursor:
+            written.append(f"\x1b[{y + 1};{x + 1}H")
+        if style is not current:
+            written.append(_switch(current, style, console))
+        written.append(text)
+        cursor, current = (x + cell_len(text), y), style
+    return "".join((*written, _switch(current, None, console)))
+
+
+@lru_cache(maxsize=4096)
+def _switch(old: Style | None, new: Style | None, console: Console) -> str:
+    """From one style to the next. If only the colour of the text differs, only that is set."""
+    (old_begins, old_ends), (new_begins, _) = _codes(old, console), _codes(new, console)
+    if old_begins == new_begins:
+        return ""
+    if old and new and new.color:
+        colour = Style(color=new.color)
+        if _codes(old + colour, console)[0] == new_begins:
+            return _codes(colour, console)[0]
+    return old_ends + new_begins
+
+
+def _codes(style: Style | None, console: Console) -> tuple[str, str]:
+    """The escape sequences before and after text of a style."""
+    before, _, after = Strip([Segment("\0", style)], 1).render(console).partition("\0")
+    return before, after
