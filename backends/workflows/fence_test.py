@@ -9,6 +9,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable
 
+from backends.aio.run_in_thread import run_in_thread
 from backends.analysis.evacuation import on_node
 from backends.analysis.rolling_reboot import why_not_now
 from backends.backend import Backend
@@ -23,6 +24,8 @@ from backends.model.errors import (
     WorkflowFailed,
 )
 from backends.model.plan import Command
+from backends.pacemaker.cluster_options import RENAMED
+from backends.pacemaker.resource_tree_details import parse_resource_settings
 from backends.workflows.journal import Intent, Journal, JournalEntry, Note
 from backends.workflows.permissions import require_permission
 from backends.workflows.prove_reboot import (
@@ -53,6 +56,7 @@ async def plan_fence_test(backend: Backend, node: str) -> Command:
     cluster = await backend.settled()
     if (reason := objection(cluster, node)) is not None:
         raise Refused(reason, where=node)
+    await _require_no_panic(backend)
     # Imported here, so that the board appears before all this is loaded.
     from backends.workflows.audit_node_losses import audit
 
@@ -64,6 +68,18 @@ async def plan_fence_test(backend: Backend, node: str) -> Command:
     if not others:
         raise Refused("no other node could fence it", where=node)
     return build_commands.fence(node, others[0])
+
+
+async def _require_no_panic(backend: Backend) -> None:
+    """Raises `Refused` if a device that cuts nothing would pass the test."""
+    settings = await run_in_thread(parse_resource_settings, await backend.configuration())
+    for each in settings.options:
+        if RENAMED.get(each.name, each.name) == "fence-reaction" and each.value.lower() == "panic":
+            raise Refused(
+                f"with {each.name}=panic a node reboots itself when it hears that it was fenced, "
+                "so a new boot id proves nothing",
+                fix=f"set {each.name}=stop for the time of the test",
+            )
 
 
 def objection(cluster: Cluster, name: str) -> str | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -56,6 +57,17 @@ async def test_a_device_that_refuses_or_lies_fails(
     assert isinstance(error, WorkflowFailed) and says in str(error)
     assert (await last_fencings(backend, journal))["charlie"] is None
     assert unfinished(journal) == []
+
+
+@pytest.mark.parametrize("name", ["fence-reaction", "fencing-reaction"])
+async def test_it_is_refused_where_the_node_would_reboot_itself(
+    backend: SimulatedBackend, monkeypatch: pytest.MonkeyPatch, name: str
+) -> None:
+    pair = f'<nvpair id="reaction" name="{name}" value="panic"/>'.encode()
+    cib = (await backend.configuration()).replace(b"<nvpair", pair + b"<nvpair", 1)
+    monkeypatch.setattr(backend, "configuration", AsyncMock(return_value=cib))
+    with pytest.raises(Refused, match="a new boot id proves nothing"):
+        await plan_fence_test(backend, "charlie")
 
 
 async def test_it_is_refused_where_it_would_do_harm(backend: SimulatedBackend) -> None:
