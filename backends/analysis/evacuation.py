@@ -22,6 +22,7 @@ from backends.analysis.guests_stopped_by_actions import (
 from backends.analysis.migration_risks import automatic_protection, risks
 from backends.analysis.move_queue import Move
 from backends.analysis.nodes_that_cannot_run_vms import why_no_libvirt
+from backends.analysis.queue_time_left import OVERHEAD_S
 from backends.analysis.shutdown_limits_text import shutdown_warnings
 from backends.analysis.vm_operation_history import ran_on_before
 from backends.analysis.vm_state_text import state_text
@@ -149,10 +150,13 @@ class EvacuationPlan:
 
     @property
     def moves(self) -> tuple[Move, ...]:
-        """The live moves. Live side effects and memory shortages were confirmed with the whole
-        plan, so each move allows them. The constraints are removed once the node is in standby."""
+        """The live moves. Each allows what was confirmed with the whole plan: live side effects,
+        and a shortage of memory where the plan shows one. The constraints are removed once the node
+        is in standby."""
+        loads = self.loads(EvacuationWay.VM_BY_VM)
+        worst = {e.node: VerdictKind.RETURNS if e.fits else VerdictKind.NO_ROOM for e in loads}
         return tuple(
-            Move(leaving.vm, leaving.target, VerdictKind.NO_ROOM, keep=True)
+            Move(leaving.vm, leaving.target, worst[leaving.target], keep=True)
             for leaving in self.vms
             if leaving.target is not None
         )
@@ -285,20 +289,25 @@ def _fate(action: Action) -> Outcome:
 
 
 def _eta_s(cluster: Cluster, vms: Sequence[VM]) -> float | None:
-    """The sum for all VMs, each at its own migration speed limit. Without one, the median rate of
-    the migrations in the operation history counts. `None` if a size or rate is unknown."""
-    measured = [
+    """The sum for all VMs, each at the rate of its own migrations in the operation history. Without
+    any, the median rate of the others counts, up to its speed limit; or that limit alone. `None` if
+    a size or rate is unknown."""
+    measured = [rate for vm in cluster.vms for rate in _measured_bytes_per_s(vm)]
+    usual = median(measured) if measured else None
+    times = []
+    for vm in vms:
+        guessed = min(filter(None, (usual, vm.migration_speed_bytes_per_s)), default=None)
+        rate = median(own) if (own := _measured_bytes_per_s(vm)) else guessed
+        if not vm.memory_bytes or not rate:
+            return None
+        times.append(vm.memory_bytes / rate + OVERHEAD_S)
+    return float(round(sum(times)))
+
+
+def _measured_bytes_per_s(vm: VM) -> list[float]:
+    return [
         1000 * vm.memory_bytes / operation.exec_ms
-        for vm in cluster.vms
         for operation in vm.history
         if operation.task == "migrate_to" and operation.succeeded
         if vm.memory_bytes and operation.exec_ms
     ]
-    usual = median(measured) if measured else None
-    times = []
-    for vm in vms:
-        rate = vm.migration_speed_bytes_per_s or usual
-        if not vm.memory_bytes or not rate:
-            return None
-        times.append(vm.memory_bytes / rate)
-    return float(round(sum(times)))

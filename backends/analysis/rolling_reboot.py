@@ -10,6 +10,7 @@ from types import MappingProxyType
 from backends.analysis.batches import move_commands
 from backends.analysis.evacuation import EvacuationPlan, EvacuationWay, Outcome
 from backends.analysis.node_state_text import node_state_text
+from backends.analysis.order_by_memory import order_that_fits
 from backends.analysis.pacemaker_too_old import why_unsupported
 from backends.analysis.plan_change import VM_CHANGES
 from backends.analysis.vm_operation_history import failed_migration
@@ -20,6 +21,7 @@ from backends.model.change import Outcome as Reached
 from backends.model.cluster import VM, Cluster, NodeKind
 from backends.model.confirmed_rolling_reboot import Problem, RollingReboot
 from backends.model.plan import Command
+from backends.model.quantities import span_text
 
 WAY = EvacuationWay.VM_BY_VM
 
@@ -74,6 +76,17 @@ class RollingRebootPlan:
         etas = [turn.evacuation.eta_s for turn in self.turns]
         known = [eta for eta in etas if eta is not None]
         return 2 * sum(known) if len(known) == len(etas) else None
+
+    @property
+    def duration_text(self) -> str | None:
+        """`None` if no VM migrates."""
+        if self.eta_s is None:
+            return "not known how long the migrations take: none was measured, or a size is missing"
+        if not self.eta_s:
+            return None
+        return (
+            f"the migrations take about {span_text(self.eta_s)}, there and back, plus the reboots"
+        )
 
 
 def in_order(cluster: Cluster, nodes: Collection[str]) -> tuple[str, ...]:
@@ -195,13 +208,19 @@ def way_home(
     takes each shutdown back."""
     for vm, undo in shut_down.items():
         yield from (step.command for step in start_there(vm, node, undo).steps)
-    away = {
+    away = dict(sorted(away_from(cluster, homes).items(), key=lambda each: each[0] in restarted))
+    for wave in order_that_fits(cluster, away) or [away]:
+        yield from move_commands(cluster, wave, alone=restarted)
+    yield build_commands.unmark_for_reboot(node)
+
+
+def away_from(cluster: Cluster, homes: Mapping[str, str]) -> dict[str, str]:
+    """The homes of those VMs that run on another node."""
+    return {
         vm.id: home
         for vm in cluster.vms
         if (home := homes.get(vm.id)) is not None and vm.node not in (None, home)
     }
-    yield from move_commands(cluster, away, alone=restarted)
-    yield build_commands.unmark_for_reboot(node)
 
 
 def start_there(vm: str, node: str, undo: Sequence[Step]) -> Change:

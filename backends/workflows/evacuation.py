@@ -48,7 +48,8 @@ class Evacuation:
     and stopped.
 
     `allow_reboot`: the operator confirmed that the guests which cannot migrate live are stopped.
-    `advised`: see `MoveQueue`.
+    `advised`: see `MoveQueue`. `before_standby` raises `Refused` if the node has to stay in
+    service after all.
     """
 
     def __init__(
@@ -60,7 +61,9 @@ class Evacuation:
         *,
         allow_reboot: bool = False,
         advised: Callable[[Verdict], Verdict] | None = None,
+        before_standby: Callable[[], None] = lambda: None,
     ) -> None:
+        self._before_standby = before_standby
         self._backend = backend
         self._plan = plan
         self._way = way
@@ -116,7 +119,9 @@ class Evacuation:
         )
         try:
             staying = [each for each in plan.vms if each.vm in set(stopped) - set(confirmed)]
-            await _carry_out(self._backend, entry, self.queue, staying, report)
+            await _carry_out(
+                self._backend, entry, self.queue, staying, self._before_standby, report
+            )
         finally:
             entry.release()
 
@@ -185,6 +190,7 @@ async def _carry_out(
     entry: JournalEntry,
     queue: MoveQueue | None,
     staying: Sequence[EvacuatedVM],
+    before_standby: Callable[[], None],
     report: ProgressCallback,
 ) -> None:
     if queue is not None:
@@ -199,7 +205,7 @@ async def _carry_out(
     if stays:
         await finish_partial(backend, entry, stays, report)
         return
-    await to_standby(backend, entry, node, report)
+    await to_standby(backend, entry, node, before_standby, report)
     await _finish(backend, entry, node, report)
 
 

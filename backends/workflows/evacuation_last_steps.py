@@ -9,7 +9,7 @@ could go back to the node. Nothing is changed while a migration is running.
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import aclosing
 from typing import NoReturn
 
@@ -54,10 +54,14 @@ deleted."""
 
 
 async def to_standby(
-    backend: Backend, entry: JournalEntry, node: str, report: ProgressCallback
+    backend: Backend,
+    entry: JournalEntry,
+    node: str,
+    check: Callable[[], None],
+    report: ProgressCallback,
 ) -> None:
-    """Put the node into standby, if that stops only guests whose stop was confirmed. Otherwise give
-    the evacuation up."""
+    """Put the node into standby, if that stops only guests whose stop was confirmed, and `check`
+    does not refuse. Otherwise give the evacuation up."""
     command = build_commands.standby(node, on=True)
     confirmed = {evacuee.vm for evacuee in entry.intent.evacuees if evacuee.reboot}
     await wait_until_no_migration(backend)
@@ -65,6 +69,7 @@ async def to_standby(
         return
     try:
         await wait_until_safe(backend, entry, command, report, confirmed)
+        check()
     except Refused as error:
         await give_up(backend, entry, error.what, None, report)
     if not _stands_by(backend, node):

@@ -9,9 +9,15 @@ from types import MappingProxyType
 
 from backends.analysis.assess_move import refusal
 from backends.analysis.balance import best_target
-from backends.analysis.evacuation import EvacuationPlan, make_evacuation_plan, on_node
+from backends.analysis.evacuation import (
+    EvacuationPlan,
+    EvacuationWay,
+    make_evacuation_plan,
+    on_node,
+)
 from backends.analysis.nodes_that_cannot_run_vms import why_cannot_host, why_no_libvirt
 from backends.analysis.pacemaker_too_old import why_unsupported
+from backends.analysis.targets_by_memory import targets_that_fit
 from backends.analysis.without_quorum import why_no_move
 from backends.analysis.workflow_preconditions import (
     standby_unset,
@@ -22,7 +28,7 @@ from backends.model import build_commands
 from backends.model import findings as doctor
 from backends.model.cluster import Cluster, NodeState
 from backends.model.errors import Refused
-from backends.model.plan import Action, ActionKind
+from backends.model.plan import Action, ActionKind, VerdictKind
 from backends.workflows.check_before_sending import predict_side_effects
 from backends.workflows.set_on_fail_block import protections, with_on_fail_block
 from backends.workflows.shared_steps import require_node, require_vm
@@ -62,6 +68,9 @@ async def plan_evacuation(
     report = report or doctor.Report(())
     targets = await _live_targets(backend, cluster, node, standby, report, wished)
     plan = make_evacuation_plan(cluster, node, standby, targets)
+    if any(load.fits is False for load in plan.loads(EvacuationWay.VM_BY_VM)):
+        targets = await _with_room(backend, cluster, plan, report) or targets
+        plan = make_evacuation_plan(cluster, node, standby, targets)
     if protect:
         vms = [require_vm(before, leaving.vm) for leaving in plan.vms]
         plan = replace(plan, protections=protections(vms))
@@ -122,6 +131,26 @@ async def _live_targets(
         backend, cluster, [vm for vm in places if vm not in targets], report
     )
     return {vm: targets[vm] for vm in able if vm in targets}
+
+
+async def _with_room(
+    backend: Backend, cluster: Cluster, plan: EvacuationPlan, report: doctor.Report
+) -> dict[str, str] | None:
+    """Other targets for the live migrations, with which all VMs fit; `None` if none were found."""
+    choices = {each.vm: [to] for each in plan.vms if (to := each.goes_to(EvacuationWay.VM_BY_VM))}
+    live = [move.vm for move in plan.moves]
+    known = sorted(((free, node) for node, free in plan.free_bytes if free), reverse=True)
+    names = [node for _, node in known]
+    for vm, verdicts in (await backend.preview_separately(live, names)).items():
+        kinds = {n: adjust_verdict(cluster, verdicts[n], report).kind for n in names}
+        choices[vm] += [n for n in names if kinds[n] is VerdictKind.LIVE and n not in choices[vm]]
+    found = targets_that_fit(cluster, choices)
+    if not (found and live):
+        return None
+    targets = {vm: found[vm] for vm in live}
+    predicted = await backend.simulate([build_commands.moves(targets)])
+    arrive = {a.resource: a.target for a in predicted if a.kind is ActionKind.MIGRATE}
+    return targets if targets.items() <= arrive.items() else None
 
 
 async def _elsewhere(

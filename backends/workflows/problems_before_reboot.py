@@ -97,6 +97,24 @@ async def require_ready(
         await let_pass(backend, ASK_EVERY_S)
 
 
+async def examine_after_resync(backend: Backend, report: ProgressCallback) -> doctor.Report:
+    """The doctor's report, once all is over that passes by itself: the storage of a node that was
+    rebooted has to catch up. Raises `Refused` if that takes too long."""
+    # Imported here, so that the board appears before the doctor is loaded.
+    from backends.doctor.examine import examine
+
+    began = backend.cluster.taken_at
+    while True:
+        found = await examine(backend)
+        told = "; ".join(in_words(each) for each in found.findings if each.passes)
+        if not told:
+            return found
+        if backend.cluster.taken_at - began > PASSED_WITHIN_S:
+            raise Refused(f"this is still not over: {told}")
+        report(Progress("", Stage.PREPARING, f"waiting until this is over: {told}"))
+        await let_pass(backend, ASK_EVERY_S)
+
+
 def require_in_service(backend: Backend, node: str, mark: str) -> None:
     """Raises `Refused` if another node is out of service, or the cluster is not healthy."""
     if (reason := why_not_now(backend.cluster, node, mark)) is not None:

@@ -22,6 +22,7 @@ BOOTS_WITHIN_S = 1800.0
 """Servers with much memory need many minutes."""
 JOINS_WITHIN_S = 600.0
 _ASK_EVERY_S = 2.0
+_REPORT_EVERY_S = 60.0
 _GUEST = re.compile(r"^\s*\d+ \S*(?:qemu|kvm)\S* .*?(?:-name guest=|guest=|-name )([^,\s]+)")
 
 
@@ -60,6 +61,7 @@ async def wait_for_new_boot(
     began = backend.cluster.taken_at
     limit_s = GOES_DOWN_WITHIN_S if goes_down_within_s is None else goes_down_within_s
     report(Progress("", Stage.PROVING, f"waiting until {node} answers with a new boot id"))
+    reported_s = 0.0
     while (now := await boot_id(backend, node)) in (None, before):
         passed_s = backend.cluster.taken_at - began
         if now == before and passed_s > limit_s:
@@ -73,6 +75,12 @@ async def wait_for_new_boot(
                 f"{node} has not come back {span_text(passed_s)} after its reboot",
                 fix=f"look at the console of {node}",
             )
+        if passed_s - reported_s >= _REPORT_EVERY_S:
+            reported_s = passed_s
+            state = "has not gone down" if now else "is not back"
+            limit = span_text(limit_s if now else BOOTS_WITHIN_S)
+            text = f"{node} {state} after {span_text(passed_s)}; vmferry waits up to {limit}"
+            report(Progress("", Stage.PROVING, text))
         await let_pass(backend, _ASK_EVERY_S)
 
 

@@ -13,13 +13,19 @@ says so: `resume.py` never continues it.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from functools import partial
 
 from backends.analysis.move_queue import Move
 from backends.analysis.plan_change import plan_change
-from backends.analysis.rolling_reboot import WAY, RollingRebootPlan, start_there, why_not_now
+from backends.analysis.rolling_reboot import (
+    WAY,
+    RollingRebootPlan,
+    away_from,
+    start_there,
+    why_not_now,
+)
 from backends.backend import Backend
 from backends.doctor.apply_findings_to_plan import adjust_verdict
 from backends.model import build_commands
@@ -32,7 +38,6 @@ from backends.model.errors import (
     VmferryError,
     WorkflowFailed,
 )
-from backends.model.plan import Verdict, VerdictKind
 from backends.workflows.change import make_change
 from backends.workflows.end_standby import end_standby
 from backends.workflows.evacuation import Evacuation
@@ -40,6 +45,7 @@ from backends.workflows.journal import Intent, Journal, JournalEntry, Note
 from backends.workflows.on_fail_block_during_rolling_reboot import note_protections, unprotect
 from backends.workflows.permissions import require_permission
 from backends.workflows.problems_before_reboot import (
+    examine_after_resync,
     require_in_service,
     require_ready,
 )
@@ -50,6 +56,7 @@ from backends.workflows.prove_reboot import (
     wait_until_joined,
 )
 from backends.workflows.queue import MoveQueue
+from backends.workflows.return_vms import ReturnOfVMs
 from backends.workflows.rolling_reboot_journal_entry import (
     GIVE_UP,
     GO_ON,
@@ -59,6 +66,7 @@ from backends.workflows.rolling_reboot_journal_entry import (
     homes,
     notes,
     reboot_of,
+    result_text,
     standing,
     unfinished_reboot,
 )
@@ -192,8 +200,7 @@ class _Run:
             node = None
             await unprotect(self._backend, self._entry, self._report)
             self._entry.close("done")
-            count = len(self._reboot.nodes)
-            self._say_done(f"{count} node{'s' * (count > 1)} done, and all VMs are back")
+            self._say_done(result_text(self._backend.cluster, self._entry))
         except VmferryError as error:
             await self._stop(node, error)
         finally:
@@ -284,7 +291,13 @@ class _Run:
             plan = await plan_turn(backend, node, self._reboot, found)
         advised = partial(adjust_verdict, backend.cluster, report=found)
         evacuation = Evacuation(
-            backend, plan, WAY, self._journal, allow_reboot=True, advised=advised
+            backend,
+            plan,
+            WAY,
+            self._journal,
+            allow_reboot=True,
+            advised=advised,
+            before_standby=partial(require_in_service, backend, node, self._reboot.mark),
         )
         if evacuation.queue is not None:
             self._on_queue(evacuation.queue)
@@ -328,44 +341,15 @@ class _Run:
         for vm in shut_down_there(backend.cluster, self._entry, node):
             undo = undo_of_shutdown(self._journal, backend.cluster, vm)
             await self._change(start_there(vm, node, undo))
-        await self._bring_home(node)
+        places = homes(self._entry, node)
+        if away_from(backend.cluster, places):
+            found = await examine_after_resync(backend, self._report)
+            await ReturnOfVMs(backend, places, restarted, found, self._move).run(self._report)
 
-    async def _bring_home(self, node: str) -> None:
-        """Move every VM back to where it was when the turn of this node began. Those that move
-        without side effects go first, and so make room for the others."""
-        left = len(homes(self._entry, node))
-        while verdicts := await self._ways_home(node):
-            best = min(verdicts, key=lambda verdict: verdict.kind.rank)
-            if not self._is_confirmed(best) or not left:
-                why = "; ".join(best.reasons) or best.kind.value
-                raise WorkflowFailed(f"{best.vms[0]} cannot return to {best.node}: {why}")
-            left -= 1
-            moves = [
-                Move(verdict.vms[0], verdict.node, verdict.kind, verdict.reboots)
-                for verdict in verdicts
-                if verdict is best or verdict.kind is VerdictKind.LIVE
-            ]
-            queue = MoveQueue(self._backend, self._journal, moves)
-            self._on_queue(queue)
-            await queue.run(self._report)
-
-    async def _ways_home(self, node: str) -> list[Verdict]:
-        """What the move home of each VM would be that is not at home."""
-        away: dict[str, list[str]] = {}
-        for name, home in homes(self._entry, node).items():
-            vm = self._backend.cluster.vm(name)
-            if vm is not None and vm.node not in (None, home):
-                away.setdefault(home, []).append(name)
-        return [
-            verdicts[home]
-            for home, vms in away.items()
-            for verdicts in (await self._backend.preview_separately(vms, [home])).values()
-        ]
-
-    def _is_confirmed(self, verdict: Verdict) -> bool:
-        if verdict.kind is not VerdictKind.REBOOT:
-            return verdict.kind.is_live
-        return {*verdict.reboots} <= {*self._reboot.restarted}
+    async def _move(self, moves: Sequence[Move]) -> None:
+        queue = MoveQueue(self._backend, self._journal, moves)
+        self._on_queue(queue)
+        await queue.run(self._report)
 
 
 _PAUSED = {

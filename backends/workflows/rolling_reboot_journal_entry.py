@@ -7,6 +7,7 @@ from pathlib import Path
 
 from backends.analysis.evacuation import on_node
 from backends.analysis.node_state_text import node_state_text
+from backends.analysis.rolling_reboot import away_from
 from backends.model.cluster import Cluster
 from backends.model.confirmed_rolling_reboot import RollingReboot
 from backends.model.errors import Refused
@@ -66,6 +67,15 @@ def standing(cluster: Cluster, entry: JournalEntry) -> str:
     if waiting:
         parts.append(f"not rebooted: {', '.join(waiting)}")
     return "; ".join(parts)
+
+
+def result_text(cluster: Cluster, entry: JournalEntry) -> str:
+    """What is said when all turns are over."""
+    nodes = reboot_of(entry).nodes
+    begun = (each for each in entry.lines if isinstance(each, Note) and each.stage == Mark.BEGUN)
+    away = ", ".join(away_from(cluster, next((dict(note.places) for note in begun), {})))
+    vms = f"; on other nodes than before: {away}" if away else ", and all VMs are back"
+    return f"{len(nodes)} node{'s' * (len(nodes) > 1)} done{vms}"
 
 
 def reboot_of(entry: JournalEntry) -> RollingReboot:

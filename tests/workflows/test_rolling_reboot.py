@@ -171,7 +171,9 @@ async def test_a_node_that_does_not_come_back_ends_it_until_somebody_has_helped(
     homes, guests, out = places(backend), boots(backend), watch_nodes(backend)
     backend.world.state.hosts["charlie"].stays_off = True
     plan = await plan_rolling_reboot(backend, restarted=RESTARTED)
-    error = await failure_of(carry_out(rolling_reboot, backend, plan, journal))
+    reports = []
+    error = await failure_of(rolling_reboot(backend, plan, journal, reports.append))
+    assert reports[-1].text.startswith("charlie is not back after")
     assert "charlie has not come back" in str(error) and "done: bravo" in str(error)
     assert "charlie is offline" in str(error)
     backend.world.boot("charlie")
@@ -242,6 +244,25 @@ async def test_a_colleagues_standby_meanwhile_keeps_the_node_from_its_reboot(
     error = await failure_of(carry_out(rolling_reboot, backend, plan, journal))
     assert "bravo is in standby, and only one node may be out of service" in str(error)
     assert boots_of_nodes(backend) == [1, 1, 1]
+
+
+async def test_no_second_node_goes_into_standby_after_a_colleagues(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    plan = await plan_rolling_reboot(backend, ["charlie"])
+    plan = replace(
+        plan,
+        reboot=replace(plan.reboot, targets=tuple((vm, "bravo") for vm, _ in plan.reboot.targets)),
+    )
+
+    async def interfere(command: Command) -> None:
+        if "--move" in command.argv:
+            typed(backend, *build_commands.standby("alpha", on=True).argv)
+
+    backend.writer = HookedWriter(backend.writer, interfere)
+    error = await failure_of(carry_out(rolling_reboot, backend, plan, journal))
+    assert "alpha is in standby, and only one node may be out of service" in str(error)
+    assert str(build_commands.standby("charlie", on=True)) not in written(backend)
 
 
 async def test_a_second_operator_sees_it_and_is_refused(

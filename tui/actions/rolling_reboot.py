@@ -13,7 +13,6 @@ from backends.backend import Backend
 from backends.model.cluster import Cluster
 from backends.model.confirmed_rolling_reboot import Pause
 from backends.model.errors import Refused
-from backends.model.quantities import span_text
 from backends.workflows.journal import JournalEntry
 from backends.workflows.nodes_that_need_reboot import outdated
 from backends.workflows.problems_before_reboot import Examination, find_problems
@@ -136,11 +135,10 @@ def _lines(plan: RollingRebootPlan, needing: Mapping[str, str]) -> Iterator[Line
         yield heading("Not rebooted")
     for node, why in plan.left_out.items():
         yield point(f"{node}: {why}", Tone.WARN, "‖")
-    if plan.problems or plan.eta_s or plan.last:
+    if plan.problems or plan.duration_text or plan.last:
         yield heading("Risks")
-    if plan.eta_s:
-        text = f"the migrations take about {span_text(plan.eta_s)}, there and back"
-        yield point(text, Tone.MUTED)
+    if plan.duration_text:
+        yield point(plan.duration_text, Tone.MUTED)
     for problem in plan.problems:
         yield warning(problem.text)
     if plan.last:

@@ -7,7 +7,6 @@ from collections.abc import Iterable, Iterator
 from backends.analysis.evacuation import Outcome
 from backends.analysis.rolling_reboot import WAY, RollingRebootPlan, Turn
 from backends.model.plan import Command
-from backends.model.quantities import span_text
 from tui.cli.json_cluster_and_plan import command_document
 from tui.cli.output import Tone, say
 
@@ -22,8 +21,8 @@ def show_plan(plan: RollingRebootPlan, *, err: bool) -> None:
         say(f"  decide with --restart {vm} or --shut-down {vm}", Tone.WARNING, err=err)
     for problem in plan.problems:
         say(f"warning: {problem.text}", Tone.WARNING, err=err)
-    if plan.eta_s:
-        say(f"the migrations take about {span_text(plan.eta_s)}, there and back", err=err)
+    if plan.duration_text:
+        say(plan.duration_text, err=err)
 
 
 def show_rest(plan: RollingRebootPlan, *, err: bool) -> None:
