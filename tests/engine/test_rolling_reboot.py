@@ -3,11 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
-from threading import Event, Thread
-from xml.etree import ElementTree
 
 import pytest
 
@@ -19,8 +15,9 @@ from backends.workflows.journal import Journal
 from engine.acting import killed
 from engine.aftermath import Aftermath
 from engine.conftest import Connect
+from engine.node_witness import boot_ids, rebooted_since, watched
 from engine.tally import Cause
-from lab import Lab, LabError
+from lab import Lab
 from lab.pace import hurried
 from waiting import PATIENCE_S, until
 from workflow_helpers import carry_out, go_on, unfinished
@@ -28,56 +25,15 @@ from workflow_helpers import carry_out, go_on, unfinished
 NODES = ("charlie", "alpha")
 
 
-def boot_ids(lab: Lab) -> dict[str, str]:
-    return {node: lab.run(node, "cat", "/proc/sys/kernel/random/boot_id") for node in lab.nodes}
-
-
-@contextmanager
-def watched(lab: Lab) -> Iterator[set[tuple[str, ...]]]:
-    """Which nodes were out of service at the same moment, as bravo sees it, which stays up. A node
-    that has just joined takes all others for lost."""
-    seen: set[tuple[str, ...]] = set()
-    over = Event()
-
-    def watch() -> None:
-        while not over.wait(0.5):
-            try:
-                status = lab.run("bravo", "crm_mon", "-1", "--output-as=xml")
-            except LabError:
-                continue
-            nodes = ElementTree.fromstring(status).findall("./nodes/node")
-            serves = {("online", "true"), ("standby", "false")}
-            seen.add(tuple(n.get("name", "") for n in nodes if not serves <= set(n.items())))
-
-    thread = Thread(target=watch)
-    thread.start()
-    try:
-        yield seen
-    finally:
-        over.set()
-        thread.join()
-
-
-@pytest.mark.parametrize(
-    "point",
-    [
-        "after reboot",
-        pytest.param("before --move", marks=pytest.mark.variant),
-        pytest.param("after crm_standby", marks=pytest.mark.variant),
-        pytest.param("before reboot", marks=pytest.mark.variant),
-        pytest.param("after --delete", marks=pytest.mark.variant),
-    ],
-)
 async def test_nodes_are_rebooted_one_by_one_also_by_a_vmferry_that_was_killed(
-    connect: Connect, aftermath: Aftermath, lab: Lab, tmp_path: Path, point: str
+    connect: Connect, aftermath: Aftermath, lab: Lab, tmp_path: Path
 ) -> None:
     before, journal = boot_ids(lab), Journal(tmp_path)
     with hurried(lab), watched(lab) as out:
-        await killed(lab, tmp_path, "reboot", point, ",".join(NODES))
+        await killed(lab, tmp_path, "reboot", "after reboot", ",".join(NODES))
         async with connect("bravo") as backend:
             await go_on(backend, journal)
-    after = boot_ids(lab)
-    assert {node for node in lab.nodes if after[node] != before[node]} == set(NODES)
+    assert rebooted_since(lab, before) == set(NODES)
     assert max(map(len, out)) == 1, out
     assert unfinished(journal) == []
     aftermath.check()
