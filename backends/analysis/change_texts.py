@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from backends.model.change import ChangeKind
+from backends.model.change import Change, ChangeKind
+from backends.model.cluster import Cluster
+from backends.model.quantities import span_text
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,6 +31,7 @@ _NOBODY_WATCHES = (
     "Pacemaker will no longer monitor {0}: after a failure it is neither started again nor moved "
     "to another node."
 )
+_EXPIRED = "the constraint has expired"
 TEXTS: Mapping[ChangeKind, Texts] = {
     ChangeKind.START: Texts("Start", "Start {0}", "starting {0}", "{0} is running"),
     ChangeKind.STOP: Texts(
@@ -44,7 +47,7 @@ TEXTS: Mapping[ChangeKind, Texts] = {
         "restarting {0}",
         "{0} was restarted",
         warning="THIS REBOOTS THE GUEST OF {0}: it is shut down, and started again.",
-        no_undo="a guest that was rebooted has lost what it had in memory",
+        no_undo="what was restarted has lost what it had in memory",
     ),
     ChangeKind.POWER_OFF: Texts(
         "Power off",
@@ -124,6 +127,26 @@ TEXTS: Mapping[ChangeKind, Texts] = {
         "the failures of {0} are cleaned up",
         no_undo="Pacemaker forgets the failures",
     ),
+    ChangeKind.REFRESH: Texts(
+        "Probe again",
+        "Probe {0} again on all nodes",
+        "probing {0} again",
+        "Pacemaker has probed {0} again",
+        no_undo="Pacemaker forgets its operation history and its failures",
+    ),
+    ChangeKind.PREFER: Texts(
+        "Prefer its node",
+        "Let {0} prefer a node",
+        "letting {0} prefer a node",
+        "{0} prefers the node",
+    ),
+    ChangeKind.LIFT_PREFERENCE: Texts(
+        "Lift the preference",
+        "Lift the preference of {0} for a node",
+        "lifting the preference of {0}",
+        "{0} no longer prefers the node",
+        no_undo=_EXPIRED,
+    ),
     ChangeKind.BAN: Texts(
         "Ban from its node",
         "Ban {0} from a node",
@@ -147,5 +170,25 @@ TEXTS: Mapping[ChangeKind, Texts] = {
         "Allow {0} on the node again",
         "allowing {0} on the node again",
         "{0} may run on the node again",
+        no_undo=_EXPIRED,
     ),
 }
+
+
+def warning_of(cluster: Cluster, change: Change) -> str:
+    """What the operator must know of this change before anything else; it may be empty."""
+    name, resource = change.name, cluster.resource(change.vm)
+    if change.kind in (ChangeKind.BAN, ChangeKind.PREFER):
+        what = "is banned from" if change.kind is ChangeKind.BAN else "prefers"
+        text = f"{name} {what} {change.steps[-1].node}"
+        if change.lifetime_s is None:
+            return f"{text} until that is lifted."
+        return f"{text} for {span_text(change.lifetime_s)}. Then Pacemaker may move it by itself."
+    if resource is None or change.kind not in STOPPING:
+        return TEXTS[change.kind].warning.format(name)
+    if resource.is_fence_device:
+        return f"While {name} is stopped, it fences no node: the VMs of a lost node may stay down."
+    return (
+        f"This stops {name} on all nodes. Pacemaker first stops what depends on it by a constraint "
+        "or a group. Other guests that use it lose it while they run."
+    )

@@ -2,25 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 
+from backends.analysis.resource_members import are_active, with_members
+from backends.analysis.vm_operation_history import Call, operation_key
 from backends.model.change import Outcome
 from backends.model.cluster import VM, Cluster, ConstraintKind, VMState
 from backends.model.other_resources import Resource
 
 
-def is_reached(cluster: Cluster, outcome: str, vm: str, node: str) -> bool:
+def is_reached(
+    cluster: Cluster, outcome: str, vm: str, node: str, before: Collection[Call] = ()
+) -> bool:
     """Whether the state proves this `Outcome` for the VM; without a VM for the node, and without
-    either for the cluster. One that this version does not know is never proven."""
+    either for the cluster. One that this version does not know is never proven. `before`: the
+    VM's operation history when the change began."""
     if outcome == Outcome.PROBED:
-        return _is_probed(cluster, vm, node)
+        return _is_probed(cluster, vm, node, before)
     if outcome in _AT_A_NODE:
         there = cluster.vm(vm)
         return there is not None and _AT_A_NODE[outcome](there, node)
     if vm:
         other = cluster.resource(vm)
         if other is not None:
-            return outcome in _OF_A_RESOURCE and _OF_A_RESOURCE[outcome](other)
+            return _is_reached_by(cluster, outcome, other)
         known = cluster.vm(vm)
         proof = _OF_A_VM.get(outcome)
         return known is not None and proof is not None and proof(known)
@@ -33,6 +38,22 @@ def is_reached(cluster: Cluster, outcome: str, vm: str, node: str) -> bool:
     return bool(managed.maintenance) is (outcome == Outcome.IN_MAINTENANCE)
 
 
+def _is_reached_by(cluster: Cluster, outcome: str, resource: Resource) -> bool:
+    if outcome not in (Outcome.RUNNING, Outcome.STOPPED):
+        return outcome in _OF_A_RESOURCE and _OF_A_RESOURCE[outcome](resource)
+    stopped = outcome == Outcome.STOPPED
+    return (
+        is_stopped_role(resource.own_target_role) is stopped
+        and all(active is not stopped for active in are_active(cluster, resource))
+        and with_members(cluster, resource.id).isdisjoint(cluster.busy_resources)
+    )
+
+
+def is_stopped_role(role: str | None) -> bool:
+    """Whether this target role keeps a resource stopped."""
+    return (role or "").casefold() == "stopped"
+
+
 def is_false(value: str | None) -> bool:
     """Whether a meta attribute is set, and turns something off."""
     return value is not None and value.casefold() in ("false", "off", "no", "n", "0")
@@ -40,7 +61,7 @@ def is_false(value: str | None) -> bool:
 
 def is_meant_to_stop(vm: VM) -> bool:
     """Whether its target role keeps it stopped."""
-    return (vm.target_role or "").casefold() == "stopped"
+    return is_stopped_role(vm.target_role)
 
 
 def _is_pending(vm: VM) -> bool:
@@ -67,7 +88,7 @@ def _is_unmanaged(vm: VM) -> bool:
     return is_false(vm.own_managed)
 
 
-def _is_probed(cluster: Cluster, name: str, node: str) -> bool:
+def _is_probed(cluster: Cluster, name: str, node: str, before: Collection[Call]) -> bool:
     """Only VMs have their histories in the state. For another resource its failures must be
     gone."""
     if any((each.resource, each.node) == (name, node) for each in cluster.failures):
@@ -75,15 +96,22 @@ def _is_probed(cluster: Cluster, name: str, node: str) -> bool:
     vm = cluster.vm(name)
     if vm is None:
         return name not in cluster.busy_resources
-    return any(op.node == node for op in vm.history) and not _is_pending(vm)
+    there = {operation_key(op) for op in vm.history if op.node == node}
+    return bool(there) and there.isdisjoint(before) and not _is_pending(vm)
 
 
 def _is_banned(vm: VM, node: str) -> bool:
     return any(c.kind is ConstraintKind.BAN and c.node == node for c in vm.constraints)
 
 
+def _prefers(vm: VM, node: str) -> bool:
+    return any(c.kind is ConstraintKind.PREFER and c.node == node for c in vm.constraints)
+
+
 _AT_A_NODE: Mapping[str, Callable[[VM, str], bool]] = {
     Outcome.AWAY: lambda vm, node: _is_banned(vm, node) and node not in vm.nodes,
+    Outcome.PREFERRED: lambda vm, node: _prefers(vm, node) and set(vm.nodes) <= {node},
+    Outcome.NOT_PREFERRED: lambda vm, node: not _prefers(vm, node),
     Outcome.ALLOWED: lambda vm, node: not _is_banned(vm, node),
 }
 _OF_A_VM: Mapping[str, Callable[[VM], bool]] = {

@@ -27,6 +27,8 @@ class Move:
     """Whether `on-fail=block` is set first."""
     keep: bool = False
     """Whether the constraint of the move stays."""
+    undoes: float | None = None
+    """When the action began that this move takes back, in epoch seconds."""
 
     def allows(self, verdict: Verdict) -> bool:
         """Whether the current verdict is no worse than the confirmed one."""
@@ -77,6 +79,8 @@ class QueueItem:
     migration: Migration | None = None
     rate_bytes_per_s: float | None = None
     """At which its memory was last seen to be copied."""
+    queued_at: float | None = None
+    """The same for all moves that were added together, by this machine's clock."""
     began_at: float | None = None
     ended_at: float | None = None
 

@@ -14,14 +14,15 @@ from backends.analysis.change_texts import STOPPING
 from backends.analysis.change_took_effect import is_meant_to_stop
 from backends.analysis.nodes_that_cannot_run_vms import why_no_libvirt
 from backends.analysis.pacemaker_too_old import why_unsupported
-from backends.analysis.plan_cleanup_and_bans import plan_ban, plan_cleanup, plan_end_of_ban
-from backends.analysis.plan_non_vm_maintenance import plan_resource_change
+from backends.analysis.plan_ban_or_preference import plan_ban, plan_lift, plan_preference
+from backends.analysis.plan_cleanup import plan_cleanup, plan_refresh
+from backends.analysis.plan_non_vm_change import plan_resource_change
 from backends.analysis.vm_state_text import standing_text, state_text
 from backends.model import build_commands
+from backends.model.build_commands import MAINTENANCE, restore_meta
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import VM, Cluster, Node, NodeKind, VMState
 from backends.model.errors import Unknown
-from backends.model.plan import Command
 
 _ROLE = "target-role"
 _MANAGED = "is-managed"
@@ -35,15 +36,6 @@ class _Row(Generic[T]):
     """Why it is not possible or not needed now."""
     steps: Callable[[T], tuple[Step, ...]]
     undo: Callable[[T], tuple[Step, ...]] = lambda _: ()
-
-
-def _restored(vm: VM, name: str, before: str | None) -> Command:
-    """Give a meta attribute the value that the VM itself has now, or none."""
-    return (
-        build_commands.delete_meta(vm.id, name)
-        if before is None
-        else build_commands.set_meta(vm.id, name, before)
-    )
 
 
 # Start and stop
@@ -73,11 +65,11 @@ def _power_off(vm: VM) -> tuple[Step, ...]:
 
 
 def _started_again(vm: VM) -> tuple[Step, ...]:
-    return (Step(_restored(vm, _ROLE, vm.own_target_role), Outcome.RUNNING),)
+    return (Step(restore_meta(vm.id, _ROLE, vm.own_target_role), Outcome.RUNNING),)
 
 
 def _stopped_again(vm: VM) -> tuple[Step, ...]:
-    return (Step(_restored(vm, _ROLE, vm.own_target_role), Outcome.STOPPED),)
+    return (Step(restore_meta(vm.id, _ROLE, vm.own_target_role), Outcome.STOPPED),)
 
 
 def _not_stopped(vm: VM) -> str | None:
@@ -188,12 +180,14 @@ VM_CHANGES: Mapping[ChangeKind, _Row[VM]] = {
     ChangeKind.END_MAINTENANCE: _Row(
         _not_in_maintenance,
         _release,
-        _maintain,
+        lambda vm: (
+            Step(restore_meta(vm.id, MAINTENANCE, vm.own_maintenance), Outcome.IN_MAINTENANCE),
+        ),
     ),
     ChangeKind.UNMANAGE: _Row(
         lambda vm: None if vm.managed else f"{vm.id} is already unmanaged",
         _unmanage,
-        lambda vm: (Step(_restored(vm, _MANAGED, vm.own_managed), Outcome.MANAGED),),
+        lambda vm: (Step(restore_meta(vm.id, _MANAGED, vm.own_managed), Outcome.MANAGED),),
     ),
     ChangeKind.MANAGE: _Row(
         lambda vm: (
@@ -204,7 +198,7 @@ VM_CHANGES: Mapping[ChangeKind, _Row[VM]] = {
             else None
         ),
         _manage,
-        _unmanage,
+        lambda vm: (Step(restore_meta(vm.id, _MANAGED, vm.own_managed), Outcome.UNMANAGED),),
     ),
 }
 NODE_CHANGES: Mapping[ChangeKind, _Row[Node]] = {
@@ -244,11 +238,12 @@ def plan_change(
     kind: ChangeKind,
     name: str = "",
     node: str | None = None,
-    lifetime: str | None = None,
+    lifetime_s: int | None = None,
 ) -> Change | str:
     """The change of this VM, node or resource with its commands, or why it is not possible now.
 
-    `node` and `lifetime` are those of a ban. Raises `Unknown` if nothing has this name.
+    `node` and `lifetime_s` are those of a ban or a preference; the default is the node on which the
+    VM runs. Raises `Unknown` if nothing has this name.
     """
     if (reason := why_unsupported(cluster)) is not None:
         return reason
@@ -256,6 +251,8 @@ def plan_change(
         return "no node of the cluster answers"
     if kind is ChangeKind.CLEANUP and cluster.migration(name) is None:
         return plan_cleanup(cluster, name)
+    if kind is ChangeKind.REFRESH and cluster.migration(name) is None:
+        return plan_refresh(cluster, cluster.resource(name) or _vm(cluster, name))
     if kind in NODE_CHANGES:
         there = _node(cluster, name)
         if there.kind is NodeKind.GUEST:
@@ -265,15 +262,24 @@ def plan_change(
         return _planned(CLUSTER_CHANGES[kind], kind, cluster)
     if (other := cluster.resource(name)) is not None:
         return plan_resource_change(cluster, kind, other)
-    vm = _vm(cluster, name)
+    return _of_vm(cluster, kind, _vm(cluster, name), node, lifetime_s)
+
+
+def _of_vm(
+    cluster: Cluster, kind: ChangeKind, vm: VM, node: str | None, lifetime_s: int | None
+) -> Change | str:
+    name = vm.id
     if cluster.migration(name) is not None:
         return f"{name} is being migrated"
     if node is not None:
         _node(cluster, node)
-    if kind is ChangeKind.BAN:
-        return _hands_off(vm) or plan_ban(cluster, vm, node, lifetime)
-    if kind is ChangeKind.LIFT_BAN:
-        return plan_end_of_ban(vm, node)
+    if kind in (ChangeKind.BAN, ChangeKind.PREFER):
+        if (where := node or vm.node) is None:
+            return f"{name} is not running: name the node"
+        plan = plan_ban if kind is ChangeKind.BAN else plan_preference
+        return _hands_off(vm) or plan(cluster, vm, where, lifetime_s)
+    if kind in (ChangeKind.LIFT_BAN, ChangeKind.LIFT_PREFERENCE):
+        return plan_lift(cluster, vm, kind, node)
     if kind in STOPPING and (down := why_no_libvirt(cluster, vm.node)) is not None:
         return f"{down}: {name} could not be shut down there, and the node would be fenced"
     return _planned(VM_CHANGES[kind], kind, vm, vm=name, node=vm.node or "")

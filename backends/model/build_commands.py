@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from backends.model.cluster import Constraint, ConstraintKind
 from backends.model.escape_xml import escaped
 from backends.model.plan import Command
 from backends.model.vm_rescue_settings import Options
@@ -97,6 +98,30 @@ def ban(vm: str, node: str, lifetime: str | None = None) -> Command:
     return Command(("crm_resource", *words, *limit), f"ban {vm} from {node}")
 
 
+def prefer(vm: str, node: str, lifetime: str | None = None) -> Command:
+    """A move whose constraint stays. `crm_resource` refuses the node on which the VM runs."""
+    limit = () if lifetime is None else ("--lifetime", lifetime)
+    return Command((*move(vm, node).argv, *limit), f"let {vm} prefer {node}")
+
+
+def add_constraint(constraint: Constraint) -> Command:
+    """Set a ban or a preference with the elements and ids that `crm_resource` writes."""
+    name, vm, node = map(escaped, (constraint.id, constraint.vm, constraint.node or ""))
+    score, ids = "-INFINITY", [f"{name}-{part}" for part in ("rule", "expr", "lifetime")]
+    if constraint.kind is ConstraintKind.PREFER:
+        score, ids = "INFINITY", [f"cli-prefer-{x}-{vm}" for x in ("rule", "expr", "lifetime-end")]
+    rest = f' node="{node}" score="{score}"/>'
+    if constraint.expires is not None:
+        rest = (
+            f'><rule id="{ids[0]}" score="{score}" boolean-op="and"><expression id="{ids[1]}" '
+            f'attribute="#uname" operation="eq" value="{node}" type="string"/><date_expression '
+            f'id="{ids[2]}" operation="lt" end="{escaped(constraint.expires)}"/>'
+            "</rule></rsc_location>"
+        )
+    text = f'<constraints><rsc_location id="{name}" rsc="{vm}" role="Started"{rest}</constraints>'
+    return Command((*SET_CONSTRAINTS, text), f"set the constraint {constraint.id}")
+
+
 def delete_constraint(name: str) -> Command:
     """Remove a constraint by its id. `crm_resource --clear` leaves those whose node has left the
     cluster."""
@@ -124,7 +149,7 @@ def delete_option(name: str) -> Command:
 
 
 def reprobe(vm: str, node: str | None = None) -> Command:
-    """Delete the VM's operation history, and probe it again. Only for a VM in maintenance.
+    """Delete the VM's operation history, and probe it again. A VM has to be in maintenance.
 
     `--cleanup` deletes the history only where something failed. What it leaves of an earlier
     migration to this node then looks like a migration that never arrived, and the scheduler plans a
@@ -142,7 +167,7 @@ def reprobe(vm: str, node: str | None = None) -> Command:
 
 def cleanup(resource: str, node: str) -> Command:
     """Delete the failures of a resource on a node. Never use it for a VM that is not in
-    maintenance."""
+    maintenance, or for another member of its group."""
     return Command(
         ("crm_resource", "--cleanup", "--resource", resource, "--node", node),
         f"clean up the failures of {resource} on {node}",
@@ -159,6 +184,11 @@ def delete_meta(vm: str, name: str) -> Command:
     return Command(("crm_resource", "--resource", vm, *words), f"remove {name} from {vm}")
 
 
+def restore_meta(vm: str, name: str, before: str | None) -> Command:
+    """Set a meta attribute back to `before`; `None` removes it."""
+    return delete_meta(vm, name) if before is None else set_meta(vm, name, before)
+
+
 def set_maintenance(vm: str) -> Command:
     """Put the VM into maintenance: Pacemaker no longer starts, stops or moves it."""
     command = set_meta(vm, MAINTENANCE, "true")
@@ -167,7 +197,7 @@ def set_maintenance(vm: str) -> Command:
 
 def restore_maintenance(vm: str, before: str | None) -> Command:
     """Set its maintenance attribute back to `before`; `None` removes it."""
-    command = delete_meta(vm, MAINTENANCE) if before is None else set_meta(vm, MAINTENANCE, before)
+    command = restore_meta(vm, MAINTENANCE, before)
     return Command(command.argv, f"take {vm} out of maintenance mode")
 
 

@@ -24,8 +24,11 @@ class ChangeKind(StrEnum):
     CLUSTER_MAINTENANCE = "cluster maintenance"
     END_CLUSTER_MAINTENANCE = "end cluster maintenance"
     CLEANUP = "cleanup"
+    REFRESH = "refresh"
     BAN = "ban"
     LIFT_BAN = "lift ban"
+    PREFER = "prefer"
+    LIFT_PREFERENCE = "lift preference"
     CONFIRM_FENCING = "confirm fencing"
 
 
@@ -46,6 +49,9 @@ class Outcome(StrEnum):
     FENCED = "fenced"
     ALLOWED = "allowed"
     """No ban keeps it from the node."""
+    PREFERRED = "preferred"
+    """It prefers the node, and runs on no other."""
+    NOT_PREFERRED = "not preferred"
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,10 +75,14 @@ class Change:
     undo: tuple[Step, ...] = ()
     """Takes it back. Empty if that is not possible."""
     vm: str = ""
-    """For a cleanup, maintenance and management, this may be any resource."""
+    """For most kinds, this may also be a resource that runs no VM."""
     node: str = ""
     undoes: float | None = None
     """When the change was made that this one takes back, in epoch seconds."""
+    undo_until: float | None = None
+    """When the constraint that `undo` sets again expires, in epoch seconds."""
+    lifetime_s: float | None = None
+    """How long the constraint that it sets has an effect; `None`: until it is removed."""
 
     @property
     def name(self) -> str:

@@ -37,8 +37,9 @@ class Resource:
     maintenance: bool = False
     own_maintenance: str | None = None
     """The value in its own meta attributes; `None` if it has none. The same applies to
-    `own_managed`."""
+    `own_managed` and `own_target_role`."""
     own_managed: str | None = None
+    own_target_role: str | None = None
     orphan: bool = False
     """Whether it is active although it is no longer in the configuration."""
 

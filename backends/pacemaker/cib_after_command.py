@@ -22,11 +22,9 @@ def apply_commands(cib: etree._Element, commands: Iterable[Command]) -> None:
     """Apply the commands to this copy of a CIB. Raises `ValueError` for an unknown command."""
     for command in commands:
         match command.argv:
-            case ("crm_resource", "--move", "--resource", vm, "--node", node):
+            case ("crm_resource", "--move", "--resource", vm, "--node", node, *_lifetime):
                 _move(cib, vm, node)
-            case ("crm_resource", "--ban", "--resource", vm, "--node", node):
-                _ban(cib, vm, node)
-            case ("crm_resource", "--ban", "--resource", vm, "--node", node, "--lifetime", _):
+            case ("crm_resource", "--ban", "--resource", vm, "--node", node, *_lifetime):
                 _ban(cib, vm, node)  # as long as it lasts, it has the same effect
             case ("crm_resource", "--clear", "--resource", vm):
                 _clear(cib, vm)

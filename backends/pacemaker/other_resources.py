@@ -40,6 +40,7 @@ def configured_resources(configured: ResolvedConfig, vms: Collection[str]) -> It
                 maintenance=truth(resource.meta().get("maintenance")) is True,
                 own_maintenance=own.get("maintenance"),
                 own_managed=own.get("is-managed"),
+                own_target_role=own.get("target-role"),
             )
 
 

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import aclosing
-from dataclasses import dataclass
+from functools import partial
 
-from backends.analysis.change_texts import STOPPING, TEXTS
+from backends.analysis.change_texts import TEXTS
 from backends.analysis.change_took_effect import is_reached
-from backends.analysis.guests_stopped_by_actions import stopped_guests
 from backends.analysis.node_state_text import node_state_text
 from backends.analysis.vm_operation_history import calls, was_started
 from backends.analysis.vm_state_text import standing_text
@@ -18,10 +16,12 @@ from backends.backend import Backend
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import Cluster, VMState
 from backends.model.errors import CommandFailed, NotPermitted, Refused, WorkflowFailed
-from backends.model.plan import Action, ActionKind
+from backends.model.plan import Action
 from backends.workflows.check_before_sending import wait_until_safe
+from backends.workflows.guard_during_change import MigrationGuard
 from backends.workflows.journal import Intent, Journal, JournalEntry, Note
 from backends.workflows.permissions import require_permission
+from backends.workflows.predict_change import PredictedChange, predict_change
 from backends.workflows.settling import settled
 from backends.workflows.shared_steps import (
     Progress,
@@ -33,55 +33,13 @@ from backends.workflows.shared_steps import (
     ticking,
 )
 
+__all__ = ["PredictedChange", "finish_change", "make_change", "predict_change"]
+
 IDLE_S = 30.0
 """If the cluster does nothing at all for this long, a change will not have its effect any more."""
-
-
+REJECTED = "refused by the cluster"
+"""The outcome in the journal if the last command had no effect."""
 _RUNNING = (VMState.RUNNING, VMState.PAUSED)
-
-
-@dataclass(frozen=True, slots=True)
-class PredictedChange:
-    """What the scheduler would do because of a change."""
-
-    actions: tuple[Action, ...]
-    stopped: tuple[str, ...]
-    """The VMs whose guests are stopped, that of the change included."""
-    objection: str | None = None
-    """Why the change would not have its effect."""
-
-    def others(self, change: Change) -> tuple[str, ...]:
-        """The VMs that are stopped besides the one that the change is about."""
-        return tuple(name for name in self.stopped if name != change.vm)
-
-
-async def predict_change(backend: Backend, change: Change) -> PredictedChange:
-    """Ask the scheduler what it would do after each command, without what it would do anyway.
-
-    Raises what `Backend.simulate` raises.
-    """
-    sent = [step.command for step in change.steps if step.command.node is None]
-    anyway, *predicted = await asyncio.gather(
-        backend.simulate(()), *(backend.simulate(sent[: n + 1]) for n in range(len(sent)))
-    )
-    known = {action.what for action in anyway}
-    found = {a.what: a for each in predicted for a in each if a.what not in known}
-    actions = tuple(found.values())
-    cluster = backend.cluster
-    stopped = stopped_guests(cluster, actions)
-    if change.kind in STOPPING and change.vm not in stopped:
-        return PredictedChange(actions, stopped, f"Pacemaker would not stop {change.vm}")
-    if change.steps[-1].until == Outcome.RUNNING and change.kind not in STOPPING:
-        return PredictedChange(actions, stopped, _why_not_started(change.vm, predicted[-1]))
-    return PredictedChange(actions, stopped)
-
-
-def _why_not_started(vm: str, predicted: Sequence[Action]) -> str | None:
-    own = [a for a in predicted if a.resource == vm and a.kind is ActionKind.START]
-    if any(not action.is_blocked for action in own):
-        return None
-    why = f": {own[0].reason}" if own else " on any node"
-    return f"Pacemaker would not start {vm}{why}"
 
 
 async def make_change(
@@ -117,6 +75,7 @@ async def make_change(
         steps=change.steps,
         undo=change.undo,
         undoes=change.undoes,
+        undo_until=change.undo_until,
     )
     entry = journal.create_entry(intent, cluster)
     try:
@@ -154,19 +113,28 @@ async def _carry_out(
     intent = entry.intent
     running = {vm.id: calls(vm) for vm in backend.cluster.vms if vm.state in _RUNNING}
     sent, concerned = _sent(entry), {intent.vm} - {""}
+    places = {vm.id: vm.node for vm in backend.cluster.vms}
+    guard = partial(MigrationGuard(backend, Journal(entry.path.parent), report).check, concerned)
     for number, step in enumerate(intent.steps):
         if str(step.command) in sent and step is not intent.steps[-1]:
             continue
         if str(step.command) not in sent:
             concerned |= await _send(backend, entry, step, report, confirmed, first=number == 0)
         report(Progress(intent.vm, Stage.FOLLOWING, _waiting(intent, step)))
-        await _prove(backend, entry, step)
-    await settled(backend, concerned)
+        await _prove(backend, entry, step, guard)
+    await settled(backend, concerned, guard)
+    moved = [
+        vm for vm in backend.cluster.vms if vm.id in concerned and vm.node != places.get(vm.id)
+    ]
+    trips = tuple((vm.id, places.get(vm.id), vm.node) for vm in moved)
+    entry.write(Note(time.time(), Stage.PROVING, "it has had its effect", trips=trips))
     restarted = {
         vm.id for vm in backend.cluster.vms if vm.id in running and was_started(running[vm.id], vm)
     }
     entry.close("done")
-    if surprised := sorted(restarted - {*confirmed, *intent.confirmed, intent.vm}):
+    if intent.kind in (ChangeKind.CLEANUP, ChangeKind.REFRESH):
+        restarted.discard(intent.vm)  # the probe has found that its guest had ended
+    if surprised := sorted(restarted - {*confirmed, *intent.confirmed}):
         raise WorkflowFailed(
             f"{', '.join(surprised)} restarted unexpectedly during this change",
             fix=f"`vmferry why {surprised[0]}` says what happened",
@@ -178,6 +146,8 @@ async def _carry_out(
 _UNTIL = {
     Outcome.PROBED: "has been checked by Pacemaker",
     Outcome.AWAY: "has left the node",
+    Outcome.PREFERRED: "prefers the node",
+    Outcome.NOT_PREFERRED: "no longer prefers the node",
     Outcome.ALLOWED: "may run on the node again",
 }
 """Where "is" and the word of the journal would not say it."""
@@ -219,7 +189,7 @@ async def _send(
         await send(backend, entry, Stage.CHANGING, command)
     except (CommandFailed, NotPermitted) as error:
         if first or isinstance(error, NotPermitted):
-            entry.close("refused by the cluster")
+            entry.close(REJECTED)
         if first:
             raise
         if isinstance(error, NotPermitted):
@@ -229,7 +199,9 @@ async def _send(
     return {action.resource for action in predicted[-1]}
 
 
-async def _prove(backend: Backend, entry: JournalEntry, step: Step) -> None:
+async def _prove(
+    backend: Backend, entry: JournalEntry, step: Step, guard: Callable[[], Awaitable[None]]
+) -> None:
     """Wait until the cluster state proves the effect. Only time in which the cluster is idle
     counts. Raises `WorkflowFailed`."""
     intent, left_s, last = entry.intent, IDLE_S, time.monotonic()
@@ -241,7 +213,8 @@ async def _prove(backend: Backend, entry: JournalEntry, step: Step) -> None:
                     return
                 if not is_busy(cluster):
                     left_s -= now - last
-            last = now
+                await guard()
+            last = time.monotonic()
             if left_s <= 0:
                 break
     entry.close("not proven")
@@ -251,7 +224,9 @@ async def _prove(backend: Backend, entry: JournalEntry, step: Step) -> None:
 
 
 def _is_reached(cluster: Cluster, intent: Intent, step: Step) -> bool:
-    return is_reached(cluster, step.until, intent.vm, step.node or intent.source or "")
+    return is_reached(
+        cluster, step.until, intent.vm, step.node or intent.source or "", intent.calls
+    )
 
 
 def _not_sent(cluster: Cluster, intent: Intent, step: Step, why: str) -> WorkflowFailed:

@@ -196,8 +196,11 @@ class Journal:
 
     def running_elsewhere(self, cluster: Cluster, vm: str) -> Intent | None:
         """The workflow that another vmferry is running for this VM, if any."""
-        mine = ((path, intent) for path, intent in self.unfinished(cluster) if intent.vm == vm)
-        return next((intent for path, intent in mine if _is_locked(path)), None)
+        return next((intent for intent in self.running(cluster) if intent.vm == vm), None)
+
+    def running(self, cluster: Cluster) -> Iterator[Intent]:
+        """The workflows on this cluster that any vmferry is running."""
+        return (intent for path, intent in self.unfinished(cluster) if _is_locked(path))
 
     def unfinished(self, cluster: Cluster) -> Iterator[tuple[Path, Intent]]:
         """The unfinished workflows on this cluster, the oldest first. They are not locked."""
@@ -213,11 +216,15 @@ class Journal:
 
     def finished_with_effect(self, cluster: Cluster) -> Iterator[tuple[Intent, bool]]:
         """Like `finished`, with whether any command of the workflow was sent."""
+        for intent, lines in self.finished_entries(cluster):
+            yield intent, any(isinstance(line, Note) and line.command for line in lines)
+
+    def finished_entries(self, cluster: Cluster) -> Iterator[tuple[Intent, tuple[Entry, ...]]]:
+        """Like `finished`, with all lines of the workflow."""
         for path in reversed(_files(self._directory / "closed")):
             contents = _read_file(path)
             if (intent := _intent(contents, cluster)) is not None:
-                notes = (line for line in contents.entries if isinstance(line, Note))
-                yield intent, any(note.command is not None for note in notes)
+                yield intent, contents.entries
 
     def notes(self, cluster: Cluster) -> tuple[Note, ...]:
         """All notes that are kept of workflows on this cluster, in order of time."""

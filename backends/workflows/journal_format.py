@@ -13,6 +13,7 @@ from dataclasses import dataclass
 import msgspec
 
 from backends.model.change import Step
+from backends.model.cluster import Constraint
 from backends.model.confirmed_rolling_reboot import RollingReboot
 from backends.model.plan import Command
 from backends.model.vm_rescue_settings import BlockedOperation
@@ -22,6 +23,8 @@ FORMAT = 2
 
 Calls = tuple[tuple[str, str, int, float | None], ...]
 """A VM's operation history: node, task, call id, and time in epoch seconds."""
+Trip = tuple[str, str | None, str | None]
+"""A VM, its node before, and its node afterwards; `None` where it was stopped."""
 
 
 class Header(msgspec.Struct, frozen=True, tag="journal"):
@@ -72,7 +75,13 @@ class Intent(msgspec.Struct, frozen=True, tag="intent"):
     undo: tuple[Step, ...] = ()
     """Of a change: what takes it back."""
     undoes: float | None = None
-    """Of a change that takes back an earlier one: the `at` of that."""
+    """Of a change or a move that takes back an earlier action: its `queued_at`, or its `at`."""
+    undo_until: float | None = None
+    """When the constraint that `undo` sets again expires."""
+    removed: tuple[Constraint, ...] = ()
+    """Of a move: the earlier bans and preferences of its VM, which are removed with its own."""
+    queued_at: float | None = None
+    """Of a move: the same for all that were confirmed together."""
     fingerprint: Fingerprint | None = None
     """Of the cluster when the workflow began; `None` in format 1."""
     rolling_reboot: RollingReboot | None = None
@@ -98,6 +107,8 @@ class Note(msgspec.Struct, frozen=True, tag="note"):
     """The problems that the operator has accepted, as `Problem.key`."""
     blocked: tuple[BlockedOperation, ...] = ()
     """The operations that have `on-fail=block` until the end of a rolling reboot."""
+    trips: tuple[Trip, ...] = ()
+    """The VMs that a change has moved, stopped or started."""
 
 
 class Closed(msgspec.Struct, frozen=True, tag="closed"):

@@ -3,18 +3,26 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator, Mapping
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import islice
 
 from backends.analysis.change_texts import TEXTS
 from backends.analysis.change_took_effect import is_reached
+from backends.analysis.move_outcome import MoveOutcome
+from backends.analysis.plan_ban_or_preference import plan_again
 from backends.analysis.plan_change import plan_change
 from backends.model.change import Change, ChangeKind
-from backends.model.cluster import Cluster
+from backends.model.cluster import Cluster, ConstraintKind
 from backends.model.errors import Unknown
+from backends.model.joined_names import all_of
 from backends.workflows import end_standby, evacuation
+from backends.workflows.change import REJECTED
 from backends.workflows.journal import Intent, Journal
+from backends.workflows.journal_format import Closed, Entry, Note, Trip
 from backends.workflows.resume import describe
+from backends.workflows.shared_steps import Stage
 
 MOST = 10
 _OPPOSITE: Mapping[ChangeKind, ChangeKind] = {
@@ -31,12 +39,15 @@ _OPPOSITE: Mapping[ChangeKind, ChangeKind] = {
     ChangeKind.END_CLUSTER_MAINTENANCE: ChangeKind.CLUSTER_MAINTENANCE,
     ChangeKind.BAN: ChangeKind.LIFT_BAN,
     ChangeKind.LIFT_BAN: ChangeKind.BAN,
+    ChangeKind.PREFER: ChangeKind.LIFT_PREFERENCE,
+    ChangeKind.LIFT_PREFERENCE: ChangeKind.PREFER,
 }
+_NOT_ARRIVED = ("not sent", MoveOutcome.FAILED, MoveOutcome.CALLED_OFF)
 
 
 @dataclass(frozen=True, slots=True)
 class PastAction:
-    """Something that vmferry has done, and how it is taken back. Only one of `change`, `move`,
+    """Something that vmferry has done, and how it is taken back. Only one of `change`, `moves`,
     `standby` and `why_not` is set."""
 
     at: float
@@ -44,8 +55,8 @@ class PastAction:
     """Such as `shutting down web1`."""
     change: Change | None = None
     """Takes it back."""
-    move: tuple[str, str] | None = None
-    """The VM that a move back takes back, and its node."""
+    moves: tuple[tuple[str, str], ...] = ()
+    """The VMs that have to move back, each with its node."""
     standby: str | None = None
     """The node whose standby has to end."""
     why_not: str = ""
@@ -53,25 +64,112 @@ class PastAction:
 
     @property
     def command(self) -> str | None:
-        """The command line that takes back what `vmferry undo` does not, if there is one."""
-        if self.move is not None:
-            return shlex.join(("vmferry", "migrate", *self.move))
+        """Another command line than `vmferry undo` that takes it back, if there is one."""
+        if self.moves:
+            return " && ".join(shlex.join(("vmferry", "migrate", *each)) for each in self.moves)
         return None if self.standby is None else shlex.join(("vmferry", "unstandby", self.standby))
 
 
+@dataclass(frozen=True, slots=True)
+class _Done:
+    """A workflow that has changed something."""
+
+    intent: Intent
+    trips: tuple[Trip, ...]
+    end: Closed
+
+
 def past_actions(journal: Journal, cluster: Cluster) -> tuple[PastAction, ...]:
-    """The last things that vmferry has done on this cluster, the newest first."""
-    ended = list(_ended(journal, cluster))
-    undone = {intent.undoes for intent in ended}
-    done = [intent for intent in ended if intent.undoes is None and intent.at not in undone]
-    return tuple(_past(cluster, intent) for intent in done[:MOST])
+    """The last things that vmferry has done on this cluster, the newest first.
+
+    Moves that were confirmed together are one action. An action stays in the list until all of it
+    is undone: its commands, then the places of its VMs, then constraints that moves have removed.
+    """
+    found = (_done(*each) for each in journal.finished_entries(cluster))
+    ended = sorted(filter(None, found), key=lambda done: done.intent.at)
+    evacuations = [done for done in ended if done.intent.kind == evacuation.KIND]
+    actions: dict[float, list[_Done]] = defaultdict(list)
+    for done in ended:
+        if not any(_is_part_of(done.intent, each) for each in evacuations):
+            actions[done.intent.undoes or done.intent.queued_at or done.intent.at].append(done)
+    past = (_action(cluster, at, actions[at]) for at in sorted(actions, reverse=True))
+    return tuple(islice(filter(None, past), MOST))
 
 
-def _ended(journal: Journal, cluster: Cluster) -> Iterator[Intent]:
-    """The workflows that have changed something."""
-    for intent, changed in journal.finished_with_effect(cluster):
-        if changed:
-            yield intent
+def _done(intent: Intent, lines: Sequence[Entry]) -> _Done | None:
+    notes, end = [line for line in lines if isinstance(line, Note)], lines[-1]
+    sent = [note for note in notes if note.command and note.stage != Stage.PREPARING]
+    if not sent or not isinstance(end, Closed):
+        return None
+    if end.outcome == REJECTED and len(sent) == 1:
+        return None
+    if intent.kind == "move" and not end.outcome.startswith(_NOT_ARRIVED):
+        return _Done(intent, ((intent.vm, intent.source, intent.target),), end)
+    return _Done(intent, tuple(trip for note in notes for trip in note.trips), end)
+
+
+def _is_part_of(intent: Intent, emptying: _Done) -> bool:
+    during = emptying.intent.at <= intent.at <= emptying.end.at
+    return during and (intent.kind, intent.source) == ("move", emptying.intent.source)
+
+
+def _action(cluster: Cluster, at: float, workflows: Sequence[_Done]) -> PastAction | None:
+    """`workflows`: those of one action, and those that have undone it. `None` if all is undone."""
+    own = [done.intent for done in workflows if done.intent.undoes is None]
+    is_undone = len(own) < len(workflows)
+    if not own:
+        return None
+    if own[0].kind != "move" and not is_undone:
+        return _past(cluster, own[0])
+    what = describe(own[0])
+    if len(own) > 1:
+        targets = dict.fromkeys(each.target or "" for each in own)
+        what = f"moving {all_of(each.vm for each in own)} to {all_of(targets)}"
+    if moves := tuple(_ways_back(cluster, workflows)):
+        return PastAction(at, f"{what} (partly undone)" if is_undone else what, moves=moves)
+    if is_undone and (again := next(_constraints_back(cluster, workflows), None)):
+        return PastAction(at, f"{what} (partly undone)", replace(again, undoes=at))
+    why = "; ".join(_where(cluster, each.vm) for each in own)
+    return None if is_undone else PastAction(at, what, why_not=why)
+
+
+def _ways_back(cluster: Cluster, workflows: Sequence[_Done]) -> Iterator[tuple[str, str]]:
+    """The VMs that are still where these workflows have left them, with their nodes from before."""
+    trips = [trip for done in workflows for trip in done.trips]
+    homes = {vm: source for vm, source, _ in reversed(trips)}
+    for name, place in {vm: target for vm, _, target in trips}.items():
+        vm, home = cluster.vm(name), homes[name]
+        if vm is not None and home and place and home != place == vm.node:
+            yield name, home
+
+
+def _constraints_back(cluster: Cluster, workflows: Sequence[_Done]) -> Iterator[Change]:
+    """Changes that restore the bans and preferences that these moves have removed, each once. The
+    constraint that a move has kept is not one of them."""
+    kept = {done.intent.vm for done in workflows if done.intent.keep}
+    for number, done in enumerate(workflows):
+        later = [each.intent.steps for each in workflows[number:]]
+        for constraint in done.intent.removed:
+            is_own = constraint.vm in kept and constraint.kind is ConstraintKind.PREFER
+            again = None if is_own else plan_again(cluster, constraint)
+            if again is not None and again.steps not in later:
+                yield again
+
+
+def _where(cluster: Cluster, name: str) -> str:
+    vm = cluster.vm(name)
+    return f"{name} is on {vm.node} now" if vm and vm.node else f"{name} is not running now"
+
+
+def rest_of_undo(journal: Journal, cluster: Cluster, at: float | None) -> str | None:
+    """What is left to undo of the action of this time; `None` if nothing is."""
+    for each in past_actions(journal, cluster) if at is not None else ():
+        if each.at == at and each.moves:
+            ways = all_of(f"{vm} back to {node}" for vm, node in each.moves)
+            return f"Undo it once more to move {ways}."
+        if each.at == at and each.change is not None:
+            return f"Undo it once more to {each.change.steps[0].command.purpose} again."
+    return None
 
 
 def _past(cluster: Cluster, intent: Intent) -> PastAction:
@@ -79,12 +177,6 @@ def _past(cluster: Cluster, intent: Intent) -> PastAction:
     if intent.kind in tuple(ChangeKind):
         return _past_change(cluster, intent, past)
     match intent.kind:
-        case "move" if intent.source is not None:
-            vm = cluster.vm(intent.vm)
-            if vm is None or vm.node != intent.target:
-                where = f"on {vm.node} now" if vm is not None and vm.node else "not running now"
-                return replace(past, why_not=f"{intent.vm} is {where}")
-            return replace(past, move=(intent.vm, intent.source))
         case evacuation.KIND if intent.source is not None:
             node = cluster.node(intent.source)
             if node is None or not node.standby:
@@ -102,7 +194,8 @@ def _past(cluster: Cluster, intent: Intent) -> PastAction:
 def _past_change(cluster: Cluster, intent: Intent, past: PastAction) -> PastAction:
     kind = ChangeKind(intent.kind)
     opposite = _OPPOSITE.get(kind)
-    if not intent.undo or opposite is None:
+    left_s = None if intent.undo_until is None else intent.undo_until - cluster.taken_at
+    if not intent.undo or opposite is None or (left_s is not None and left_s <= 0):
         return replace(past, why_not=TEXTS[kind].no_undo or "vmferry cannot undo it")
     last, node = intent.undo[-1], intent.source or ""
     if is_reached(cluster, last.until, intent.vm, last.node or node):
@@ -113,4 +206,5 @@ def _past_change(cluster: Cluster, intent: Intent, past: PastAction) -> PastActi
         return replace(past, why_not=error.what)
     if isinstance(planned, str):
         return replace(past, why_not=planned)
-    return replace(past, change=replace(planned, steps=intent.undo, undoes=intent.at))
+    undo = replace(planned, steps=intent.undo, undoes=intent.at, lifetime_s=left_s)
+    return replace(past, change=undo)

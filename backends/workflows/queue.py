@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
@@ -87,7 +88,8 @@ class MoveQueue:
         self._change(replace(self._state, items=(*kept, *new)))
 
     def _items(self, moves: Sequence[Move]) -> tuple[QueueItem, ...]:
-        items = tuple(_item(require_vm(self._backend.cluster, move.vm), move) for move in moves)
+        cluster, now = self._backend.cluster, time.time()
+        items = tuple(_item(require_vm(cluster, move.vm), move, now) for move in moves)
         if len({item.vm for item in items}) < len(items):
             raise Refused("a VM cannot be moved to two nodes at once", fix="name it once")
         return items
@@ -206,7 +208,7 @@ class MoveQueue:
         return any(item.vm == vm for item in ahead)
 
     async def _move(self, plans: Sequence[Plan]) -> None:
-        entries = open_entries(self._backend, plans, self._journal)
+        entries = open_entries(self._backend, plans, self._journal, self._state.items)
         try:
             for entry in entries:
                 item, now = self._state.item(entry.intent.vm), self._backend.cluster.taken_at
@@ -333,5 +335,5 @@ class MoveQueue:
         self.states.publish(self._state)
 
 
-def _item(vm: VM, move: Move) -> QueueItem:
-    return QueueItem(move, vm.node, memory_bytes=vm.memory_bytes)
+def _item(vm: VM, move: Move, now: float) -> QueueItem:
+    return QueueItem(move, vm.node, memory_bytes=vm.memory_bytes, queued_at=now)

@@ -166,7 +166,8 @@ async def resume(backend: Backend, entry: JournalEntry, report: ProgressCallback
     """Finish one workflow and release its entry. Raises what the workflow itself raises."""
     kind, vm = entry.intent.kind, entry.intent.vm
     try:
-        if vm and backend.cluster.vm(vm) is None:
+        is_resource = kind in tuple(ChangeKind) and backend.cluster.resource(vm) is not None
+        if vm and backend.cluster.vm(vm) is None and not is_resource:
             entry.close("the VM is gone")
             report(Progress(vm, Stage.DONE, f"{vm} is no longer in the configuration"))
         elif kind not in _RESUMED_UNSENT and _nothing_happened(backend, entry):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Collection
+from collections.abc import Awaitable, Callable, Collection
 from contextlib import aclosing
 
 from backends.backend import Backend
@@ -16,15 +16,21 @@ SETTLED_WITHIN_S = 3600.0
 _UNDER_WAY = (VMState.STARTING, VMState.STOPPING, VMState.MIGRATING)
 
 
-async def settled(backend: Backend, resources: Collection[str]) -> None:
+async def settled(
+    backend: Backend,
+    resources: Collection[str],
+    meanwhile: Callable[[], Awaitable[None]] | None = None,
+) -> None:
     """Wait until the scheduler is done with these resources. Between a change and its consequences
     no operation is running, so the scheduler is also asked what it would still do.
 
-    Raises `WorkflowFailed` if this takes more than an hour.
+    `meanwhile` is called with each state. Raises `WorkflowFailed` if this takes more than an hour.
     """
     end = time.monotonic() + SETTLED_WITHIN_S
     async with aclosing(ticking(backend)) as states:
         async for cluster in states:
+            if meanwhile is not None:
+                await meanwhile()
             busy = _under_way(cluster, resources)
             if not busy and cluster.stale_pacemaker() is None:
                 busy = await _planned(backend, resources)
@@ -51,4 +57,5 @@ async def _planned(backend: Backend, resources: Collection[str]) -> list[str]:
         actions = await backend.simulate(())
     except VmferryError:
         return list(resources)
-    return [a.resource for a in actions if a.resource in resources and not a.is_blocked]
+    planned = (action.resource for action in actions if not action.is_blocked)
+    return [name for name in planned if name in resources or name.partition(":")[0] in resources]

@@ -7,6 +7,8 @@ from collections.abc import Collection, Sequence
 from contextlib import suppress
 from functools import partial
 
+from backends.analysis.deliberate_constraints import removed_by_move
+from backends.analysis.move_queue import QueueItem
 from backends.analysis.vm_operation_history import calls
 from backends.backend import Backend
 from backends.model import build_commands
@@ -32,7 +34,9 @@ from backends.workflows.shared_steps import (
 )
 
 
-def open_entries(backend: Backend, plans: Sequence[Plan], journal: Journal) -> list[JournalEntry]:
+def open_entries(
+    backend: Backend, plans: Sequence[Plan], journal: Journal, queue: Sequence[QueueItem] = ()
+) -> list[JournalEntry]:
     """Create a journal entry for each VM of these plans. Nothing is sent yet.
 
     Raises `Refused`, and `BadConfiguration` if the journal cannot be written.
@@ -45,6 +49,7 @@ def open_entries(backend: Backend, plans: Sequence[Plan], journal: Journal) -> l
     entries: list[JournalEntry] = []
     try:
         for vm, plan in moves:
+            item = next((each for each in queue if each.vm == vm.id), None)
             intent = Intent(
                 kind="move",
                 cluster=backend.cluster.name,
@@ -56,6 +61,9 @@ def open_entries(backend: Backend, plans: Sequence[Plan], journal: Journal) -> l
                 confirmed=plan.verdict.reboots,
                 calls=calls(vm),
                 keep=plan.keep,
+                removed=() if plan.keep else removed_by_move(vm, plan.node),
+                queued_at=item.queued_at if item else None,
+                undoes=item.move.undoes if item else None,
             )
             entries.append(journal.create_entry(intent, backend.cluster))
     except VmferryError:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Literal
 
+import click
 import msgspec
 import pytest
 
@@ -11,6 +12,8 @@ from backends.model import build_commands
 from cli.conftest import Vmferry
 from cli.scene import calm, end_of
 from cli.schema import ActionSchema, CommandSchema, ProgressLine, Strict
+from tui.cli.group import SECTIONS
+from tui.cli.group import vmferry as group
 from workflow_helpers import written
 
 STOPPED = (
@@ -93,6 +96,8 @@ def test_a_dry_run_shows_the_exact_commands_and_sends_none(vmferry: Vmferry) -> 
         (("maintenance", "web1"), "--set-parameter maintenance --parameter-value true"),
         (("maintenance", "alpha"), "crm_attribute --node alpha --name maintenance --update true"),
         (("maintenance", "cluster"), "crm_attribute --type crm_config --name maintenance-mode"),
+        (("prefer", "web1", "bravo", "--for", "1d"), "--node bravo --lifetime P1D"),
+        (("refresh", "fencing"), "crm_resource --refresh --resource fencing"),
         (("unmanage", "web1"), "--set-parameter is-managed --parameter-value false"),
     ],
 )
@@ -115,6 +120,9 @@ def test_each_command_does_what_it_shows(
         (("maintenance", "alpha", "--end", "--yes"), 4),
         (("--read-only", "stop", "web1", "--yes"), 4),
         (("stop", "web1"), 4),
+        (("stop", "shared-storage", "--yes"), 4),
+        (("prefer", "legacy-erp", "bravo", "--yes"), 4),
+        (("refresh", "nosuch", "--yes"), 2),
     ],
 )
 def test_what_is_refused_changes_nothing(
@@ -140,3 +148,36 @@ def test_a_plan_that_the_scheduler_would_not_carry_out_ends_with_a_line_that_say
     assert isinstance(first, ChangePlan) and isinstance(last, ChangeFailed)
     assert "would not start staging" in last.reason
     assert written(backend) == before
+
+
+def test_a_yes_to_a_ban_does_not_cover_a_reboot(vmferry: Vmferry) -> None:
+    backend = calm()
+    node = backend.world.guest("legacy-erp").host
+    ended = vmferry("ban", "legacy-erp", node, "--yes", on=backend)
+    assert (ended.code, written(backend)) == (4, [])
+    assert "--allow-reboot" in ended.err
+
+
+def test_undo_lifts_a_ban_and_then_moves_the_vm_back(vmferry: Vmferry) -> None:
+    world = calm().world
+
+    def on_the_same_cluster(*args: str):
+        backend = calm()
+        backend.world = world
+        ended = vmferry(*args, "--yes", "--json", on=backend)
+        assert ended.code == 0, ended.err
+        return ended
+
+    on_the_same_cluster("ban", "web1", "alpha")
+    assert "once more to move web1 back to alpha" in on_the_same_cluster("undo").err
+    plan, *_, end = lines(on_the_same_cluster("undo").out)
+    assert (plan.change, plan.stopped, end.node) == ("move back", [], "alpha")
+
+
+@pytest.mark.parametrize("name", SECTIONS["Commands that change the cluster"])
+def test_read_only_refuses_each_command_before_it_connects(vmferry: Vmferry, name: str) -> None:
+    command = group.get_command(click.Context(group), name)
+    names = ["x" for each in command.params if each.required]
+    extra = ["--powered-off"] if name == "confirm-fencing" else []
+    ended = vmferry("--read-only", name, *names, *extra, "--yes")
+    assert ended.code == 4 and "read-only" in ended.err

@@ -66,6 +66,8 @@ OPTIONS = {
     "unmanage": ("--json", "--yes", "--allow-reboot", "--dry-run"),
     "cleanup": ("--json", "--yes", "--allow-reboot", "--dry-run"),
     "ban": ("--json", "--yes", "--allow-reboot", "--dry-run", "--for", "--lift"),
+    "prefer": ("--json", "--yes", "--allow-reboot", "--dry-run", "--for", "--lift"),
+    "refresh": ("--json", "--yes", "--allow-reboot", "--dry-run"),
     "undo": ("--json", "--yes", "--allow-reboot", "--dry-run", "--list", "--number"),
     "confirm-fencing": ("--json", "--yes", "--allow-reboot", "--dry-run", "--powered-off"),
     "fenced": ("--json", "--yes", "--allow-reboot", "--dry-run", "--powered-off"),

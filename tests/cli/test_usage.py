@@ -46,8 +46,8 @@ COMMANDS = [
         "audit",
     ),
     *("migrate", "abort", "evacuate", "unstandby", "rolling-reboot", "fence-test", "clear"),
-    *("start", "stop", "restart", "maintenance", "manage", "unmanage", "cleanup", "ban"),
-    *("confirm-fencing", "undo"),
+    *("start", "stop", "restart", "maintenance", "manage", "unmanage", "cleanup", "refresh"),
+    *("ban", "prefer", "confirm-fencing", "undo"),
     *("demo", "completion"),
 ]
 NOT_YET = ["record", "replay"]

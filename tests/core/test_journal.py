@@ -332,11 +332,12 @@ def test_names_on_disk_stay() -> None:
     assert fields(Intent) == [
         *("kind", "cluster", "vm", "source", "target", "reboot", "at", "calls", "maintenance"),
         *("confirmed", "keep", "way", "evacuees", "commands"),
-        *("steps", "undo", "undoes", "fingerprint", "rolling_reboot"),
+        *("steps", "undo", "undoes", "undo_until", "removed", "queued_at"),
+        *("fingerprint", "rolling_reboot"),
     ]
     assert fields(Evacuee) == ["vm", "target", "reboot", "calls"]
     assert fields(Note) == [
-        *("at", "stage", "text", "command", "node", "places", "accepted", "blocked"),
+        *("at", "stage", "text", "command", "node", "places", "accepted", "blocked", "trips"),
     ]
     assert [field.name for field in dataclasses.fields(RollingReboot)] == [
         *("nodes", "mark", "command", "pauses", "restarted", "shut_down", "accepted"),
@@ -351,6 +352,7 @@ def test_names_on_disk_stay() -> None:
         *("move", "clear", "cure", "evacuate", "bring back"),
         *("abort", "guard", "recover", "cut"),
         *("start", "stop", "restart", "power off", "cleanup", "ban", "lift ban"),
+        *("refresh", "prefer", "lift preference"),
         *("maintenance", "end maintenance", "unmanage", "manage"),
         *("node maintenance", "end node maintenance"),
         *("cluster maintenance", "end cluster maintenance", "confirm fencing", "fence test"),

@@ -1,119 +1,196 @@
-"""Random changes, half of them by a colleague's commands, are undone without a trace."""
+"""Thirty random changes, half of them by a colleague's `crm_resource` and `virsh`, are undone."""
 
 from __future__ import annotations
 
+import asyncio
+import logging
 import os
 import random
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass, field
+from functools import partial
 
 import pytest
 
-from backends.analysis.plan_change import plan_change
+from backends.analysis.move_queue import confirmed
+from backends.analysis.plan_change import NODE_CHANGES, plan_change
+from backends.backend import Backend
 from backends.model.change import Change, ChangeKind
+from backends.model.cluster import VMState
+from backends.model.plan import Plan, VerdictKind
 from backends.workflows.change import make_change, predict_change
-from backends.workflows.past_actions import past_actions
-from engine.acting import move
+from backends.workflows.journal import Journal
+from backends.workflows.past_actions import PastAction, past_actions
+from backends.workflows.plan_moves_back import plan_moves_back
+from backends.workflows.queue import MoveQueue
+from engine.acting import to_and_fro
 from engine.aftermath import Aftermath, configuration
 from engine.conftest import Connect
+from engine.running_guests import ended, running_guests
 from engine.tally import Cause
 from lab import VMS, Lab
-from lab.pace import hurried
 from waiting import until
 from workflow_helpers import carry_out, found
 
-ROUNDS = int(os.environ.get("VMFERRY_CHANGE_ROUNDS", "2"))
-"""Of five changes each. Six rounds take ten minutes."""
+LOG = logging.getLogger(__name__)
+LOG.setLevel(logging.INFO)
+CHANGES = 30
+SEED = int(os.environ.get("VMFERRY_CHANGE_SEED", "0"))
 LIVE = [vm.name for vm in VMS if vm.live and not vm.group]
-OF_VMS = (
-    ChangeKind.STOP,
-    ChangeKind.POWER_OFF,
-    ChangeKind.MAINTENANCE,
-    ChangeKind.UNMANAGE,
-    ChangeKind.BAN,
-)
+OTHERS = [vm.name for vm in VMS if vm.name not in LIVE]
+"""The colleague pauses and stops these."""
+KINDS = [kind for kind in ChangeKind if "cluster" not in kind]
+"""Maintenance of the whole cluster would leave little else to do."""
+Undo = Callable[[], Awaitable[None]]
 
 
-def option(name: str, value: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    words = ("crm_attribute", "--type", "crm_config", "--name", name)
-    return (*words, "--update", value), (*words, "--delete")
+@dataclass
+class Operators:
+    """Each change returns what undoes it, or `None` if it is not possible now."""
 
+    lab: Lab
+    backend: Backend
+    journal: Journal
+    chance: random.Random
+    named: set[str] = field(default_factory=set)
+    """The guests that the last change was to stop."""
+    paused: set[str] = field(default_factory=set)
+    attributes: set[tuple[str, str]] = field(default_factory=set)
 
-def meta(vm: str, name: str, value: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    words = ("crm_resource", "--resource", vm, "--meta")
-    return (*words, "-p", name, "-v", value), (*words, "-d", name)
+    async def by_vmferry(self) -> Undo | None:
+        kind, node = self.chance.choice([*KINDS, None, None]), self.chance.choice(self.lab.nodes)
+        if kind is None:
+            if (plan := await self._live_move(self.chance.randint(1, 2))) is None:
+                return None
+            await carry_out(MoveQueue(self.backend, self.journal, confirmed(plan.verdict)).run)
+        else:
+            name = node if kind in NODE_CHANGES else self.chance.choice(LIVE)
+            lifetime_s = self.chance.choice([None, 7200])
+            change = plan_change(self.backend.cluster, kind, name, node, lifetime_s)
+            if isinstance(change, str) or not change.undo or not await self._make(change):
+                return None
+        done = past_actions(self.journal, self.backend.cluster)[0]
+        LOG.info("vmferry: %s", done.what)
+        return partial(self._undo, done.at)
 
+    async def _live_move(self, count: int) -> Plan | None:
+        vms, node = self.chance.sample(LIVE, count), self.chance.choice(self.lab.nodes)
+        plan = await self.backend.plan(vms, node)
+        return plan if plan.verdict.kind is VerdictKind.LIVE else None
 
-def of_a_colleague(chance: random.Random, lab: Lab) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """A command that restarts nothing, and the one that takes it back."""
-    vm = chance.choice(LIVE)
-    domain = next(each.domain_name for each in VMS if each.name == vm)
-    there = ("crm_resource", "--resource", vm)
-    return chance.choice(
-        [
-            option("batch-limit", "7"),
-            meta(vm, "migration-threshold", "5"),
-            meta(vm, "failure-timeout", "60s"),
-            ((*there, "--ban", "--node", unused(lab, vm)), (*there, "--clear")),
-            (("virsh", "suspend", domain), ("virsh", "resume", domain)),
-        ]
-    )
+    async def _make(self, change: Change) -> bool:
+        predicted = await predict_change(self.backend, change)
+        if predicted.objection is None:
+            self.named.update(predicted.stopped)
+            await carry_out(
+                make_change, self.backend, change, self.journal, confirmed=predicted.stopped
+            )
+        return predicted.objection is None
 
+    def _past(self, at: float) -> PastAction | None:
+        return next(
+            (x for x in past_actions(self.journal, self.backend.cluster) if x.at == at), None
+        )
 
-def unused(lab: Lab, vm: str) -> str:
-    return next(node for node in lab.nodes if node != lab.where(vm))
+    async def _undo(self, at: float) -> None:
+        past = self._past(at)
+        assert past is not None and not past.why_not, past
+        LOG.info("undo: %s", past.what)
+        while past is not None:
+            if past.change is not None:
+                assert await self._make(past.change), past
+            else:
+                back = await plan_moves_back(self.backend, past, None)
+                assert back.moves and not back.reboots, back
+                await carry_out(MoveQueue(self.backend, self.journal, back.moves).run)
+            past = self._past(at)
+
+    async def by_a_colleague(self) -> Undo | None:
+        return await self.chance.choice(
+            [self._meta, self._stop, self._move, self._pause, self._describe]
+        )()
+
+    async def _run(self, node: str, *words: str) -> None:
+        LOG.info("colleague: %s", " ".join(words))
+        await asyncio.to_thread(self.lab.run, node, *words)
+
+    async def _set(self, vm: str, name: str, value: str) -> Undo | None:
+        if (vm, name) in self.attributes:
+            return None
+        self.attributes.add((vm, name))
+        run = partial(self._run, "bravo", "crm_resource", "--resource", vm, "--meta")
+        await run("-p", name, "-v", value)
+        return partial(run, "-d", name)
+
+    async def _meta(self) -> Undo | None:
+        name = self.chance.choice(["migration-threshold", "failure-timeout", "priority"])
+        return await self._set(self.chance.choice(VMS).name, name, "60")
+
+    async def _stop(self) -> Undo | None:
+        vm = found(self.backend, self.chance.choice(OTHERS))
+        if vm.state is not VMState.RUNNING or not vm.managed:
+            return None
+        self.named.add(vm.id)
+        return await self._set(vm.id, "target-role", "Stopped")
+
+    async def _move(self) -> Undo | None:
+        plan = await self._live_move(1)
+        if plan is None or (vm := found(self.backend, *plan.vms)).constraints:
+            return None
+        LOG.info("colleague: crm_resource --move %s %s", vm.id, plan.node)
+        move = partial(asyncio.to_thread, to_and_fro, self.lab, plan.vms)
+        await move(plan.node)
+        return partial(move, vm.node)
+
+    async def _virsh(self, name: str, command: str, *words: str) -> None:
+        vm = found(self.backend, name)
+        await self._run(vm.node, "virsh", command, vm.domain, *words)
+
+    async def _pause(self) -> Undo | None:
+        vm = self.chance.choice(OTHERS)
+
+        async def toggle() -> None:
+            await self._virsh(vm, "resume" if vm in self.paused else "suspend")
+            self.paused ^= {vm}
+
+        if found(self.backend, vm).node is None:
+            return None
+        await toggle()
+        return toggle
+
+    async def _describe(self) -> Undo | None:
+        vm = self.chance.choice(LIVE)
+        if found(self.backend, vm).node is None:
+            return None
+        await self._virsh(vm, "desc", "--live", "under repair")
+        return partial(self._virsh, vm, "desc", "--live", "")
 
 
 @pytest.mark.variant
-@pytest.mark.parametrize("seed", range(ROUNDS))
 async def test_what_was_changed_is_undone_without_a_trace(
-    connect: Connect, aftermath: Aftermath, settled_lab: Lab, journal, seed: int
+    connect: Connect, aftermath: Aftermath, settled_lab: Lab, journal: Journal
 ) -> None:
-    lab, chance = settled_lab, random.Random(seed)
-    before, places = configuration(lab), lab.cluster.placement()
-    named: set[str] = set()
+    lab, guests, named = settled_lab, running_guests(settled_lab), set()
     async with connect() as backend:
+        operators = Operators(lab, backend, journal, random.Random(SEED))
 
-        async def make(change: Change) -> None:
-            predicted = await predict_change(backend, change)
-            named.update(predicted.stopped)
-            await carry_out(make_change, backend, change, journal, confirmed=predicted.stopped)
-
-        def run(node: str, command: tuple[str, ...]) -> None:
-            lab.run(node, *command)
-            lab.wait(lab.cluster.is_idle, 60, "rest")
-
-        undos = []
-        for number in range(5):
-            await until(lambda: not backend.cluster.stale, "all answer")
-            if number % 2:
-                does, undoes = of_a_colleague(chance, lab)
-                node = "bravo"
-                if does[0] == "virsh":
-                    node = next(
-                        n for n in lab.nodes if does[2] in lab.run(n, "virsh", "list", "--name")
-                    )
-                run(node, does)
-                undos.append((node, undoes))
-                continue
-            changes = [plan_change(backend.cluster, kind, vm) for kind in OF_VMS for vm in LIVE]
-            changes += [
-                plan_change(backend.cluster, ChangeKind.NODE_MAINTENANCE, node)
-                for node in lab.nodes
-            ]
-            change = chance.choice([each for each in changes if isinstance(each, Change)])
-            await make(change)
-            undos.append(change)
-        for each in reversed(undos):
+        async def checked_state() -> tuple[list[str], dict[str, str]]:
+            nonlocal guests
+            before, guests = guests, await asyncio.to_thread(running_guests, lab, operators.paused)
+            assert ended(before, guests) == operators.named
+            named.update(operators.named)
+            operators.named.clear()
             await backend.refresh()
-            if isinstance(each, tuple):
-                run(*each)
-                continue
-            undo = past_actions(journal, backend.cluster)[0].change
-            assert isinstance(undo, Change), past_actions(journal, backend.cluster)
-            await make(undo)
-        with hurried(lab):
-            for vm in LIVE:
-                if found(backend, vm).node != places[vm]:
-                    await move(backend, vm, places[vm], journal)
-    assert configuration(lab) == before
-    assert lab.cluster.placement() == places
+            await until(lambda: not backend.cluster.stale, "all answer")
+            return sorted(configuration(lab)), lab.cluster.placement()
+
+        done, state = [], await checked_state()
+        while len(done) < CHANGES:
+            change = operators.by_a_colleague if len(done) % 2 else operators.by_vmferry
+            if (undo := await change()) is not None:
+                done.append((undo, state))
+                state = await checked_state()
+        for undo, state in reversed(done):
+            await undo()
+            assert await checked_state() == state
     aftermath.check_harm(named, Cause.CONFIRMED)

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from app_operator import at_the_app
+from backends.analysis.move_queue import Move
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.cluster import VMState
 from backends.workflows.journal import Journal
+from tui.actions.change import CHANGES
+from widgets.what_is_selected import Selection
 from workflow_helpers import found, written
 
 
@@ -59,3 +62,37 @@ async def test_an_action_is_found_by_the_word_of_other_tools(
         await operator.press("colon")
         await operator.type("reboot")
         await operator.until_sees("Restart: web1")
+
+
+async def test_power_off_takes_another_word_than_a_shutdown(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async with at_the_app(backend, journal) as operator:
+        operator.controller.begin("power_off", Selection(vm="web1"))
+        await operator.until_sees("POWEROFF")
+        assert not operator.sees("STOP")
+
+
+async def test_one_undo_moves_back_all_that_were_moved_together(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async with at_the_app(backend, journal) as operator:
+        homes = {vm: found(backend, vm).node for vm in ("web1", "web2")}
+        operator.controller.queue.enqueue([Move(vm, "charlie") for vm in homes])
+        await operator.until(lambda: not operator.controller.runner.under_way, "they have moved")
+        await operator.press("u")
+        await operator.until_sees(f"web2 → {homes['web2']}  LIVE")
+        await operator.press("enter")
+        await operator.until(lambda: homes == {vm: found(backend, vm).node for vm in homes}, "back")
+
+
+async def test_read_only_offers_no_change(journal: Journal) -> None:
+    backend = SimulatedBackend(3, 12, speed=0, scenario="calm", read_only=True)
+    async with at_the_app(backend, journal) as operator:
+        chosen = Selection("alpha", vm="web1")
+        for name in ("undo", *(each.spec.name for each in CHANGES)):
+            action = operator.controller.actions[name]
+            assert not action.suits(backend.cluster, chosen)
+            assert "--read-only" in action.objection(chosen)
+            operator.controller.begin(name, chosen)
+            assert operator.app.screen is operator.main

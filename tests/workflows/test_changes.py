@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from backends.analysis.change_took_effect import is_reached
 from backends.analysis.plan_change import plan_change
+from backends.analysis.vm_operation_history import calls
 from backends.backend import Backend, CommandResult
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.operation_history import record_result
-from backends.model.change import Change, ChangeKind
+from backends.model.change import Change, ChangeKind, Outcome
 from backends.model.cluster import VMState
 from backends.model.errors import NotPermitted, Refused
 from backends.model.plan import ActionKind, Command
@@ -20,15 +22,17 @@ from workflow_helpers import at, carry_out, cut_short, failure_of, found, unfini
 from workflows.scene import boots, calm, rebooted, running_on
 
 
-def planned(backend: Backend, kind: ChangeKind, name: str = "") -> Change:
-    change = plan_change(backend.cluster, kind, name)
+def planned(backend: Backend, kind: ChangeKind, name: str = "", **how) -> Change:
+    change = plan_change(backend.cluster, kind, name, **how)
     assert isinstance(change, Change), change
     return change
 
 
-async def make(backend: Backend, kind: ChangeKind, name: str, journal: Journal) -> list[Progress]:
+async def make(
+    backend: Backend, kind: ChangeKind, name: str, journal: Journal, **how
+) -> list[Progress]:
     """As an operator does who confirms what is shown."""
-    change = planned(backend, kind, name)
+    change = planned(backend, kind, name, **how)
     predicted = await predict_change(backend, change)
     assert predicted.objection is None
     return await carry_out(make_change, backend, change, journal, confirmed=predicted.stopped)
@@ -145,7 +149,7 @@ async def test_a_vm_that_failed_to_start_is_started_after_a_cleanup(
 async def test_a_ban_moves_the_vm_away_live_and_is_lifted(journal: Journal) -> None:
     async with calm() as backend:
         before = boots(backend)
-        change = plan_change(backend.cluster, ChangeKind.BAN, "web1", lifetime="PT2H")
+        change = plan_change(backend.cluster, ChangeKind.BAN, "web1", lifetime_s=7200)
         assert isinstance(change, Change)
         await carry_out(make_change, backend, change, journal)
         assert found(backend, "web1").node != "alpha"
@@ -233,3 +237,40 @@ async def test_a_restart_that_may_not_go_on_names_the_command_that_is_left(
         error = await failure_of(make(backend, ChangeKind.RESTART, "web1", journal))
         assert "web1 is stopped" in error.what
         assert "crm_resource --resource web1 --meta --delete-parameter target-role" in error.fix
+
+
+async def test_a_refresh_replaces_the_whole_history_without_a_restart(journal: Journal) -> None:
+    async with calm() as backend:
+        before, history = boots(backend), calls(found(backend, "web1"))
+        assert not is_reached(backend.cluster, Outcome.PROBED, "web1", "alpha", history)
+        await make(backend, ChangeKind.REFRESH, "web1", journal)
+        assert set(history).isdisjoint(calls(found(backend, "web1")))
+        assert not found(backend, "web1").maintenance
+        assert rebooted(backend, before) == set()
+
+
+@pytest.mark.parametrize("name", ["shared-storage", "mail-service", "mail-ip", "fencing"])
+async def test_the_restart_of_a_resource_names_the_guests_that_need_it(
+    name: str, journal: Journal
+) -> None:
+    async with calm() as backend:
+        before = boots(backend)
+        predicted = await predict_change(backend, planned(backend, ChangeKind.RESTART, name))
+        assert len(predicted.stopped) == (name != "fencing")
+        await make(backend, ChangeKind.RESTART, name, journal)
+        assert rebooted(backend, before) == set(predicted.stopped)
+
+
+async def test_an_interrupted_restart_of_a_resource_is_finished(journal: Journal) -> None:
+    async with calm() as backend:
+        change = planned(backend, ChangeKind.RESTART, "fencing")
+        await cut_short(at(Stage.FOLLOWING), make_change, backend, change, journal)
+        [entry] = interrupted(backend, journal)
+        await carry_out(resume, backend, entry)
+        assert backend.cluster.resource("fencing").roles
+
+
+async def test_a_group_is_not_changed_over_the_value_of_a_member(journal: Journal) -> None:
+    async with calm() as backend:
+        await make(backend, ChangeKind.MAINTENANCE, "mail-ip", journal)
+        assert "mail-ip" in plan_change(backend.cluster, ChangeKind.MAINTENANCE, "mail-service")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from backends.analysis.move_queue import Move
 from backends.backend import Backend
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import VMState
@@ -11,13 +12,20 @@ from backends.workflows.change import make_change, predict_change
 from backends.workflows.journal import Journal
 from backends.workflows.migration import migrate
 from backends.workflows.past_actions import past_actions
+from backends.workflows.plan_moves_back import plan_moves_back
+from backends.workflows.queue import MoveQueue
 from workflow_helpers import carry_out, found
 from workflows.scene import boots, calm, rebooted
 from workflows.test_changes import make
 
 
 async def undo(backend: Backend, journal: Journal) -> None:
-    change = past_actions(journal, backend.cluster)[0].change
+    past = past_actions(journal, backend.cluster)[0]
+    if past.moves:
+        back = await plan_moves_back(backend, past, None)
+        await carry_out(MoveQueue(backend, journal, back.moves).run)
+        return
+    change = past.change
     assert isinstance(change, Change)
     predicted = await predict_change(backend, change)
     await carry_out(make_change, backend, change, journal, confirmed=predicted.stopped)
@@ -33,17 +41,47 @@ async def undo(backend: Backend, journal: Journal) -> None:
         (ChangeKind.NODE_MAINTENANCE, "alpha"),
         (ChangeKind.CLUSTER_MAINTENANCE, ""),
         (ChangeKind.BAN, "legacy-erp"),
+        (ChangeKind.PREFER, "web1"),
+        (ChangeKind.STOP, "shared-storage"),
     ],
 )
 async def test_the_values_from_before_are_restored(
     kind: ChangeKind, name: str, journal: Journal
 ) -> None:
     async with calm() as backend:
-        before = await backend.configuration()
+        before, homes = await backend.configuration(), places(backend)
         await make(backend, kind, name, journal)
         await undo(backend, journal)
         assert configured(await backend.configuration()) == configured(before)
+        if places(backend) != homes:
+            await undo(backend, journal)
+        assert places(backend) == homes
         assert past_actions(journal, backend.cluster) == ()
+
+
+def places(backend: Backend) -> dict[str, str | None]:
+    return {vm.id: vm.node for vm in backend.cluster.vms}
+
+
+async def test_vms_that_were_moved_together_move_back_together(journal: Journal) -> None:
+    async with calm() as backend:
+        before, homes = boots(backend), places(backend)
+        assert len({homes["web1"], homes["web2"], "charlie"}) == 3
+        moves = [Move("web1", "charlie"), Move("web2", "charlie")]
+        await carry_out(MoveQueue(backend, journal, moves).run)
+        [past] = past_actions(journal, backend.cluster)
+        assert past.what == "moving web1 and web2 to charlie"
+        await undo(backend, journal)
+        assert (places(backend), rebooted(backend, before)) == (homes, set())
+        assert past_actions(journal, backend.cluster) == ()
+
+
+async def test_actions_of_the_same_second_are_listed_in_their_order(journal: Journal) -> None:
+    async with calm() as backend:
+        names = [vm.id for vm in backend.cluster.vms if vm.managed][:6]
+        for name in names:
+            await make(backend, ChangeKind.UNMANAGE, name, journal)
+        assert [each.change.vm for each in past_actions(journal, backend.cluster)] == names[::-1]
 
 
 def configured(cib: bytes) -> bytes:
@@ -63,7 +101,7 @@ async def test_a_move_is_taken_back_by_another_one(journal: Journal) -> None:
         before = boots(backend)
         await carry_out(migrate, backend, await backend.plan(["web1"], "bravo"), journal)
         [past] = past_actions(journal, backend.cluster)
-        assert (past.move, past.command) == (("web1", "alpha"), "vmferry migrate web1 alpha")
+        assert (*past.moves, past.command) == (("web1", "alpha"), "vmferry migrate web1 alpha")
         assert rebooted(backend, before) == set()
 
 
@@ -77,3 +115,15 @@ async def test_what_somebody_else_has_taken_back_is_not_undone_again(journal: Jo
                 break
         [past] = past_actions(journal, backend.cluster)
         assert past.change is None and past.why_not
+
+
+async def test_a_ban_that_a_move_has_removed_is_set_again(journal: Journal) -> None:
+    async with calm() as backend:
+        await make(backend, ChangeKind.BAN, "web1", journal, node="charlie", lifetime_s=86400)
+        before = found(backend, "web1").constraints
+        await carry_out(migrate, backend, await backend.plan(["web1"], "bravo"), journal)
+        await undo(backend, journal)
+        await undo(backend, journal)
+        assert found(backend, "web1").constraints == before
+        await undo(backend, journal)
+        assert past_actions(journal, backend.cluster) == ()

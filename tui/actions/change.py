@@ -10,15 +10,17 @@ from collections.abc import Sequence
 from functools import partial
 from typing import NamedTuple
 
-from backends.analysis.change_texts import STOPPING, TEXTS
+from backends.analysis.change_texts import STOPPING, TEXTS, warning_of
 from backends.analysis.plan_change import plan_change
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
 from backends.model.errors import Unknown
 from backends.workflows.change import PredictedChange, make_change, predict_change
+from backends.workflows.past_actions import rest_of_undo
 from tui.action import ActionSpec, Scope
 from tui.actions.clear_constraints import WORD, predicted_lines
 from tui.dialogs.dialog_content import (
+    READ_ONLY,
     Answer,
     Confirmation,
     Line,
@@ -34,11 +36,10 @@ from tui.session.queue import QueueService
 from widgets.state_marks import Tone
 from widgets.what_is_selected import Selection
 
-STOP_WORD = "STOP"
-
-
-_LIFETIMES = (("for 2 hours", "PT2H"), ("for a day", "P1D"), ("until it is lifted", None))
-"""How long a ban may last, in words and as an ISO 8601 duration."""
+_WORDS = {ChangeKind.STOP: "STOP", ChangeKind.POWER_OFF: "POWEROFF"}
+_GRAVE = (*STOPPING, ChangeKind.CONFIRM_FENCING)
+_LIFETIMES = (("for 2 hours", 7200), ("for a day", 86400), ("until it is lifted", None))
+"""How long a ban or a preference may last, in words and in seconds."""
 
 
 def change_dialog(
@@ -54,23 +55,24 @@ def change_dialog(
     if predicted.objection is not None:
         return refused(predicted.objection)
     answer = Answer(texts.title.format(change.name), then)
-    stopped = bool(predicted.stopped) or change.kind is ChangeKind.CONFIRM_FENCING
+    stopped = bool(predicted.stopped) or change.kind in _GRAVE
     return Confirmation(
         lines=(
-            *_warning(change),
+            *_warning(cluster, change),
             *predicted_lines(
                 cluster,
                 predicted.actions,
                 "What the scheduler would do",
                 change.vm if change.kind is ChangeKind.POWER_OFF else None,
             ),
+            *map(warning, predicted.risks),
             *_undo(change),
             *commands_lines([step.command for step in change.steps]),
         ),
         enter=None if stopped else answer,
         typed=answer if stopped else None,
         words=_words(change),
-        purpose=_PURPOSES.get(change.kind, "stop and start the guest"),
+        purpose=_purpose(cluster, change),
         option=option,
         variants=len(_LIFETIMES),
         bad=stopped,
@@ -85,20 +87,25 @@ _PURPOSES = {
 }
 
 
+def _purpose(cluster: Cluster, change: Change) -> str:
+    if change.kind in STOPPING and cluster.vm(change.vm) is None:
+        return f"{change.kind} it, and what depends on it"
+    return _PURPOSES.get(change.kind, "stop and start the guest")
+
+
 def _words(change: Change) -> tuple[str, ...]:
     """The words that confirm it. A fencing takes the name, so that the right node is meant."""
     if change.kind is ChangeKind.CONFIRM_FENCING:
         return (change.name,)
-    word = STOP_WORD if change.kind in (ChangeKind.STOP, ChangeKind.POWER_OFF) else WORD
+    word = _WORDS.get(change.kind, WORD)
     return (change.name, word) if change.name else (word,)
 
 
-def _warning(change: Change) -> Sequence[Line]:
-    text = TEXTS[change.kind].warning.format(change.name)
+def _warning(cluster: Cluster, change: Change) -> Sequence[Line]:
+    text = warning_of(cluster, change)
     if not text:
         return ()
-    grave = change.kind in (*STOPPING, ChangeKind.CONFIRM_FENCING)
-    return (point(text, Tone.BAD, "✖") if grave else warning(text),)
+    return (point(text, Tone.BAD, "✖") if change.kind in _GRAVE else warning(text),)
 
 
 def _undo(change: Change) -> Sequence[Line]:
@@ -148,7 +155,7 @@ def _spec(
 _ROWS: tuple[tuple[str, Scope, Kinds, str, str, str | None], ...] = (
     (
         "power",
-        Scope.VM,
+        Scope.RESOURCE,
         (ChangeKind.STOP, ChangeKind.START),
         "Shut the guest down, or start it (halt, boot, disable, enable)",
         "P",
@@ -156,7 +163,7 @@ _ROWS: tuple[tuple[str, Scope, Kinds, str, str, str | None], ...] = (
     ),
     (
         "restart",
-        Scope.VM,
+        Scope.RESOURCE,
         (ChangeKind.RESTART,),
         "Shut the guest down, and start it again (reboot, reset)",
         "O",
@@ -174,7 +181,7 @@ _ROWS: tuple[tuple[str, Scope, Kinds, str, str, str | None], ...] = (
         "cleanup",
         Scope.RESOURCE,
         (ChangeKind.CLEANUP,),
-        "Pacemaker forgets the failures of the VM, and tries again (refresh, reprobe)",
+        "Pacemaker forgets the failures of the VM, and tries again (failcount)",
         "C",
         None,
     ),
@@ -183,6 +190,22 @@ _ROWS: tuple[tuple[str, Scope, Kinds, str, str, str | None], ...] = (
         Scope.VM,
         (ChangeKind.LIFT_BAN, ChangeKind.BAN),
         "Ban the VM from its node, so that Pacemaker moves it away now; or lift its ban",
+        "",
+        None,
+    ),
+    (
+        "prefer",
+        Scope.VM,
+        (ChangeKind.LIFT_PREFERENCE, ChangeKind.PREFER),
+        "Keep the VM on its node whenever it can run there, or end that (pin)",
+        "",
+        None,
+    ),
+    (
+        "reprobe",
+        Scope.RESOURCE,
+        (ChangeKind.REFRESH,),
+        "Pacemaker checks on all nodes whether it runs there (refresh, reprobe)",
         "",
         None,
     ),
@@ -251,25 +274,30 @@ class ChangeAction:
         self._about = offered.spec.about
         self._kinds = offered.kinds
 
+    def _meant(self, cluster: Cluster, chosen: Selection) -> Change | str:
+        if self._runner.read_only:
+            return READ_ONLY
+        return _meant(cluster, chosen, self._about, self._kinds)
+
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
-        return isinstance(_meant(cluster, chosen, self._about, self._kinds), Change)
+        return isinstance(self._meant(cluster, chosen), Change)
 
     def objection(self, chosen: Selection) -> str | None:
-        planned = _meant(self._runner.backend.cluster, chosen, self._about, self._kinds)
+        planned = self._meant(self._runner.backend.cluster, chosen)
         return planned if isinstance(planned, str) else self._queue.objection()
 
     def begin(self, chosen: Selection) -> None:
-        planned = _meant(self._runner.backend.cluster, chosen, self._about, self._kinds)
+        planned = self._meant(self._runner.backend.cluster, chosen)
         if isinstance(planned, str):
             self._runner.warn(planned)
             return
         kind, name = planned.kind, planned.name
 
         async def make(variant: int) -> Confirmation:
-            backend, limited = self._runner.backend, kind is ChangeKind.BAN
-            lifetime = _LIFETIMES[variant][1] if limited else None
+            backend, limited = self._runner.backend, kind in (ChangeKind.BAN, ChangeKind.PREFER)
+            lifetime_s = _LIFETIMES[variant][1] if limited else None
             change = self._queue.objection() or plan_change(
-                backend.cluster, kind, name, lifetime=lifetime
+                backend.cluster, kind, name, lifetime_s=lifetime_s
             )
             if isinstance(change, str):
                 return refused(change)
@@ -291,6 +319,10 @@ def carry_out_change(runner: ActionRunner, change: Change, confirmed: tuple[str,
     vms = tuple(dict.fromkeys((change.vm, *confirmed) if change.vm else confirmed))
     title = TEXTS[change.kind].title.format(change.name)
     action = RunningAction(vms, doing, f"{title}: not done", whole_node=not change.vm)
-    runner.carry_out(
-        action, partial(make_change, runner.backend, change, runner.journal, confirmed=confirmed)
-    )
+
+    def tell_the_rest() -> None:
+        if rest := rest_of_undo(runner.journal, runner.backend.cluster, change.undoes):
+            runner.warn(rest, "Partly undone")
+
+    workflow = partial(make_change, runner.backend, change, runner.journal, confirmed=confirmed)
+    runner.carry_out(action, workflow, tell_the_rest)

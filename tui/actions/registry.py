@@ -55,7 +55,7 @@ ACTIONS = (
     Registration(CONSOLE, lambda g: ConsoleAction(g.runner)),
     Registration(WHY, lambda g: ExplainAction(g.runner, g.session_history, g.health_monitor)),
     *(Registration(each.spec, partial(change_action, each)) for each in CHANGES),
-    Registration(UNDO, lambda g: UndoAction(g.runner, g.queue, g.moving)),
+    Registration(UNDO, lambda g: UndoAction(g.runner, g.queue, g.doctor)),
 )  # fmt: skip
 
 SPECS = {spec.name: spec for spec, _ in ACTIONS}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -10,11 +10,24 @@ from backends.model.cluster import Cluster
 from backends.model.quantities import moment_text
 from backends.workflows.change import predict_change
 from backends.workflows.past_actions import PastAction, past_actions
+from backends.workflows.plan_moves_back import MovesBack, plan_moves_back
 from tui.action import ActionSpec, Scope
 from tui.actions.change import carry_out_change, change_dialog
-from tui.actions.move import MoveAction
-from tui.dialogs.dialog_content import Answer, Confirmation, Line, plain, point
+from tui.actions.move import WORD
+from tui.dialogs.dialog_content import (
+    MEANINGS,
+    READ_ONLY,
+    Answer,
+    Confirmation,
+    Line,
+    commands_lines,
+    heading,
+    plain,
+    point,
+    warning,
+)
 from tui.session.action_runner import ActionRunner
+from tui.session.doctor import DoctorService
 from tui.session.queue import QueueService
 from widgets.state_marks import Tone
 from widgets.what_is_selected import Selection
@@ -34,19 +47,22 @@ _NOTHING = "vmferry has done nothing on this cluster that can be undone."
 class UndoAction:
     """`o` in its dialog goes back further."""
 
-    def __init__(self, runner: ActionRunner, queue: QueueService, moving: MoveAction) -> None:
+    def __init__(self, runner: ActionRunner, queue: QueueService, doctor: DoctorService) -> None:
         self._runner = runner
         self._queue = queue
-        self._moving = moving
+        self._doctor = doctor
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
-        return True
+        return not self._runner.read_only
 
     def objection(self, chosen: Selection) -> str | None:
-        return self._queue.objection()
+        return READ_ONLY if self._runner.read_only else self._queue.objection()
 
     def begin(self, chosen: Selection) -> None:
-        self._runner.propose("Undo", self._make)
+        if reason := self.objection(chosen):
+            self._runner.warn(reason)
+        else:
+            self._runner.propose("Undo", self._make)
 
     async def _make(self, variant: int) -> Confirmation:
         cluster = self._runner.backend.cluster
@@ -54,29 +70,45 @@ class UndoAction:
         if not past:
             return Confirmation((plain(_NOTHING),))
         number = variant % len(past)
-        each = past[number]
         lines = tuple(_listed(cluster, past, number))
         further = "an earlier one" if len(past) > 1 else None
-        if each.change is None:
-            text = each.why_not or f"To undo this, run: {each.command}"
-            answer = self._instead(each)
-            shown = (*lines, plain(""), plain(text))
-            return Confirmation(shown, enter=answer, option=further, variants=len(past))
-        change = each.change
-        predicted = await predict_change(self._runner.backend, change)
-        then = partial(carry_out_change, self._runner, change, predicted.stopped)
-        dialog = change_dialog(cluster, change, predicted, then)
+        dialog = await self._dialog(past[number])
         return replace(
             dialog, lines=(*lines, plain(""), *dialog.lines), option=further, variants=len(past)
         )
 
-    def _instead(self, each: PastAction) -> Answer | None:
-        """Opens the dialog of the move that takes a move back."""
-        if each.move is None:
-            return None
-        vm, node = each.move
-        back: Callable[[], None] = partial(self._moving.dropped, (vm,), node)
-        return Answer(f"Move {vm} back", back)
+    async def _dialog(self, past: PastAction) -> Confirmation:
+        backend = self._runner.backend
+        if past.moves:
+            back = await plan_moves_back(backend, past, self._doctor.report)
+            return _moves_dialog(
+                back, Answer("Move back", partial(self._queue.enqueue, back.moves))
+            )
+        if past.change is None:
+            return Confirmation((plain(past.why_not or f"To undo this, run: {past.command}"),))
+        predicted = await predict_change(backend, past.change)
+        then = partial(carry_out_change, self._runner, past.change, predicted.stopped)
+        return change_dialog(backend.cluster, past.change, predicted, then)
+
+
+def _moves_dialog(back: MovesBack, answer: Answer) -> Confirmation:
+    lines = [heading("What the scheduler predicts")]
+    for plan in back.plans:
+        glyph, tone, _ = MEANINGS[plan.verdict.kind]
+        lines.append(
+            point(f"{', '.join(plan.vms)} → {plan.node}  {plan.verdict.title}", tone, glyph)
+        )
+        lines += [point(reason, tone) for reason in plan.verdict.reasons]
+    if risks := dict.fromkeys(text for plan in back.plans for text in plan.warnings):
+        lines += [heading("Risks"), *map(warning, risks)]
+    return Confirmation(
+        (*lines, *commands_lines(back.commands)),
+        enter=answer if back.moves and not back.reboots else None,
+        typed=answer if back.reboots else None,
+        words=(WORD,),
+        bad=bool(back.reboots) or not back.moves,
+        version=back.plans[0].verdict.version,
+    )
 
 
 def _listed(cluster: Cluster, past: Sequence[PastAction], chosen: int) -> Iterator[Line]:

@@ -7,7 +7,7 @@ from functools import partial
 
 import click
 
-from backends.analysis.change_texts import STOPPING, TEXTS
+from backends.analysis.change_texts import STOPPING, TEXTS, warning_of
 from backends.analysis.plan_change import plan_change
 from backends.analysis.shutdown_limits_text import limits_of
 from backends.backend import Backend
@@ -37,8 +37,8 @@ from tui.cli.run_workflow import (
 Choose = Callable[[Cluster], Change | str]
 """Returns the change, or why it is not possible now. Raises `Unknown`."""
 takes_consent = takes_change_options(
-    yes="Do not ask. Refused if it would stop other guests.",
-    allow_reboot="With --yes: accept that other guests will be stopped.",
+    yes="Do not ask. Refused if it would stop a guest that you did not ask to stop.",
+    allow_reboot="With --yes: accept that such guests will be stopped.",
 )
 
 
@@ -69,17 +69,27 @@ async def _run(
         journal = Journal.default()
         choose(backend.cluster)  # a misspelt name is an error before anything else is done
         await finish_interrupted(backend, journal, printer, yes=given.yes, dry_run=given.dry_run)
-        change = choose(backend.cluster)
-        if isinstance(change, str):
-            raise Refused(change, fix="nothing was changed")
-        predicted = await predict_change(backend, change)
-        _show(backend.cluster, change, predicted, err=given.err)
-        printer.print_json("plan", _document(change, predicted))
-        if given.dry_run:
-            _require_effect(predicted)
-            return
-        workflow = partial(_confirm_and_change, backend, change, predicted, journal, given)
-        await run_workflow(printer, _subject(backend, change), workflow, _left_behind)
+        await show_and_change(backend, printer, journal, choose(backend.cluster), given)
+
+
+async def show_and_change(
+    backend: Backend,
+    printer: ProgressPrinter,
+    journal: Journal,
+    change: Change | str,
+    given: ChangeOptions,
+) -> None:
+    """Raises `Refused` if `change` is the reason why there is none."""
+    if isinstance(change, str):
+        raise Refused(change, fix="nothing was changed")
+    predicted = await predict_change(backend, change)
+    _show(backend.cluster, change, predicted, err=given.err)
+    printer.print_json("plan", _document(change, predicted))
+    if given.dry_run:
+        _require_effect(predicted)
+        return
+    workflow = partial(_confirm_and_change, backend, change, predicted, journal, given)
+    await run_workflow(printer, _subject(backend, change), workflow, left_behind)
 
 
 def _require_effect(predicted: PredictedChange) -> None:
@@ -103,8 +113,9 @@ async def _confirm_and_change(
 
 async def _confirm(change: Change, predicted: PredictedChange, given: ChangeOptions) -> None:
     """Who types `vmferry restart web1 --yes` has accepted that the guest of web1 is stopped, but
-    not that others are."""
-    stopped = predicted.others(change) if given.yes else predicted.stopped
+    not that others are. Who types `ban` or `undo` has accepted no stop."""
+    is_named = given.yes and change.kind in STOPPING and change.undoes is None
+    stopped = predicted.others(change) if is_named else predicted.stopped
     question = f"{TEXTS[change.kind].title.format(change.name)}?"
     if change.kind is ChangeKind.CONFIRM_FENCING and not given.yes:
         stopped, accepted = (change.name,), "that it has no power"
@@ -116,9 +127,9 @@ async def _confirm(change: Change, predicted: PredictedChange, given: ChangeOpti
 def _show(cluster: Cluster, change: Change, predicted: PredictedChange, *, err: bool) -> None:
     texts = TEXTS[change.kind]
     say(texts.title.format(change.name), Tone.STRONG, err=err)
-    if texts.warning:
+    if warning := warning_of(cluster, change):
         tone = Tone.BAD if change.kind in STOPPING else Tone.WARNING
-        say(f"  {texts.warning.format(change.name)}", tone, err=err)
+        say(f"  {warning}", tone, err=err)
     for action in predicted.actions:
         stops = action.resource in predicted.stopped
         say(f"  Pacemaker will {action}", Tone.BAD if stops else None, err=err)
@@ -127,8 +138,8 @@ def _show(cluster: Cluster, change: Change, predicted: PredictedChange, *, err: 
     shut_down = predicted.stopped
     if change.kind is ChangeKind.POWER_OFF:
         shut_down = predicted.others(change)
-    for limit in limits_of(cluster, shut_down):
-        say(f"  warning: {limit}", Tone.WARNING, err=err)
+    for risk in (*limits_of(cluster, shut_down), *predicted.risks):
+        say(f"  warning: {risk}", Tone.WARNING, err=err)
     for step in change.steps:
         where = f"  (on {step.command.node})" if step.command.node else ""
         say(f"  $ {step.command}{where}", Tone.QUIET, err=err)
@@ -154,6 +165,8 @@ def _subject(backend: Backend, change: Change) -> Subject:
         return {"state": node.state.value if node else None, "node": change.node or None}
 
     def words() -> str:
+        if backend.cluster.resource(change.vm) is not None:
+            return f"`vmferry resources` shows the state of {change.vm}"
         if change.vm:
             return state_words(backend, change.vm)
         if change.name:
@@ -164,7 +177,8 @@ def _subject(backend: Backend, change: Change) -> Subject:
     return Subject({"vm": change.vm or None}, state, words)
 
 
-def _left_behind(last: Progress | None) -> str:
+def left_behind(last: Progress | None) -> str:
+    """The message for an operator who has interrupted a change."""
     if last is None:
         return "interrupted: nothing was changed"
     return (

@@ -48,13 +48,12 @@ def parse_time(text: str, now: float, zone: tzinfo | None = None) -> float:
     return found
 
 
-def iso_duration(text: str) -> str:
-    """Convert a duration such as `90m`, `2h` or `1d` to the form of Pacemaker's commands. Raises
-    `BadConfiguration`."""
+def duration_s(text: str) -> int:
+    """Convert a duration such as `90m`, `2h` or `1d` to seconds. Raises `BadConfiguration`."""
     found = _DURATION.fullmatch(text.strip().lower())
     if found is None or int(found[1]) == 0:
         raise BadConfiguration(f"{text!r} is not a duration", fix="write it like 90m, 2h or 1d")
-    return f"P{found[1]}D" if found[2] == "d" else f"PT{found[1]}{found[2].upper()}"
+    return int(found[1]) * int(_SECONDS[found[2]])
 
 
 def _as_typed(text: str) -> str:

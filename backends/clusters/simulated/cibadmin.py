@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import datetime
 from xml.etree.ElementTree import Element
 
 from backends.clusters.simulated.state import Guest, Location, State
@@ -86,14 +87,18 @@ def _set(guest: Guest, name: str, options: Element) -> list[Guest]:
 
 def _preferences(state: State, constraints: Element) -> list[Guest] | None:
     """Add constraints. One with the id of an existing one replaces it."""
-    wanted = [
-        Location(
-            each.get("id", ""), each.get("rsc", ""), each.get("node", ""), ConstraintKind.PREFER
-        )
-        for each in constraints
-    ]
+    wanted = list(map(_location, constraints))
     if any(each.vm not in state.guests for each in wanted):
         return None
     ids = {each.id for each in wanted}
     state.constraints = [each for each in state.constraints if each.id not in ids] + wanted
     return [state.guests[each.vm] for each in wanted]
+
+
+def _location(element: Element) -> Location:
+    """With a lifetime, its score, node and end are in a rule."""
+    said = {key: value for each in element.iter() for key, value in each.items()}
+    kind = ConstraintKind.BAN if said.get("score") == "-INFINITY" else ConstraintKind.PREFER
+    node, end = said.get("node") or said.get("value", ""), said.get("end")
+    at = None if end is None else datetime.fromisoformat(end).timestamp()
+    return Location(element.get("id", ""), said.get("rsc", ""), node, kind, at, end)

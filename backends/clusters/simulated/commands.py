@@ -101,10 +101,12 @@ def _crm_resource(state: State, words: list[str], _node: str | None) -> CommandR
 
 
 def _other_resource(state: State, options: dict[str, str]) -> CommandResult:
-    """What can be done to a resource that runs no VM: set or remove a meta attribute."""
+    """What can be done to a resource that runs no VM: probe it, set or remove a meta attribute."""
     name = options["resource"]
     if not any(each.id == name for each in other_resources.resources(state)):
         return _no(NO_SUCH, f"Resource '{name}' not found")
+    if options.keys() & {"refresh", "cleanup"}:
+        return CommandResult(OK)  # it never fails, and is where it is believed to be
     set_, deleted = options.get("set-parameter"), options.get("delete-parameter")
     if "meta" not in options or (set_ or deleted) is None:
         return _no(USAGE, f"crm_resource: only the meta attributes of {name} can be changed here")

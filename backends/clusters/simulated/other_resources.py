@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 from backends.clusters.simulated.state import Guest, State
 from backends.model.other_resources import Resource, ResourceKind
+from backends.model.plan import Action, ActionKind
 
 FENCING = "fencing"
 _SERVICE = "ocf:heartbeat:IPaddr2"
@@ -50,6 +51,7 @@ def _collective(state: State, name: str, kind: ResourceKind) -> Resource:
         maintenance=_is_on(maintenance),
         own_maintenance=maintenance,
         own_managed=managed,
+        own_target_role=meta.get("target-role"),
     )
 
 
@@ -59,6 +61,10 @@ def _primitive(
     meta, above = state.meta.get(name, {}), state.meta.get(parent or "", {})
     maintenance = _is_on(meta.get("maintenance", above.get("maintenance")))
     unmanaged = (meta.get("is-managed", above.get("is-managed")) or "").casefold() in _FALSE
+    if _is_disabled(state, name, parent):  # it stops after the VMs that need it
+        users = (g for g in state.guests.values() if parent and parent in (g.group, *g.needs))
+        used = {guest.host for guest in users}
+        nodes = [node for node in nodes if node in used]
     return Resource(
         name,
         agent=agent,
@@ -68,7 +74,32 @@ def _primitive(
         maintenance=maintenance,
         own_maintenance=meta.get("maintenance"),
         own_managed=meta.get("is-managed"),
+        own_target_role=meta.get("target-role"),
     )
+
+
+def _is_disabled(state: State, *names: str | None) -> bool:
+    return any(state.meta.get(name or "", {}).get("target-role") == "Stopped" for name in names)
+
+
+def has_to_stop(state: State, guest: Guest) -> bool:
+    """Whether the target role of the VM, or of something that it needs, keeps it stopped."""
+    if guest.target_role == "Stopped":
+        return True
+    return bool(state.meta) and _is_disabled(state, guest.group, *guest.companions, *guest.needs)
+
+
+def starts_and_stops(before: State, after: State) -> Iterator[Action]:
+    """What new target roles do to the fence device and the clones. Groups follow their VMs."""
+    if before.meta == after.meta or after.maintenance:
+        return
+    for old, new in zip(resources(before), resources(after), strict=True):
+        if new.agent == _SERVICE:
+            continue
+        if _is_disabled(after, new.id, new.parent):
+            yield from (Action(ActionKind.STOP, new.id, node) for node, _ in old.roles)
+        elif not old.roles:
+            yield from (Action(ActionKind.START, new.id, None, node) for node, _ in new.roles)
 
 
 def _is_on(value: str | None) -> bool:

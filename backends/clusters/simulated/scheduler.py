@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from backends.clusters.simulated.other_resources import has_to_stop
 from backends.clusters.simulated.state import Guest, Location, Stage, State
 from backends.model.cluster import ConstraintKind
 from backends.model.plan import Action, ActionKind
@@ -104,7 +105,7 @@ def place(state: State, wishes: Placement) -> dict[str, str | None]:
             continue
         here = wishes.places[guest.id]
         at_ease = guest.id not in scores and guest.id not in leaders and not guest.cannot_start_on
-        if not (at_ease and here in able and guest.target_role != "Stopped"):
+        if not (at_ease and here in able and not has_to_stop(state, guest)):
             targets[guest.id] = _best(state, guest, here, able, scores, targets, crowd)
     for guest in anchored:
         here = wishes.places[guest.id]
@@ -154,7 +155,7 @@ def scores(state: State) -> dict[str, dict[str, int]]:
     own = _scores(state, now.constraints)
     found: dict[str, dict[str, int]] = {}
     for guest in state.guests.values():
-        stopped = guest.target_role == "Stopped"
+        stopped = has_to_stop(state, guest)
         found[guest.id] = {
             host.name: -INFINITY
             if stopped or host.name in guest.cannot_start_on
@@ -203,7 +204,7 @@ def _best(
     targets: Mapping[str, str | None],
     crowd: _Crowd,
 ) -> str | None:
-    if guest.target_role == "Stopped" or any(targets.get(vm) is None for vm in guest.after):
+    if has_to_stop(state, guest) or any(targets.get(vm) is None for vm in guest.after):
         crowd.move(guest, here, None)
         return None
     own = scores.get(guest.id, {})

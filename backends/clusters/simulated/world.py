@@ -5,7 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
 from backends.backend import CommandResult
-from backends.clusters.simulated import commands, cpu_load, node_faults, operations, scheduler
+from backends.clusters.simulated import (
+    commands,
+    cpu_load,
+    node_faults,
+    operations,
+    other_resources,
+    scheduler,
+)
 from backends.clusters.simulated.inventory import generate
 from backends.clusters.simulated.scheduler import Placement
 from backends.clusters.simulated.snapshot import SnapshotBuilder
@@ -153,7 +160,8 @@ class World:
             commands.execute(state, argv)
             operations.end_probes(state)
         now = scheduler.present(state)
-        return (*scheduler.under_way(state, now), *scheduler.decide(state, now))
+        others = other_resources.starts_and_stops(self.state, state)
+        return (*scheduler.under_way(state, now), *scheduler.decide(state, now), *others)
 
     def simulate_failure(
         self, argvs: Iterable[Sequence[str]], failed: FailedOperation

@@ -11,7 +11,7 @@ from tui.cli.command_context import Session
 from tui.cli.completion import names_of
 from tui.cli.options import Command
 from tui.cli.run_change import run_change, takes_consent
-from tui.cli.time_argument import iso_duration
+from tui.cli.time_argument import duration_s
 
 
 @click.command(
@@ -35,7 +35,7 @@ def ban(
     Shows where it would go, and asks first. Without --for, the ban holds until --lift removes it.
     """
     kind = ChangeKind.LIFT_BAN if lift else ChangeKind.BAN
-    limit = iso_duration(lifetime) if lifetime is not None else None
+    limit = duration_s(lifetime) if lifetime is not None else None
     return run_change(
         session, given, "ban", lambda cluster: plan_change(cluster, kind, vm, node, limit)
     )

@@ -11,7 +11,8 @@ restart = vm_command(
     "Reboot a VM: shut it down and start it again.",
     """Shut VM down, and start it again. This reboots its guest.
 
-    Shows which other guests would be stopped because they depend on it, and asks first.
+    Shows which other guests would be stopped because they depend on it, and asks first. VM may
+    also be another resource, a group or a clone.
     """,
     {"vmferry restart web1 --dry-run": "Show which other VMs would be stopped"},
 )

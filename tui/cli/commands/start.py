@@ -9,7 +9,7 @@ start = vm_command(
     "start",
     ChangeKind.START,
     "Start a VM that was shut down.",
-    """Start VM, and wait until it runs.
+    """Start VM or another resource, and wait until it runs.
 
     Removes the target role that keeps it stopped. Shows what else Pacemaker would do, and asks
     first.

@@ -27,7 +27,8 @@ from tui.cli.run_change import run_change, takes_consent
 def stop(session: Session, given: ChangeOptions, vm: str, power_off: bool) -> int:
     """Shut VM down, and keep it stopped until `vmferry start`.
 
-    Shows which other guests would be stopped because they depend on it, and asks first.
+    Shows which other guests would be stopped because they depend on it, and asks first. VM may
+    also be another resource, a group or a clone.
     """
     kind = ChangeKind.POWER_OFF if power_off else ChangeKind.STOP
     return run_change(session, given, "stop", lambda cluster: plan_change(cluster, kind, vm))

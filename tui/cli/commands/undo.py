@@ -2,20 +2,29 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import click
 
 from backends.backend import Backend
-from backends.model.change import Change
-from backends.model.cluster import Cluster
+from backends.model.errors import Refused, VmferryError, WorkflowFailed
+from backends.model.joined_names import all_of
 from backends.model.quantities import moment_text
 from backends.workflows.journal import Journal
-from backends.workflows.past_actions import MOST, PastAction, past_actions
+from backends.workflows.past_actions import MOST, PastAction, past_actions, rest_of_undo
+from backends.workflows.plan_moves_back import MovesBack, plan_moves_back
+from backends.workflows.queue import MoveQueue
+from backends.workflows.shared_steps import ProgressCallback
 from tui.cli.change_options import ChangeOptions
 from tui.cli.command_context import Session, run
-from tui.cli.json_cluster_and_plan import SCHEMA, command_document
+from tui.cli.commands.preview import no_report_warning, report_or_error, show_plan
+from tui.cli.finish_interrupted import finish_interrupted
+from tui.cli.json_cluster_and_plan import SCHEMA, action_document, command_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, emit, say
-from tui.cli.run_change import run_change, takes_consent
+from tui.cli.print_progress import ProgressPrinter
+from tui.cli.run_change import left_behind, show_and_change, takes_consent
+from tui.cli.run_workflow import Subject, run_workflow, state_words, vm_subject
 
 _NONE = "you have changed nothing on this cluster with vmferry yet"
 
@@ -43,22 +52,83 @@ def undo(session: Session, given: ChangeOptions, only_list: bool, number: int) -
     """Undo the last thing that you did to this cluster with vmferry.
 
     Restores the values that were there before. Shows what Pacemaker would do, and asks first.
-    For a move, --list shows the command to run. It also says what cannot be undone, and why.
+    VMs that were moved together move back together. --list says what cannot be undone, and why.
     """
     if only_list:
         return run(_list(session.connect(session.prepare()), as_json=given.as_json))
+    return run(_undo(*given.connect(session, "undo"), number, given))
 
-    def choose(cluster: Cluster) -> Change | str:
-        past = past_actions(Journal.default(), cluster)
+
+async def _undo(
+    backend: Backend, printer: ProgressPrinter, number: int, given: ChangeOptions
+) -> int:
+    async with backend:
+        journal = Journal.default()
+        await finish_interrupted(backend, journal, printer, yes=given.yes, dry_run=given.dry_run)
+        past = past_actions(journal, backend.cluster)
         if len(past) < number:
             why = f"there is no action {number} to undo: see `vmferry undo --list`"
-            return why if past else _NONE
+            raise Refused(why if past else _NONE, fix="nothing was changed")
         chosen = past[number - 1]
+        why = f"{chosen.what} cannot be undone: {chosen.why_not}"
         if chosen.command is not None:
-            return f"to undo {chosen.what}, run `{chosen.command}`"
-        return chosen.change or f"{chosen.what} cannot be undone: {chosen.why_not}"
+            why = f"to undo {chosen.what}, run `{chosen.command}`"
+        if chosen.moves:
+            await _move_back(backend, printer, journal, chosen, given)
+        else:
+            await show_and_change(backend, printer, journal, chosen.change or why, given)
+        if not given.dry_run and (rest := rest_of_undo(journal, backend.cluster, chosen.at)):
+            say(rest, Tone.WARNING, err=True)
+    return 0
 
-    return run_change(session, given, "undo", choose)
+
+async def _move_back(
+    backend: Backend,
+    printer: ProgressPrinter,
+    journal: Journal,
+    past: PastAction,
+    given: ChangeOptions,
+) -> None:
+    found = await report_or_error(backend)
+    back = await plan_moves_back(backend, past, None if isinstance(found, VmferryError) else found)
+    say(f"Undo {past.what}", Tone.STRONG, err=given.err)
+    if isinstance(found, VmferryError):
+        say(f"  warning: {no_report_warning(found)}", Tone.WARNING, err=given.err)
+    for plan in back.plans:
+        show_plan(replace(plan, steps=(), commands=()), err=given.err)
+    for command in back.commands:
+        say(f"  $ {command}", Tone.QUIET, err=given.err)
+    vms = [move.vm for move in back.moves]
+    if not vms:
+        raise Refused("no VM can move back now", fix="nothing was changed")
+    printer.print_json("plan", _plan_document(back))
+
+    async def workflow(report: ProgressCallback) -> None:
+        await given.consent((back.reboots or vms)[0], back.reboots, f"Move {all_of(vms)} back?")
+        await MoveQueue(backend, journal, back.moves).run(report)
+        if left := [vm for vm, _ in past.moves if vm not in vms]:
+            raise WorkflowFailed(f"{all_of(left)} could not move back", fix="the plan says why")
+
+    several = Subject(
+        {"vm": None},
+        lambda: {"state": None, "node": None},
+        lambda: "; ".join(state_words(backend, vm) for vm in vms),
+    )
+    if not given.dry_run:
+        subject = several if len(vms) > 1 else vm_subject(backend, vms[0])
+        await run_workflow(printer, subject, workflow, left_behind)
+
+
+def _plan_document(back: MovesBack) -> dict[str, object]:
+    actions = (action for plan in back.plans if plan.commands for action in plan.verdict.actions)
+    return {
+        "change": "move back",
+        "vm": back.moves[0].vm if len(back.moves) == 1 else None,
+        "node": None,
+        "actions": list(map(action_document, actions)),
+        "stopped": list(back.reboots),
+        "commands": list(map(command_document, back.commands)),
+    }
 
 
 async def _list(backend: Backend, *, as_json: bool) -> int:

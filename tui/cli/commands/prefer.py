@@ -1,0 +1,42 @@
+"""`vmferry prefer`: keep a VM on a node, for a while or until the preference is lifted."""
+
+from __future__ import annotations
+
+import click
+
+from backends.analysis.plan_change import plan_change
+from backends.model.change import ChangeKind
+from tui.cli.change_options import ChangeOptions
+from tui.cli.command_context import Session
+from tui.cli.completion import names_of
+from tui.cli.options import Command
+from tui.cli.run_change import run_change, takes_consent
+from tui.cli.time_argument import duration_s
+
+
+@click.command(
+    cls=Command,
+    short_help="Keep a VM on a node, for a while.",
+    examples={
+        "vmferry prefer web1 bravo --for 2h": "web1 runs on bravo for two hours, if it can",
+        "vmferry prefer web1 bravo --lift": "Pacemaker chooses the node of web1 again",
+    },
+)
+@click.argument("vm", shell_complete=names_of("vms"))
+@click.argument("node", shell_complete=names_of("nodes"))
+@click.option("--for", "lifetime", metavar="TIME", help="How long, such as 90m, 2h or 1d.")
+@click.option("--lift", is_flag=True, help="Remove the preference.")
+@takes_consent
+def prefer(
+    session: Session, given: ChangeOptions, vm: str, node: str, lifetime: str | None, lift: bool
+) -> int:
+    """Let VM prefer NODE. If it runs elsewhere, Pacemaker moves it at once, live where possible.
+
+    If NODE fails, VM is started elsewhere, and returns when NODE is back. Shows what Pacemaker
+    would do, and asks first. Without --for, the preference holds until --lift removes it.
+    """
+    kind = ChangeKind.LIFT_PREFERENCE if lift else ChangeKind.PREFER
+    limit = duration_s(lifetime) if lifetime is not None else None
+    return run_change(
+        session, given, "prefer", lambda cluster: plan_change(cluster, kind, vm, node, limit)
+    )

@@ -1,0 +1,18 @@
+"""`vmferry refresh`: have Pacemaker probe a VM or another resource again."""
+
+from __future__ import annotations
+
+from backends.model.change import ChangeKind
+from tui.cli.run_change import vm_command
+
+refresh = vm_command(
+    "refresh",
+    ChangeKind.REFRESH,
+    "Have Pacemaker check again where a VM runs.",
+    """Have Pacemaker forget the operation history and the failures of VM, or of another resource,
+    and probe it on all nodes.
+
+    A VM is in maintenance mode meanwhile: its guest is not restarted. Asks first.
+    """,
+    {"vmferry refresh web1": "Let Pacemaker find web1 after it was migrated with virsh"},
+)
