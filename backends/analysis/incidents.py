@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
+from itertools import filterfalse
 
 from backends.analysis.cluster_events import Event
 from backends.analysis.observed_restarts import RESTARTED
@@ -94,10 +95,12 @@ class IncidentWatch:
     def __init__(self) -> None:
         self._known: tuple[Incident, ...] = ()
 
-    def new(self, events: Iterable[Event]) -> tuple[Event, ...]:
-        """The first events of the incidents that begin with these."""
+    def new(
+        self, events: Iterable[Event], is_planned: Callable[[Event], bool] = lambda _: False
+    ) -> tuple[Event, ...]:
+        """The first events of the incidents that begin with these. What is planned is none."""
         found: list[Event] = []
-        for event in filter(is_alarm, events):
+        for event in filterfalse(is_planned, filter(is_alarm, events)):
             grown = with_event(self._known, event)
             if len(grown) > len(self._known):
                 found.append(event)

@@ -13,6 +13,7 @@ from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.timeline import Entry, Severity
 from backends.workflows.journal import Journal, constraint_times
+from backends.workflows.planned_events import is_planned
 from backends.workflows.shared_steps import Progress, Stage
 from tui.session.missed_events import missed_events
 
@@ -98,8 +99,11 @@ class SessionEvents:
         self.log.add(events)
         for event in filter(is_alarm, events):
             self.unread = with_event(self.unread, event)
-        if begun := self._incidents.new(events):
+        if begun := self._incidents.new(events, self._is_planned):
             self.on_incidents(begun)
+
+    def _is_planned(self, event: Event) -> bool:
+        return self.newest is not None and is_planned(event, self.newest, self._journal)
 
     def remember(self, events: Iterable[Event]) -> None:
         """Take recorded events; those that were also seen are not repeated."""

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 from collections import Counter
+from functools import partial
 
 import click
 
 from backends.analysis.cluster_events import Event, changes
 from backends.analysis.incidents import IncidentWatch
+from backends.analysis.observed_restarts import RestartWatch
 from backends.backend import Backend
 from backends.model.cluster import Cluster
 from backends.model.quantities import clock_text
 from backends.model.timeline import Severity
+from backends.workflows.journal import Journal
+from backends.workflows.planned_events import is_planned
 from tui.cli.command_context import Session, run, takes_hosts
 from tui.cli.commands.status import headline, staleness
 from tui.cli.hooks import Hooks
@@ -45,15 +49,17 @@ def watch(session: Session, as_json: bool) -> int:
 
 
 async def _watch(backend: Backend, as_json: bool, hooks: Hooks) -> None:
-    incidents = IncidentWatch()
+    incidents, restarts, journal = IncidentWatch(), RestartWatch(), Journal.default()
     async with backend:
         before: Cluster | None = None
         async for cluster in backend.states():
+            restarted = tuple(restarts.take(before, cluster))
             if before is None:
                 _summarise(cluster, as_json)
             else:
-                events = changes(before, cluster)
-                for event in incidents.new(events):
+                events = (*changes(before, cluster), *restarted)
+                planned = partial(is_planned, cluster=cluster, journal=journal)
+                for event in incidents.new(events, planned):
                     hooks.run(event)
                 for event in events:
                     _print_event(event, as_json)
