@@ -4,11 +4,24 @@ import signal
 
 from hypothesis import HealthCheck, settings
 
-# Properties are never judged by the clock: this machine may be busy.
-settings.register_profile("unhurried", deadline=None, suppress_health_check=[HealthCheck.too_slow])
+from tui.cli.garbage_collector import begin_loading, end_loading
+
+# Properties are never judged by the clock: this machine may be busy. They are seeded.
+settings.register_profile(
+    "unhurried", deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow]
+)
 settings.load_profile("unhurried")
 
 pytest_plugins = ["both_ends", "lab.fixture", "engine.tally"]
+
+
+def pytest_collection() -> None:
+    """With Python's defaults the garbage collector takes a fifth of the CPU time of the tests."""
+    begin_loading()
+
+
+def pytest_collection_finish() -> None:
+    end_loading()
 
 
 def pytest_configure() -> None:

@@ -12,13 +12,16 @@ from textual.content import Content
 from textual.message import Message
 from textual.reactive import reactive
 from textual.screen import Screen
-from textual.widgets import Footer, Static
+from textual.widgets import Static
 
 from backends.model.errors import VmferryError
 from backends.model.plan import SentCommand
 from tui.dialogs.question_or_notice import error_content
 from widgets.content_styles import MUTED
+from widgets.key_bar import Key, KeyBar
 from widgets.text import escape_control
+
+RETRY, QUIT = Key("r", "r", "Try again"), Key("q", "q", "Quit")
 
 
 class ConnectScreen(Screen[None]):
@@ -29,7 +32,7 @@ class ConnectScreen(Screen[None]):
         Binding("r", "retry", "Try again", id="connect.retry", tooltip="Try to connect again"),
     ]
 
-    error: reactive[VmferryError | None] = reactive(None, bindings=True)
+    error: reactive[VmferryError | None] = reactive(None)
     """Why the last attempt failed; `None` during an attempt."""
 
     @dataclass
@@ -45,7 +48,7 @@ class ConnectScreen(Screen[None]):
             yield Static(Content.assemble(("vmferry", "bold $primary")), id="brand")
             yield Static(id="tried")
             yield Static(id="doing")
-        yield Footer(show_command_palette=False)
+        yield KeyBar()
 
     def show_commands(self, commands: tuple[SentCommand, ...]) -> None:
         """Show the last command that was sent."""
@@ -58,6 +61,7 @@ class ConnectScreen(Screen[None]):
 
     def watch_error(self, error: VmferryError | None) -> None:
         self.set_class(error is not None, "-failed")
+        self.query_one(KeyBar).show((QUIT,) if error is None else (RETRY, QUIT))
         name = escape_control(self._title)
         heading, text = self.query_one("#tried", Static), self.query_one("#doing", Static)
         if error is None:

@@ -14,7 +14,7 @@ import click
 
 from bench import doctor, drawing, growth, live, opening, scheduler
 from bench.telling import Row, told, write
-from tui.cli import GC_THRESHOLD
+from tui.cli.garbage_collector import THRESHOLD
 
 PARTS = ("drawing", "growth", "opening", "doctor", "scheduler", *live.PARTS)
 SIZES = ("3/20", "8/200", "32/2000")
@@ -34,7 +34,7 @@ def main(
     to: Path | None,
 ) -> None:
     """Measure what vmferry costs: drawing, the doctor, and all of it on the lab."""
-    gc.set_threshold(GC_THRESHOLD)  # as whoever starts vmferry has it
+    gc.set_threshold(THRESHOLD)  # as whoever starts vmferry has it
     measured = list(told(rows(parts, sizes, examined, rest_s)))
     if to is not None:
         write(measured, to)

@@ -8,15 +8,12 @@ import os
 import pwd
 from typing import NoReturn
 
-GC_THRESHOLD = 50_000
-"""Allocations before Python's garbage collector examines new objects. With Python's default of 700
-it runs again and again while modules are loaded. That takes a tenth of the time until `status` has
-the cluster state."""
+from tui.cli.garbage_collector import begin_loading
 
 
 def main() -> NoReturn:
     """Run the command line and exit with its code."""
-    gc.set_threshold(GC_THRESHOLD)
+    begin_loading()
     logging.captureWarnings(True)  # warnings of libraries go to --log, not to stderr
     _name_unknown_user()
     from tui.cli import entry

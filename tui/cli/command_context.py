@@ -14,6 +14,7 @@ import click
 from backends.backend import Backend
 from tui.cli.completion import host_names
 from tui.cli.configuration import Target, resolve
+from tui.cli.garbage_collector import end_loading
 from tui.cli.options import Options, options_everywhere
 from tui.cli.output import discard_if_terminal_lost
 from tui.cli.own_log_file import log_to
@@ -79,6 +80,7 @@ def run(coroutine: Coroutine[Any, Any, T]) -> T:
         on_termination(task.cancel)
         return await coroutine
 
+    end_loading()
     try:
         return asyncio.run(stoppable())
     except asyncio.CancelledError:

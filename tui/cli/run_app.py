@@ -14,6 +14,7 @@ from backends.workflows.journal import Journal
 from tui.app import VmferryApp
 from tui.cli.configuration import Target
 from tui.cli.exits import ExitCode
+from tui.cli.garbage_collector import end_loading
 from tui.cli.hooks import Hooks
 from tui.cli.output import discard_if_terminal_lost
 from tui.cli.signals import on_termination
@@ -31,6 +32,7 @@ def show_board(
 
     `clock`: the cluster's time, epoch seconds. `at`: the time in the past that is shown first.
     """
+    end_loading()
     app = VmferryApp(
         backend,
         journal or Journal.default(),

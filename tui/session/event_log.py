@@ -15,7 +15,6 @@ from backends.model.timeline import Entry, Severity
 from backends.workflows.journal import Journal, constraint_times
 from backends.workflows.planned_events import is_planned
 from backends.workflows.shared_steps import Progress, Stage
-from tui.session.missed_events import missed_events
 
 KEPT = 1000
 """The number of events that are kept."""
@@ -112,6 +111,9 @@ class SessionEvents:
 
     def catch_up(self, entries: Iterable[Entry]) -> int:
         """What went wrong since the cluster was last viewed is unread; returns how much it is."""
+        # Imported late: the board is shown before the history is loaded.
+        from tui.session.missed_events import missed_events
+
         known = self.unread
         self.unread = ()
         for event in missed_events(entries, self.last_viewed, self._clock()):

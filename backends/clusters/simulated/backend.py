@@ -12,13 +12,14 @@ from contextlib import (
     contextmanager,
     suppress,
 )
+from functools import cached_property
+from typing import TYPE_CHECKING
 
 from backends.aio.run_in_thread import run_in_thread
 from backends.analysis.deliberate_constraints import ids_kept_by_moves
 from backends.backend import Backend, CommandResult, Console, Writer
 from backends.clusters.simulated import cib, probe_output, scenarios
 from backends.clusters.simulated.console import SimulatedConsole
-from backends.clusters.simulated.history_from_transition_log import SimulatedHistory
 from backends.clusters.simulated.node_logs import printed
 from backends.clusters.simulated.world import TICK_S
 from backends.command_log import CommandLog
@@ -28,6 +29,9 @@ from backends.model.errors import BadConfiguration, CommandFailed, Unreachable
 from backends.model.findings import Facts, Probe
 from backends.model.node_loss import Loss
 from backends.model.plan import Action, Command, FailedOperation, Prediction
+
+if TYPE_CHECKING:
+    from backends.history.cluster_history import ClusterHistory
 
 _BUSY_S = 0.25
 _REST_S = 0.5
@@ -61,7 +65,6 @@ class SimulatedBackend(Backend):
             known = ", ".join(sorted(scenarios.SCENARIOS))
             raise BadConfiguration(f"no scenario {name!r}", fix=f"the scenarios are: {known}")
         self.world = scenarios.build(name, nodes, vms, seed, clock())
-        self.record = SimulatedHistory(self.world)
         self._speed = speed
         self._living: asyncio.Task[None] | None = None
         self._looked_at = 0.0
@@ -69,6 +72,13 @@ class SimulatedBackend(Backend):
         self._computed = asyncio.Event()
         writer = _Writer(self) if not read_only else None
         super().__init__(writer=writer)
+
+    @cached_property
+    def record(self) -> ClusterHistory:
+        # Imported late: the first board does not wait for it.
+        from backends.clusters.simulated.history_from_transition_log import SimulatedHistory
+
+        return SimulatedHistory(self.world)
 
     async def open(self) -> None:
         """Publish the first state, and let time pass."""

@@ -10,9 +10,9 @@ import hashlib
 import time
 import uuid
 from collections.abc import Callable, Iterable, Mapping
+from urllib.parse import urlsplit
 
 from backends.clusters.simulated.state import LIBVIRT, QEMU, Guest, Host, Stage, State
-from backends.doctor.migration_uris import host_of
 from backends.model.escape_xml import escaped
 from backends.model.findings import Probe, ProbeResult
 from backends.pacemaker.quorum_votes import QUORUM, majority
@@ -58,7 +58,7 @@ def answer(state: State, host: Host, probe: Probe) -> ProbeResult:
 
 def _asked(state: State, host: Host, probe: Probe) -> Host:
     """The node whose libvirt a probe asks: its own, or the one that a URI names."""
-    return state.hosts.get(host_of(probe.name.removeprefix("transport ")), host)
+    return state.hosts.get(urlsplit(probe.name.removeprefix("transport ")).hostname or "", host)
 
 
 def _os_release(_state: State, _host: Host, _probe: Probe) -> str:
