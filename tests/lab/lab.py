@@ -134,8 +134,9 @@ class Lab:
         if self.profile is not None:
             reset.adopt(self, self.profile)
         for name, node in self.members.items():
-            found = node.root / "var/cache/libvirt/qemu/capabilities"
-            cache.keep_capabilities(found, roots[self.releases[name]].capabilities)
+            if not (kept := roots[self.releases[name]].capabilities).exists():
+                node.run("virsh", "capabilities")  # probes the emulators that no guest uses, too
+                cache.keep_capabilities(node.root / "var/cache/libvirt/qemu/capabilities", kept)
 
     def adopt(self, profile: Profile | None) -> None:
         """Configure the cluster by this profile, or plainly; `reset` brings it back to that."""
