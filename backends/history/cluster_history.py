@@ -20,6 +20,7 @@ from backends.history import inputs_of_cut_off_nodes, pe_files
 from backends.history.cib_between_inputs import cib_at
 from backends.history.group_by_cause import FENCED
 from backends.history.guest_ends import Ends
+from backends.history.logged_times import LoggedTime
 from backends.history.pe_files import PeFile
 from backends.history.transition_input import TransitionInput, read_input
 from backends.model.cluster import Cluster
@@ -111,6 +112,10 @@ class ClusterHistory(ABC):
     async def guest_ends(self, vms: Sequence[VMResource]) -> Ends:
         """By VM, when and how its guest ended; empty where that is not known."""
         return {}
+
+    async def logged_times(self, since: float) -> Sequence[LoggedTime]:
+        """Exact times from the logs of all nodes, as far as they can be read."""
+        return ()
 
     @abstractmethod
     async def cluster(self, moment: Moment) -> Cluster:

@@ -147,7 +147,7 @@ def _conditions(way: CausalChain, entries: Sequence[Entry]) -> Iterator[Entry]:
     stayed_down = lost is not None and lost not in way
     if event.kind != VM_DOWN and not stayed_down:
         return
-    began = outage.began if outage is not None else event.at
+    began = outage.noticed if outage is not None else event.at
     every = [entry for top in entries for entry in top.all() if entry.at <= began + _SLACK_S]
     left: dict[tuple[str | None, bool], Entry] = {}
     for each in sorted(every, key=lambda entry: entry.at):
@@ -172,7 +172,7 @@ def _loss(outage: Outage, entries: Sequence[Entry]) -> Entry | None:
             for each in every
             if each.kind == LOST
             and each.node == outage.node
-            and abs(each.at - outage.began) <= _SLACK_S
+            and abs(each.at - outage.noticed) <= _SLACK_S
         ),
         None,
     )

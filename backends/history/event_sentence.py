@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from backends.history.group_by_cause import COPIES, ENDED
 from backends.model.explanation import Remainder
@@ -110,6 +110,17 @@ def outage_text(outage: Outage, now: float | None = None) -> str:
     ended = moment_text(outage.ended, outage.began)
     span = f"it was down for {span_text(outage.took_s)}, from {began} to {ended}"
     return f"{outage.vm} {what}{_AGAIN.get(outage.kind, '')}: {span}"
+
+
+def doubts_about(outage: Outage) -> Iterator[str]:
+    """What is not known about the begin of an outage."""
+    if outage.recorded is None and outage.kind in (OutageKind.LOST, OutageKind.ENDED):
+        yield f"when exactly {outage.vm} went down: the time given is when Pacemaker noticed it"
+    elif outage.began_by is not None:
+        yield (
+            f"whether {outage.node} was dead or only cut off: {outage.vm} may have run until the "
+            f"fencing at {moment_text(outage.began_by, outage.began)}"
+        )
 
 
 _AGAIN = {OutageKind.ENDED: ", and was restarted"}

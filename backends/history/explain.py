@@ -13,7 +13,7 @@ from backends.history.cluster_history import ClusterHistory, Moment
 from backends.history.constraint_authors import find_barriers, find_origins
 from backends.history.decision_reasons import reason_of
 from backends.history.event_choice import CausalChain, EventRef, chain_of, other_outages
-from backends.history.event_sentence import outage_of, summary, waiting_text
+from backends.history.event_sentence import doubts_about, outage_of, summary, waiting_text
 from backends.history.explained_timeline import ExplainedTimeline, explain_timeline
 from backends.history.obstacles_then_and_now import barriers, in_words, remainders
 from backends.history.transition_input import TransitionInput
@@ -86,6 +86,7 @@ async def explain_in(
         remainders=remainders(vm, chain, story.inputs[-1]),
     )
     case, doubts = await _decisive(record, vm, chain, story)
+    doubts += doubts_about(outage) if outage is not None else ()
     if case is None:
         return replace(told, doubts=tuple(doubts))
     return await _with_decision(record, told, case, doubts, story)
@@ -107,7 +108,7 @@ def _kept_down(vm: str, outage: Outage | None, story: ExplainedTimeline) -> str:
     """What kept a VM from the other nodes when it was lost with its own, if it stayed down."""
     if outage is None or outage.kind is not OutageKind.LOST or outage.ended is not None:
         return ""
-    then = [each for each in story.inputs if each.at <= outage.began + _SLACK_S]
+    then = [each for each in story.inputs if each.at <= outage.noticed + _SLACK_S]
     kept = barriers(vm, then[-1]) if then else ()
     return in_words([each for each in kept if each.node != outage.node])
 
@@ -220,7 +221,7 @@ def _candidates(vm: str, chain: CausalChain, story: ExplainedTimeline) -> list[T
     found = [each for each in known if each is not None]
     if found:
         return sorted(found, key=lambda each: each.at)
-    began = event.outage.began if event.outage is not None else chain[0].at
+    began = event.outage.noticed if event.outage is not None else chain[0].at
     last = max(each.at for each in event.all()) + _SLACK_S
     recorded = [each for each in story.inputs if each.file is not None and each.at <= last]
     later = [each for each in recorded if each.at >= began - _SLACK_S]

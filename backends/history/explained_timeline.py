@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
+import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from backends.history.cluster_history import ClusterHistory
 from backends.history.decisive_changes import Decisions
+from backends.history.outage_times import NOTICED_S
 from backends.history.timeline import ungrouped_timeline
 from backends.history.transition_input import TransitionInput
 from backends.model.timeline import Entry
@@ -36,7 +39,11 @@ async def explain_timeline(
     """The timeline of these inputs, with causes that the scheduler confirms. Raises nothing: where
     it cannot be asked, the order of events counts. `until`: it is not asked about later events."""
     vms = {vm.id: vm for each in inputs for vm in each.cib.vms}
-    found = ungrouped_timeline(inputs, fencings, await record.guest_ends(tuple(vms.values())))
+    since = inputs[0].at - NOTICED_S if inputs else time.time()
+    ends, logged = await asyncio.gather(
+        record.guest_ends(tuple(vms.values())), record.logged_times(since)
+    )
+    found = ungrouped_timeline(inputs, fencings, ends, logged)
     decisions = Decisions(record, found, until)
     entries = found.grouped(await decisions.causes())
     decided = {

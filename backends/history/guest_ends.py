@@ -25,10 +25,12 @@ _TIME = "%Y-%m-%d %H:%M:%S.%f%z"
 _LIVES_ON = frozenset({"migrated", "saved", "failed", "daemon"})
 """The guest has left the node, or had not begun there."""
 _FORCED = "destroyed"
+_CRASHED = "crashed"
+"""libvirt also logs this when it starts, and misses a process that has ended long before."""
 _HOW = {
     "shutdown": "it had shut down by itself",
     _FORCED: "somebody had ended its QEMU process, as `virsh destroy` does",
-    "crashed": "its QEMU process had crashed",
+    _CRASHED: "its QEMU process had crashed",
 }
 _UNNOTICED_S = 3600.0
 """Monitors are rarely further apart."""
@@ -76,7 +78,7 @@ def end_of(outage: Outage, ends: Iterable[GuestEnd]) -> GuestEnd | None:
         noticed = outage.began + _SLACK_S
         before = [each for each in own if noticed - _UNNOTICED_S <= each.at <= noticed]
         return before[-1] if before else None
-    if outage.kind is OutageKind.LOST:
-        return None
+    if outage.kind is OutageKind.LOST:  # a node that is cut off stops its guests, without quorum
+        own = [each for each in own if each.reason != _CRASHED]
     until = float("inf") if outage.ended is None else outage.ended
     return next((each for each in own if outage.began - _SLACK_S <= each.at <= until), None)

@@ -11,6 +11,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from backends.history.guest_ends import Ends, GuestEnd, end_of
+from backends.history.logged_times import LoggedTime
+from backends.history.outage_times import exact
 from backends.history.transition_input import TransitionInput
 from backends.history.vm_events import DID_NOT_RUN, POWER_CUT, active_on
 from backends.model.quantities import span_text
@@ -25,7 +27,10 @@ _START_FAILED = frozenset({"start-failed", "start-timed-out"})
 
 
 def with_outages(
-    entries: Sequence[Entry], inputs: Sequence[TransitionInput], ends: Ends
+    entries: Sequence[Entry],
+    inputs: Sequence[TransitionInput],
+    ends: Ends,
+    logged: Sequence[LoggedTime],
 ) -> list[Entry]:
     """The same entries, those that belong to an outage with it. `entries`: sorted by time, without
     effects. `ends`: by VM, when its guest ended, as far as libvirt logged it."""
@@ -39,7 +44,7 @@ def with_outages(
     for vm, numbers in own.items():
         for down in _Guest(vm, inputs).live([(n, entries[n]) for n in sorted({*numbers, *nodes})]):
             end = end_of(down.outage, ends.get(vm, ()))
-            outage = down.outage if end is None else replace(down.outage, began=end.at)
+            outage = exact(down.outage, end, logged, [entries[number] for number in nodes])
             for number in down.numbers:
                 restarts = down.restarts == number
                 told[number] = _part_of(told[number], outage, end, restarts=restarts)

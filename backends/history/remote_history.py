@@ -16,12 +16,14 @@ from backends.backend import CommandResult
 from backends.history import (
     fencings,
     guest_ends,
+    logged_times,
     pe_files,
     schema_for_crm_mon,
     what_would_have_helped,
 )
 from backends.history.cluster_history import ClusterHistory, Moment
 from backends.history.guest_ends import Ends
+from backends.history.logged_times import LoggedTime
 from backends.history.pe_files import PeFile
 from backends.history.transition_input import TransitionInput
 from backends.model.cluster import Cluster
@@ -157,6 +159,17 @@ class NodeHistory(ClusterHistory):
             return guest_ends.parse(node, (await self.site.ask(node, guest_ends.ASK)).stdout)
         except VmferryError:
             return {}
+
+    async def logged_times(self, since: float) -> Sequence[LoggedTime]:
+        found: list[LoggedTime] = []
+
+        async def read(node: str) -> None:
+            with suppress(VmferryError):
+                answer = await self.site.ask(node, logged_times.command(since))
+                found.extend(logged_times.parse(node, answer.stdout, since))
+
+        await asyncio.gather(*(read(node) for node in self.nodes if node not in self.dark))
+        return found
 
     async def cluster(self, moment: Moment) -> Cluster:
         status = await self._status(moment)

@@ -19,6 +19,7 @@ from backends.history.group_by_cause import (
 )
 from backends.history.guest_ends import Ends
 from backends.history.inputs_of_cut_off_nodes import GONE, of_the_cluster, went_on_alone
+from backends.history.logged_times import LoggedTime
 from backends.history.outages import with_outages
 from backends.history.time_dependent_settings import rules_on_time
 from backends.history.transition_input import TransitionInput
@@ -82,6 +83,7 @@ def ungrouped_timeline(
     inputs: Sequence[TransitionInput],
     fencings: Sequence[Entry] = (),
     ends: Ends = MappingProxyType({}),
+    logged: Sequence[LoggedTime] = (),
 ) -> UngroupedTimeline:
     """The events between the first and the last of these inputs. `ends`: by VM, when its guest
     ended."""
@@ -114,7 +116,7 @@ def ungrouped_timeline(
         UngroupedEntry(_after_its_node(each, entries), len(inputs) - 1) for each in vms_down(inputs)
     ]
     noted = _failures_first(sorted(noted, key=lambda each: each.entry.at))
-    entries = with_outages([each.entry for each in noted], inputs, ends)
+    entries = with_outages([each.entry for each in noted], inputs, ends, logged)
     both = zip(noted, entries, strict=True)
     return UngroupedTimeline(tuple(replace(each, entry=entry) for each, entry in both), inputs)
 

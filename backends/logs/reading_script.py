@@ -149,7 +149,7 @@ wait
 """
 
 
-def command(request: LogRequest) -> tuple[str, ...]:
+def command(request: LogRequest, most_lines: int = MOST_LINES) -> tuple[str, ...]:
     """The command that prints what is requested. The times are by the node's clock."""
     words = "|".join(word for level, word in _WORDS.items() if level <= request.level)
     domains: list[str] = []
@@ -163,7 +163,7 @@ def command(request: LogRequest) -> tuple[str, ...]:
         str(int(request.since)),
         "" if request.until is None else str(int(request.until) + 1),
         "yes" if request.follow else "",
-        str(MOST_LINES),
+        str(most_lines),
         str(int(request.level)),
         words,
         " ".join(request.sources),

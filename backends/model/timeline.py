@@ -30,7 +30,9 @@ class Outage:
     """A time in which a guest did not run. Times are in epoch seconds.
 
     `node`: where it ran before. `ended`: `None` if it was still down at the end of the records.
-    `wanted`: whether its target role was `Stopped`.
+    `wanted`: whether its target role was `Stopped`. `began_by`: the fencing of its node, if the
+    guest may have run until then: a node that is cut off looks like a dead one. `recorded`: when it
+    began according to Pacemaker's records, if `began` is a more exact time from a log.
     """
 
     vm: str
@@ -39,6 +41,13 @@ class Outage:
     began: float
     ended: float | None = None
     wanted: bool = False
+    began_by: float | None = None
+    recorded: float | None = None
+
+    @property
+    def noticed(self) -> float:
+        """When Pacemaker noticed it, or decided on it."""
+        return self.began if self.recorded is None else self.recorded
 
     @property
     def took_s(self) -> float | None:

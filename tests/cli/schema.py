@@ -256,6 +256,7 @@ class OutageSchema(Strict):
     node: str | None
     kind: Literal["rebooted", "shut down", "ended by itself", "lost with its node"]
     began: float
+    began_by: float | None
     ended: float | None
     wanted: bool
 

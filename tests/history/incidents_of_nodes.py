@@ -17,7 +17,7 @@ from history.incident import (
     rebooted,
 )
 from history.recorded_histories import Past
-from history.recorder import Recorder, vm
+from history.recorder import Recorder, dummy, vm
 
 NODES = Incidents()
 
@@ -139,4 +139,27 @@ def a_neighbour_could_not_be_stopped(base: Path) -> tuple[Past, Told]:
     down = ("rebooted", at, cluster.started("web1"))
     press = ("cli-ban-web2-on-alpha is still set.*vmferry clear web2",)
     told = Told("web1", at, down, because, CARL, press, frozenset({"web2"}))
+    return calm_again(cluster), told
+
+
+@NODES.add
+def a_remote_node_was_lost(base: Path) -> tuple[Past, Told]:
+    remote = dummy("far").replace("Dummy", "remote")
+    places = location("far", "50", "alpha") + location("web1", "50", "far")
+    cluster = Recorder(base, remote + vm("web1"), places)
+    at = cluster.at
+    cluster.monitor_fails("far", "alpha", rc=1, reason="Lost connection")
+    cluster.run()
+    down = ("lost with its node", at, cluster.started("web1"))
+    return calm_again(cluster), Told("web1", at, down, ("went down with far",))
+
+
+@NODES.add
+def a_guest_node_stopped_answering(base: Path) -> tuple[Past, Told]:
+    """Pacemaker fences a guest node by restarting its VM."""
+    cluster = Recorder(base, vm("web1", {"remote-node": "inside"}), HOME)
+    at = cluster.at
+    cluster.monitor_fails("inside", "alpha", rc=1, reason="Lost connection")
+    cluster.run()
+    told = Told("web1", at, rebooted(cluster, at), ("inside.*Lost connection",))
     return calm_again(cluster), told

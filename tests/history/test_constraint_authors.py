@@ -16,6 +16,7 @@ BANS = [
     f'<rsc_location id="cli-ban-web-on-{node}" rsc="web" node="{node}" score="-INFINITY"/>'
     for node in ("bravo", "charlie")
 ]
+NO_LOGS = "when exactly web went down: the time given is when Pacemaker noticed it"
 
 
 async def of_a_vm_down_with_its_node(site: Folders) -> Explanation:
@@ -50,13 +51,14 @@ async def test_it_is_told_before_all_that_is_looked_at(tmp_path: Path) -> None:
     authors = [(each.who or "").split()[0] for each in found.chain[:2]]
     assert authors == ["carl2", "carl3"]
     assert [each.what.split()[:3] for each in found.savings] == [["without", "the", "leftover"]]
-    assert found.doubts == ()
+    assert found.doubts == (NO_LOGS,)
 
 
 async def test_where_nothing_as_old_is_left_that_is_not_known(tmp_path: Path) -> None:
     found = await of_a_vm_down_with_its_node(Folders(tmp_path, ("alpha", "bravo")))
     assert all(each.who is None and each.kind != "ban" for each in found.chain)
     assert found.doubts == (
+        NO_LOGS,
         "who left cli-ban-web-on-bravo behind, and when",
         "who left cli-ban-web-on-charlie behind, and when",
     )

@@ -57,6 +57,7 @@ def outage_document(outage: Outage) -> Document:
         "node": outage.node,
         "kind": outage.kind.value,
         "began": outage.began,
+        "began_by": outage.began_by,
         "ended": outage.ended,
         "wanted": outage.wanted,
     }
