@@ -8,9 +8,11 @@ from itertools import filterfalse
 
 from backends.analysis.cluster_events import Event
 from backends.analysis.observed_restarts import RESTARTED
+from backends.analysis.resets_and_pauses import RESET
 from backends.model.timeline import Severity
 
-_TELLING = (RESTARTED, "act-failed", "failure", "migration-failed")
+_REBOOTS = (RESTARTED, RESET)
+_TELLING = (*_REBOOTS, "act-failed", "failure", "migration-failed")
 """Kinds of events of a VM, the one that says most first."""
 _MOST_NAMES = 3
 _REMEMBERED = 200
@@ -50,7 +52,7 @@ class Incident:
     @property
     def restarts(self) -> dict[str, float]:
         """The VMs whose guests it restarted, and when, epoch seconds."""
-        return {e.vm: e.at for e in self.events if e.kind == RESTARTED and e.vm is not None}
+        return {e.vm: e.at for e in self.events if e.kind in _REBOOTS and e.vm is not None}
 
     @property
     def restarted(self) -> tuple[str, ...]:

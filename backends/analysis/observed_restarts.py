@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from backends.analysis.cluster_events import Event
+from backends.analysis.resets_and_pauses import ResetAndPauseWatch
 from backends.model.cluster import LOST, VM, Cluster, Operation, VMState
 from backends.model.quantities import duration_text
 from backends.model.timeline import Severity
@@ -39,12 +40,16 @@ class RestartWatch:
 
     def __init__(self) -> None:
         self._seen: dict[str, _Seen] = {}
+        self._unrecorded = ResetAndPauseWatch()
 
     def take(self, before: Cluster | None, cluster: Cluster) -> Iterator[Event]:
-        """Take the next state; returns an event for each guest that was restarted."""
+        """Take the next state; returns an event for each guest that was restarted or paused."""
         for vm in cluster.vms:
-            if before is not None and before.vm(vm.id) is vm:
+            known = before.vm(vm.id) if before is not None else None
+            if known is vm:
                 continue
+            if cluster.history_position is None:
+                yield from self._unrecorded.take(known, vm, cluster.taken_at)
             seen = self._seen.get(vm.id)
             if vm.state not in UP:
                 if seen is not None:

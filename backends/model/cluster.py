@@ -228,6 +228,8 @@ class VM:
     memory_bytes: int | None = None
     cpu_percent: float | None = None
     """Of its own vCPUs together, 0–100."""
+    reset_at: float | None = None
+    """When its guest was last seen to reboot in the same QEMU process, epoch seconds."""
     on_huge_pages: bool | None = None
     constraints: tuple[Constraint, ...] = ()
     group_constraints: tuple[Constraint, ...] = ()

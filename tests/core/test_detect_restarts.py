@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from backends.analysis.cluster_events import Event
 from backends.analysis.incidents import Incident, with_event
 from backends.analysis.observed_restarts import RESTARTED, RestartWatch
 from backends.clusters.simulated import SimulatedBackend
-from backends.model.cluster import Cluster
+from backends.model.cluster import VM, Cluster, VMState
 from backends.model.timeline import Severity
 
 
@@ -65,3 +67,28 @@ async def test_a_vm_that_was_stopped_on_purpose_was_not_rebooted() -> None:
                 await backend.advance(1)
                 assert not [*watch.take(before, backend.cluster)]
                 before = backend.cluster
+
+
+def told_of(*states: dict) -> list[Event]:
+    """The events for states of one VM, ten seconds apart."""
+    watch, before, found = RestartWatch(), None, []
+    running = VM("web1", VMState.RUNNING, node="alpha", cpu_percent=1)
+    for number, state in enumerate(states):
+        cluster = Cluster(vms=(replace(running, **state),), taken_at=1000 + 10 * number)
+        found += watch.take(before, cluster)
+        before = cluster
+    return found
+
+
+def test_each_reboot_inside_qemu_is_told_once_and_marks_the_card() -> None:
+    found = told_of({}, *({"reset_at": at} for at in (1005, 1006, None, 1006, 1045)))
+    assert [each.at for each in found] == [1005, 1045]
+    assert with_event((), found[0])[0].restarts == {"web1": 1005}
+
+
+def test_a_pause_lasts_until_libvirt_says_that_the_guest_runs() -> None:
+    paused, silent = {"state": VMState.PAUSED}, {"cpu_percent": None}
+    (whole,) = told_of({}, paused, silent, paused, {}, {})
+    assert "web1 was paused for 30 s" in whole.text
+    (found_paused,) = told_of(paused, {})
+    assert "for at least 10 s" in found_paused.text

@@ -274,3 +274,14 @@ async def test_why_offers_no_key_in_the_past(operator: Operator) -> None:
     await operator.press("w")
     await operator.until_sees("What happened")
     assert "change that" not in read(operator)
+
+
+async def test_why_tells_of_a_pause_that_only_the_board_has_seen(journal: Journal) -> None:
+    backend = SimulatedBackend(speed=0, scenario="calm")
+    async with at_the_app(backend, journal) as operator:
+        for verb, said in (("suspend", "web1 is paused"), ("resume", "web1 was paused")):
+            backend.world.execute(("virsh", verb, "web1"), backend.cluster.vm("web1").node)
+            await operator.until_sees(said, step_s=1)
+        await operator.press("slash", *"web1", "enter", "w")
+        await operator.until_sees("Why web1")
+        assert "web1 was paused for" in read(operator)

@@ -10,9 +10,11 @@ from typing import TYPE_CHECKING, NamedTuple
 from textual.content import Content
 
 from backends.analysis import placement_reasons
+from backends.analysis.cluster_events import Event
 from backends.analysis.drop_harmful_advice import advisable
 from backends.analysis.health_types import Grade, Problem, ProblemKind, one_for_each_fault
 from backends.analysis.placement_reasons import in_words
+from backends.analysis.resets_and_pauses import RESET, RESUMED
 from backends.history.event_sentence import outage_text
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
@@ -26,6 +28,7 @@ from tui.actions.abort_or_recover_migration import ABORT, GUARD
 from tui.dialogs.question_or_notice import Shown
 from tui.session.action_runner import ActionRunner
 from tui.session.earlier_events import SessionHistory
+from tui.session.event_log import SessionEvents
 from tui.session.health import HealthMonitor
 from widgets.content_styles import heading, styled
 from widgets.event_line import MARKS
@@ -53,6 +56,7 @@ AFTER_S = 900.0
 its effects."""
 BEFORE_S = 1800.0
 """Seconds before a recent event in which its causes are searched for."""
+_MOST_SEEN = 3
 _CLUSTER = "the cluster"
 _NOTHING = "Select a VM or a node first."
 
@@ -61,11 +65,16 @@ class ExplainAction:
     """Asks the scheduler for scores, and the recorded history for causes. Changes nothing."""
 
     def __init__(
-        self, runner: ActionRunner, session_history: SessionHistory, health_monitor: HealthMonitor
+        self,
+        runner: ActionRunner,
+        session_history: SessionHistory,
+        health_monitor: HealthMonitor,
+        session_events: SessionEvents,
     ) -> None:
         self._runner = runner
         self._session_history = session_history
         self._health_monitor = health_monitor
+        self._session_events = session_events
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
         return True
@@ -105,7 +114,9 @@ class ExplainAction:
         keys = {way.key for way in helps} | {
             each.key for each in (past.remainders if past else ()) if each.key is not None
         }
-        return explanation_text(now, past, cluster.taken_at, problems, helps), keys
+        events = self._session_events.recent
+        seen = [each for each in events if each.vm == subject and each.kind in (RESET, RESUMED)]
+        return explanation_text(now, past, cluster.taken_at, problems, helps, seen), keys
 
     async def _now(self, subject: str) -> PlacementReasons | None:
         cluster = self._runner.backend.cluster
@@ -156,11 +167,16 @@ def explanation_text(
     at: float,
     problems: Sequence[Problem] = (),
     ways_out: Sequence[KeyThatHelps] = (),
+    seen: Sequence[Event] = (),
 ) -> Content:
     """Whether and where it runs, what is wrong with it now, and what happened to it last; then the
-    details. `at`: the time that the screen shows, epoch seconds."""
+    details. `at`: the time that the screen shows, epoch seconds. `seen`: what happened to the
+    guest while the board was open, and is not recorded."""
     lines = [styled(now.text, Tone.STRONG)] if now else []
     lines += _wrong(problems, ways_out)
+    for event in reversed(seen[-_MOST_SEEN:]):
+        glyph, tone = MARKS[event.severity]
+        lines.append(styled(f"{glyph} {event.text}", tone))
     if outcome := list(_outcome(past) if past else ()):
         lines += [Content(""), *outcome] if lines else outcome
     lines += _reasons(now) if now else ()

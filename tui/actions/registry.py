@@ -53,7 +53,8 @@ ACTIONS = (
     Registration(CLEAR, lambda g: ClearAction(g.runner)),
     Registration(OPEN_LOGS, lambda g: OpenLogsAction(g.runner, g.session_events, g.open_logs)),
     Registration(CONSOLE, lambda g: ConsoleAction(g.runner)),
-    Registration(WHY, lambda g: ExplainAction(g.runner, g.session_history, g.health_monitor)),
+    Registration(WHY, lambda g: ExplainAction(g.runner, g.session_history, g.health_monitor,
+                                              g.session_events)),
     *(Registration(each.spec, partial(change_action, each)) for each in CHANGES),
     Registration(UNDO, lambda g: UndoAction(g.runner, g.queue, g.doctor)),
 )  # fmt: skip

@@ -110,7 +110,10 @@ class LibvirtClient:
                 for handle, values in records
             }
 
-        return await self._connection.call(ask)
+        found, resets = await self._connection.call(ask), self._connection.resets.copy()
+        for name in found.keys() & resets.keys():
+            found[name] = replace(found[name], reset_at=resets[name])
+        return found
 
 
 def _touch_domains(connection: libvirt.virConnect) -> None:

@@ -9,6 +9,7 @@ connection, and on the event loop's thread that would wait for bytes that the lo
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -50,7 +51,9 @@ class LibvirtConnection:
         self._loop = asyncio.get_running_loop()
         self._thread = WorkerThread(f"libvirt-{node}")
         self._connection: libvirt.virConnect | None = None
-        self._events: int | None = None
+        self._events: list[int] = []
+        self.resets: dict[str, float] = {}
+        """By domain, when its guest last rebooted; epoch seconds."""
         self._domains: dict[str, libvirt.virDomain] = {}
         self._consoles: dict[str, libvirt.virStream] = {}
         self._closing: asyncio.Future[None] | None = None
@@ -129,9 +132,15 @@ class LibvirtConnection:
     def _listen(self) -> None:
         connection = self._require()
         connection.registerCloseCallback(self._notify_threadsafe, None)
-        self._events = connection.domainEventRegisterAny(
-            None, libvirt.VIR_DOMAIN_EVENT_ID_LIFECYCLE, self._notify_threadsafe, None
-        )
+        for event, callback in (
+            (libvirt.VIR_DOMAIN_EVENT_ID_LIFECYCLE, self._notify_threadsafe),
+            (libvirt.VIR_DOMAIN_EVENT_ID_REBOOT, self._note_reset),
+        ):
+            self._events.append(connection.domainEventRegisterAny(None, event, callback, None))
+
+    def _note_reset(self, _connection: object, domain: libvirt.virDomain, _opaque: object) -> None:
+        self.resets[domain.name()] = time.time()
+        self._notify_threadsafe()
 
     def _close(self) -> None:
         for name in tuple(self._consoles):
@@ -141,9 +150,10 @@ class LibvirtConnection:
         if connection is None:
             return
         # Each callback holds a reference, which would keep the socket open after close().
-        if self._events is not None:
+        for event in self._events:
             with suppress(libvirt.libvirtError):
-                connection.domainEventDeregisterAny(self._events)
+                connection.domainEventDeregisterAny(event)
+        if self._events:
             with suppress(libvirt.libvirtError):
                 connection.unregisterCloseCallback()
         with suppress(libvirt.libvirtError):

@@ -49,6 +49,7 @@ class Domain:
     memory_bytes: int | None = None
     cpu_time_ns: int | None = field(default=None, compare=False)
     cpu_percent: float | None = None
+    reset_at: float | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -245,6 +245,7 @@ def _with_libvirt(
         vcpus=domain.vcpus,
         memory_bytes=domain.memory_bytes or vm.memory_bytes,
         cpu_percent=domain.cpu_percent,
+        reset_at=domain.reset_at,
     )
 
 
