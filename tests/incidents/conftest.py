@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from incidents.guest_watch import watching
 from incidents.scene import Scene
 from lab import Lab
 
@@ -18,5 +20,6 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 
 
 @pytest.fixture
-def scene(settled_lab: Lab, tmp_path: Path, time: int) -> Scene:
-    return Scene(settled_lab, tmp_path)
+def scene(settled_lab: Lab, tmp_path: Path, time: int) -> Iterator[Scene]:
+    with watching(settled_lab) as watch:
+        yield Scene(settled_lab, tmp_path, watch)

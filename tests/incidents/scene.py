@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import json
 import os
+import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 
 from backends.history.pe_files import DIRECTORY
+from incidents.guest_watch import GuestWatch
 from incidents.saved_incident import keep
-from incidents.truth import Truth
+from incidents.truth import NEAR_S, Answer, Truth, errors_s, outages_in
 from lab import Lab
-from lab.guest import Guest
+from lab.reset import ADD
 from lab.system import call
 from live.test_command_line import vmferry
 
@@ -25,17 +27,16 @@ LONG_S = 180.0
 
 @dataclass(frozen=True, slots=True)
 class Scene:
-    """`last_ticks`: when a guest that was rebooted printed its last line before."""
-
     lab: Lab
     state: Path
-    last_ticks: dict[str, float] = field(default_factory=dict)
+    guests: GuestWatch
 
     def begin(self, **timeouts_s: int) -> None:
         """Let the record begin now, whatever happened before. Timeouts are of "VM_operation"."""
         for name, seconds in timeouts_s.items():
             operation = f'<op id="{name.replace("_", "-", 1)}" timeout="{seconds}s"/>'
             self.lab.cluster.ask("cibadmin", "--modify", "--xml-text", operation)
+        self.lab.cluster.ask("crm_attribute", "--name", "cluster-recheck-interval", "--delete")
         self.rest()
         for node in self.lab.nodes:
             self.lab.run(node, "sh", "-c", f"rm -f {DIRECTORY}/pe-*.bz2")
@@ -43,6 +44,22 @@ class Scene:
         self.lab.cluster.ask(*stamp, time.time_ns())
         self.until(self._has_begun, "the first decision on record")
         self.rest()
+        self.guests.begin()
+
+    def configure(self, section: str, xml: str) -> None:
+        """Add to a section of the configuration, or change what has the same id there."""
+        self.lab.cluster.ask(*ADD, f"<{section}>{xml}</{section}>")
+
+    def option(self, name: str, value: str) -> None:
+        self.lab.cluster.ask("crm_attribute", "--name", name, "--update", value)
+
+    def meta(self, resource: str, name: str, value: str) -> None:
+        words = ("--meta", "--set-parameter", name, "--parameter-value", value)
+        self.lab.cluster.ask("crm_resource", "--resource", resource, *words)
+
+    def monitor_often(self, resource: str) -> None:
+        often = f'<op id="{resource}-monitor" interval="8s"/>'
+        self.lab.cluster.ask("cibadmin", "--modify", "--xml-text", often)
 
     def _has_begun(self) -> bool:
         list_ = f"ls {DIRECTORY}/pe-*.bz2"
@@ -68,17 +85,15 @@ class Scene:
         self.until(runs, f"{vm} is copied from {source}")
 
     def rebooted(self, vm: str, boots: int) -> None:
-        last: Guest | None = None
+        self.until(lambda: self.lab.guest(vm).boots > boots, f"the guest of {vm} boots anew")
 
-        def boots_anew() -> bool:
-            nonlocal last
-            guest = self.lab.guest(vm)
-            if guest.boots == boots and guest != last:
-                last = guest
-                self.last_ticks[vm] = time.time()
-            return guest.boots > boots
-
-        self.until(boots_anew, f"the guest of {vm} boots anew")
+    @contextmanager
+    def rebooting(self, vm: str) -> Iterator[None]:
+        """Wait afterwards until the guest has booted anew, and the cluster is at rest."""
+        boots = self.lab.guest(vm).boots
+        yield
+        self.rebooted(vm, boots)
+        self.rest()
 
     def is_lost(self, node: str) -> bool:
         """Whether the others have noticed, and fenced it."""
@@ -114,25 +129,30 @@ class Scene:
             call(*inside, "--delete", *words, check=False)
 
     def judge(self, truth: Truth) -> None:
-        """Ask why, with the logs of all nodes and without: cause, object and who must be right."""
+        """The outages of all guests must be right to a second. Cause, object and who must be right
+        also without the nodes' logs."""
+        seen = self.guests.outages()
         self._keep(truth)
-        for logs in (True, False):
-            if not logs:
-                for node in self._standing():
-                    words = "find /var/log -type f -exec truncate -s 0 {} +"
-                    self.lab.run(node, "sh", "-c", words)
-            answer = self.why(truth.subject)
-            objections = truth.objections(answer)
-            if logs and truth.subject in self.last_ticks:
-                objections += truth.objections_to_outage(answer, self.last_ticks[truth.subject])
-            told = json.dumps(answer, indent=1, ensure_ascii=False)
-            assert not objections, f"logs: {logs}\n" + "\n".join([*objections, told])
+        answer, told = self.why(truth.subject), outages_in(self._ask("since", "-1h"))
+        errors = errors_s(told, seen)
+        sys.stdout.write(f"{answer['summary']}\ntold too late, in seconds: {errors}\n")
+        objections = [*truth.objections(answer), *truth.objections_to_words(answer)]
+        objections += [f"{what}: {s:+} s" for what, s in errors.items() if abs(s) > NEAR_S]
+        if answer["outage"] not in ([e for e in told if e["vm"] == truth.subject] or [None]):
+            objections.append("why and since tell different outages")
+        assert not objections, "\n".join([*objections, json.dumps(answer, ensure_ascii=False)])
+        for node in self._standing():
+            self.lab.run(node, "sh", "-c", "find /var/log -type f -exec truncate -s 0 {} +")
+        answer = self.why(truth.subject)
+        assert not truth.objections(answer), f"without logs: {answer}"
 
-    def why(self, subject: str) -> dict[str, object]:
-        host = self._standing()[0]
-        done = vmferry(self.lab, "why", subject, "--json", state=self.state, host=host)
+    def why(self, subject: str) -> Answer:
+        return self._ask("why", subject)
+
+    def _ask(self, *words: str) -> Answer:
+        done = vmferry(self.lab, *words, "--json", state=self.state, host=self._standing()[0])
         assert done.returncode == 0, done.stderr
-        answer: dict[str, object] = json.loads(done.stdout)
+        answer: Answer = json.loads(done.stdout)
         return answer
 
     def _standing(self) -> list[str]:

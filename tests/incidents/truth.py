@@ -4,12 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Any
 
-Answer = Mapping[str, object]
-NEAR_S = 2.5
-"""A guest prints a line each second, and busy machines are late."""
-NOTICED_S = 15.0
-"""Corosync waits for its token before it takes a node for lost."""
+Answer = Mapping[str, Any]
+NEAR_S = 1.0
+
+
+@dataclass(frozen=True, slots=True)
+class Down:
+    """A guest did not run. `ended`: when it had booted again."""
+
+    vm: str
+    began: float
+    ended: float | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,12 +36,15 @@ class Link:
 @dataclass(frozen=True, slots=True)
 class Truth:
     """`subject`: of whom is asked. `links`: from the first cause on. `user` on `origin` is who
-    caused it; `None` where nobody did."""
+    caused it; `None` where nobody did, or nothing records it. `says`: what the first sentence
+    contains. `press`: what is named as still in the way."""
 
     subject: str
     links: tuple[Link, ...]
     user: str | None = None
     origin: str | None = None
+    says: str = ""
+    press: str = ""
 
     def objections(self, answer: Answer) -> list[str]:
         """What `vmferry why SUBJECT --json` got wrong: the cause, the object, who."""
@@ -51,22 +61,37 @@ class Truth:
             found.append(f"who: {answer['who']}, not {self.user} on {self.origin}")
         return found
 
-    def objections_to_outage(self, answer: Answer, last_tick: float) -> list[str]:
-        """Whether it began when the guest printed its last line: it prints one each second. With a
-        node that was lost, the others notice that later."""
-        outage = answer["outage"]
-        if not isinstance(outage, Mapping):
-            return ["no outage is told"]
-        late_s = outage["began"] - last_tick
-        noticed_s = NOTICED_S if outage["kind"] == "lost with its node" else NEAR_S
-        if not -NEAR_S <= late_s <= noticed_s:
-            return [f"the outage is told to begin {late_s:.1f} s after the last line of the guest"]
-        return []
+    def objections_to_words(self, answer: Answer) -> Iterator[str]:
+        if self.says not in (answer["summary"] or ""):
+            yield f"the first sentence lacks {self.says!r}"
+        if self.press not in " ".join(each["text"] for each in answer["still_in_the_way"]):
+            yield f"not named as still in the way: {self.press!r}"
 
     def _is_named(self, who: object) -> bool:
         if self.user is None or not isinstance(who, str):
             return who is self.user
         return who.split()[0] == self.user and who.endswith(f" on {self.origin}")
+
+
+def outages_in(since: Answer) -> list[Answer]:
+    """Those in `vmferry since --json`, each once."""
+    every = (each["outage"] for each in _effects({"effects": since["entries"]}))
+    return list({(each["vm"], each["began"]): each for each in every if each}.values())
+
+
+def errors_s(told: Sequence[Answer], seen: Sequence[Down]) -> dict[str, float]:
+    """How much too late each begin and end is told. No outage may be missing or invented."""
+    told = sorted(told, key=lambda each: (each["vm"], each["began"]))
+    seen = sorted(seen, key=lambda each: (each.vm, each.began))
+    assert [(each["vm"], each["ended"] is None) for each in told] == [
+        (each.vm, each.ended is None) for each in seen
+    ], f"told: {told}\nseen: {seen}"
+    found = {}
+    for number, (outage, down) in enumerate(zip(told, seen, strict=True), 1):
+        found[f"begin {number} ({down.vm})"] = round(outage["began"] - down.began, 2)
+        if down.ended is not None:
+            found[f"end {number} ({down.vm})"] = round(outage["ended"] - down.ended, 2)
+    return found
 
 
 def _told(answer: Answer) -> Iterator[Answer]:
