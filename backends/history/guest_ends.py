@@ -1,7 +1,8 @@
 """When and how guests ended, from libvirt's logs of their QEMU processes. Pure.
 
 Pacemaker notices that a guest has ended at its next monitor, and keeps no stop that was followed by
-a start on the same node. libvirt 9.0 writes one line for each end, with the time in UTC.
+a start on the same node. libvirt 9.0 writes one line for each end, with the time in UTC. It does
+so once QEMU has freed its memory; the guest has ended when QEMU logs the signal.
 """
 
 from __future__ import annotations
@@ -13,21 +14,27 @@ from datetime import datetime
 
 from backends.model.timeline import Outage, OutageKind
 
-_ENDED = r"shutting down, reason="
+_ENDED = r"([0-9-]+ [0-9:.]+[+]0000): shutting down, reason=([a-z]+)"
+_SIGNALLED = r"([0-9-]+T[0-9:.]+Z) [^ ]+: terminating on signal (.*)"
 ASK = (
     "sh",
     "-c",
-    rf"grep -aoHE '^[0-9-]+ [0-9:.]+[+]0000: {_ENDED}[a-z]+' /var/log/libvirt/qemu/*.log* "
-    "2>/dev/null | tail -n 5000",
+    f"grep -aoHE '^({_ENDED}|{_SIGNALLED})' /var/log/libvirt/qemu/*.log* 2>/dev/null "
+    "| tail -n 10000",
 )
-_LINE = re.compile(rf"([^/:]+)\.log[^:]*:(\S+ [\d:.]+\+0000): {_ENDED}([a-z]+)")
-_TIME = "%Y-%m-%d %H:%M:%S.%f%z"
+_LINE = re.compile(rf"([^/:]+)\.log[^:]*:(?:{_ENDED}|{_SIGNALLED})")
+_OTHER_SENDER = re.compile(r"\((?!<unknown|.*virt).+\)")
+_FREED_S = 120.0
+"""QEMU has ended this long after the signal."""
 _LIVES_ON = frozenset({"migrated", "saved", "failed", "daemon"})
 """The guest has left the node, or had not begun there."""
 _FORCED = "destroyed"
 _CRASHED = "crashed"
 """libvirt also logs this when it starts, and misses a process that has ended long before."""
+_KILLED = "killed"
+"""No word of libvirt, which takes a signal from another program for a shutdown."""
 _HOW = {
+    _KILLED: "another program than libvirt had ended its QEMU process",
     "shutdown": "it had shut down by itself",
     _FORCED: "somebody had ended its QEMU process, as `virsh destroy` does",
     _CRASHED: "its QEMU process had crashed",
@@ -63,10 +70,21 @@ Ends = Mapping[str, Sequence[GuestEnd]]
 def parse(node: str, answer: bytes) -> dict[str, list[GuestEnd]]:
     """The ends on one node by domain, sorted by time."""
     found: dict[str, list[GuestEnd]] = {}
-    for domain, at, reason in _LINE.findall(answer.decode(errors="replace")):
-        if reason not in _LIVES_ON:
-            end = GuestEnd(node, datetime.strptime(at, _TIME).timestamp(), reason)
-            found.setdefault(domain, []).append(end)
+    signals: dict[str, tuple[float, str]] = {}
+    for domain, ended, reason, signalled, sender in _LINE.findall(answer.decode(errors="replace")):
+        try:
+            at = datetime.fromisoformat(ended or signalled).timestamp()
+        except ValueError:
+            continue
+        if signalled:
+            signals[domain] = at, sender
+            continue
+        signal_at, sender = signals.pop(domain, (at, ""))
+        if reason in _LIVES_ON:
+            continue
+        if 0 <= at - signal_at <= _FREED_S:
+            at, reason = signal_at, _KILLED if _OTHER_SENDER.search(sender) else reason
+        found.setdefault(domain, []).append(GuestEnd(node, at, reason))
     return {domain: sorted(each, key=lambda end: end.at) for domain, each in found.items()}
 
 

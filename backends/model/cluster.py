@@ -229,7 +229,7 @@ class VM:
     cpu_percent: float | None = None
     """Of its own vCPUs together, 0–100."""
     reset_at: float | None = None
-    """When its guest was last seen to reboot in the same QEMU process, epoch seconds."""
+    """When its guest was last seen to reboot in the same QEMU process; epoch seconds."""
     on_huge_pages: bool | None = None
     constraints: tuple[Constraint, ...] = ()
     group_constraints: tuple[Constraint, ...] = ()

@@ -59,3 +59,17 @@ def test_a_restart_on_the_same_node_begins_with_the_end_of_the_guest() -> None:
     ends = [GuestEnd("alpha", 1028.5, "destroyed")]
     (outage,) = outages(ungrouped_timeline(inputs, ends={"web": ends}).entries)
     assert (outage.kind, outage.began) == (OutageKind.REBOOTED, 1028.5)
+
+
+@pytest.mark.parametrize(
+    ("sender", "reason"),
+    [("/usr/sbin/libvirtd", "shutdown"), ("<unknown process>", "shutdown"), ("-bash", "killed")],
+)
+def test_a_guest_has_ended_before_qemu_has_freed_its_memory(sender: str, reason: str) -> None:
+    logged = (
+        f"/x/web.log:1970-01-01T00:00:07.500Z kvm: terminating on signal 15 from pid 5 ({sender})"
+        "\n/x/web.log:1970-01-01 00:00:19.000+0000: shutting down, reason=shutdown"
+        "\n/x/web.log:1970-01-01 00:00:30.000+0000: shutting down, reason=crashed"
+    )
+    ends = [GuestEnd("alpha", 7.5, reason), GuestEnd("alpha", 30, "crashed")]
+    assert parse("alpha", logged.encode()) == {"web": ends}
