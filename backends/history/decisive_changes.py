@@ -71,6 +71,7 @@ class Decisions:
         self._at_once = asyncio.Semaphore(_AT_ONCE)
         self._times = [each.at for each in draft.inputs]
         self._asked: dict[tuple[int, tuple[int, int], bool], tuple[Action, ...] | None] = {}
+        self._at_time: dict[int, tuple[Action, ...]] = {}
         self.decisive: dict[int, Decisive] = {}
 
     async def causes(self) -> list[int | None]:
@@ -152,9 +153,11 @@ class Decisions:
             if each.entry.kind == TIME and each.number == number + 1 and each.entry.at <= entry.at
         ]
         then = self._draft.inputs[number]
-        for cause in flipped:
-            cib = with_changes(then.text, then.text, (), entry.at)
-            if _leads_to(await self._decide(then, cib) or (), entry):
+        for cause in (*(n for n in flipped if n in self._at_time), *flipped[-1:]):
+            if cause not in self._at_time:
+                cib = with_changes(then.text, then.text, (), self._draft.noted[cause].entry.at)
+                self._at_time[cause] = await self._decide(then, cib) or ()
+            if _leads_to(self._at_time[cause], entry):
                 return Decisive(number, cause)
         return None
 
@@ -188,7 +191,7 @@ class Decisions:
             found = [
                 n
                 for n, each in enumerate(self._draft.noted)
-                if first == each.number and n != event and _can_cause(each)
+                if first == each.number and n != event and _can_cause(each, self._times[first])
             ]
             if found:
                 return first, sorted(found, key=weight)
@@ -233,11 +236,10 @@ class Decisions:
         return None
 
 
-def _can_cause(each: UngroupedEntry) -> bool:
-    change = each.change
-    return change is not None and bool(
-        change.parts or change.attribute or change.entry.kind == TIME
-    )
+def _can_cause(each: UngroupedEntry, decided_at: float) -> bool:
+    if each.entry.kind == TIME:
+        return each.entry.at == decided_at
+    return each.change is not None and bool(each.change.parts or each.change.attribute)
 
 
 def _leads_to(actions: Iterable[Action], entry: Entry) -> bool:

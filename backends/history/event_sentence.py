@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator, Sequence
 
-from backends.history.group_by_cause import COPIES, ENDED
+from backends.history.group_by_cause import COPIES, ENDED, FAILED_STOPS, FENCED
 from backends.model.explanation import Remainder
 from backends.model.quantities import moment_text, span_text
 from backends.model.timeline import Entry, Outage, OutageKind, Severity, outages
@@ -27,6 +27,9 @@ def summary(chain: Sequence[Entry], kept_down: str = "") -> str:
     if event.vm is None and (down := _guests_down(chain)):
         return f"{what}. Guests that went down: {', '.join(down)}"
     if outage is not None and outage.kind is OutageKind.LOST:
+        if (fenced_for := _fenced_for(chain, outage)) is not None:
+            stays = f". No other node could run it ({kept_down})" if kept_down else ""
+            return f"{what}, because {fenced_for}{stays}"
         bans = [each for each in chain if each.kind == "ban" and each.vm == event.vm]
         standby = [each for each in chain if each.kind == "standby"]
         barriers = [f"it was banned from {_all_of(bans)}"] if bans else []
@@ -44,6 +47,16 @@ def summary(chain: Sequence[Entry], kept_down: str = "") -> str:
     if event.kind.startswith(COPIES) and outage is None and not _ends_copies(cause):
         return f"{what}. It had begun because {cause.text}{author(cause)}"
     return f"{what}, because {cause.text}{author(cause)}{_before(cause, chain)}"
+
+
+def _fenced_for(chain: Sequence[Entry], outage: Outage) -> str | None:
+    """Why a node was fenced that had not been lost: a stop had failed, or somebody asked for it."""
+    for each in (each for each in chain if each.node == outage.node):
+        if each.kind in FAILED_STOPS:
+            return f"{each.text}{_before(each, chain)}; {each.node} had to be fenced for that"
+        if each.kind in ENDED:
+            return each.text if each.kind == FENCED else None
+    return None
 
 
 def _guests_down(chain: Sequence[Entry]) -> tuple[str, ...]:

@@ -15,7 +15,7 @@ LOST = "node-lost"
 VM_DOWN = "vm-down"
 BARRED = "barred"
 UTILIZATION = "utilization"
-_STOPS = ("stop-failed", "stop-timed-out")
+FAILED_STOPS = ("stop-failed", "stop-timed-out")
 ENDED = frozenset({LOST, FENCED, FENCING_FAILED, "node-left"})
 """The loss of a node, and what follows from it."""
 _TAKES_VMS = frozenset({LOST, "node-left", FENCED, "standby", "shutdown"})
@@ -112,7 +112,9 @@ def _explains(other: Entry, entry: Entry, left: Collection[str | None]) -> bool:
 def _ends(other: Entry, entry: Entry) -> bool:
     """Whether `other` explains why a node was fenced or has gone: it was lost, could not stop a VM,
     or had been fenced."""
-    before = {LOST, *_STOPS} if entry.kind in (FENCED, FENCING_FAILED) else {*_STOPS, FENCED}
+    before = (
+        {LOST, *FAILED_STOPS} if entry.kind in (FENCED, FENCING_FAILED) else {*FAILED_STOPS, FENCED}
+    )
     before |= {"shutdown"} if entry.kind == "node-left" else set()
     return other.node == entry.node and other.kind in before | ({LOST} - {entry.kind})
 
@@ -131,7 +133,7 @@ def follows_from_failure(entry: Entry, failure: Entry) -> bool:
     """Whether a ban of a VM from a node, or the loss of a node, follows from this failure."""
     if entry.kind == BARRED:
         return is_counted(failure, entry)
-    return failure.node == entry.node and failure.kind in _STOPS
+    return failure.node == entry.node and failure.kind in FAILED_STOPS
 
 
 def _end_lost(number: int, entries: Sequence[Entry], causes: Sequence[int | None]) -> int | None:

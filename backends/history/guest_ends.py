@@ -88,9 +88,12 @@ def parse(node: str, answer: bytes) -> dict[str, list[GuestEnd]]:
     return {domain: sorted(each, key=lambda end: end.at) for domain, each in found.items()}
 
 
-def end_of(outage: Outage, ends: Iterable[GuestEnd]) -> GuestEnd | None:
+def end_of(
+    outage: Outage, ends: Iterable[GuestEnd], up_since: float | None = None
+) -> GuestEnd | None:
     """The end with which an outage began: the last one before it was noticed, or the first one
-    after Pacemaker had decided on it."""
+    after Pacemaker had decided on it. If its stop ended nothing, the guest had ended unnoticed
+    after `up_since`."""
     own = [each for each in ends if each.node == outage.node]
     if outage.kind is OutageKind.ENDED:
         noticed = outage.began + _SLACK_S
@@ -99,4 +102,7 @@ def end_of(outage: Outage, ends: Iterable[GuestEnd]) -> GuestEnd | None:
     if outage.kind is OutageKind.LOST:  # a node that is cut off stops its guests, without quorum
         own = [each for each in own if each.reason != _CRASHED]
     until = float("inf") if outage.ended is None else outage.ended
-    return next((each for each in own if outage.began - _SLACK_S <= each.at <= until), None)
+    found = [each for each in own if outage.began - _SLACK_S <= each.at <= until]
+    if not found and up_since is not None and outage.kind is not OutageKind.LOST:
+        found = [each for each in reversed(own) if up_since < each.at < outage.began]
+    return next(iter(found), None)

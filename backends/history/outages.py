@@ -20,6 +20,7 @@ from backends.model.timeline import Entry, Outage, OutageKind, Severity
 
 _LOSES = frozenset({"node-lost", "node-left", "node-fenced"})
 _MOVES = frozenset({"migrated", "migration-open"})
+_UP = frozenset({"start", "migrate_from", "monitor"})
 _SLACK_S = 1.5
 """Operation histories have whole seconds."""
 _STOPPED = "stopped"
@@ -42,8 +43,9 @@ def with_outages(
         if each.vm is not None:
             own[each.vm].append(number)
     for vm, numbers in own.items():
-        for down in _Guest(vm, inputs).live([(n, entries[n]) for n in sorted({*numbers, *nodes})]):
-            end = end_of(down.outage, ends.get(vm, ()))
+        guest = _Guest(vm, inputs)
+        for down in guest.live([(n, entries[n]) for n in sorted({*numbers, *nodes})]):
+            end = end_of(down.outage, ends.get(vm, ()), guest.up_since(down.outage))
             outage = exact(down.outage, end, logged, [entries[number] for number in nodes])
             for number in down.numbers:
                 restarts = down.restarts == number
@@ -58,13 +60,18 @@ def _part_of(entry: Entry, outage: Outage, end: GuestEnd | None, *, restarts: bo
         return entry
     if _was_found_dead(entry) and end is not None and end.text is not None:
         entry = replace(entry, text=f"{entry.text}; {end.text}")
+    elif entry.kind == _STOPPED and end is not None and end.text and end.at < int(entry.at):
+        earlier = f"before that, {end.text}"
+        entry = replace(entry, text=f"{entry.text}; {earlier}", reason=earlier)
     if entry.kind != "started" or outage.wanted:
         return replace(entry, outage=outage)
     text, down = entry.text, f"its guest was down for {span_text(outage.took_s)}"
     reason = None
     if restarts:
         text = text.replace(f"{entry.vm} was started on", f"{entry.vm} was restarted on", 1)
-        reason = POWER_CUT if end is not None and end.was_forced else None
+        reason = (
+            POWER_CUT if end is not None and end.was_forced and end.at >= outage.noticed else None
+        )
     return replace(
         entry,
         severity=Severity.WARNING,
@@ -126,6 +133,14 @@ class _Guest:
                 down.numbers.append(number)
         if down is not None:
             yield down
+
+    def up_since(self, outage: Outage) -> float | None:
+        """Since when Pacemaker had known that the guest runs on that node."""
+        before = self._before(outage.began)
+        history = before.cib.history.get(self.vm, ()) if before is not None else ()
+        own = (each for each in history if each.node == outage.node and each.succeeded)
+        ups = (e.at + e.exec_ms / 1000 for e in own if e.at is not None and e.task in _UP)
+        return max(ups, default=None)
 
     def _begin(self, kind: OutageKind, node: str | None, at: float) -> _Down:
         before = self._before(at + _SLACK_S)

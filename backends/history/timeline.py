@@ -27,8 +27,6 @@ from backends.history.vm_events import LATELY_S, VMEvent, other_failures, vm_eve
 from backends.model.cluster import NodeState
 from backends.model.timeline import Entry, Outage, Severity, outages
 
-_AFTER_IT_S = 60.0
-"""What begins within this time belongs to the decision on the previous input."""
 _OUT_OF_TURN = "monitor-"
 """Recurring monitors follow no decision."""
 
@@ -125,15 +123,14 @@ def _by_time(
     inputs: Sequence[TransitionInput], events: Sequence[float]
 ) -> Iterator[UngroupedEntry]:
     """For each input whose configuration depends on the time: that time has passed. An input that
-    has not changed otherwise is not recorded again, so the decision may have come earlier: with the
-    first event since the previous input."""
+    has not changed otherwise is not recorded again, so the decision may have come earlier: with any
+    event since the previous input."""
     for number, (before, after) in enumerate(pairwise(inputs), 1):
         rules = rules_on_time(before)
         if rules:
-            since = (at for at in events if before.at + _AFTER_IT_S < at < after.at)
-            at = min(since, default=after.at)
-            entry = Entry(at, TIME, Severity.NEUTRAL, ", or ".join(rules))
-            yield UngroupedEntry(entry, number, Change(entry, quiet=True))
+            for at in {after.at, *(at for at in events if before.at < at < after.at)}:
+                entry = Entry(at, TIME, Severity.NEUTRAL, ", or ".join(rules))
+                yield UngroupedEntry(entry, number, Change(entry, quiet=True))
 
 
 def _shown_in(at: float, decided: Sequence[float]) -> int:

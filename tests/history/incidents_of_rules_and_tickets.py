@@ -49,9 +49,16 @@ def the_hour_of_a_rule_came_after_another_change(base: Path) -> tuple[Past, Told
     return at_night(base, recorded=True)
 
 
-def at_night(base: Path, *, recorded: bool) -> tuple[Past, Told]:
+@RULES_AND_TICKETS.add
+def the_hour_of_a_rule_came_just_after_a_decision(base: Path) -> tuple[Past, Told]:
+    return at_night(base, recorded=False, calm_s=10)
+
+
+def at_night(base: Path, *, recorded: bool, calm_s: float = 900) -> tuple[Past, Told]:
     cluster = Recorder(base, vm("web1", FIXED), nightly("web1", "alpha") + HOME)
-    cluster.at = cluster.hour(22) + 60
+    cluster.at = cluster.hour(22) - calm_s
+    cluster.run()
+    cluster.rest(calm_s + 1)
     at = cluster.at
     cluster.run(recorded=recorded)
     told = Told("web1", at, rebooted(cluster, at), ("the result of the rule night-rule changed",))

@@ -73,3 +73,14 @@ def test_a_guest_has_ended_before_qemu_has_freed_its_memory(sender: str, reason:
     )
     ends = [GuestEnd("alpha", 7.5, reason), GuestEnd("alpha", 30, "crashed")]
     assert parse("alpha", logged.encode()) == {"web": ends}
+
+
+@pytest.mark.parametrize(("ended", "began"), [(970, 970), (890, 1002)])
+def test_a_guest_may_have_ended_unnoticed_before_it_was_stopped(ended: int, began: int) -> None:
+    """An end before its start is that of an earlier guest."""
+    runs = {("web", "alpha"): [operation("start", 900)]}
+    stopped = {("web", "alpha"): [operation("stop", 1002, call=14)]}
+    inputs = [taken(cib(at, vms), at) for at, vms in ((950, runs), (1001, runs), (1100, stopped))]
+    ends = {"web": [GuestEnd("alpha", ended, "destroyed")]}
+    (outage,) = outages(ungrouped_timeline(inputs, ends=ends).entries)
+    assert outage.began == began

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from backends.history.event_sentence import summary
 from backends.history.explain import chain_of
 from backends.history.timeline import build_timeline
 from backends.model.explanation import Explanation
@@ -21,3 +22,4 @@ def test_cause_object_and_who_are_right(sample: Path) -> None:
     chain = chain_of(build_timeline(kept.inputs, kept.fencings), kept.truth.subject)
     answer = why_document(Explanation(kept.truth.subject, chain[-1], chain), None)
     assert not kept.truth.objections(answer)
+    assert kept.truth.user is None or f"(by {kept.truth.user}" in summary(chain)

@@ -29,7 +29,7 @@ SHORT = frozenset(
         "a_guest_ended_as_often_as_it_may",
         "a_returning_node_restarted_the_clones",
         "a_vm_needed_more_memory_and_another_one_had_to_go",
-        "the_hour_of_a_rule_came",
+        "the_hour_of_a_rule_came_just_after_a_decision",
         "a_node_died_while_the_others_were_in_standby",
         "a_guest_ignored_its_shutdown_and_its_power_was_cut",
     }

@@ -35,7 +35,7 @@ def test_a_stop_fails_and_the_node_is_fenced(scene: Scene) -> None:
         scene.back("bravo")
     moved, failed = Link("prefer", "db1", "alpha"), Link("stop-timed-out", "db1", "bravo")
     fenced, started = Link("node-fenced", node="bravo"), Link("started", "mail1")
-    scene.judge(Truth("mail1", (moved, failed, fenced, started), "root", "charlie"))
+    scene.judge(Truth("mail1", (moved, failed, fenced, started), "root", "charlie", "stop of db1"))
 
 
 def what_it_decided_is_dark(scene: Scene) -> None:
