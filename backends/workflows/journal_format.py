@@ -109,6 +109,8 @@ class Note(msgspec.Struct, frozen=True, tag="note"):
     """The operations that have `on-fail=block` until the end of a rolling reboot."""
     trips: tuple[Trip, ...] = ()
     """The VMs that a change has moved, stopped or started."""
+    fingerprint: Fingerprint | None = None
+    """Replaces that of the intent, whose operations are deleted by the reboots of the nodes."""
 
 
 class Closed(msgspec.Struct, frozen=True, tag="closed"):
@@ -158,6 +160,9 @@ def read(data: bytes) -> Contents:
     if not isinstance(read_lines[0], Intent):
         why = read_lines[0] if isinstance(read_lines[0], str) else "it begins in the middle"
         return Contents(whole=whole, trouble=f"it is damaged: {why}")
+    renewed = [e.fingerprint for e in read_lines if isinstance(e, Note) and e.fingerprint]
+    if renewed:
+        read_lines[0] = msgspec.structs.replace(read_lines[0], fingerprint=renewed[-1])
     entries = tuple(each for each in read_lines if isinstance(each, Intent | Note | Closed))
     return Contents(entries, whole, is_damaged=len(entries) < len(read_lines))
 

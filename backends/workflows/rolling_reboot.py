@@ -38,7 +38,9 @@ from backends.model.errors import (
     VmferryError,
     WorkflowFailed,
 )
+from backends.model.plan import Command
 from backends.workflows.change import make_change
+from backends.workflows.cluster_identity import fingerprint
 from backends.workflows.end_standby import end_standby
 from backends.workflows.evacuation import Evacuation
 from backends.workflows.journal import Intent, Journal, JournalEntry, Note
@@ -167,7 +169,14 @@ async def end_rolling_reboot(
 async def _remove_marks(backend: Backend, entry: JournalEntry) -> None:
     await wait_until_no_migration(backend)
     for command in unmarking(backend.cluster, entry):
-        await send(backend, entry, Stage.CLEARING, command)
+        await _unmark(backend, entry, command)
+
+
+async def _unmark(backend: Backend, entry: JournalEntry, command: Command) -> None:
+    """Without marks, a later run recognizes the cluster only by a fresh fingerprint."""
+    known = fingerprint(backend.cluster)
+    entry.write(Note(time.time(), Stage.CLEARING, "the cluster as it is now", fingerprint=known))
+    await send(backend, entry, Stage.CLEARING, command)
 
 
 class _Run:
@@ -260,9 +269,7 @@ class _Run:
         if self._pauses(node, Pause.AFTER):
             return Pause.AFTER
         await self._return_to_service(node)
-        await send(
-            self._backend, self._entry, Stage.CLEARING, build_commands.unmark_for_reboot(node)
-        )
+        await _unmark(self._backend, self._entry, build_commands.unmark_for_reboot(node))
         self._note(Mark.DONE, node)
         return None
 

@@ -337,7 +337,18 @@ def test_names_on_disk_stay() -> None:
     ]
     assert fields(Evacuee) == ["vm", "target", "reboot", "calls"]
     assert fields(Note) == [
-        *("at", "stage", "text", "command", "node", "places", "accepted", "blocked", "trips"),
+        *(
+            "at",
+            "stage",
+            "text",
+            "command",
+            "node",
+            "places",
+            "accepted",
+            "blocked",
+            "trips",
+            "fingerprint",
+        ),
     ]
     assert [field.name for field in dataclasses.fields(RollingReboot)] == [
         *("nodes", "mark", "command", "pauses", "restarted", "shut_down", "accepted"),

@@ -324,3 +324,15 @@ async def test_killed_at_any_point_it_goes_on_when_told(
     assert (rebooted(backend, guests), max(out)) == (set(), 1)
     assert (places(backend), boots_of_nodes(backend)) == (homes, [1, 1, 2])
     assert (left_behind(backend), marks(backend), unfinished(journal)) == ([], [], [])
+
+
+async def test_it_is_found_again_when_all_marks_and_the_old_operation_history_are_gone(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    before = await configuration(backend)
+    plan = await plan_rolling_reboot(backend, restarted=RESTARTED, protect=True)
+    last = plan.last[0].purpose
+    await cut_short(lambda p: p.text == last, rolling_reboot, backend, plan, journal)
+    assert marks(backend) == []
+    await go_on(backend, journal)
+    assert (await configuration(backend), unfinished(journal)) == (before, [])
