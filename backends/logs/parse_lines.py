@@ -41,8 +41,14 @@ _OF_QEMU = re.compile(
 _BY_QEMU_ITSELF = re.compile(r"\S*qemu\S*: (warning: |info: |terminating on signal )?")
 _IN_BRACKETS = re.compile(r"\[\d+\]:?$")
 _NAME = re.compile(r"[\w.-]+")
-_HAS_FAILED = re.compile(r"Result of \w+ operation for .*: (?:error|Timed Out)")
-"""Pacemaker logs the failure of an operation as a notice."""
+_HAS_FAILED = re.compile(
+    r"Result of (?:\w+ operation for .*: (?:error|timed out)|monitor operation .*: not running)",
+    re.IGNORECASE,
+)
+"""Pacemaker logs the failure of an operation as a notice. Its releases capitalize differently."""
+_LEVEL_FIRST = re.compile(rf"^\s*(?:{_WORDS}): ", re.IGNORECASE)
+"""In the journal, Pacemaker and its agents begin each message with its level."""
+_FAILURE_ATTRIBUTES = ("fail-count-", "last-failure-")
 _OPERATION = re.compile(r"_(?:start|stop|monitor|migrate_to|migrate_from|notify|reload)_\d+$")
 _MONTHS = {
     month: number
@@ -174,7 +180,8 @@ class LineParser:
             source = Source.COROSYNC
         program = _text(entry.identifier) or _text(entry.command) or source.value
         level = Level(min(max(priority, Level.ERROR), Level.DEBUG))
-        return self._line(at, source, level, _IN_BRACKETS.sub("", program), _text(entry.message))
+        message = _LEVEL_FIRST.sub("", _text(entry.message))
+        return self._line(at, source, level, _IN_BRACKETS.sub("", program), message)
 
     def _line(self, at: float, source: Source, level: Level, program: str, text: str) -> LogLine:
         if source is Source.PACEMAKER and _HAS_FAILED.match(text):
@@ -189,6 +196,8 @@ class LineParser:
             vm = self._names.get(name)
             if vm is None and "_" in name:
                 vm = self._names.get(_OPERATION.sub("", name))
+            if vm is None and name.startswith(_FAILURE_ATTRIBUTES):
+                vm = self._names.get(name.split("-", 2)[2])
             if vm is None and name[-1] in ".-":
                 vm = self._names.get(name.rstrip(".-"))
             if vm is not None:

@@ -8,6 +8,7 @@ from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from itertools import count
 
 from backends.aio.race import cancel
 from backends.aio.run_in_thread import run_in_thread
@@ -24,9 +25,10 @@ EVERY_S = 0.25
 MOST_WAITING = 20_000
 """The number of unparsed lines of a node that are kept."""
 MOST_PARSED = 2_000
-"""The number of lines of a node that are parsed in one go, so that the screen stays responsive."""
-_IN_ONE_GO = 500
-"""After so many lines, other tasks get their turn."""
+"""The number of lines of a node that are parsed for one portion, if others may be dropped."""
+_PARSED_IN_ONE_GO = 100
+_RECEIVED_IN_ONE_GO = 2_000
+"""After so many parsed or received lines, other tasks get their turn."""
 _CLOCKS_S = 3.0
 """How long the reading waits for the clock of a node."""
 _ROUNDS = 4
@@ -85,7 +87,8 @@ async def read_logs(
         while not ended:
             _, running = await asyncio.wait(tasks, timeout=EVERY_S)
             lines = sorted(
-                (line for reader in readers for line in reader.parsed()), key=lambda line: line.at
+                [line for reader in readers for line in await reader.parsed()],
+                key=lambda line: line.at,
             )
             ended = not running and not any(reader.waiting for reader in readers)
             portion = LogPortion(
@@ -189,7 +192,7 @@ class _NodeReader:
             until=None if until is None else until + self._ahead_s,
         )
         async with self._backend.read_log(self._node, by_its_clock) as lines:
-            self.gaps = {}
+            self.gaps, counter = {}, count(1)
             async for line in lines:
                 if line.startswith("#:"):
                     self._remarks.append(line)  # these are never dropped
@@ -197,7 +200,7 @@ class _NodeReader:
                 self.waiting.append(line)
                 if len(self.waiting) > MOST_WAITING:
                     await self._make_room()
-                elif not len(self.waiting) % _IN_ONE_GO:
+                if not next(counter) % _RECEIVED_IN_ONE_GO:
                     await asyncio.sleep(0)
 
     async def _make_room(self) -> None:
@@ -209,12 +212,19 @@ class _NodeReader:
             self._room.clear()
             await self._room.wait()
 
-    def parsed(self) -> Iterator[LogLine]:
+    async def parsed(self) -> list[LogLine]:
         """Parse the oldest lines that wait."""
         number = min(len(self.waiting), MOST_PARSED if self._may_drop else MOST_WAITING)
         remarks, self._remarks = self._remarks, []
         raw = [*remarks, *(self.waiting.popleft() for _ in range(number))]
         self._room.set()
+        lines: list[LogLine] = []
+        for start in range(0, len(raw), _PARSED_IN_ONE_GO):
+            lines += self._parse(raw[start : start + _PARSED_IN_ONE_GO])
+            await asyncio.sleep(0)
+        return lines
+
+    def _parse(self, raw: Sequence[str]) -> Iterator[LogLine]:
         until = self._request.until or float("inf")
         for found in self._parser.parse(raw):
             if isinstance(found, Gap):

@@ -12,11 +12,11 @@ from pathlib import Path
 
 import click
 
-from bench import doctor, drawing, growth, live, opening, scheduler
+from bench import doctor, drawing, flood, growth, live, opening, scheduler
 from bench.telling import Row, told, write
 from tui.cli.garbage_collector import THRESHOLD
 
-PARTS = ("drawing", "growth", "opening", "doctor", "scheduler", *live.PARTS)
+PARTS = ("drawing", "flood", "growth", "opening", "doctor", "scheduler", *live.PARTS)
 SIZES = ("3/20", "8/200", "32/2000")
 
 
@@ -46,6 +46,8 @@ def rows(
     if "drawing" in parts:
         for nodes, vms in map(_size, sizes):
             yield from drawing.rows(nodes, vms, rest_s)
+    if "flood" in parts:
+        yield from flood.rows()
     if "growth" in parts:
         yield from growth.rows()
     if "opening" in parts:

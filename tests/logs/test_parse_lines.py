@@ -163,3 +163,20 @@ def test_what_cannot_be_read_says_what_to_do() -> None:
 )  # fmt: skip
 def test_nothing_breaks_it(raw: str) -> None:
     parse(raw)
+
+
+@pytest.mark.parametrize(
+    ("text", "level"),
+    [
+        ("Result of start operation for web1 on alpha: error (Failed to start)", Level.ERROR),
+        ("Result of start operation for web1 on alpha: Error occurred", Level.ERROR),
+        ("Result of monitor operation for web1 on alpha: not running", Level.ERROR),
+        ("Result of probe operation for web1 on alpha: not running", Level.NOTICE),
+        ("Setting fail-count-web1#start_0[alpha]: (unset) -> INFINITY", Level.NOTICE),
+    ],
+)
+def test_pacemaker_writes_its_level_into_the_message_of_the_journal(
+    text: str, level: Level
+) -> None:
+    line = only(entry(MESSAGE=f" notice: {text}", PRIORITY="5"))
+    assert (line.text, line.level, line.vms) == (text, level, ("web1",))

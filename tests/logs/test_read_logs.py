@@ -163,3 +163,18 @@ async def test_a_log_that_may_not_be_read_says_so_and_the_others_are_read() -> N
         said = {gap.node: str(gap) for gap in reader.portions[-1].gaps}
         assert "may not read /var/log/c.log" in said["bravo"]
         assert "charlie" in said and reader.log.lines
+
+
+async def test_other_tasks_get_their_turn_while_a_flood_is_parsed(monkeypatch) -> None:
+    parsed, at_once = [], []
+    monkeypatch.setattr(reading, "masker", lambda _: lambda text: parsed.append(text) or text)
+    async with calm() as backend:
+        state = backend.world.state
+        for number in range(3000):
+            state.logs.write(state.now, "alpha", "pacemaker-controld", f"line {number}")
+        task = asyncio.create_task(Reader(backend).run())
+        while not task.done():
+            await asyncio.sleep(0)
+            at_once.append(len(parsed))
+            parsed.clear()
+    assert sum(at_once) >= 3000 and max(at_once) <= 200

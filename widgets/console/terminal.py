@@ -170,7 +170,9 @@ class GuestTerminal:
     @property
     def height(self) -> int:
         """The number of lines, down to that of the cursor."""
-        used = max(_used_lines(self._screen), self._screen.cursor.y + 1)
+        used = self._screen.cursor.y + 1
+        if used < LINES:
+            used = max(used, _used_lines(self._screen))
         return len(self._screen.left) + used
 
     @property
@@ -191,8 +193,8 @@ class GuestTerminal:
             x = min(screen.cursor.x, screen.columns - 1)
             cells[x] = cells[x]._replace(reverse=not cells[x].reverse)
         return Strip(
-            Segment(escape_control("".join(cell.data for cell in run)), _style(look))
-            for look, run in groupby(cells, key=lambda cell: cell._replace(data=""))
+            Segment(escape_control("".join(cell.data for cell in run)), _style(Char("", *look)))
+            for look, run in groupby(cells, key=lambda cell: cell[1:])
         )
 
 
