@@ -59,7 +59,7 @@ class HistoryNavigator:
         if self._past is not None and self._screen is not None:
             self._screen.show_cluster(self._past.cluster)
             if wanted.chosen.anything:
-                self._screen.go_to(wanted.chosen)
+                self._screen.call_after_refresh(self._screen.go_to, wanted.chosen)
 
     async def _begin(self, wanted: HistoryRequested) -> PastBackend:
         # Imported late: the board is shown before the history is loaded.
@@ -75,6 +75,7 @@ class HistoryNavigator:
 
     async def _show(self, past: PastBackend) -> None:
         self._past = past
+        self._app.clear_notifications()  # they are about the present
         self._screen = MainScreen(past, self._journal, self._title, lambda: past.at)
         self._screen.show_cluster(past.cluster)
         await self._app.push_screen(self._screen)

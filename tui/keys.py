@@ -32,7 +32,7 @@ KEYS: tuple[Binding, ...] = (
     Binding("right_square_bracket", "app.travel(1)", "Later", key_display="]", id="past.later",
             show=False, tooltip="Forward again: the board after the next change"),
     Binding("escape", "unfilter", "All", id="unfilter", show=False,
-            tooltip="Close an error, remove the filter, close the details, return from the past"),
+            tooltip="Close a notice, remove the filter, close the details, return from the past"),
     Binding("p", "pause", "Pause", id="pause", show=False,
             tooltip="Pause the display, or resume it"),
     Binding("r", "refresh", "Refresh", id="refresh", show=False,

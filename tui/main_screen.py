@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
+from functools import partial
 from typing import ClassVar
 
 from textual import on
@@ -193,6 +194,9 @@ class MainScreen(Screen[None]):
     def go_to(self, chosen: Selection) -> None:
         """Select a VM or a node on the board."""
         self._turn_to(BOARD.name)
+        scene = self.board.sight.scene
+        if scene.filtered and (chosen.vm is None or scene.find(chosen.vm) is None):
+            self.switcher.show_all()
         self.board.select(chosen.vm, chosen.node)
 
     def select_and_start(self, name: str, chosen: Selection) -> None:
@@ -217,6 +221,8 @@ class MainScreen(Screen[None]):
         await self.action_view(event.name)
 
     async def action_view(self, name: str) -> None:
+        if not self.query(ERRORS):
+            self.app.clear_notifications()  # they would cover what was asked for
         await self.switcher.mount_view(name)
         self._turn_to(name)
 
@@ -235,7 +241,7 @@ class MainScreen(Screen[None]):
         if action == "unfilter":
             past = self.cluster.history_position is not None
             more = bool(self.switcher.filters) or self.details_open or past
-            return more or bool(self.query(ERRORS))
+            return more or bool(self.query("Toast"))
         return True
 
     def action_unfilter(self) -> None:
@@ -247,6 +253,7 @@ class MainScreen(Screen[None]):
         elif self.details_open:
             self.action_details()
         else:
+            self.app.clear_notifications()
             self.post_message(messages.HistoryRequested(home=True))
 
     async def action_problem(self, step: int) -> None:
@@ -280,11 +287,11 @@ class MainScreen(Screen[None]):
     def open_menu(self, at: Offset | None) -> None:
         """Open the menu of actions for what is selected, at this place of the screen."""
         menu = ActionMenu(self.controller.actions, self.cluster, self.selection, at)
-        self.app.push_screen(menu, self._begin)
+        self.app.push_screen(menu, partial(self._begin, self.selection))
 
-    def _begin(self, name: str | None) -> None:
-        if name is not None:
-            self.action_start(name)
+    def _begin(self, chosen: Selection, name: str | None) -> None:
+        if name is not None:  # on what the menu has named, wherever the cursor is by now
+            self.controller.begin(name, chosen)
 
     @on(Board.DetailsWanted)
     @on(Listing.DetailsWanted)

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from textual.content import Content
 
 from backends.analysis.health_types import Assessment
+from backends.analysis.stale_vms import is_stale, silent_nodes
 from backends.model.cluster import VM, Cluster, HypervisorState, LibvirtStatus, Node
 from backends.model.quantities import UNKNOWN, bytes_text, moment_text, percent_of, percent_text
 from widgets.content_styles import heading, styled
@@ -22,6 +23,7 @@ from widgets.state_marks import (
     Mark,
     Tone,
     badges,
+    last_known,
     load_tone,
 )
 from widgets.table import Cell, Row
@@ -42,7 +44,8 @@ def _value(value: int | str | None) -> Cell:
     return _UNKNOWN if value is None else Cell(str(value))
 
 
-def _mark(mark: Mark) -> Cell:
+def _mark(mark: Mark, stale: bool = False) -> Cell:
+    mark = last_known(mark) if stale else mark
     return Cell(f"{mark.glyph} {mark.word}", mark.tone)
 
 
@@ -50,14 +53,15 @@ def _node_rows(cluster: Cluster, assessment: Assessment) -> Mapping[str, Row]:
     counts: dict[str | None, int] = {}
     for vm in cluster.vms:
         counts[vm.node] = counts.get(vm.node, 0) + 1
-    return {node.name: _node_row(node, counts.get(node.name, 0)) for node in cluster.nodes}
+    stale = cluster.stale_pacemaker() is not None
+    return {node.name: _node_row(node, counts.get(node.name, 0), stale) for node in cluster.nodes}
 
 
-def _node_row(node: Node, vms: int) -> Row:
+def _node_row(node: Node, vms: int, stale: bool) -> Row:
     used = percent_of(node.memory_used_bytes, node.memory_bytes)
     return (
         _name(node.name),
-        _mark(NODE_MARKS[node.state]),
+        _mark(NODE_MARKS[node.state], stale),
         Cell("DC" if node.is_dc else "", Tone.ACCENT),
         Cell(str(vms)),
         Cell(percent_text(node.cpu_percent)),
@@ -78,15 +82,21 @@ def _libvirt(hypervisor: LibvirtStatus) -> Cell:
 
 
 def _vm_rows(cluster: Cluster, assessment: Assessment) -> Mapping[str, Row]:
-    return {vm.id: _vm_row(vm, assessment) for vm in cluster.vms}
+    nodes, silent = silent_nodes(cluster), cluster.stale_pacemaker() is not None
+    return {
+        vm.id: _vm_row(
+            vm, assessment, is_stale(vm, node_silent=vm.node in nodes, pacemaker_silent=silent)
+        )
+        for vm in cluster.vms
+    }
 
 
-def _vm_row(vm: VM, assessment: Assessment) -> Row:
+def _vm_row(vm: VM, assessment: Assessment, stale: bool) -> Row:
     noted = (badge for badge in badges(vm, assessment.mobility_of(vm)) if badge in _NOTED)
     notes = [f"{badge.glyph} {badge.meaning}" for badge in noted]
     return (
         _name(vm.id),
-        _mark(VM_MARKS[vm.state]),
+        _mark(VM_MARKS[vm.state], stale),
         _name(vm.node),
         _mark(MOBILITY_MARKS[assessment.mobility_of(vm).kind]),
         _value(vm.vcpus),

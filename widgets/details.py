@@ -15,6 +15,7 @@ from textual.widgets import Static
 from backends.analysis.health_types import Assessment, ProblemKind
 from backends.analysis.migration_forecast import Forecast, reboots_in_s
 from backends.analysis.mobility import Mobility
+from backends.analysis.stale_vms import is_stale, silent_nodes
 from backends.analysis.vm_operation_history import in_words_where
 from backends.analysis.workflow_preconditions import (
     Unmet,
@@ -47,6 +48,7 @@ from widgets.state_marks import (
     MOBILITY_MARKS,
     VM_MARKS,
     Tone,
+    last_known,
 )
 from widgets.text import gauge_parts
 
@@ -125,7 +127,9 @@ def vm_lines(
     chart: Iterable[Content] = (),
 ) -> Iterator[Content]:
     yield styled(vm.id, Tone.STRONG)
-    yield Content.assemble(marked(VM_MARKS[vm.state]), _place(vm))
+    mark, silent = VM_MARKS[vm.state], cluster.stale_pacemaker() is not None
+    stale = is_stale(vm, node_silent=vm.node in silent_nodes(cluster), pacemaker_silent=silent)
+    yield Content.assemble(marked(last_known(mark) if stale else mark), _place(vm))
     if (migration := cluster.migration(vm.id)) is not None:
         forecast = assessment.forecasts.get(vm.id)
         left_s = reboots_in_s(vm, migration)
@@ -144,7 +148,7 @@ def vm_lines(
     yield field("vCPUs", vm.vcpus)
     yield field("CPU", percent_text(vm.cpu_percent).strip())
     yield field("memory", bytes_text(vm.memory_bytes))
-    yield field("running", _running_since(vm, cluster.taken_at))
+    yield field("uptime", _running_since(vm, cluster.taken_at) or "not known")
     yield field("group", vm.group or "none")
     yield field("agent", vm.agent)
     yield field("managed", "yes" if vm.managed else "no: Pacemaker does not manage it")
@@ -294,7 +298,7 @@ def _constraints(
         yield styled(f"{CONSTRAINT_LEFT.glyph} {constraint.id}", Tone.WARN)
         yield styled(f"  {age}; {constraint_text(constraint)}", Tone.MUTED)
     if not in_use:
-        yield keyed("c", "remove them; first shows what would move")
+        yield keyed("c", "remove them (shows a preview first)")
 
 
 def _age(at: float | None, now: float) -> str:

@@ -20,7 +20,7 @@ from widgets.lines_about_failures_and_constraints import (
     keyed,
     problems_of,
 )
-from widgets.state_marks import NODE_MARKS, Tone
+from widgets.state_marks import NODE_MARKS, Tone, last_known
 from widgets.text import escape_control
 
 _TOLD_ELSEWHERE = frozenset({ProblemKind.NODE, ProblemKind.SOURCE, ProblemKind.FAILURE})
@@ -31,7 +31,8 @@ def node_lines(
 ) -> Iterator[Content]:
     yield styled(node.name, Tone.STRONG)
     dc = styled("  DC" if node.is_dc else "", Tone.ACCENT)
-    yield Content.assemble(marked(NODE_MARKS[node.state]), dc)
+    mark = NODE_MARKS[node.state]
+    yield Content.assemble(marked(last_known(mark) if cluster.stale_pacemaker() else mark), dc)
     yield from problems_of(assessment.health.nodes.get(node.name, ()), _TOLD_ELSEWHERE)
     yield Content("")
     yield field("kind", node.kind.value)

@@ -17,8 +17,8 @@ from widgets.table import Cell, KeyedTable, Row
 from widgets.text import gauge_parts
 
 MARKS = {
-    ItemState.QUEUED: Mark("·", "waits", Tone.MUTED),
-    ItemState.RUNNING: Mark("➜", "runs", Tone.BUSY),
+    ItemState.QUEUED: Mark("·", "waiting", Tone.MUTED),
+    ItemState.RUNNING: Mark("➜", "running", Tone.BUSY),
     ItemState.DONE: Mark("✔", "done", Tone.OK),
     ItemState.FAILED: Mark("✖", "failed", Tone.BAD),
     ItemState.SKIPPED: Mark("⊘", "left out", Tone.WARN),
@@ -83,7 +83,7 @@ class QueueView(KeyedTable):
         reason: str
 
     def __init__(self, *, id: str | None = None) -> None:  # noqa: A002
-        super().__init__(" ", "VM", "from", "to", "memory", "copied", "what", id=id)
+        super().__init__(" ", "VM", "from", "to", "memory", "copied", "what", lines=4, id=id)
         self._state: QueueState | None = None
         self.border_title = summary(None)
 

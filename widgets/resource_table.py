@@ -12,7 +12,7 @@ from backends.model.cluster import Cluster
 from backends.model.other_resources import ChangedOption, Dependency, ResourceSettings
 from widgets.content_styles import heading, styled
 from widgets.lines_about_failures_and_constraints import completed_text, field
-from widgets.state_marks import VM_MARKS, Mark, Tone
+from widgets.state_marks import VM_MARKS, Mark, Tone, last_known
 from widgets.table import Cell, KeyedTable, Row
 from widgets.text import cut, escape_control
 from widgets.what_is_selected import Selection
@@ -36,7 +36,7 @@ class Listed(NamedTuple):
 
 class ResourceTable(KeyedTable):
     def __init__(self, *, id: str | None = None) -> None:  # noqa: A002
-        super().__init__("resource", "state", "on", "notes", id=id)
+        super().__init__("resource", "state", "on", "notes", lines=4, id=id)
         self._listed: dict[str, Listed] = {}
 
     def show_resources(self, cluster: Cluster, settings: ResourceSettings) -> None:
@@ -81,7 +81,7 @@ def listed_rows(cluster: Cluster, settings: ResourceSettings) -> Iterator[tuple[
         row = (_name(f"{event.action} of {event.node}", 1), state, Cell(event.node), Cell(when))
         yield f"event {place}", Listed(row, Selection(node=event.node))
     if settings.options:
-        yield "options", Listed(_heading("Cluster options that are not at their default"))
+        yield "options", Listed(_heading("Changed cluster options"))
     for option in settings.options:
         yield f"option {option.name}", _option(option)
 
@@ -101,6 +101,8 @@ def _name(text: str, depth: int, tone: Tone = Tone.TEXT) -> Cell:
 
 def _resource(cluster: Cluster, item: TreeItem, depth: int) -> Listed:
     mark, notes = MARKS[item.state], item.notes(cluster.taken_at)
+    if cluster.stale_pacemaker() is not None:
+        mark = last_known(mark)
     tone = Tone.BAD if item.failed_on else Tone.WARN if notes else Tone.MUTED
     row = (
         _name(item.id, depth),

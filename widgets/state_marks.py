@@ -142,6 +142,11 @@ def badges(vm: VM, mobility: Mobility) -> Iterator[Badge]:
         yield UNMANAGED
 
 
+def last_known(mark: Mark) -> Mark:
+    """The mark of a state that nobody confirms now."""
+    return Mark(STALE_GLYPH, f"{mark.word}?", Tone.MUTED)
+
+
 def load_tone(percent: float | None) -> Tone:
     """How serious a load is."""
     if percent is None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import ClassVar, NamedTuple
 
@@ -11,10 +11,11 @@ from rich.text import Text
 from textual.binding import Binding, BindingType
 from textual.events import Click
 from textual.widgets import DataTable
+from textual.widgets.data_table import RowKey
 
 from widgets.context_menu_request import MENU_BUTTON, ContextMenuRequested
 from widgets.state_marks import Tone
-from widgets.text import escape_control
+from widgets.text import escape_control, wrap_indented
 
 
 class Cell(NamedTuple):
@@ -23,10 +24,16 @@ class Cell(NamedTuple):
 
 
 Row = tuple[Cell, ...]
+_NARROWEST = 20
+"""Cells of a column that wraps. With less room, the table scrolls sideways."""
 
 
 class KeyedTable(DataTable[Text]):
-    """Rows by key. `follow` keeps the newest row, at the end, visible."""
+    """Rows by key. `follow` keeps the newest row, at the end, visible.
+
+    With `lines`, the last column takes the room that is left, and wraps into at most so many lines.
+    Cells beyond the last column are not shown, but the filter finds them.
+    """
 
     DEFAULT_CSS = """
     KeyedTable {
@@ -65,20 +72,32 @@ class KeyedTable(DataTable[Text]):
         self,
         *columns: str,
         follow: bool = False,
+        lines: int | None = None,
         id: str | None = None,  # noqa: A002
     ) -> None:
         super().__init__(cursor_type="row", zebra_stripes=False, id=id)
         self._columns = columns
         self._follow = follow
+        self._most_lines = lines
+        self._widths = [cell_len(column) for column in columns[:-1]]
+        self._room: int | None = None
+        """The width of the last column; `None` if it does not wrap."""
         self._shown: dict[str, Row] = {}
         self._all: Mapping[str, Row] = {}
         self.filter_text = ""
         """Rows that lack a part of it are hidden."""
 
     def on_mount(self) -> None:
+        self._add_columns()
+        self.app.theme_changed_signal.subscribe(self, lambda _theme: self._draw_again())
+
+    def _add_columns(self) -> None:
         for column in self._columns:
             self.add_column(column, key=column)
-        self.app.theme_changed_signal.subscribe(self, lambda _theme: self._draw_again())
+
+    def on_resize(self) -> None:
+        if self._most_lines is not None:
+            self.show(self._all)
 
     def show(self, rows: Mapping[str, Row]) -> None:
         """Draw these rows, in their order, as far as they match the filter."""
@@ -87,20 +106,41 @@ class KeyedTable(DataTable[Text]):
             rows = {key: row for key, row in rows.items() if _matches(row, parts)}
         at_end = self.cursor_row >= self.row_count - 1
         kept = [key for key in self._shown if key in rows]
-        if kept != list(islice(rows, len(kept))):
+        changed = {key: row for key, row in rows.items() if row != self._shown.get(key)}
+        before, self._room = self._room, self._room_beside(changed.values())
+        taller = any(
+            self.rows[RowKey(key)].height != len(self._lines(row))
+            for key, row in changed.items()
+            if key in self._shown
+        )
+        if taller or before != self._room or kept != list(islice(rows, len(kept))):
             self._rebuild(rows)
-            return
+        else:
+            self._change(rows)
+        if self._follow and at_end and self.row_count:
+            self.move_cursor(row=self.row_count - 1, animate=False)
+
+    def _room_beside(self, rows: Iterable[Row]) -> int | None:
+        """What the other columns and the scrollbar leave. They never get narrower."""
+        if self._most_lines is None:
+            return None
+        for row in rows:
+            cells = zip(self._widths, row, strict=False)
+            self._widths = [max(width, cell_len(cell.text)) for width, cell in cells]
+        taken = sum(self._widths) + 2 * self.cell_padding * len(self._columns) + 1
+        left = (self.size.width or self.app.size.width) - taken
+        return max(left, 1 if self._most_lines == 1 else _NARROWEST)
+
+    def _change(self, rows: Mapping[str, Row]) -> None:
         for key in [key for key in self._shown if key not in rows]:
             self.remove_row(key)
             del self._shown[key]
         for key, row in rows.items():
             if key not in self._shown:
-                self.add_row(*map(self._text, row), key=key)
+                self._add(key, row)
             else:
                 self._update(key, self._shown[key], row)
             self._shown[key] = row
-        if self._follow and at_end and self.row_count:
-            self.move_cursor(row=self.row_count - 1, animate=False)
 
     @property
     def found(self) -> int:
@@ -136,7 +176,8 @@ class KeyedTable(DataTable[Text]):
 
     def text_of(self, row: Row) -> str:
         """The text that is copied of a row."""
-        return "  ".join(escape_control(cell.text) for cell in row if cell.text.strip())
+        shown = row[: len(self._columns)]
+        return "  ".join(escape_control(cell.text) for cell in shown if cell.text.strip())
 
     def text_for(self, key: str) -> str:
         """The text that is copied for the row with this key."""
@@ -160,28 +201,48 @@ class KeyedTable(DataTable[Text]):
     def _update(self, key: str, before: Row, after: Row) -> None:
         if before == after:
             return
-        for column, old, new in zip(self._columns, before, after, strict=True):
+        for column, old, new, text in zip(
+            self._columns, before, after, self._texts(after), strict=False
+        ):
             if old != new:
                 wider = cell_len(new.text) > cell_len(old.text)
-                self.update_cell(key, column, self._text(new), update_width=wider)
+                self.update_cell(key, column, text, update_width=wider)
 
     def _rebuild(self, rows: Mapping[str, Row]) -> None:
         selected = self.selected_key
         offset = self.scroll_offset
-        self.clear()
+        self.clear(columns=True)
+        self._add_columns()
         self._shown = dict(rows)
         for key, row in rows.items():
-            self.add_row(*map(self._text, row), key=key)
+            self._add(key, row)
         if selected is not None and selected in rows:
             self.move_cursor(row=self.get_row_index(selected), scroll=False, animate=False)
-        self.scroll_to(offset.x, offset.y, animate=False)
+        self.scroll_to(offset.x, offset.y, animate=False, immediate=True)
+        self.move_cursor(animate=False)
 
     def _draw_again(self) -> None:
         self._rebuild(dict(self._shown))
 
-    def _text(self, cell: Cell) -> Text:
-        style = self.get_component_rich_style(f"keyed-table--{cell.tone.value}", partial=True)
-        return Text(escape_control(cell.text), style=style, no_wrap=True, end="")
+    def _add(self, key: str, row: Row) -> None:
+        self.add_row(*self._texts(row), key=key, height=len(self._lines(row)))
+
+    def _lines(self, row: Row) -> tuple[str, ...]:
+        """The lines of the last column."""
+        text = escape_control(row[len(self._columns) - 1].text)
+        if self._room is None or self._most_lines is None:
+            return (text,)
+        return wrap_indented(text, self._room, self._most_lines)
+
+    def _texts(self, row: Row) -> Iterator[Text]:
+        *cells, last = row[: len(self._columns)]
+        for cell in cells:
+            yield self._text(escape_control(cell.text), cell.tone)
+        yield self._text("\n".join(self._lines(row)), last.tone)
+
+    def _text(self, text: str, tone: Tone) -> Text:
+        style = self.get_component_rich_style(f"keyed-table--{tone.value}", partial=True)
+        return Text(text, style=style, no_wrap=True, end="")
 
 
 def _matches(row: Row, parts: Sequence[str]) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import unicodedata
 from collections.abc import Iterable, Iterator, Sequence
 from functools import lru_cache
@@ -12,6 +13,7 @@ ELLIPSIS = "…"
 _REPLACEMENT = "\N{REPLACEMENT CHARACTER}"
 _UNSEEN = frozenset(("Cc", "Cf", "Cs", "Co", "Cn", "Zl", "Zp"))
 _EIGHTHS = "▁▂▃▄▅▆▇█"
+_MARGIN = re.compile(r" *(\d\d:\d\d:\d\d +)?([✔✖⚠·•└→⚑‖] +)*")
 
 
 def escape_control(text: str) -> str:
@@ -79,6 +81,22 @@ def wrap(text: str, width: int, lines: int) -> tuple[str, ...]:
             line += " " + words.pop(0)
         wrapped.append(cut(line, width))
     return tuple(wrapped)
+
+
+def margin_of(text: str, width: int) -> int:
+    """How many characters of indentation, time and marks come before the words of a line. None
+    count if they would take more than half of `width`."""
+    found = _MARGIN.match(text)
+    return found.end() if found is not None and found.end() <= width // 2 else 0
+
+
+def wrap_indented(text: str, width: int, lines: int) -> tuple[str, ...]:
+    """Like `wrap`, but further lines begin below the first word."""
+    if cell_len(text) <= width or lines == 1:
+        return (cut(text, width),)
+    margin = margin_of(text, width)
+    first, *rest = wrap(text[margin:], width - margin, lines) or ("",)
+    return (text[:margin] + first, *(" " * margin + line for line in rest))
 
 
 def _pieces(word: str, width: int) -> Iterator[str]:

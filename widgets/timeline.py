@@ -13,9 +13,7 @@ from backends.model.quantities import moment_text
 from widgets.event_line import MARKS, event_line
 from widgets.state_marks import Tone
 from widgets.table import Cell, KeyedTable, Row
-from widgets.text import cut
 
-_LONGEST_NAME = 16
 NEAR_S = 60.0
 """Events within so many seconds may belong together."""
 
@@ -29,7 +27,7 @@ class Timeline(KeyedTable):
     ]  # fmt: skip
 
     def __init__(self, *, id: str | None = None) -> None:  # noqa: A002
-        super().__init__("time", " ", "what", "VM", "node", "kind", follow=True, id=id)
+        super().__init__("time", " ", "what", follow=True, lines=6, id=id)
         self._events: dict[str, Event] = {}
         self._recorded: dict[str, Event] = {}
         self._now = 0.0
@@ -69,7 +67,7 @@ def _row(event: Event, now: float) -> Row:
         Cell(moment_text(event.at, now), Tone.MUTED),
         Cell(glyph, tone),
         Cell(event.text, tone),
-        Cell(cut(event.vm or "", _LONGEST_NAME), Tone.MUTED),
-        Cell(cut(event.node or "", _LONGEST_NAME), Tone.MUTED),
-        Cell(event.kind, Tone.MUTED),
+        Cell(event.vm or ""),
+        Cell(event.node or ""),
+        Cell(event.kind),
     )

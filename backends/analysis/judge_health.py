@@ -267,12 +267,15 @@ def _of_prospect(known: _Judged) -> Iterator[Problem]:
 
 
 def _of_copies(cluster: Cluster, forecasts: Mapping[str, Forecast]) -> Iterator[Problem]:
-    """Guarded VMs are left out: their migration may take as long as it needs."""
+    """A guarded migration may be late; that it will never arrive is still a warning."""
     for migration in cluster.migrations:
         forecast, vm = forecasts.get(migration.vm), cluster.vm(migration.vm)
-        if forecast is None or not forecast.bad or vm is None or vm.maintenance:
+        if forecast is None or not forecast.bad or vm is None:
             continue
-        grade = Grade.ERROR if forecast.kind is ForecastKind.STALLED else Grade.WARNING
+        stalled = forecast.kind is ForecastKind.STALLED
+        if vm.maintenance and not stalled:
+            continue
+        grade = Grade.ERROR if stalled and not vm.maintenance else Grade.WARNING
         left_s = reboots_in_s(vm, migration)
         reboot = f"REBOOT of {vm.id} in {duration_text(left_s)}: " if left_s is not None else ""
         text = f"{reboot}{forecast.text}"
@@ -285,7 +288,8 @@ def _of_report(report: Report | None) -> Iterator[Problem]:
     for finding in report.findings if report is not None else ():
         if finding.state is State.WRONG:
             where = f" on {finding.node}" if finding.node else ""
-            text = f"{finding.check}{where}: {finding.seen}"
+            whose = f"{finding.vm}: " if finding.vm else ""
+            text = f"{whose}{finding.check}{where}: {finding.seen}"
             fault = f"{finding.topic}: {finding.check}: {finding.why}"
             for vm in finding.concerns or (finding.vm,):
                 node = None if vm else finding.node

@@ -22,4 +22,7 @@ async def test_who_did_it_is_in_sight_at_eighty_columns() -> None:
         app.query_one(Timeline).show_events([event], 0, [], 1000.0)
         await pilot.pause()
         lines = [strip.text for strip in app.screen._compositor.render_strips()]
-        assert any("(by carl" in line for line in lines)
+        assert text in " ".join(" ".join(lines).split())
+        await pilot.resize_terminal(120, 24)
+        await pilot.pause()
+        assert any(text in strip.text for strip in app.screen._compositor.render_strips())

@@ -20,7 +20,7 @@ from backends.workflows.abort_or_recover_migration import (
 from backends.workflows.abort_or_recover_steps import RescueMode
 from backends.workflows.shared_steps import ProgressCallback
 from tui.action import ActionSpec, Scope
-from tui.actions.tune_migration import deadline_lines
+from tui.actions.tune_migration import with_countdown
 from tui.dialogs.dialog_content import (
     Answer,
     Confirmation,
@@ -138,7 +138,6 @@ def rescue_dialog(
     return Confirmation(
         lines=(
             plain(_MEANINGS[way].format(**words)),
-            *(deadline_lines(vm, migration) if migration is not None else ()),
             *((plain(""), warning(_ENDANGERED.format(", ".join(others)))) if others else ()),
             *(point(_STOPPED.format(other, vm.id), Tone.BAD, "✖") for other in stopped),
             *map(warning, limits_of(backend.cluster, stopped)),
@@ -168,7 +167,7 @@ def _needless(vm: VM, way: RescueMode) -> str | None:
 def _other_ways(vm: VM, migration: Migration | None, reason: str) -> tuple[Line, ...]:
     if migration is not None and migration.phase is Phase.COPYING:
         text = "allow more downtime: then the copy may still end in time"
-        return (plain(""), *deadline_lines(vm, migration), point(text, Tone.MUTED, "D"))
+        return (plain(""), point(text, Tone.MUTED, "D"))
     if vm.constraints and "remove its constraint" in reason:
         return (plain(""), point("press c to remove the constraint", Tone.MUTED, "c"))
     return ()
@@ -232,9 +231,10 @@ class RescueAction:
             now = backend.cluster.vm(vm.id) or vm
             mode = self._now(now, way)
             stopped = () if why_not(backend, now, mode) else await also_stopped(backend, now, mode)
-            return rescue_dialog(
+            dialog = rescue_dialog(
                 backend, now, mode, lambda: self._rescue(vm.id, way, stopped), stopped
             )
+            return with_countdown(dialog, backend, vm.id)
 
         self._runner.propose(TITLES[way].format(vm.id), make)
 

@@ -100,6 +100,10 @@ class ActionMenu(Modal[str]):
     def _label(self, spec: ActionSpec) -> str:
         """An action on the node is named with it where the menu is about one of its VMs."""
         if spec.about is Scope.NODE and self._chosen.vm is not None:
+            if spec.idle is not None:
+                return escape_control(
+                    f"{spec.named(self._cluster, self._chosen)}: {self._chosen.node}"
+                )
             return (spec.listed or spec.label).format(escape_control(self._chosen.node or ""))
         return spec.named(self._cluster, self._chosen)
 

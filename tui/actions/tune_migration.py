@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from functools import partial
+
+from textual.content import Content
 
 from backends.analysis.migration_forecast import (
     LONGEST_DOWNTIME_MS,
@@ -13,6 +16,7 @@ from backends.analysis.migration_forecast import (
     reboots_in_s,
     suggestions,
 )
+from backends.backend import Backend
 from backends.model import build_commands
 from backends.model.cluster import VM, Cluster, Migration, Phase
 from backends.model.plan import Command
@@ -32,6 +36,7 @@ from tui.dialogs.dialog_content import (
 from tui.dialogs.dialog_content import warning as warning_line
 from tui.session.action_runner import NO_VM, ActionRunner, RunningAction
 from tui.session.migration_warnings import MigrationWarnings
+from widgets.content_styles import styled
 from widgets.state_marks import Tone
 from widgets.what_is_selected import Selection
 
@@ -88,7 +93,8 @@ class TuneAction:
             cluster = self._runner.backend.cluster
             vm = cluster.vm(known.id) or known
             migration, course = cluster.migration(vm.id), self._copies.trend(vm.id)
-            return self._offer(vm, migration, course, variant, lambda c: self._help(vm.id, c))
+            dialog = self._offer(vm, migration, course, variant, lambda c: self._help(vm.id, c))
+            return with_countdown(dialog, self._runner.backend, vm.id)
 
         self._runner.propose(self._title.format(known.id), make)
 
@@ -125,7 +131,6 @@ def downtime_dialog(
         plain(f"{vm.id} may pause for up to {_seconds(chosen_ms)} during switch-over."),
         plain(""),
         _forecast(course),
-        *deadline_lines(vm, migration),
     ]
     if long:
         lines.append(
@@ -178,7 +183,6 @@ def speed_dialog(
             plain(f"{command.purpose[:1].upper()}{command.purpose[1:]}."),
             plain(""),
             _forecast(course),
-            *deadline_lines(vm, migration),
             *known,
             *commands_lines([command]),
         ),
@@ -205,15 +209,24 @@ def _speeds(vm: VM, migration: Migration) -> Iterator[Line]:
     yield point(f"not known: {unknown}, and what the network can carry", Tone.MUTED, "?")
 
 
-def deadline_lines(vm: VM, migration: Migration) -> Iterator[Line]:
-    """How long until the guest is rebooted if its migration has not ended."""
-    left_s = reboots_in_s(vm, migration)
-    if left_s is not None:
-        text = (
-            f"Pacemaker reboots {vm.id} if it has not arrived {duration_text(left_s)} after this "
-            "dialog was opened"
-        )
-        yield point(text, Tone.BAD, "⚠")
+def with_countdown(dialog: Confirmation, backend: Backend, name: str) -> Confirmation:
+    """The dialog below a line that counts down until the guest is rebooted, if it will be."""
+
+    def left_s() -> float | None:
+        vm, migration = backend.cluster.vm(name), backend.cluster.migration(name)
+        return reboots_in_s(vm, migration) if vm is not None and migration is not None else None
+
+    def current() -> Content:
+        if backend.cluster.migration(name) is None:
+            return styled(f"⚠ The migration of {name} has ended. Press Esc.", Tone.WARN)
+        if (left := left_s()) is None:
+            return Content("")
+        text = f"⚠ Pacemaker reboots {name} in {duration_text(left)} unless it has arrived by then."
+        return styled(text, Tone.BAD)
+
+    if left_s() is None:
+        return dialog
+    return replace(dialog, lines=(Line(Content(""), renew=current), *dialog.lines))
 
 
 def _forecast(course: CopyTrend) -> Line:

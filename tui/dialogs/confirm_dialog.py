@@ -85,6 +85,8 @@ class ConfirmDialog(Modal[Then]):
         self._proposal: Confirmation | None = None
         self._pending: Answer | None = None
         self._variant = 0
+        self._is_outdated = False
+        """Whether another variant was chosen, and is not shown yet."""
         self._answered: tuple[Line, ...] = ()
 
     def compose(self) -> ComposeResult:
@@ -136,6 +138,7 @@ class ConfirmDialog(Modal[Then]):
             lines += [plain(""), plain(_READ_ONLY, Tone.WARN)]
         await self._fill(lines)
         self._offer(event.proposal)
+        self._is_outdated = False
 
     @on(Failed)
     async def _failed(self, event: Failed) -> None:
@@ -227,7 +230,7 @@ class ConfirmDialog(Modal[Then]):
     @on(Button.Pressed, "#confirm")
     def _confirm(self) -> None:
         proposal, answer = self._proposal, self._answer()
-        if proposal is None:
+        if proposal is None or self._is_outdated:
             return
         if answer is None:
             self.query_one("#hint").add_class("-wanted")
@@ -256,6 +259,7 @@ class ConfirmDialog(Modal[Then]):
                 self._make_another()
 
     def _make_another(self) -> None:
+        self._is_outdated, self._pending = True, None
         self.query_one(VerticalScroll).scroll_home(animate=False)
         self._make()
 

@@ -37,6 +37,15 @@ class Item(Horizontal):
         yield Static(self._text)
 
 
+class Renewed(Static):
+    def __init__(self, current: Callable[[], Content]) -> None:
+        super().__init__(current())
+        self._current = current
+
+    def on_mount(self) -> None:
+        self.set_interval(1.0, lambda: self.update(self._current()))
+
+
 _MEANINGS = {
     VerdictKind.LIVE: (Tone.OK, "No guest stops, and nothing else moves."),
     VerdictKind.SIDE_EFFECTS: (Tone.WARN, "No guest stops, but there are side effects:"),
@@ -59,8 +68,12 @@ class Line:
 
     text: Content
     marker: Content | None = None
+    renew: Callable[[], Content] | None = field(default=None, compare=False)
+    """Returns the text as it is by now, if it changes while it is read."""
 
     def widget(self) -> Widget:
+        if self.renew is not None:
+            return Renewed(self.renew)
         return Static(self.text) if self.marker is None else Item(self.marker, self.text)
 
 

@@ -11,11 +11,12 @@ from textual.binding import Binding, BindingType
 from textual.containers import Horizontal, Vertical, VerticalScroll
 from textual.content import Content
 from textual.events import Key
-from textual.widgets import Button, Static
+from textual.widgets import Button
 
 from backends.model.errors import VmferryError
 from tui.dialogs.modal import Modal
 from widgets.content_styles import MUTED
+from widgets.indented_text import IndentedText
 from widgets.text import escape_control
 
 Shown = tuple[Content, Collection[str]]
@@ -59,7 +60,7 @@ class Dialog(Modal[bool]):
         with Vertical(id="dialog") as dialog:
             dialog.border_title = Content(escape_control(self._heading))
             with VerticalScroll(can_focus=False):
-                yield Static(self._body)
+                yield IndentedText(self._body)
             with Vertical(id="foot"), Horizontal(id="buttons"):
                 if self._confirm is not None:
                     yield Button(self._confirm, id="confirm", variant="primary")
@@ -74,7 +75,7 @@ class Dialog(Modal[bool]):
         body, self._keys_for_below = renew()
         if body != self._body:
             self._body = body
-            self.query_one("VerticalScroll > Static", Static).update(body)
+            self.query_one(IndentedText).content = body
 
     def on_button_pressed(self, event: Button.Pressed) -> None:
         self.dismiss(event.button.id == "confirm")

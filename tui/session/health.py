@@ -8,9 +8,9 @@ from collections.abc import Callable, Mapping
 from backends.analysis.health_types import Assessment, HealthInputs, Problem
 from backends.analysis.incidents import Incident
 from backends.analysis.judge_health import HealthAssessor
-from backends.analysis.mobility import Mobility
+from backends.analysis.mobility import Mobility, MobilityKind
 from backends.analysis.move_queue import ItemState, QueueState
-from backends.model.cluster import Cluster
+from backends.model.cluster import Cluster, VMState
 from backends.model.errors import VmferryError
 from backends.model.plan import Verdict
 from backends.workflows.assess_mobility import assess_mobility, best_mobility
@@ -80,8 +80,13 @@ class HealthMonitor:
         """Ask again if what the answers are based on has changed, and the pause is over."""
         if cluster.version is None or self._doctor.report is None or cluster.migrations:
             return  # while something migrates, the scheduler would leave everything where it is
-        if _basis(cluster) != self._asked:
-            self.ask()
+        basis = _basis(cluster)
+        if basis == self._asked:
+            return
+        if any(each.kind is MobilityKind.STAYS for each in self._mobilities.values()):
+            known = self._mobilities.items()  # what held a VM is often over after a moment
+            self._mobilities = {vm: m for vm, m in known if m.kind is not MobilityKind.STAYS}
+        self.ask(at_once=self._asked is not None and basis[-1] != self._asked[-1])
 
     def ask(self, *, at_once: bool = False) -> None:
         """Ask how each VM could leave its node; `at_once`: without a pause, after a new report."""
@@ -126,7 +131,7 @@ class HealthMonitor:
         if at < problems:
             return found, f"Problem {at + 1} of {problems}"
         left = len(stops) - problems - 1
-        return found, f"Past event; {f'{left} more' if left else 'none left'} unread"
+        return found, f"Past event ({left} more unread)" if left else "Past event"
 
     @property
     def _stops(self) -> list[Problem | Incident]:
@@ -168,9 +173,10 @@ def _same(one: Problem | Incident, other: Problem | Incident | None) -> bool:
 
 
 def _basis(cluster: Cluster) -> tuple[object, ...]:
-    """What the answers depend on: the configuration, the quorum, and which nodes and libvirts
-    work."""
+    """What the answers depend on: the configuration, the quorum, the VMs that do not simply run,
+    and last, which nodes and libvirts work."""
     version = cluster.version
     configuration = (version.admin_epoch, version.epoch) if version is not None else None
     nodes = tuple((node.name, node.state, node.hypervisor.state) for node in cluster.nodes)
-    return (configuration, cluster.quorum, nodes)
+    vms = [(vm.id, vm.state) for vm in cluster.vms if vm.state is not VMState.RUNNING]
+    return (configuration, cluster.quorum, vms, nodes)

@@ -27,12 +27,17 @@ class BoardController:
         self._say = say
         self.selection = Selection()
         self.session = DragSession()
+        self._emptied: frozenset[str] = frozenset()
 
     # Called by the app
 
     def show(self, cluster: Cluster, assessment: Assessment) -> None:
         """Take a new state of the cluster: selection, marks and drag follow their VMs."""
         before = self._spot()
+        if self.selection.node in assessment.emptied - self._emptied:
+            # On a VM, the cursor would leave with it, and the next key would hit another node.
+            self.selection = self.selection.at(self.selection.node, None)
+        self._emptied = assessment.emptied
         self._model.show(cluster, assessment)
         if self.selection.marked:
             self.selection = self.selection.among({vm.id for vm in cluster.vms})

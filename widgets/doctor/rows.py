@@ -160,7 +160,7 @@ def entries(found: Examination, vm: str | None, unfolded: frozenset[str]) -> Ite
     if found.report is None:
         return
     if vm is not None:
-        checklist = sorted(found.report.affecting(vm), key=lambda each: each.topic.rank)
+        checklist = sorted(found.report.affecting(vm), key=_worst_first)
         yield from _single(checklist, "", inner=False)
         return
     for alike in group_findings(found.report.findings):
@@ -169,6 +169,10 @@ def entries(found: Examination, vm: str | None, unfolded: frozenset[str]) -> Ite
         findings = tuple(each for each in found.report.findings if each.state is state)
         if findings:
             yield Entry(state.value, findings)
+
+
+def _worst_first(finding: Finding) -> tuple[int, int]:
+    return finding.state.rank, finding.topic.rank
 
 
 def _group(alike: tuple[Finding, ...], unfolded: frozenset[str]) -> Iterator[Entry]:

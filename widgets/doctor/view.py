@@ -29,7 +29,7 @@ class _Findings(KeyedTable):
     """Copies what fixes a finding. Without a fix, it copies the row."""
 
     def __init__(self, fixes_of: Callable[[str], str]) -> None:
-        super().__init__("state", "fix", "what", "where", "what was seen")
+        super().__init__("state", "fix", "what", "where", "seen", lines=1)
         self._fixes_of = fixes_of
 
     def text_for(self, key: str) -> str:

@@ -16,10 +16,10 @@ from widgets.state_marks import (
     GRADE_MARKS,
     MOBILITY_MARKS,
     NODE_MARKS,
-    STALE_GLYPH,
     VM_MARKS,
     Mark,
     Tone,
+    last_known,
     load_tone,
 )
 
@@ -37,7 +37,7 @@ class Entry:
     migration: Migration | None = None
     count: int = 0
     stale: bool = False
-    """Whether the state of the VM may be old."""
+    """Whether its state may be old."""
 
     @property
     def key(self) -> str:
@@ -98,7 +98,9 @@ def _state(entry: Entry) -> Span:
         share = entry.migration.phase.value if percent is None else f"{percent:.0f}%"
         return f"{VM_MARKS[entry.vm.state].glyph} {share}", Tone.BUSY
     if entry.vm is not None and entry.stale:
-        return f"{STALE_GLYPH} {VM_MARKS[entry.vm.state].word}?", Tone.MUTED
+        return _marked(last_known(VM_MARKS[entry.vm.state]))
+    if entry.node is not None and entry.stale:
+        return _marked(last_known(NODE_MARKS[entry.node.state]))
     if entry.vm is not None:
         return _marked(VM_MARKS[entry.vm.state])
     return _marked(NODE_MARKS[entry.node.state]) if entry.node else ("", Tone.TEXT)

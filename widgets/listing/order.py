@@ -52,7 +52,8 @@ def entries(cluster: Cluster, assessment: Assessment, *, nodes: bool) -> Iterato
         counts = Counter(vm.node for vm in cluster.vms)
         for node in cluster.nodes:
             problems = assessment.health.nodes.get(node.name, ())
-            yield Entry(node=node, problems=problems, count=counts[node.name])
+            stale = cluster.stale_pacemaker() is not None
+            yield Entry(node=node, problems=problems, count=counts[node.name], stale=stale)
         return
     migrations = {migration.vm: migration for migration in cluster.migrations}
     silent, pacemaker_silent = silent_nodes(cluster), cluster.stale_pacemaker() is not None

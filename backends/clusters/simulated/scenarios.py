@@ -229,9 +229,13 @@ def _arrival_fails(world: World) -> Script:
 
 
 def _stop_fails(world: World) -> Script:
-    """After each VM's first migration, the stop on its source fails, and the source is fenced."""
+    """After each VM's first migration, the stop on its source fails, and the source is fenced.
+    A colleague moves the first."""
     for each in world.state.guests:
         world.fail_next_migration(each, "stop")
+    if (guest := _first_live(world)) is not None:
+        yield 2.0
+        yield from _move_first(world, guest)
     while True:
         yield 30.0
         for host in world.state.hosts.values():

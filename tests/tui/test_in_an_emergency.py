@@ -1,0 +1,93 @@
+"""What an operator has to read in a hurry is true now, and whole, also at 80 columns."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from app_operator import at_the_app
+from app_scene import confirm
+from backends.clusters.simulated import SimulatedBackend
+
+
+def small(scenario, journal):
+    return at_the_app(SimulatedBackend(4, 16, 1, 0, scenario), journal, size=(80, 24))
+
+
+async def test_no_view_calls_a_node_online_while_pacemaker_is_silent(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        backend.world.stop_pacemaker_answers("connection timed out")
+        await operator.until_sees("quorum?")
+        for keys, said in (("2t", "online"), ("3i", "online"), ("0", "running")):
+            await operator.press(*keys)
+            await operator.until_sees(f"◌ {said}?")
+            assert not operator.sees(f"● {said}")
+
+
+@pytest.mark.parametrize("key", "gaD")
+async def test_a_dialog_counts_down_to_the_reboot(key, journal):
+    async with small("stubborn", journal) as operator:
+
+        def left():
+            return re.findall(r"Pacemaker reboots web1 in (\S+)", operator.screen_text())
+
+        await operator.until_sees("REBOOT in")
+        await operator.press(key)
+        await operator.until(left, "counted", step_s=0)
+        before = left()
+        await operator.backend.advance(5)
+        await operator.until(lambda: [] < left() < before, "counted down", step_s=0)
+
+
+async def test_a_guarded_copy_that_never_arrives_is_still_a_problem(journal):
+    async with small("stubborn", journal) as operator:
+        await operator.until_sees("REBOOT in")
+        operator.step_s = 0.1
+        await operator.press("g")
+        await confirm(operator)
+        await operator.until_sees("guarded, stalled")
+        assert "⚠ web1's migration" in operator.lines()[0]
+
+
+async def test_a_recovered_vm_is_not_said_to_stay(journal):
+    async with small("failed", journal) as operator:
+        monitor = operator.controller.health_monitor
+
+        def stays():
+            return monitor.assessment.mobility_of(operator.main.cluster.vm("web1")).kind == "stays"
+
+        await operator.until_sees("web1 is blocked")
+        await operator.until(lambda: monitor.ask(at_once=True) or stays(), "asked")
+        await operator.press("n", "a")
+        await confirm(operator)
+        await operator.until_sees("its guest was not restarted")
+        monitor.follow(operator.backend.cluster)
+        monitor.judge(operator.backend.cluster)
+        assert not stays()
+
+
+async def test_a_checklist_begins_with_what_is_wrong(journal):
+    async with small("unfit", journal) as operator:
+        operator.board.select("web1")
+        await operator.press("v")
+        await operator.until_sees("✖ wrong")
+        _, y = operator.at("state ")
+        assert all("✖ wrong" in line for line in operator.lines()[y + 1 : y + 3])
+
+
+async def test_long_lines_of_a_dialog_go_on_below_their_words(journal):
+    async with small("night", journal) as operator:
+        operator.board.select("web1")
+        await operator.press("w")
+        await operator.until_sees("✖ web1 went down")
+        x, y = operator.at("✖ web1 went down")
+        assert re.match(r"  \S", operator.lines()[y + 1][x:])
+
+
+async def test_escape_closes_a_notice(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        operator.controller.runner.ui.notify("in the way", timeout_s=3600)
+        await operator.until_sees("in the way")
+        await operator.press("escape")
+        await operator.until(lambda: not operator.sees("in the way"), "closed")
