@@ -86,6 +86,13 @@ class Controller:
         self.actions = {spec.name: make(given) for spec, make in ACTIONS}
         self.views = {tab.name: make(given) for tab, make in VIEWS}
 
+    @property
+    def is_checking(self) -> bool:
+        """Whether the history or the doctor has yet to answer for the first time."""
+        examined = self.doctor.report is not None or self.doctor.examination.failed
+        past = self.runner.backend.cluster.history_position is not None
+        return self.session_history.is_reading or not (examined or past)
+
     def target(self, name: str, cluster: Cluster, chosen: Selection) -> Selection:
         """What an action's key concerns: the selection, or what is urgent where the selection does
         not fit."""

@@ -50,6 +50,7 @@ from widgets.table import KeyedTable
 from widgets.too_small import HEIGHTS, WIDTHS, TooSmall
 from widgets.what_is_selected import Selection
 
+_NOT_YET = "No problem found so far. vmferry is still checking."
 ERRORS = "Toast.-error"
 """Notices that stay long, and may cover cards."""
 
@@ -141,6 +142,7 @@ class MainScreen(Screen[None]):
         self.controller.health_monitor.judge(newest)
         self.query_one(StatusLine).cluster = newest
         self._draw_situation()
+        self.query_one(EventStrip).if_empty = self.controller.session_history.why_no_events
         self.query_one(EventStrip).show(self.controller.session_events.recent, newest.taken_at)
         self.switcher.view.draw(newest)
         self._draw_whole_event()
@@ -260,7 +262,9 @@ class MainScreen(Screen[None]):
         """Go to the next problem, or the one before."""
         found = self.controller.health_monitor.step(step)
         if found is None:
-            self.controller.runner.ui.notify("Nothing is wrong.")
+            self.controller.runner.ui.notify(
+                _NOT_YET if self.controller.is_checking else "Nothing is wrong."
+            )
             self._draw()  # what was read last is no longer marked
             return
         told, title = found
@@ -307,7 +311,7 @@ class MainScreen(Screen[None]):
     @on(FilterLine.Changed)
     def _filter(self, event: FilterLine.Changed) -> None:
         self.switcher.filter(event.text)
-        self._draw_situation()
+        self._selection_changed()  # another row may be under the cursor
 
     @on(FilterLine.Left)
     @on(Details.Left)

@@ -12,6 +12,7 @@ from backends.analysis.cluster_events import Event
 from backends.model.quantities import midnight
 from widgets.content_styles import MUTED
 from widgets.event_line import event_line
+from widgets.text import escape_control
 
 
 class EventStrip(Widget):
@@ -32,6 +33,8 @@ class EventStrip(Widget):
     whole: reactive[Event | None] = reactive(None, toggle_class="-whole")
     """The event to show in full, with line breaks."""
 
+    if_empty: reactive[str] = reactive("no events")
+
     today: reactive[float] = reactive(0.0)
     """Midnight of today, epoch seconds: events of other days show their date."""
 
@@ -45,5 +48,5 @@ class EventStrip(Widget):
             return event_line(self.whole, self.today)
         newest = self.events[-max(1, self.content_size.height) :]
         if not newest:
-            return Content.styled("nothing has happened yet", MUTED)
+            return Content.styled(escape_control(self.if_empty), MUTED)
         return Content("\n").join(event_line(event, self.today) for event in newest)

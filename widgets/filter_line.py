@@ -10,7 +10,21 @@ from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
 from textual.containers import Horizontal
 from textual.message import Message
+from textual.widget import Widget
 from textual.widgets import Input, Label
+
+
+class _Text(Input):
+    """Returns the focus at once: a message would be overtaken by the next key."""
+
+    came_from: Widget | None = None
+
+    def leave(self) -> None:
+        self.screen.set_focus(self.came_from, scroll_visible=False)
+
+    async def action_submit(self) -> None:
+        await super().action_submit()
+        self.leave()
 
 
 class FilterLine(Horizontal):
@@ -41,16 +55,18 @@ class FilterLine(Horizontal):
 
     def compose(self) -> ComposeResult:
         yield Label("/")
-        yield Input(
+        yield _Text(
             placeholder="part of a name · Enter keeps the filter · Esc removes it", compact=True
         )
 
     def open(self, text: str = "") -> None:
         """Show it with the filter of the view, and focus it."""
         self.add_class("-open")
-        typed = self.query_one(Input)
+        typed = self.query_one(_Text)
         with typed.prevent(Input.Changed):
             typed.value = text
+        if not typed.has_focus:
+            typed.came_from = self.screen.focused
         typed.focus()
 
     @on(Input.Changed)
@@ -68,6 +84,7 @@ class FilterLine(Horizontal):
         """Remove the filter and close the line."""
         with self.query_one(Input).prevent(Input.Changed):
             self.query_one(Input).value = ""
+        self.query_one(_Text).leave()
         self.remove_class("-open")
         self.post_message(self.Changed(""))
         self.post_message(self.Left())

@@ -79,9 +79,9 @@ class KeyedTable(DataTable[Text]):
         self._columns = columns
         self._follow = follow
         self._most_lines = lines
-        self._widths = [cell_len(column) for column in columns[:-1]]
-        self._room: int | None = None
-        """The width of the last column; `None` if it does not wrap."""
+        self._needed = tuple(map(cell_len, columns))
+        """The widest text that each column has had."""
+        self._widths = self._needed
         self._shown: dict[str, Row] = {}
         self._all: Mapping[str, Row] = {}
         self.filter_text = ""
@@ -92,8 +92,9 @@ class KeyedTable(DataTable[Text]):
         self.app.theme_changed_signal.subscribe(self, lambda _theme: self._draw_again())
 
     def _add_columns(self) -> None:
-        for column in self._columns:
-            self.add_column(column, key=column)
+        """With their widths: Textual would measure them only after it has drawn them once."""
+        for column, width in zip(self._columns, self._widths, strict=True):
+            self.add_column(column, key=column, width=width)
 
     def on_resize(self) -> None:
         if self._most_lines is not None:
@@ -107,29 +108,30 @@ class KeyedTable(DataTable[Text]):
         at_end = self.cursor_row >= self.row_count - 1
         kept = [key for key in self._shown if key in rows]
         changed = {key: row for key, row in rows.items() if row != self._shown.get(key)}
-        before, self._room = self._room, self._room_beside(changed.values())
+        before, self._widths = self._widths, self._measure(changed.values())
         taller = any(
             self.rows[RowKey(key)].height != len(self._lines(row))
             for key, row in changed.items()
             if key in self._shown
         )
-        if taller or before != self._room or kept != list(islice(rows, len(kept))):
+        if taller or before != self._widths or kept != list(islice(rows, len(kept))):
             self._rebuild(rows)
         else:
             self._change(rows)
         if self._follow and at_end and self.row_count:
             self.move_cursor(row=self.row_count - 1, animate=False)
 
-    def _room_beside(self, rows: Iterable[Row]) -> int | None:
-        """What the other columns and the scrollbar leave. They never get narrower."""
-        if self._most_lines is None:
-            return None
+    def _measure(self, rows: Iterable[Row]) -> tuple[int, ...]:
+        """The width of each column with these new rows."""
         for row in rows:
-            cells = zip(self._widths, row, strict=False)
-            self._widths = [max(width, cell_len(cell.text)) for width, cell in cells]
-        taken = sum(self._widths) + 2 * self.cell_padding * len(self._columns) + 1
+            cells = zip(self._needed, row, strict=False)
+            self._needed = tuple(max(w, cell_len(escape_control(cell.text))) for w, cell in cells)
+        if self._most_lines is None:
+            return self._needed
+        others = self._needed[:-1]
+        taken = sum(others) + 2 * self.cell_padding * len(self._columns) + 1  # the scrollbar
         left = (self.size.width or self.app.size.width) - taken
-        return max(left, 1 if self._most_lines == 1 else _NARROWEST)
+        return (*others, max(left, 1 if self._most_lines == 1 else _NARROWEST))
 
     def _change(self, rows: Mapping[str, Row]) -> None:
         for key in [key for key in self._shown if key not in rows]:
@@ -205,8 +207,7 @@ class KeyedTable(DataTable[Text]):
             self._columns, before, after, self._texts(after), strict=False
         ):
             if old != new:
-                wider = cell_len(new.text) > cell_len(old.text)
-                self.update_cell(key, column, text, update_width=wider)
+                self.update_cell(key, column, text)
 
     def _rebuild(self, rows: Mapping[str, Row]) -> None:
         selected = self.selected_key
@@ -230,9 +231,9 @@ class KeyedTable(DataTable[Text]):
     def _lines(self, row: Row) -> tuple[str, ...]:
         """The lines of the last column."""
         text = escape_control(row[len(self._columns) - 1].text)
-        if self._room is None or self._most_lines is None:
+        if self._most_lines is None:
             return (text,)
-        return wrap_indented(text, self._room, self._most_lines)
+        return wrap_indented(text, self._widths[-1], self._most_lines)
 
     def _texts(self, row: Row) -> Iterator[Text]:
         *cells, last = row[: len(self._columns)]

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from backends.analysis.cluster_events import Event
 from backends.analysis.resets_and_pauses import ResetAndPauseWatch
 from backends.model.cluster import LOST, VM, Cluster, Operation, VMState
-from backends.model.quantities import duration_text
+from backends.model.quantities import span_text
 from backends.model.timeline import Severity
 
 RESTARTED = "restarted"
@@ -80,7 +80,7 @@ def _new_start(seen: _Seen, vm: VM) -> Operation | None:
 def _event(seen: _Seen, vm: VM, started: Operation, now: float) -> Event:
     down = ""
     if seen.down_since is not None:
-        down = f" (down {duration_text(max(1.0, now - seen.down_since))})"
+        down = f" (down about {span_text(max(1.0, now - seen.down_since))})"
     why = f"{seen.lost_node} was lost" if seen.lost_node else _why(seen, vm)
     text = f"{vm.id} was REBOOTED on {started.node}{down}{f': {why}' if why else ''}"
     return Event(now, RESTARTED, Severity.BAD, text, vm.id, started.node, seen.lost_node)

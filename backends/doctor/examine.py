@@ -41,6 +41,7 @@ from backends.doctor.disks_and_interfaces import guest_devices
 from backends.doctor.drop_irrelevant_findings import relevant
 from backends.doctor.migration_uris import LOCAL_QEMU, hypervisor_of
 from backends.doctor.pause_between_examinations import CpuMeter
+from backends.doctor.protective_bans import keep_protective_bans
 from backends.model.errors import VmferryError
 from backends.model.findings import Finding, Probe, Report, State, Topic
 from backends.model.plan import Prediction
@@ -188,7 +189,10 @@ def _with_own_hypervisor(context: CheckContext, probe: Probe) -> Probe:
 def judge(context: CheckContext, topics: Sequence[Judges] = TOPICS) -> Report:
     """The findings of all checks, the worst first, then in the order of topics. Pure."""
     found = (finding for topic in topics for finding in topic(context))
-    findings = [*_absent(context), *relevant(context, found)]
+    findings = [
+        *_absent(context),
+        *keep_protective_bans(context.cluster, list(relevant(context, found))),
+    ]
     findings.sort(key=lambda finding: (finding.state.rank, finding.topic.rank))
     families = {node: family for node in context.nodes if (family := context.family(node))}
     answered = [facts.answered_at for facts in context.facts.values() if facts.error is None]

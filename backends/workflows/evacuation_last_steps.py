@@ -17,6 +17,7 @@ from backends.analysis.deliberate_constraints import clear_command, removed_by_m
 from backends.analysis.evacuation import EvacuatedVM, on_node
 from backends.analysis.guests_stopped_by_actions import stopped_guests
 from backends.analysis.move_outcome import MoveOutcome, outcome_so_far
+from backends.analysis.vm_operation_history import calls
 from backends.analysis.vm_state_text import standing_text, state_text
 from backends.analysis.workflow_preconditions import (
     unprotected,
@@ -266,7 +267,9 @@ def close_and_report(
             words = f"{vm.id} {state_text(vm)}"
             (restarted if evacuee.reboot else wrong).append(words)
         elif _standing(cluster, evacuee, vm, node) is not MoveOutcome.REBOOTED:
-            moved.append(vm.id)
+            # One that an earlier evacuation moved is only here for its constraint.
+            if not set(calls(vm)) <= set(evacuee.calls):
+                moved.append(vm.id)
         elif evacuee.reboot:
             restarted.append(vm.id)
         else:
@@ -282,8 +285,9 @@ def close_and_report(
     place = f"{node} is {'in standby' if known and known.standby else 'not in standby'}"
     if wrong:
         raise WorkflowFailed(f"{place}, but {'; '.join(wrong)}", where=node)
-    stopped = f", restarted as confirmed: {_names(restarted)}" if restarted else ""
-    text = f"{place} and empty: {len(moved)} moved live{stopped}"
+    results = [f"{len(moved)} moved live"] if moved or not restarted else []
+    results += [f"restarted as confirmed: {_names(restarted)}"] if restarted else []
+    text = f"{place} and empty: {'; '.join(results)}"
     report(Progress("", Stage.DONE, text))
 
 
@@ -333,16 +337,13 @@ async def finish_partial(
         many = len(held) > 1
         known = (
             f"; the constraint{'s' * many} of {_names(held)} {'remain' if many else 'remains'}, "
-            f"to keep {'them' if many else 'it'} away"
+            f"so that {'they do' if many else 'it does'} not move back"
         )
     entry.close(f"left behind: {stays}")
     report(
         Progress(
             "",
             Stage.DONE,
-            (
-                f"{len(gone)} migrated live away from {node}{known}; {stays}. The node is not in "
-                "standby, as you chose"
-            ),
+            (f"{node} is NOT empty, and not in standby. {len(gone)} moved live; {stays}{known}"),
         )
     )

@@ -111,7 +111,7 @@ def test_allow_reboot_takes_them_along(vmferry: Vmferry) -> None:
     backend = calm()
     ended = vmferry("evacuate", "bravo", "--yes", "--allow-reboot", on=backend)
     assert ended.code == 0, ended.err
-    assert "bravo is in standby and empty: 2 moved live, restarted as confirmed: mail" in ended.err
+    assert "bravo is in standby and empty: 2 moved live; restarted as confirmed: mail" in ended.err
     assert on(backend, "bravo") == set()
 
 

@@ -30,7 +30,7 @@ async def test_a_migration_that_times_out_has_rebooted_its_guest() -> None:
     assert [(event.vm, event.kind, event.severity) for event in found] == [
         ("web1", RESTARTED, Severity.BAD)
     ]
-    assert "web1 was REBOOTED on bravo (down 0:0" in found[0].text
+    assert "web1 was REBOOTED on bravo (down about " in found[0].text
     assert "its migration from alpha timed out after 45 s" in found[0].text
 
 

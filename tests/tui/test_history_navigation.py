@@ -164,10 +164,10 @@ async def test_who_was_away_is_told_what_went_wrong_meanwhile(journal: Journal) 
         for left, said, name in (
             ("2 more", "web1 was rebooted: it was down for 6 s", "web1"),
             ("1 more", "bravo was lost; 8 guests REBOOTED", "bravo"),
-            ("none left", "web1 went down with bravo: it was down for 4 min", "web1"),
+            ("", "web1 went down with bravo: it was down for 4 min", "web1"),
         ):
             await operator.press("n")
-            await operator.until_sees(f"Past event; {left} unread")
+            await operator.until_sees(f"Past event; {left} unread" if left else "Last unread event")
             assert any(said in note.message for note in operator.app._notifications)
             assert name in (operator.main.selection.vm, operator.main.selection.node)
         await operator.press("n")

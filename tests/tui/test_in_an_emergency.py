@@ -6,9 +6,10 @@ import re
 
 import pytest
 
-from app_operator import at_the_app
-from app_scene import confirm
+from app_operator import STRIDE_S, at_the_app
+from app_scene import at_the_doctor, confirm
 from backends.clusters.simulated import SimulatedBackend
+from tui.build_actions_and_views import Controller
 
 
 def small(scenario, journal):
@@ -19,7 +20,7 @@ async def test_no_view_calls_a_node_online_while_pacemaker_is_silent(backend, jo
     async with at_the_app(backend, journal) as operator:
         backend.world.stop_pacemaker_answers("connection timed out")
         await operator.until_sees("quorum?")
-        for keys, said in (("2t", "online"), ("3i", "online"), ("0", "running")):
+        for keys, said in (("2t", "online"), ("3i", "online"), ("i0", "running")):
             await operator.press(*keys)
             await operator.until_sees(f"◌ {said}?")
             assert not operator.sees(f"● {said}")
@@ -91,3 +92,54 @@ async def test_escape_closes_a_notice(backend, journal):
         await operator.until_sees("in the way")
         await operator.press("escape")
         await operator.until(lambda: not operator.sees("in the way"), "closed")
+
+
+async def test_a_ban_that_protects_a_vm_is_not_offered_as_a_leftover(journal):
+    async with small("unfit", journal) as operator:
+        await at_the_doctor(operator)
+        await operator.press("slash", *"leftover", "enter")
+        await operator.until_sees("protects")  # in the details, which follow the filter
+        findings = operator.controller.doctor.report.findings
+        [found] = [each for each in findings if each.check == "leftover constraints"]
+        assert not found.fixes
+        operator.board.select(found.vm)
+        await operator.press("1", "c")
+        await operator.until_sees("Remove anyway")
+        assert operator.sees("protects")
+
+
+async def test_nothing_is_called_quiet_before_the_history_is_read(journal, monkeypatch):
+    monkeypatch.setattr(Controller, "read_history", lambda _: None)
+    async with small("night", journal) as operator:
+        await operator.until_sees("reading the history")
+
+
+async def test_a_second_evacuation_does_not_count_the_moves_of_the_first(journal):
+    async with small("calm", journal) as operator:
+        operator.step_s = STRIDE_S
+        await operator.press("e")
+        await confirm(operator)
+        await operator.until_sees("alpha is NOT empty")
+        assert operator.backend.cluster.vm("vpn").constraints
+        await operator.press("e")
+        await operator.until_sees("to stop and start")
+        await operator.press(*"REBOOT", "enter")
+        await operator.until_sees("in standby and empty")
+        assert (
+            "empty: restarted as confirmed: mail"
+            in operator.controller.session_events.log.events[-1].text
+        )
+
+
+async def test_events_and_why_give_one_figure_for_an_outage(journal):
+    async with small("stop-fails", journal) as operator:
+
+        def told():
+            events = operator.controller.session_events.log.events
+            return re.findall(r"web1 was REBOOTED on \w+ \(down (\d.*?)\)", str(list(events)))
+
+        await operator.until(told, "rebooted")
+        operator.board.select("web1")
+        await operator.press("w")
+        await operator.until_sees("was down for", step_s=0)
+        assert operator.sees(f"was down for {told()[0]}")

@@ -69,3 +69,13 @@ async def test_what_follows_the_key_that_ends_it_all_is_nothing(
     async with at_the_app(backend, journal) as operator:
         await all_at_once(operator, "q", *["down"] * 20)
     assert operator.app.return_code == 0
+
+
+async def test_what_follows_the_end_of_a_filter_acts_on_what_was_found(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        await all_at_once(operator, "slash", *"web1", "enter", "w")
+        await operator.until(
+            lambda: (operator.sees("Why ") and operator.sees("Scores")) or operator.sees("web1w"),
+            "typed",
+        )
+        assert operator.sees("Why web1")

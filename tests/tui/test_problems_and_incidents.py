@@ -38,8 +38,9 @@ async def test_a_rebooted_guest_is_loud_until_it_is_seen(journal: Journal) -> No
         assert operator.sees("• 1 unread event")
         await operator.until(lambda: "✖" not in operator.lines()[0], "over: no problem any more")
         await operator.press("n")
-        await operator.until_sees("Past event; none left unread")
-        assert operator.sees("web1 was REBOOTED on bravo (down 0:0")
+        await operator.until_sees("Last unread event")
+        assert operator.sees("web1 was REBOOTED on bravo (down ")
+        await operator.until(lambda: not operator.controller.is_checking, "checked")
         await operator.press("n")
         await operator.until_sees("Nothing is wrong.")
         await operator.until(lambda: not operator.sees("↻ REBOOTED"), "seen")
@@ -49,6 +50,7 @@ async def test_where_nothing_is_wrong_the_key_says_so(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     async with at_the_app(backend, journal) as operator:
+        await operator.until(lambda: not operator.controller.is_checking, "checked")
         await operator.press("n")
         await operator.until_sees("Nothing is wrong.")
 

@@ -92,7 +92,7 @@ async def test_the_theme_of_the_configuration_is_used_and_a_wrong_one_told(
 
 @pytest.mark.parametrize(
     ("key", "text"),
-    [("3", "libvirt"), ("4", "what"), ("5", "what was seen"), ("6", "crm_mon"), ("1", "web1")],
+    [("3", "libvirt"), ("4", "what"), ("5", "finding"), ("6", "crm_mon"), ("1", "web1")],
 )
 async def test_every_view_opens(
     backend: SimulatedBackend, journal: Journal, key: str, text: str

@@ -91,7 +91,7 @@ class Reader:
     def rows(self) -> Iterator[str]:
         """The table, without its head."""
         lines = self.lines()
-        first = next(n for n, line in enumerate(lines) if "what was seen" in line)
+        first = next(n for n, line in enumerate(lines) if "finding" in line)
         for line in lines[first + 1 :]:
             if line.startswith("─"):
                 return

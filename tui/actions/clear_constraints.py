@@ -9,8 +9,10 @@ from backends.analysis.batches import with_history_cleared
 from backends.analysis.deliberate_constraints import clearing_all, why_on_purpose
 from backends.analysis.guests_stopped_by_actions import stopped_guests
 from backends.analysis.shutdown_limits_text import limits_of
+from backends.doctor.protective_bans import why_bans_protect
 from backends.model import build_commands
 from backends.model.cluster import VM, Cluster
+from backends.model.findings import Report
 from backends.model.joined_names import all_of
 from backends.model.plan import Action, ActionKind
 from backends.workflows.check_before_sending import predict_side_effects
@@ -29,6 +31,7 @@ from tui.dialogs.dialog_content import (
     warning,
 )
 from tui.session.action_runner import NO_VM, ActionRunner, RunningAction
+from tui.session.doctor import DoctorService
 from widgets.lines_about_failures_and_constraints import constraint_text
 from widgets.state_marks import Tone
 from widgets.what_is_selected import Selection
@@ -36,14 +39,19 @@ from widgets.what_is_selected import Selection
 WORD = "REBOOT"
 
 
-def clear_dialog(cluster: Cluster, vm: VM, predicted: Sequence[Action], then: Then) -> Confirmation:
+def clear_dialog(
+    cluster: Cluster, vm: VM, predicted: Sequence[Action], then: Then, report: Report | None = None
+) -> Confirmation:
     """`predicted`: what the scheduler would do without the constraints."""
-    left = tuple(_constraint_lines(vm))
+    protects = tuple(why_bans_protect(vm, report.findings if report is not None else ()))
+    left = (*(point(why, Tone.BAD, "✖") for why in protects), *_constraint_lines(vm))
     if migrating := ", ".join(migration.vm for migration in cluster.migrations):
         running = f"a migration is running ({migrating})"
         return refused(f"{running}: removing a constraint now could reboot its guest", *left)
     stopped = stopped_guests(cluster, predicted)
-    answer = Answer("Remove, with reboot" if stopped else "Remove", then)
+    answer = Answer(
+        "Remove, with reboot" if stopped else "Remove anyway" if protects else "Remove", then
+    )
     return Confirmation(
         lines=(
             *left,
@@ -53,7 +61,7 @@ def clear_dialog(cluster: Cluster, vm: VM, predicted: Sequence[Action], then: Th
         enter=None if stopped else answer,
         typed=answer if stopped else None,
         words=(vm.id, WORD),
-        bad=bool(stopped),
+        bad=bool(stopped or protects),
         version=cluster.version,
     )
 
@@ -97,7 +105,7 @@ def _whose(action: Action) -> str:
 CLEAR = ActionSpec(
     "clear",
     "Clear constraints",
-    "Remove the constraints left by moves; first shows what would move",
+    "Remove the constraints left by moves (shows a preview first)",
     Scope.VM,
     key="c",
 )
@@ -106,7 +114,8 @@ CLEAR = ActionSpec(
 class ClearAction:
     """Removes the constraints that moves left on a VM, whoever made the moves."""
 
-    def __init__(self, runner: ActionRunner) -> None:
+    def __init__(self, runner: ActionRunner, doctor: DoctorService) -> None:
+        self._doctor = doctor
         self._runner = runner
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
@@ -139,7 +148,9 @@ class ClearAction:
                 if cluster.migration(vm.id)
                 else await predict_side_effects(backend, [build_commands.clear(vm.id)])
             )
-            return clear_dialog(cluster, vm, predicted, lambda: self._clear(vm.id, predicted))
+            return clear_dialog(
+                cluster, vm, predicted, lambda: self._clear(vm.id, predicted), self._doctor.report
+            )
 
         self._runner.propose(f"Remove the leftover constraints of {selected.id}", make)
 

@@ -50,7 +50,7 @@ ACTIONS = (
     Registration(EXAMINE, lambda g: g.doctor),
     Registration(PICK_UP, lambda g: g.moving),
     Registration(CHECKLIST, lambda g: ChecklistAction(g.runner, g.checklist)),
-    Registration(CLEAR, lambda g: ClearAction(g.runner)),
+    Registration(CLEAR, lambda g: ClearAction(g.runner, g.doctor)),
     Registration(OPEN_LOGS, lambda g: OpenLogsAction(g.runner, g.session_events, g.open_logs)),
     Registration(CONSOLE, lambda g: ConsoleAction(g.runner)),
     Registration(WHY, lambda g: ExplainAction(g.runner, g.session_history, g.health_monitor,

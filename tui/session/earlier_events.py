@@ -19,6 +19,9 @@ if TYPE_CHECKING:
     from backends.history.transition_input import TransitionInput
 
 GROUP = "hindsight"
+DOWNTIMES = "downtimes"
+_RECORDED_AFTER_S = 1.5
+"""By then the start of a guest is recorded, and others that started with it have been seen."""
 OnRead = Callable[[float, Sequence[Entry]], None]
 """Called with the entries, and since when they were read, epoch seconds."""
 LOOKS_BACK_S = 12 * 3600.0
@@ -37,6 +40,22 @@ class SessionHistory:
         self._clock = clock
         self.inputs: Sequence[TransitionInput] = ()
         self.entries: tuple[Entry, ...] = ()
+        self.is_reading = isinstance(runner.backend, HasHistory)
+        self._failure: str | None = None
+        session_events.on_restart = partial(
+            runner.ui.run_in_background, DOWNTIMES, self._correct_downtimes, exclusive=True
+        )
+
+    @property
+    def why_no_events(self) -> str:
+        """What to say in place of an empty list of events."""
+        if self.is_reading:
+            return "reading the history …"
+        return (
+            f"earlier events are not known: {self._failure}"
+            if self._failure
+            else "no recent events"
+        )
 
     @property
     def cluster_history(self) -> ClusterHistory | None:
@@ -65,23 +84,43 @@ class SessionHistory:
         began: float,
         then: OnRead | None,
     ) -> None:
-        # Imported late: the board is shown before the history is loaded.
-        from backends.history.explained_timeline import explain_timeline
-
         try:
-            await record.ready()
-            if len(record.files) > MOST_FILES:
-                began = max(began, record.files[-MOST_FILES].at)
-            inputs, fencings = await asyncio.gather(record.span(began), record.fencings())
-        except VmferryError:
-            return  # the board says itself that the cluster does not answer
-        story = await explain_timeline(record, inputs, fencings)
-        entries = tuple(each for each in story.entries if each.at >= began)
+            began, inputs, entries = await _read(record, began)
+        except VmferryError as error:
+            self.is_reading, self._failure = False, error.what
+            return
         self.inputs, self.entries = inputs, (*_dark(record, began), *entries)
+        self.is_reading, self._failure = False, None
         self._session_events.remember(as_events(self.entries))
         self._runner.ui.redraw()
         if then is not None:
             then(began, self.entries)
+
+    async def _correct_downtimes(self) -> None:
+        if (record := self.cluster_history) is None:
+            return
+        await asyncio.sleep(_RECORDED_AFTER_S)
+        try:
+            *_, entries = await _read(record, self.usual_since)
+        except VmferryError:
+            return  # the estimates stay, and say that they are estimates
+        self._session_events.correct_downtimes(entries)
+        self._runner.ui.redraw()
+
+
+async def _read(
+    record: ClusterHistory, began: float
+) -> tuple[float, Sequence[TransitionInput], tuple[Entry, ...]]:
+    """From when on the history was read, its inputs, and its entries."""
+    # Imported late: the board is shown before the history is loaded.
+    from backends.history.explained_timeline import explain_timeline
+
+    await record.ready()
+    if len(record.files) > MOST_FILES:
+        began = max(began, record.files[-MOST_FILES].at)
+    inputs, fencings = await asyncio.gather(record.span(began), record.fencings())
+    story = await explain_timeline(record, inputs, fencings)
+    return began, inputs, tuple(each for each in story.entries if each.at >= began)
 
 
 def _dark(record: ClusterHistory, began: float) -> Iterator[Entry]:

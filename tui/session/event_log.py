@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 
 from backends.analysis.cluster_events import Event, changes
 from backends.analysis.incidents import Incident, IncidentWatch, is_alarm, with_event
 from backends.analysis.observed_restarts import RestartWatch
+from backends.analysis.recorded_downtimes import as_recorded, is_estimated
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.timeline import Entry, Severity
@@ -31,6 +33,9 @@ class EventLog:
         for event in events:
             self._events.append(event)
             self._count += 1
+
+    def correct(self, corrected: Callable[[Event], Event]) -> None:
+        self._events = deque(map(corrected, self._events), self._events.maxlen)
 
     @property
     def events(self) -> Sequence[Event]:
@@ -72,6 +77,8 @@ class SessionEvents:
         """When the cluster was last viewed before this run, epoch seconds; `None` if never."""
         self.on_incidents: Callable[[Sequence[Event]], None] = lambda _events: None
         """Called with the first event of each new incident."""
+        self.on_restart: Callable[[], None] = lambda: None
+        """Called when a guest runs again whose downtime is only estimated."""
         self._incidents = IncidentWatch()
         self._restarts = RestartWatch()
         self._ours: set[str] = set()
@@ -96,6 +103,8 @@ class SessionEvents:
         """Add events; bad ones are unread until they are looked at."""
         events = tuple(events)
         self.log.add(events)
+        if any(map(is_estimated, events)):
+            self.on_restart()
         for event in filter(is_alarm, events):
             self.unread = with_event(self.unread, event)
         if begun := self._incidents.new(events, self._is_planned):
@@ -108,6 +117,14 @@ class SessionEvents:
         """Take recorded events; those that were also seen are not repeated."""
         first = next((event.at for event in self.log.events), None)
         self.recorded = tuple(each for each in events if first is None or each.at < first)
+
+    def correct_downtimes(self, entries: Sequence[Entry]) -> None:
+        """Replace the estimated downtimes with the recorded ones."""
+        corrected = partial(as_recorded, entries=entries)
+        self.log.correct(corrected)
+        self.unread = tuple(
+            replace(each, events=tuple(map(corrected, each.events))) for each in self.unread
+        )
 
     def catch_up(self, entries: Iterable[Entry]) -> int:
         """What went wrong since the cluster was last viewed is unread; returns how much it is."""

@@ -131,7 +131,7 @@ class HealthMonitor:
         if at < problems:
             return found, f"Problem {at + 1} of {problems}"
         left = len(stops) - problems - 1
-        return found, f"Past event ({left} more unread)" if left else "Past event"
+        return found, f"Past event; {left} more unread" if left else "Last unread event"
 
     @property
     def _stops(self) -> list[Problem | Incident]:

@@ -20,7 +20,9 @@ from textual.message import Message
 from textual.screen import Screen
 
 PATIENCE_S = 0.5
-"""How long a key may hold up the next one, for instance because it has closed its dialog."""
+"""How long a key may hold up the next one, if it has closed its dialog or opened one."""
+_MOST_WAITS = 10
+"""So many times as long otherwise: on a busy machine, keys must stay in order, too."""
 
 
 class Acted(Message):
@@ -76,7 +78,16 @@ class TypedAhead:
         )
 
     async def _pass_first_on(self) -> None:
-        key, _ = self._keys[0]
-        self._app.set_timer(PATIENCE_S, lambda: self._acted(key))
+        key, screen = self._keys[0]
         receiver = await self._pass_on(key)
         receiver.post_message(Acted(key))
+
+        async def give_up(waits: int) -> None:
+            waiting = bool(self._keys) and self._keys[0][0] is key
+            on_its_way = receiver.is_attached and screen in self._app.screen_stack[-1:]
+            if waiting and on_its_way and waits < _MOST_WAITS:
+                self._app.set_timer(PATIENCE_S, lambda: give_up(waits + 1))
+            else:
+                await self._acted(key)
+
+        self._app.set_timer(PATIENCE_S, lambda: give_up(1))

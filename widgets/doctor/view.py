@@ -29,7 +29,7 @@ class _Findings(KeyedTable):
     """Copies what fixes a finding. Without a fix, it copies the row."""
 
     def __init__(self, fixes_of: Callable[[str], str]) -> None:
-        super().__init__("state", "fix", "what", "where", "seen", lines=1)
+        super().__init__("state", "fix", "what", "where", "finding", lines=1)
         self._fixes_of = fixes_of
 
     def text_for(self, key: str) -> str:
@@ -173,12 +173,13 @@ class DoctorView(Vertical):
     def filter(self, text: str) -> None:
         """Show only the findings whose text contains all words of `text`."""
         self._table.filter(text)
+        self._draw_details()
 
     def watch_vm(self) -> None:
         self._draw()
         worst = min(self._entries.values(), key=_rank, default=None)
         if worst is not None:
-            self._table.move_cursor(row=self._table.get_row_index(worst.key), animate=False)
+            self._table.select(worst.key)
 
     def _draw(self) -> None:
         mobility = self._mobilities.get(self.vm or "", UNKNOWN)
@@ -235,7 +236,8 @@ class DoctorView(Vertical):
             self.post_message(self.Useless(f"nothing to fix: it is {entry.state.value}"))
         elif not entry.curable(report):
             lines = [str(line) for line in fix_lines(report, entry.findings)]
-            self.post_message(self.Useless("\n".join([_NOT_OURS, *lines]) if lines else _NO_FIX))
+            said = [_NOT_OURS, *lines] if lines else [_NO_FIX, entry.findings[0].why]
+            self.post_message(self.Useless("\n".join(said)))
         else:
             self.post_message(self.FixWanted(replace(report, findings=entry.findings)))
 
