@@ -339,11 +339,12 @@ async def finish_partial(
             f"; the constraint{'s' * many} of {_names(held)} {'remain' if many else 'remains'}, "
             f"so that {'they do' if many else 'it does'} not move back"
         )
+    state = "NOT empty, and" if on_node(cluster, node) else "empty, but"
     entry.close(f"left behind: {stays}")
     report(
         Progress(
             "",
             Stage.DONE,
-            (f"{node} is NOT empty, and not in standby. {len(gone)} moved live; {stays}{known}"),
+            (f"{node} is {state} not in standby. {len(gone)} moved live; {stays}{known}"),
         )
     )

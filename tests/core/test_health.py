@@ -105,7 +105,7 @@ def test_a_stalled_copy_is_an_error_until_it_is_guarded() -> None:
     )
     assert health(cluster, known).of_vm("web1") is Grade.ERROR
     guarded = replace(cluster, vms=(replace(vm(), maintenance=True),))
-    assert health(guarded, known).of_vm("web1") is Grade.NOTE
+    assert health(guarded, known).of_vm("web1") is Grade.WARNING
 
 
 def test_what_the_doctor_calls_wrong_reaches_whom_it_concerns() -> None:

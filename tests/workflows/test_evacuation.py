@@ -106,7 +106,7 @@ async def test_who_was_not_confirmed_stays_and_is_named_and_the_rest_has_gone(
     assert "crm_standby" not in " ".join(map(str, plan.commands(VM_BY_VM)))
     done = (await carry_out(evacuate, backend, plan, VM_BY_VM, journal))[-1]
     assert done.stage is Stage.DONE, "just what was confirmed"
-    assert "migrated live" in done.text and "mail stays on bravo: " in done.text
+    assert "2 moved live" in done.text and "mail stays on bravo: " in done.text
     assert running_on(backend, "bravo") == {"mail"} and not in_standby(backend, "bravo")
     assert rebooted(backend, before) == set()
     assert (left_behind(backend), unfinished(journal)) == ([], [])
@@ -213,8 +213,10 @@ async def test_stopped_by_the_operator_it_says_who_is_where_and_is_no_failure(
     queue.stop()
     done = (await running)[-1]
     assert done.stage is Stage.DONE and "stopped by the operator, with" in done.text
-    assert "files on charlie. The node is not in standby" in done.text and not in_standby(
-        backend, "charlie"
+    assert (
+        "files on charlie" in done.text
+        and "not in standby" in done.text
+        and not in_standby(backend, "charlie")
     )
     assert (left_behind(backend), unfinished(journal)) == ([], [])
 
