@@ -135,9 +135,9 @@ class Controller:
             return
         since = self.session_events.last_viewed
         if missed := self.session_events.catch_up(entries):
-            things = f"{missed} things have" if missed > 1 else "1 thing has"
+            things = f"{missed} incidents" if missed > 1 else "1 incident"
             when = moment_text(began if since is None else since, began)
-            text = f"{things} gone wrong since {when}. Press n for the first, 4 for all events."
+            text = f"{things} since {when}. Press n for the first, 4 for all events."
             self.runner.ui.notify(text, "Before you connected", severity="warning", timeout_s=15)
 
     def _action_ended(self) -> None:

@@ -328,7 +328,8 @@ class MainScreen(Screen[None]):
         self.controller.runner.refresh()
 
     def action_help(self) -> None:
-        owners = [*self.switcher.owners(), ("Everywhere", type(self)), ("vmferry", type(self.app))]
+        current, *other_views = self.switcher.owners()
+        owners = [current, ("Everywhere", type(self)), *other_views, ("vmferry", type(self.app))]
         shown = {title: owner for title, owner in owners if any(own_bindings(owner))}
         others = {name: spec.other_words for name, spec in SPECS.items()}
         self.app.push_screen(HelpScreen(shown, others))

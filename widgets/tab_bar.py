@@ -71,6 +71,11 @@ class TabBar(Widget):
                        for tab in self.tabs]  # fmt: skip
             if self._gap(written) == _WIDE_GAP:
                 break
+        for place, tab in reversed(list(enumerate(self.tabs))):  # then the last lose their titles
+            if sum(each.cell_length + 1 for each in written) - 1 <= self.content_size.width:
+                break
+            if tab.name != self.current and not tab.counts:
+                written[place] = styled(tab.key, Tone.ACCENT)
         return written
 
     def _gap(self, written: Sequence[Content]) -> int:

@@ -24,7 +24,7 @@ class Cell(NamedTuple):
 
 
 Row = tuple[Cell, ...]
-_NARROWEST = 20
+_NARROWEST = 16
 """Cells of a column that wraps. With less room, the table scrolls sideways."""
 
 

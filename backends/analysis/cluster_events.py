@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from backends.analysis.node_state_text import node_state_text
+from backends.analysis.vm_operation_history import last_operation
 from backends.model.cib_version import Author
 from backends.model.cluster import VM, Cluster, Migration, Node, NodeState, VMState
 from backends.model.timeline import Severity
@@ -179,9 +180,17 @@ def _of_migration(before: Migration | None, after: Migration | None, vm: VM) -> 
         elif vm.node is None and vm.state is VMState.UNKNOWN:
             text = f"the migration of {vm.id} has ended; it is not yet known where it runs"
             yield "migration-ended", Severity.WARNING, text, vm.id, before.target
+        elif before.target is not None and _has_arrived(vm, before.target):
+            text = f"{vm.id} reached {before.target}, but Pacemaker could not finish the migration"
+            yield "migration-failed", Severity.BAD, text, vm.id, before.target
         else:
             text = f"the migration of {vm.id} ended without reaching {before.target or 'a target'}"
             yield "migration-failed", Severity.BAD, text, vm.id, before.target
+
+
+def _has_arrived(vm: VM, target: str) -> bool:
+    last = last_operation(vm, target)
+    return last is not None and last.task == "migrate_from"
 
 
 def _of_vm(before: VM | None, after: VM, migrated: Migration | None) -> Iterator[_Change]:

@@ -79,7 +79,7 @@ def _place(vm: VM, node: Node, scores: Mapping[str, int] | None) -> Place:
     reasons += [each.reason for each in vm.obstacles if each.node == node.name]
     for constraint in (*vm.constraints, *vm.group_constraints):
         if constraint.node == node.name:
-            verb = "bans it from" if constraint.kind is ConstraintKind.BAN else "prefers it on"
+            verb = "bans it from" if constraint.kind is ConstraintKind.BAN else "pins it to"
             said = f"{constraint.id} {verb} this node"
             if not any(constraint.id in reason for reason in reasons):
                 reasons.append(said)

@@ -45,7 +45,7 @@ def summary(chain: Sequence[Entry], kept_down: str = "") -> str:
     if cause is None:
         return what
     if event.kind.startswith(COPIES) and outage is None and not _ends_copies(cause):
-        return f"{what}. It had begun because {cause.text}{author(cause)}"
+        return f"{what}. The migration began because {cause.text}{author(cause)}"
     return f"{what}, because {cause.text}{author(cause)}{_before(cause, chain)}"
 
 

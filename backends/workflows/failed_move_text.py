@@ -21,11 +21,11 @@ def failed_move(
     vm = cluster.vm(intent.vm)
     now = standing_text(vm) if vm is not None else f"{intent.vm} is no longer in the configuration"
     # A fencing deletes the failed actions of its node, but not what is recorded.
-    why = f"`vmferry why {intent.vm}`, or w on the board, says what happened"
+    why = f"see what happened with w on the board, or `vmferry why {intent.vm}`"
     match end:
         case MoveOutcome.REBOOTED:
             what = f"the guest was restarted: {now}"
-            fix = f"its constraint was removed; {why}"
+            fix = f"{why}; its constraint was removed"
         case MoveOutcome.MOVED:
             what = f"the move was live, though a restart was expected: {now}"
             fix = "nothing is left to do"
@@ -53,7 +53,7 @@ def failed_move(
             fix = "nothing is left to do"
         case _:
             what = f"the move {end.value}: {now}"
-            fix = f"its constraint was removed; {why}"
+            fix = f"{why}; its constraint was removed"
     return WorkflowFailed(what + _fencing_text(before, cluster, intent), fix=fix)
 
 
@@ -63,5 +63,5 @@ def _fencing_text(before: Cluster, cluster: Cluster, intent: Intent) -> str:
     if not any(f.node == intent.source and f.status == "success" for f in fenced):
         return ""
     others = [vm.id for vm in before.vms if vm.node == intent.source and vm.id != intent.vm]
-    ended = f", which also ended the guests of {some_of(others)}" if others else ""
+    ended = f", which also took down {some_of(others)}" if others else ""
     return f"; {intent.source} was fenced meanwhile{ended}"

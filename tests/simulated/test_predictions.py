@@ -15,7 +15,7 @@ from backends.model.plan import VerdictKind
         ("web1", "bravo", VerdictKind.LIVE, ""),
         ("web1", "alpha", VerdictKind.REFUSED, "web1 is already on alpha"),
         ("legacy-erp", "alpha", VerdictKind.REBOOT, "allow-migrate is not set"),
-        ("mail", "bravo", VerdictKind.REBOOT, "mail-ip, on which it depends, must itself stop"),
+        ("mail", "bravo", VerdictKind.REBOOT, "it depends on mail-ip, which cannot move live"),
         ("files", "delta", VerdictKind.REBOOT, "shared-storage, on which it depends"),
         ("files", "alpha", VerdictKind.LIVE, ""),
         ("api", "alpha", VerdictKind.SIDE_EFFECTS, "also: migrate cache"),

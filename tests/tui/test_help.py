@@ -21,7 +21,7 @@ async def test_it_begins_with_the_view_in_sight(
     async with at_the_app(backend, journal) as operator:
         await operator.press("7")
         await open_help(operator)
-        assert operator.at("│  Queue")[1] < operator.at("│  Board")[1]
+        assert operator.at("│  Queue")[1] < operator.at("│  Everywhere")[1]
 
 
 async def test_typing_searches_and_escape_first_ends_the_search(

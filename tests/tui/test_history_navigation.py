@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 
 import pytest
-from textual.widgets import Static
 
 from app_operator import Operator, at_the_app
 from app_scene import simulated, tell
@@ -13,6 +12,7 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.model.cluster import Cluster
 from backends.workflows.journal import Journal
 from tui.main_screen import MainScreen
+from widgets.indented_text import IndentedText
 from widgets.timeline import Timeline
 
 
@@ -32,7 +32,7 @@ def shown(operator: Operator) -> Cluster:
 
 def read(operator: Operator) -> str:
     """What the dialog says, wherever its lines are broken."""
-    return " ".join(str(each.content) for each in operator.app.screen.query(Static))
+    return " ".join(str(each.content) for each in operator.app.screen.query(IndentedText))
 
 
 async def back(operator: Operator) -> float:
@@ -136,7 +136,8 @@ async def test_the_events_are_filtered_by_vm_node_and_kind(
 
 def rows(operator: Operator) -> list[str]:
     table = operator.app.screen.query_one(Timeline)
-    return [" ".join(map(str, table.get_row(key))) for key in table.rows]
+    events = (table._events[key.value] for key in table.rows)
+    return [f"{event.text} {event.vm} {event.node} {event.kind}" for event in events]
 
 
 async def test_an_entry_leads_to_the_board_of_its_moment(operator: Operator) -> None:
@@ -246,12 +247,12 @@ async def test_why_begins_with_the_state_and_the_outage_that_a_caller_means(
         await operator.press("slash", *"web1", "enter")
         assert operator.sees("⚑"), "the bans are on its card, whoever set them"
         await operator.press("w")
-        await operator.until_sees("Why web1")
+        await operator.until_sees("What happened")
         said = " ".join(read(operator).replace("│", " ").split())
         assert "web1 can run only on bravo: it is banned from alpha, charlie, delta" in said
         assert "web1 went down with bravo: it was down for 4 min" in said
         assert "because it was banned from alpha, charlie and delta (by carl" in said
-        assert "c change that; first shows what would move" in said
+        assert "c undo that (shows a preview first)" in said
         assert said.index("web1 runs on bravo") < said.index("by carl") < said.index("Scores")
         await operator.press("c")
         await operator.until_sees("crm_resource --clear --resource web1")
@@ -273,7 +274,7 @@ async def test_why_offers_no_key_in_the_past(operator: Operator) -> None:
     screen.board.select("web1")
     await operator.press("w")
     await operator.until_sees("What happened")
-    assert "change that" not in read(operator)
+    assert "undo that" not in read(operator)
 
 
 async def test_why_tells_of_a_pause_that_only_the_board_has_seen(journal: Journal) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 
 import pytest
@@ -143,3 +144,18 @@ async def test_events_and_why_give_one_figure_for_an_outage(journal):
         await operator.press("w")
         await operator.until_sees("was down for", step_s=0)
         assert operator.sees(f"was down for {told()[0]}")
+
+
+async def test_why_opens_before_its_answer_has_come(backend, journal, monkeypatch):
+    async with at_the_app(backend, journal) as operator:
+        monkeypatch.setattr(backend, "scores", lambda _vm: asyncio.Event().wait())
+        await operator.press("w")
+        await operator.until_sees("Reading the history")
+
+
+async def test_why_tells_of_a_reboot_that_happens_while_it_is_open(journal):
+    async with small("stubborn", journal) as operator:
+        await operator.until_sees("REBOOT in")
+        await operator.press("n", "w")
+        await operator.until_sees("What happened", step_s=0)
+        await operator.until_sees("web1 was rebooted", step_s=STRIDE_S)

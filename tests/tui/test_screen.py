@@ -203,7 +203,7 @@ async def test_what_is_stale_is_said_with_its_reason(
         operator.board.select("web1")
         await operator.press("w")
         await operator.until_sees("web1 ran on alpha when Pacemaker last answered")
-        assert operator.sees("libvirt on alpha reports that its guest is running")
+        await operator.until_sees("libvirt on alpha reports that its guest is running")
 
 
 @pytest.mark.parametrize("key", ["colon", "ctrl+p"])

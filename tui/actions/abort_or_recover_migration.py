@@ -52,7 +52,7 @@ _DOING = {
 }
 _MEANINGS = {
     RescueMode.ABORT: (
-        "The migration is cancelled. The guest keeps running on {source}, and is not restarted."
+        "This cancels the migration. The guest keeps running on {source}, and is not restarted."
     ),
     RescueMode.GUARD: (
         "{vm} stays in maintenance mode until the migration has ended. After the timeout the "
@@ -62,7 +62,7 @@ _MEANINGS = {
         "The migration of {vm} failed, but its guest still runs on {source}. This clears the "
         "failure without restarting the guest."
     ),
-    RescueMode.CUT: "The migration is cancelled. {vm} is guarded, and keeps running on {source}.",
+    RescueMode.CUT: "This cancels the migration. {vm} is guarded, and keeps running on {source}.",
 }
 _ORDER = {
     RescueMode.ABORT: (

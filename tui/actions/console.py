@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 CONSOLE = ActionSpec(
     "console",
     "Console",
-    "Show the guest's console; it can also be typed into",
+    "Open the guest's console",
     Scope.VM,
     "V",
     listed="Console of {0}",

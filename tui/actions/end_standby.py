@@ -146,7 +146,7 @@ class EndStandbyAction:
         if node is None or not node.standby:
             state = node.state if node is not None else NodeState.OFFLINE
             told = f"{name} is not in standby: it is {node_state_text(state)}"
-            return f"{told}; vmferry knows no VM that it could move back"
+            return f"{told}. vmferry has not evacuated it, or its VMs are already back"
         if unmet := standby_unended(cluster, node):
             return str(unmet)
         migrating = [m.vm for m in cluster.migrations if name in (m.source, m.target)]

@@ -2,38 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from dataclasses import replace
+import asyncio
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from textual.content import Content
 
 from backends.analysis import placement_reasons
-from backends.analysis.cluster_events import Event
 from backends.analysis.drop_harmful_advice import advisable
-from backends.analysis.health_types import Grade, Problem, ProblemKind, one_for_each_fault
-from backends.analysis.placement_reasons import in_words
+from backends.analysis.observed_restarts import UP
 from backends.analysis.resets_and_pauses import RESET, RESUMED
-from backends.history.event_sentence import outage_text
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
-from backends.model.explanation import Explanation, Place, PlacementReasons
-from backends.model.quantities import moment_text
-from backends.model.timeline import Severity
+from backends.model.explanation import Explanation, PlacementReasons
 from backends.workflows.explain_placement import explain_placement
 from backends.workflows.recognize_operators_abort import with_own_abort
 from tui.action import ActionSpec, Scope
-from tui.actions.abort_or_recover_migration import ABORT, GUARD
+from tui.actions.explanation_text import explanation_text, keys_that_help
 from tui.dialogs.question_or_notice import Shown
 from tui.session.action_runner import ActionRunner
 from tui.session.earlier_events import SessionHistory
 from tui.session.event_log import SessionEvents
 from tui.session.health import HealthMonitor
-from widgets.content_styles import heading, styled
-from widgets.event_line import MARKS
-from widgets.lines_about_failures_and_constraints import keyed
-from widgets.state_marks import GRADE_MARKS, Tone
+from widgets.content_styles import styled
+from widgets.state_marks import Tone
 from widgets.what_is_selected import Selection
 
 if TYPE_CHECKING:
@@ -56,9 +50,28 @@ AFTER_S = 900.0
 its effects."""
 BEFORE_S = 1800.0
 """Seconds before a recent event in which its causes are searched for."""
-_MOST_SEEN = 3
 _CLUSTER = "the cluster"
 _NOTHING = "Select a VM or a node first."
+
+
+@dataclass(slots=True)
+class _Question:
+    """What an open dialog is about, and the answers so far."""
+
+    subject: str
+    meant: EventRef | None
+    now: PlacementReasons | None = None
+    past: Explanation | None = None
+    state: object = None
+    """Of the subject, when it was last asked about."""
+    is_asked: bool = False
+
+
+def _state(cluster: Cluster, subject: str) -> object:
+    """If this changes, the explanation is out of date."""
+    if (vm := cluster.vm(subject)) is not None:
+        return vm.state, vm.node, vm.constraints, cluster.stale_pacemaker() is None
+    return [node.state for node in cluster.nodes], sum(vm.state in UP for vm in cluster.vms)
 
 
 class ExplainAction:
@@ -91,32 +104,46 @@ class ExplainAction:
         from backends.history.event_choice import EventRef
 
         meant = EventRef(*chosen.happening) if chosen.happening is not None else None
-        self._runner.ui.run_in_background(GROUP, partial(self._ask, subject, meant), exclusive=True)
+        question = _Question(subject, meant)
+        # At once: a dialog that opened with the answer would take keys meant for something else.
+        self._runner.ui.show_renewed_text(f"Why {subject}", partial(self._current, question))
 
-    async def _ask(self, subject: str, meant: EventRef | None) -> None:
-        now, past = await self._now(subject), await self._past(subject, meant)
-        self._runner.ui.show_renewed_text(
-            f"Why {subject}", partial(self._current, subject, now, past)
-        )
+    async def _ask(self, question: _Question) -> None:
+        try:
+            question.now, question.past = await asyncio.gather(
+                self._now(question.subject), self._past(question.subject, question.meant)
+            )
+        finally:
+            question.is_asked = False
 
-    def _current(
-        self, subject: str, now: PlacementReasons | None, past: Explanation | None
-    ) -> Shown:
-        """What is said of it by now: while it is read, a timeout comes nearer."""
+    def _current(self, question: _Question) -> Shown:
+        """What is said of it by now: while it is read, a timeout comes nearer, or passes."""
         cluster = self._runner.backend.cluster
-        if (vm := cluster.vm(subject)) is not None and now is not None:
-            now = replace(now, text=placement_reasons.of_vm(cluster, vm, None).text)
+        subject, now, past = question.subject, question.now, question.past
+        state = _state(cluster, subject)
+        if state != question.state and not question.is_asked:
+            question.state, question.is_asked = state, True
+            self._runner.ui.run_in_background(GROUP, partial(self._ask, question), exclusive=True)
+        if (vm := cluster.vm(subject)) is not None:
+            known = placement_reasons.of_vm(cluster, vm, None)
+            now = replace(now or PlacementReasons(subject, "", ()), text=known.text)
         elif (node := cluster.node(subject)) is not None:
             now = placement_reasons.of_node(cluster, node)
         health = self._health_monitor.assessment.health
         problems = health.vms.get(subject) or health.nodes.get(subject, ())
-        helps = _ways_out(cluster, subject, problems)
+        helps = keys_that_help(cluster, subject)
+        if past is not None and (helps or vm is None):
+            # Those keys remove the constraint in a safe order; on a node, `c` has no VM to act on.
+            past = replace(past, remainders=())
         keys = {way.key for way in helps} | {
             each.key for each in (past.remainders if past else ()) if each.key is not None
         }
         events = self._session_events.recent
         seen = [each for each in events if each.vm == subject and each.kind in (RESET, RESUMED)]
-        return explanation_text(now, past, cluster.taken_at, problems, helps, seen), keys
+        text = explanation_text(now, past, cluster.taken_at, problems, helps, seen)
+        if question.is_asked and past is None:
+            text = Content("\n\n").join([text, styled("Reading the history …", Tone.MUTED)])
+        return text, keys
 
     async def _now(self, subject: str) -> PlacementReasons | None:
         cluster = self._runner.backend.cluster
@@ -159,127 +186,3 @@ async def _recorded_since(record: ClusterHistory, began: float) -> Sequence[Tran
         return await record.span(began)
     except VmferryError:
         return ()
-
-
-def explanation_text(
-    now: PlacementReasons | None,
-    past: Explanation | None,
-    at: float,
-    problems: Sequence[Problem] = (),
-    ways_out: Sequence[KeyThatHelps] = (),
-    seen: Sequence[Event] = (),
-) -> Content:
-    """Whether and where it runs, what is wrong with it now, and what happened to it last; then the
-    details. `at`: the time that the screen shows, epoch seconds. `seen`: what happened to the
-    guest while the board was open, and is not recorded."""
-    lines = [styled(now.text, Tone.STRONG)] if now else []
-    lines += _wrong(problems, ways_out)
-    for event in reversed(seen[-_MOST_SEEN:]):
-        glyph, tone = MARKS[event.severity]
-        lines.append(styled(f"{glyph} {event.text}", tone))
-    if outcome := list(_outcome(past) if past else ()):
-        lines += [Content(""), *outcome] if lines else outcome
-    lines += _reasons(now) if now else ()
-    lines += _past(past, at) if past else ()
-    return Content("\n").join(lines or [styled("nothing is known about it", Tone.MUTED)])
-
-
-class KeyThatHelps(NamedTuple):
-    key: str
-    text: str
-
-
-def _ways_out(
-    cluster: Cluster, subject: str, problems: Sequence[Problem]
-) -> tuple[KeyThatHelps, ...]:
-    """What to press for a VM that migrates, or whose migration has failed."""
-    vm = cluster.vm(subject)
-    if cluster.history_position is not None:
-        return ()
-    if vm is not None and cluster.migration(subject) is not None:
-        abort = KeyThatHelps(ABORT.key, "abort its migration: its guest is not restarted")
-        guard = KeyThatHelps(GUARD.key, "guard it: then a timeout does not restart its guest")
-        return (abort,) if vm.maintenance else (guard, abort)
-    if _may_be_recovered(problems):
-        text = "recover it if its migration has failed: its guest is not restarted"
-        return (KeyThatHelps(ABORT.key, text),)
-    return ()
-
-
-def _may_be_recovered(problems: Sequence[Problem]) -> bool:
-    return any(
-        problem.vm is not None
-        and problem.grade is Grade.ERROR
-        and problem.kind is ProblemKind.STATE
-        for problem in problems
-    )
-
-
-def _wrong(problems: Sequence[Problem], ways_out: Sequence[KeyThatHelps]) -> Iterator[Content]:
-    """What is wrong now, and the keys that help."""
-    for problem in one_for_each_fault(problems):
-        mark = GRADE_MARKS[problem.grade]
-        yield styled(f"{mark.glyph} {problem.text}", mark.tone)
-    for way in ways_out:
-        yield keyed(*way)
-
-
-def _outcome(past: Explanation) -> Iterator[Content]:
-    """What happened last, in a sentence, and what it has left."""
-    if past.event is None or not past.summary:
-        return
-    glyph, tone = MARKS[past.event.severity]
-    if past.outage is not None and not past.outage.wanted:
-        glyph, tone = MARKS[Severity.BAD]
-    yield styled(f"{glyph} {past.summary}", tone)
-    for each in past.remainders:
-        yield styled(f"⚠ {each.text}", Tone.WARN)
-        if each.key is not None:
-            yield keyed(each.key, "change that; first shows what would move")
-
-
-def _reasons(now: PlacementReasons) -> Iterator[Content]:
-    if now.reasons:
-        yield from heading("Placement")
-    for reason in now.reasons:
-        yield styled(f"  {reason}", Tone.TEXT)
-    if now.places:
-        yield from heading("Scores")
-    for place in now.places:
-        yield _place(place)
-
-
-def _place(place: Place) -> Content:
-    reasons = "; ".join(place.reasons)
-    return Content.assemble(
-        styled(f"  {place.node}  ", Tone.TEXT),
-        styled(in_words(place.score), Tone.STRONG),
-        styled(f"  {reasons}" if reasons else "", Tone.MUTED),
-    )
-
-
-def _past(past: Explanation, at: float) -> Iterator[Content]:
-    if past.event is None:
-        return
-    yield from heading("What happened")
-    for depth, entry in enumerate(past.chain):
-        glyph, tone = MARKS[entry.severity]
-        author = f" (by {entry.who})" if entry.who else ""
-        when = styled(f"  {moment_text(entry.at, at)} {'  ' * depth}", Tone.MUTED)
-        text = styled(f"{entry.text}{author}", Tone.TEXT)
-        yield Content.assemble(when, styled(f"{glyph} ", tone), text)
-    if past.decision is not None:
-        reason = f": {past.decision.reason}" if past.decision.reason else ""
-        decided = moment_text(past.decided_at, at)
-        yield styled(f"  {decided} the scheduler decided: {past.decision}{reason}", Tone.TEXT)
-    if past.savings:
-        yield from heading("What would have prevented it, according to the scheduler")
-    for saving in past.savings:
-        then = "; ".join(map(str, saving.planned)) or "Pacemaker would have done nothing to it"
-        yield styled(f"  {saving.what}: {then}", Tone.OK)
-    if past.others:
-        yield from heading("It was also down")
-    for outage in past.others:
-        yield styled(f"  {outage_text(outage, at)}", Tone.TEXT)
-    for doubt in past.doubts:
-        yield styled(f"  not known: {doubt}", Tone.WARN)

@@ -242,8 +242,8 @@ def _no_downtime(vm: VM, migration: Migration | None, course: CopyTrend) -> str:
         return _not_copying(vm, migration)
     if needed_downtime_ms(migration, course) is None and (migration.iteration or 1) <= 1:
         return (
-            f"all memory of {vm.id} is being sent for the first time: how long the guest has to "
-            "pause is known after that"
+            f"the first pass over the memory of {vm.id} is still running, so the pause that it "
+            "needs is not known yet. Try again in a moment"
         )
     if migration.remaining_bytes is None or not migration.rate_bytes_per_s:
         return f"the migration speed of {vm.id} is not known, so neither is the pause that it needs"

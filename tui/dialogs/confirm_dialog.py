@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import ClassVar
 
@@ -29,6 +29,7 @@ from tui.dialogs.dialog_content import (
     Switch,
     Then,
     plain,
+    point,
 )
 from tui.dialogs.modal import Modal
 from tui.dialogs.question_or_notice import error_content
@@ -37,7 +38,8 @@ from widgets.content_styles import styled
 from widgets.state_marks import Tone
 from widgets.text import escape_control
 
-_CHANGED = "⚠ The cluster has changed, and so has the plan. Please read it again.\n"
+_CHANGED = "⚠ The cluster has changed, and so has the plan. Please read it again."
+_MOST_CHANGES = 3
 _READ_ONLY = (
     f"read-only: {READ_ONLY}. Run these commands yourself, or start vmferry without --read-only."
 )
@@ -132,7 +134,7 @@ class ConfirmDialog(Modal[Then]):
         self.set_class(event.proposal.bad, "-bad")
         lines = list(event.proposal.lines)
         if pending is not None:
-            lines.insert(0, Line(Content.styled(_CHANGED, "bold $warning")))
+            lines[:0] = _what_changed(before, event.proposal)
         can = event.proposal.enter is not None or event.proposal.typed is not None
         if self._read_only and can:
             lines += [plain(""), plain(_READ_ONLY, Tone.WARN)]
@@ -262,6 +264,21 @@ class ConfirmDialog(Modal[Then]):
         self._is_outdated, self._pending = True, None
         self.query_one(VerticalScroll).scroll_home(animate=False)
         self._make()
+
+
+def _what_changed(before: Confirmation | None, now: Confirmation) -> Iterator[Line]:
+    yield Line(Content.styled(_CHANGED, "bold $warning"))
+    old, new = _texts(before or now), _texts(now)
+    changes = [f"new: {text}" for text in new if text not in old]
+    changes += [f"no longer: {text}" for text in old if text not in new]
+    yield from (point(text, Tone.WARN) for text in changes[:_MOST_CHANGES])
+    yield plain("")
+
+
+def _texts(proposal: Confirmation) -> list[str]:
+    answer = proposal.typed or proposal.enter
+    lines = (*proposal.lines, *(answer.lines if answer is not None else ()))
+    return [text for line in lines if (text := line.text.plain.strip())]
 
 
 def _in_one_line(switches: Iterable[Switch], *, typed: bool) -> Content:

@@ -22,6 +22,7 @@ from widgets.state_marks import (
     FORECAST_MARKS,
     GUARDED,
     NODE_MARKS,
+    STALE_GLYPH,
     VERDICT_MARKS,
     VM_MARKS,
     Tone,
@@ -34,7 +35,9 @@ def _signs(marks: Iterable[tuple[str, str, Tone]]) -> tuple[Entry, ...]:
 
 _LEGEND = (
     Chapter("Nodes", _signs(NODE_MARKS.values())),
-    Chapter("VMs", _signs(VM_MARKS.values())),
+    Chapter(
+        "VMs", (*_signs(VM_MARKS.values()), Entry(STALE_GLYPH, "the last known state", Tone.MUTED))
+    ),
     Chapter("Badges", _signs(BADGES)),
     Chapter(
         "Running migrations",
@@ -111,7 +114,9 @@ class HelpScreen(Modal[None]):
             yield Chapter(title, tuple(map(self._entry, own_bindings(owner))))
 
     def _entry(self, binding: Binding) -> Entry:
-        keys = " ".join(map(self.app.get_key_display, Binding.make_bindings([binding])))
+        keys = " ".join(
+            dict.fromkeys(map(self.app.get_key_display, Binding.make_bindings([binding])))
+        )
         name = (binding.id or "").rpartition(".")[2]
         others = self._other_words.get(name, ())
         return Entry(keys, binding.tooltip or binding.description, other_words=others)

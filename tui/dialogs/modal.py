@@ -23,12 +23,16 @@ class Modal(ModalScreen[T]):
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("up", "scroll(-1)", "Up", id="modal.up", tooltip="Scroll up"),
         Binding("down", "scroll(1)", "Down", id="modal.down", tooltip="Scroll down"),
-        Binding("pageup", "scroll(-10)", "Up", id="modal.page_up", tooltip="Scroll far up"),
-        Binding("pagedown", "scroll(10)", "Down", id="modal.page_down", tooltip="Scroll far down"),
+        Binding("pageup", "page(-1)", "Up", id="modal.page_up", tooltip="One page up"),
+        Binding("pagedown", "page(1)", "Down", id="modal.page_down", tooltip="One page down"),
+        Binding("home", "page(-1000)", "Top", id="modal.top", tooltip="To the first line"),
+        Binding("end", "page(1000)", "End", id="modal.end", tooltip="To the last line"),
     ]
 
     HINT: ClassVar[str] = ""
     """What else can be done here, at the bottom edge."""
+
+    _at_the_edge: list[str] | None = None
 
     def take_key(self, key: Key) -> bool:
         """Take a key before any binding gets it, even those that quit; returns whether it did."""
@@ -38,6 +42,8 @@ class Modal(ModalScreen[T]):
         body = self.query_one(VerticalScroll)
         for size in ("scroll_y", "virtual_size"):
             self.watch(body, size, self._look_below)
+
+        self.screen_layout_refresh_signal.subscribe(self, lambda _: self._look_below())
 
     def on_resize(self) -> None:
         self._look_below()
@@ -53,7 +59,12 @@ class Modal(ModalScreen[T]):
         below = round(body.max_scroll_y - body.scroll_y)
         more = f"↓ {below} more line{'s' if below > 1 else ''} below"
         told = [more] * (below > 0) + [self.HINT] * bool(self.HINT)
-        self.query_one("#dialog").border_subtitle = "  ·  ".join(told)
+        if told != self._at_the_edge:
+            self._at_the_edge = told
+            self.query_one("#dialog").border_subtitle = "  ·  ".join(told)
+
+    def action_page(self, pages: int) -> None:
+        self.action_scroll(pages * max(1, self.query_one(VerticalScroll).size.height - 1))
 
     def action_scroll(self, lines: int) -> None:
         body = self.query_one(VerticalScroll)

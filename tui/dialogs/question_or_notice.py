@@ -21,7 +21,7 @@ from widgets.text import escape_control
 
 Shown = tuple[Content, Collection[str]]
 """A text, and the keys that it names."""
-RENEWED_EVERY_S = 1.0
+RENEWED_EVERY_S = 0.25
 
 
 class Dialog(Modal[bool]):

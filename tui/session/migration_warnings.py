@@ -10,7 +10,7 @@ from backends.analysis.workflow_preconditions import (
     unprotected,
 )
 from backends.model.cluster import Cluster
-from backends.model.quantities import duration_text
+from backends.model.quantities import clock_text
 from backends.model.timeline import Severity
 from tui.session.action_runner import ActionRunner
 from widgets.text import escape_control
@@ -53,14 +53,14 @@ class MigrationWarnings:
         left_s = reboots_in_s(known, migration)
         end = "If the migration fails, the guest stays where it is"
         if left_s is not None:
-            end = f"Pacemaker will REBOOT its guest in {duration_text(left_s)}"
+            end = f"Pacemaker will REBOOT its guest at {clock_text(cluster.taken_at + left_s)}"
         barred = unprotected(cluster, known)
-        ways = "Press g to guard it, so that the guest is not rebooted, or a to abort it."
+        ways = "Press g to guard it against that, or a to abort."
         if barred is not None:
             ways = f"It can be neither guarded nor aborted: {barred.option}."
         self._runner.ui.notify(
-            f"{end}: {forecast.text}. {ways} Press D for more downtime, S for more speed.",
-            f"{forecast.kind.value}: {escape_control(vm)}",
+            f"{end}. {ways} D allows a longer pause, S more speed.",
+            f"The migration of {escape_control(vm)} is {forecast.kind.value}",
             severity="warning",
             timeout_s=20,
         )

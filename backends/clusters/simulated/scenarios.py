@@ -231,8 +231,9 @@ def _arrival_fails(world: World) -> Script:
 def _stop_fails(world: World) -> Script:
     """After each VM's first migration, the stop on its source fails, and the source is fenced.
     A colleague moves the first."""
-    for each in world.state.guests:
-        world.fail_next_migration(each, "stop")
+    for each in world.state.guests.values():
+        if not each.preferences:  # such a VM returns by itself, and the next node would be fenced
+            world.fail_next_migration(each.id, "stop")
     if (guest := _first_live(world)) is not None:
         yield 2.0
         yield from _move_first(world, guest)

@@ -252,7 +252,7 @@ def why_not_live(state: State, guest: Guest, target: str) -> str | None:
     if not guest.allow_migrate:
         return "allow-migrate is not set on it"
     for companion in guest.companions:
-        return f"{companion}, on which it depends, must itself stop"
+        return f"it depends on {companion}, which cannot move live"
     for clone in guest.needs:
         if target not in state.clones.get(clone, frozenset()):
             return f"{clone}, on which it depends, does not run on {target}"
