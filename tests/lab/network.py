@@ -21,11 +21,16 @@ def address(node: str) -> str:
     return f"{PREFIX}{11 + NODE_NAMES.index(node)}"
 
 
+def _hardware(ip_address: str) -> str:
+    """The same after each boot: the neighbours would go on sending to an old one."""
+    return f"02:00:00:00:77:{int(ip_address.removeprefix(PREFIX)):02x}"
+
+
 def build() -> None:
     """Set up the namespace that this process is in."""
     for command in (
         ("link", "set", "lo", "up"),
-        ("link", "add", "br0", "type", "bridge"),
+        ("link", "add", "br0", "address", _hardware(OPERATOR), "type", "bridge"),
         ("addr", "add", f"{OPERATOR}/24", "dev", "br0"),
         ("link", "set", "br0", "up"),
     ):
@@ -80,7 +85,7 @@ class Network:
         call(*self.prefix(), "ip", "link", "add", cable, "netns", pid, *peer)
         call(*self.prefix(), "ip", "link", "set", cable, "master", "br0", "up")
         call(*inside, "ip", "addr", "add", f"{address(node)}/24", "dev", "eth0")
-        call(*inside, "ip", "link", "set", "eth0", "up")
+        call(*inside, "ip", "link", "set", "eth0", "address", _hardware(address(node)), "up")
 
     def cut(self, node: str, init_pid: int | None) -> None:
         """Lose, silently and both ways, what the operator and a node send each other.
