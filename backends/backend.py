@@ -22,7 +22,7 @@ from backends.command_log import CommandLog
 from backends.model.build_commands import moves
 from backends.model.cluster import Cluster, HypervisorState, Node
 from backends.model.errors import Refused, Unknown, VmferryError
-from backends.model.node_loss import Loss
+from backends.model.node_loss import Loss, PlannedMoves
 from backends.model.plan import (
     Action,
     Command,
@@ -163,9 +163,14 @@ class Backend(ABC):
         """Ask the scheduler what it would do if, after these commands, one of these operations
         failed. Raises what `predict` raises."""
 
-    async def simulate_losses(self, losses: Sequence[Loss]) -> Mapping[Loss, tuple[Action, ...]]:
-        """Ask the scheduler what it would do after each of these losses. Raises what `predict`
-        raises, and `Refused` if this backend shows the past."""
+    async def simulate_losses(
+        self, losses: Sequence[Loss], planned: PlannedMoves | None = None
+    ) -> Mapping[Loss, tuple[Action, ...]]:
+        """Ask the scheduler what it would do after each of these losses. `planned`: moves that
+        are carried out first; the answer has their actions under `NO_LOSS`.
+
+        Raises what `predict` raises, and `Refused` if this backend shows the past.
+        """
         raise Refused("only the present cluster can be audited")
 
     @abstractmethod
@@ -377,8 +382,10 @@ def _with_reason(node: Node, reason: str) -> Node:
 
 
 def _expected(node: Node) -> bool:
-    """Whether an answer of libvirt is still to come. CPU percentages need its second answer."""
+    """Whether an answer of libvirt is still to come. CPU percentages need its second answer, and
+    the used memory needs a command of its own."""
     libvirt = node.hypervisor
     if libvirt.state is HypervisorState.UP:
-        return node.cpu_percent is None
+        measuring = node.memory_bytes is not None and node.memory_used_bytes is None
+        return node.cpu_percent is None or measuring
     return node.can_host and libvirt.state is HypervisorState.UNKNOWN and libvirt.reason is None

@@ -63,7 +63,12 @@ class Controller:
             session_events=self.session_events,
         )
         self.move_action = MoveAction(
-            runner, board=board, doctor=doctor, queue=queue, health_monitor=self.health_monitor
+            runner,
+            board=board,
+            doctor=doctor,
+            audits=self.audits,
+            queue=queue,
+            health_monitor=self.health_monitor,
         )
         self.fix_action = FixAction(runner, doctor=doctor, queue=queue)
         given = Services(
@@ -122,7 +127,7 @@ class Controller:
         self.session_events.note(self.migration_warnings.follow(cluster))
         self.doctor.follow_configuration(cluster)
         self.health_monitor.follow(cluster)
-        self.audits.follow(cluster)
+        self.audits.follow()
         self.move_action.follow(cluster)
 
     def read_history(self) -> None:

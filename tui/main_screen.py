@@ -154,7 +154,8 @@ class MainScreen(Screen[None]):
         status.health = self.controller.health_monitor.assessment.health
         status.unread = len(self.controller.health_monitor.unread)
         status.audit = self.controller.audits.audit
-        status.is_auditing = self.controller.audits.is_outdated
+        status.is_auditing = self.controller.audits.is_checking
+        status.audit_failure = self.controller.audits.failure
         status.marked = len(self.board.marked)
         status.filters = self.switcher.filters
         status.found_nothing = self.switcher.found_nothing

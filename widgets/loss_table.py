@@ -19,8 +19,8 @@ class LossTable(KeyedTable):
         super().__init__("if lost", " ", "VM", "runs on", "what would happen", "why", id=id)
         self._subjects: dict[str, tuple[str | None, str]] = {}
 
-    def show_audit(self, audit: Audit | None, now: float) -> None:
-        """Draw this; without an audit, say that there is none."""
+    def show_audit(self, audit: Audit | None, now: float, failure: str | None = None) -> None:
+        """Draw this; without an audit, say that there is none, and why."""
         rows: dict[str, Row] = {}
         self._subjects = {}
         for report in audit.reports if audit is not None else ():
@@ -28,6 +28,8 @@ class LossTable(KeyedTable):
                 key = f"{report.loss} {vm}"
                 rows[key] = row
                 self._subjects[key] = vm, report.loss.nodes[0]
+        for doubt in audit.doubts if audit is not None else filter(None, [failure]):
+            rows[doubt] = _row("", Tone.WARN, what="not known", why=doubt)
         self.show(rows or {"": _row("", Tone.MUTED, what="not simulated yet")})
 
     @property

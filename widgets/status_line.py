@@ -49,9 +49,11 @@ class StatusLine(Widget):
     mouse_released: reactive[bool] = reactive(False)
     health: reactive[Health] = reactive(Health())
     audit: reactive[Audit | None] = reactive(None)
+    """What the failure of each node would do, if that is known."""
     is_auditing: reactive[bool] = reactive(False)
     """Whether the cluster has changed since the last audit."""
-    """What the failure of each node would do, if that is known."""
+    audit_failure: reactive[str | None] = reactive(None)
+    """Why there is no audit."""
     unread: reactive[int] = reactive(0)
     """How many things went wrong, are over, and were not looked at yet."""
     marked: reactive[int] = reactive(0)
@@ -82,7 +84,8 @@ class StatusLine(Widget):
         tail = Content("  ").join(right)
         room = self.content_size.width - tail.cell_length - 1
         left: list[Content] = []
-        told = (self.health.worst is not None) + (self.audit is not None or self.is_auditing)
+        audited = self.audit is not None or self.is_auditing or self.audit_failure is not None
+        told = (self.health.worst is not None) + audited
         least = _ALWAYS + told if told else 1
         for rooms in ROOMS:
             left = list(self._facts(*rooms))
@@ -112,6 +115,8 @@ class StatusLine(Widget):
             yield Content.styled("… checking node losses", MUTED)
         elif self.audit is not None and not past:
             yield self._may_fail(self.audit, longest_loss)
+        elif self.audit_failure is not None and not past:
+            yield Content.styled("? node losses not known", MUTED)
         if self.unread:
             yield Content.styled(f"• {_count(self.unread, 'unread event')}", "bold $primary")
         yield from _lost(cluster, self.health.worst)
@@ -143,6 +148,8 @@ class StatusLine(Widget):
         """Whether the cluster can lose any node, or which one it cannot, and why."""
         text = cut(escape_control(summary(audit, self._clock())), longest)
         well = audit.is_survived and not audit.nodes_without_libvirt
+        if well and not audit.is_memory_known:
+            return Content.styled(f"? {text}", MUTED)
         return Content.styled(f"{'✔' if well else '⚠'} {text}", "$success" if well else "$warning")
 
     def _marks(self) -> Iterator[Content]:

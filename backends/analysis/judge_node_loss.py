@@ -2,16 +2,13 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from backends.analysis.assess_move import free_memory_bytes
 from backends.analysis.nodes_that_cannot_run_vms import why_no_libvirt
-from backends.model.cluster import LOST, VM, Cluster, Node, NodeKind, VMState
-from backends.model.node_loss import Fate, FenceDevice, Loss, LossReport, VMFate
+from backends.model.cluster import LOST, VM, Cluster, NodeKind, VMState
+from backends.model.node_loss import Fate, Loss, LossReport, VMFate
 from backends.model.plan import BLOCKED, Action, ActionKind
-from backends.model.quantities import bytes_text
 
 _INTERRUPTS = frozenset({ActionKind.MOVE, ActionKind.RESTART, ActionKind.RECOVER})
 
@@ -70,6 +67,8 @@ def _why_lost(cluster: Cluster, vm: VM, loss: Loss, action: Action | None) -> st
         return f"without {loss} the cluster has no quorum"
     if cluster.maintenance:
         return "the cluster is in maintenance mode"
+    if (node := cluster.node(vm.node or "")) is not None and node.maintenance:
+        return f"{node.name} is in maintenance mode"
     if vm.maintenance:
         return "it is in maintenance mode"
     if not vm.managed:
@@ -93,22 +92,6 @@ def _reason(action: Action | None) -> str | None:
     return (action.reason or "").removeprefix(BLOCKED) or None if action is not None else None
 
 
-def why_unfenced(cluster: Cluster, devices: Sequence[FenceDevice], loss: Loss) -> str | None:
-    """Why one of the lost nodes could not be fenced; `None` if all can be, or fencing is off."""
-    if not loss.quorum or cluster.fencing_enabled is False:
-        return None
-    failed = {each.resource: each for each in cluster.failures}
-    for node in loss.nodes:
-        able = [each for each in devices if each.reaches(node) and each.users - {*loss.nodes}]
-        if not able:
-            return f"no fence device can fence {node}"
-        if all(each.id in failed for each in able):
-            why = failed[able[0].id]
-            said = f": {why.reason}" if why.reason else ""
-            return f"{able[0].id}, which has to fence {node}, has failed on {why.node}{said}"
-    return None
-
-
 def without_fencing(report: LossReport, why: str) -> LossReport:
     """The report if a lost node cannot be fenced: no VM of the lost nodes is started elsewhere."""
     fates = (
@@ -118,35 +101,3 @@ def without_fencing(report: LossReport, why: str) -> LossReport:
         for each in report.vms
     )
     return replace(report, vms=tuple(fates))
-
-
-def with_memory(cluster: Cluster, report: LossReport) -> LossReport:
-    """The report with the VMs for which the memory of their new node, as libvirt measures it, does
-    not suffice. The scheduler's order decides which of them fit. Where a size is not known, nothing
-    is said."""
-    taken: dict[tuple[str, bool], int] = defaultdict(int)
-    fates = []
-    for each in report.vms:
-        vm, node = cluster.vm(each.vm), cluster.node(each.target or "")
-        if each.fate in (Fate.STARTED, Fate.MOVED) and vm is not None and node is not None:
-            huge = bool(vm.on_huge_pages)
-            free = _free_bytes(node, huge=huge)
-            needed = vm.memory_bytes or 0
-            if free is not None and taken[node.name, huge] + needed > free:
-                each = _short(each, vm, free - taken[node.name, huge])
-            else:
-                taken[node.name, huge] += needed
-        fates.append(each)
-    return replace(report, vms=tuple(fates))
-
-
-def _free_bytes(node: Node, *, huge: bool) -> int | None:
-    return node.free_huge_pages_bytes if huge else free_memory_bytes(node)
-
-
-def _short(fate: VMFate, vm: VM, left_bytes: int) -> VMFate:
-    pages = " of huge pages" if vm.on_huge_pages else ""
-    left = bytes_text(max(0, left_bytes))
-    needs = f"it needs {bytes_text(vm.memory_bytes)}{pages}"
-    why = f"{needs}, but {fate.target} would have only {left} left for it"
-    return replace(fate, fate=Fate.NO_ROOM, reason=why)

@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterator, Sequence
 
 from backends.model.joined_names import all_of
-from backends.model.node_loss import Audit, Barrier, Fate, LossReport, VMFate
+from backends.model.node_loss import Audit, AuditChange, Barrier, Fate, LossReport, VMFate
 
 _WOULD = {
     Fate.LOST: "would not come back",
@@ -28,9 +28,31 @@ def summary(audit: Audit, now: float) -> str:
         nodes = all_of(audit.nodes_without_libvirt)
         return f"can lose any node, but VMs cannot start on {nodes}: libvirt is down"
     if not fatal:
-        return "can lose any node"
+        return f"can lose any node{'' if audit.is_memory_known else ', if the memory suffices'}"
     nodes = "any node" if len(fatal) == len(single) > 1 else _listed(fatal)
     return f"cannot lose {nodes}: {_worst(fatal[0], now)}"
+
+
+def audit_change(before: Audit, after: Audit, now: float, when: str) -> AuditChange:
+    """The losses that would leave more VMs down after a plan, and those that would leave none any
+    more. The sentences begin with `when`."""
+    down = {report.loss.nodes: {each.vm for each in report.down} for report in before.reports}
+    # Without quorum all VMs are down, wherever they are.
+    pairs = [(down.get(r.loss.nodes, set()), r) for r in after.reports if r.loss.quorum]
+    worse = [
+        LossReport(report.loss, tuple(each for each in report.down if each.vm not in were))
+        for were, report in pairs
+        if len(report.down) > len(were)
+    ]
+    mended = [report for were, report in pairs if were and report.is_survived]
+    warnings, improvements = [], []
+    if worse:
+        warnings.append(f"{when} the cluster cannot lose {_listed(worse)}: {_worst(worse[0], now)}")
+    # A memory shortage that cannot be measured any more is not mended.
+    if mended and (after.is_memory_known or not before.is_memory_known):
+        nodes = "any node" if after.is_survived else _listed(mended)
+        improvements.append(f"{when} the cluster can lose {nodes} again")
+    return AuditChange(tuple(warnings), tuple(improvements))
 
 
 def _listed(reports: Sequence[LossReport]) -> str:

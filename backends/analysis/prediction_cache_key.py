@@ -14,3 +14,15 @@ def deciding_state(cluster: Cluster) -> object:
         [(node.name, node.state, node.hypervisor.state) for node in cluster.nodes],
         [(vm.id, vm.node) for vm in cluster.vms],
     )
+
+
+def deciding_for_losses(cluster: Cluster) -> object:
+    """The same for an audit. Failures count too, since they keep VMs from nodes and show that a
+    fence device is broken, and so do the resources that VMs may need."""
+    return (
+        deciding_state(cluster),
+        (cluster.quorum, cluster.failures, cluster.fail_counts, cluster.fencing),
+        [node.health for node in cluster.nodes],
+        [vm.obstacles for vm in cluster.vms],
+        [each.roles for each in cluster.resources],
+    )

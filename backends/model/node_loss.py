@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
+from functools import cached_property
 
 from backends.model.joined_names import all_of
+from backends.model.plan import Command, Plan
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,6 +20,18 @@ class Loss:
 
     def __str__(self) -> str:
         return all_of(self.nodes)
+
+
+NO_LOSS = Loss(())
+
+
+@dataclass(frozen=True, slots=True)
+class PlannedMoves:
+    """What is done before nodes fail. `places`: the node to which each VM is moved. `commands`: all
+    that the plan sends, so that only the constraints remain which it leaves."""
+
+    places: Mapping[str, str]
+    commands: tuple[Command, ...]
 
 
 class Fate(StrEnum):
@@ -65,6 +80,14 @@ class FenceDevice:
 
 
 @dataclass(frozen=True, slots=True)
+class FenceSetup:
+    """`levels`: by node, the ids of the devices of each of its levels in the fencing topology."""
+
+    devices: tuple[FenceDevice, ...]
+    levels: Mapping[str, tuple[tuple[str, ...], ...]] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
 class VMFate:
     """One VM after a loss. `node`: where it runs now. `target`: where it runs afterwards."""
 
@@ -84,14 +107,14 @@ class VMFate:
         return self.fate is Fate.STARTED and self.reason is not None
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class LossReport:
     """What a loss would do. VMs that keep running where they are, are left out."""
 
     loss: Loss
     vms: tuple[VMFate, ...] = ()
 
-    @property
+    @cached_property
     def down(self) -> tuple[VMFate, ...]:
         """The VMs that the cluster could not keep up."""
         return tuple(each for each in self.vms if each.fate.is_bad)
@@ -102,20 +125,36 @@ class LossReport:
         return not self.down
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Audit:
-    """The reports of all losses that were simulated. `doubts`: what is not known, in words."""
+    """The reports of all losses that were simulated. `doubts`: what is not known, in words.
+
+    Like its reports it has no slots, so that what the status line asks each second is cached.
+    """
 
     reports: tuple[LossReport, ...]
     doubts: tuple[str, ...] = ()
+    is_memory_known: bool = True
 
     @property
     def is_survived(self) -> bool:
         """Whether the cluster would survive each of the losses; no, if none can be simulated."""
         return bool(self.reports) and all(report.is_survived for report in self.reports)
 
-    @property
+    @cached_property
     def nodes_without_libvirt(self) -> tuple[str, ...]:
         """The nodes on which VMs would be started in vain: their libvirt is down."""
         fates = (each for report in self.reports for each in report.vms)
         return tuple(sorted({each.target for each in fates if each.fails_first and each.target}))
+
+
+@dataclass(frozen=True, slots=True)
+class AuditChange:
+    """What a plan would break and what it would mend, as sentences."""
+
+    warnings: tuple[str, ...] = ()
+    improvements: tuple[str, ...] = ()
+
+    def added_to(self, plan: Plan) -> Plan:
+        warnings = (*plan.warnings, *self.warnings)
+        return replace(plan, warnings=warnings, improvements=self.improvements)

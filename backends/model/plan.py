@@ -227,6 +227,8 @@ class Plan:
     shutdown_limits_s: tuple[tuple[str, float | None], ...] = ()
     """For each VM that would be stopped: how long its guest has to shut down before its power is
     cut; `None` if that is not known."""
+    improvements: tuple[str, ...] = ()
+    """What is better afterwards, as sentences."""
 
     @property
     def vms(self) -> tuple[str, ...]:

@@ -10,6 +10,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 
+from lxml import etree
+
 from backends.model.node_loss import FenceDevice
 from backends.pacemaker.dates import parse_duration
 from backends.pacemaker.locations import members_of, permanent_bans
@@ -33,6 +35,33 @@ def _devices(configured: ResolvedConfig) -> Iterator[FenceDevice]:
         disabled = primitive.meta().get("target-role", "").lower() == "stopped"
         if primitive.agent.startswith("stonith:") and users and not disabled:
             yield FenceDevice(primitive.id, targets_of(primitive.parameters()), users)
+
+
+def fence_levels(configured: ResolvedConfig) -> dict[str, tuple[tuple[str, ...], ...]]:
+    """By node, the devices of each of its levels. Pacemaker uses no others for a node that has
+    levels. Those with its name take precedence over patterns and attributes."""
+    levels = configured.root.findall("configuration/fencing-topology/fencing-level")
+    found = {}
+    for name, node in configured.nodes.items():
+        own = [each for each in levels if each.get("target") == name]
+        if own := own or [each for each in levels if _matches(each, name, node.attributes)]:
+            found[name] = tuple(_devices_of(each, configured) for each in own)
+    return found
+
+
+def _matches(level: etree._Element, node: str, attributes: Mapping[str, str]) -> bool:
+    if (name := level.get("target-attribute")) is not None:
+        return attributes.get(name) == level.get("target-value")
+    pattern = level.get("target-pattern")
+    try:
+        return pattern is not None and re.search(pattern, node) is not None
+    except re.error:
+        return False
+
+
+def _devices_of(level: etree._Element, configured: ResolvedConfig) -> tuple[str, ...]:
+    known = {"watchdog": WATCHDOG} if by_watchdog(configured.options) else {}
+    return tuple(known.get(name, name) for name in level.get("devices", "").split(","))
 
 
 def targets_of(parameters: Mapping[str, str]) -> frozenset[str] | None:

@@ -7,10 +7,10 @@ from dataclasses import dataclass, replace
 
 from backends.analysis.node_state_text import why_no_vm_starts
 from backends.model.cluster import VM, Cluster, ConstraintKind, NodeKind
-from backends.model.node_loss import Barrier, FenceDevice, Loss, LossReport
+from backends.model.node_loss import NO_LOSS, Barrier, FenceSetup, Loss, LossReport
 from backends.model.plan import Action, ActionKind
 from backends.pacemaker.cib import parse_cib
-from backends.pacemaker.fence_devices import fence_devices
+from backends.pacemaker.fence_devices import fence_devices, fence_levels
 from backends.pacemaker.placement_obstacles import Obstacles
 from backends.pacemaker.resolved_config import ResolvedConfig
 from backends.pacemaker.vm_agents import Agents
@@ -24,6 +24,8 @@ class Configured:
 
     obstacles: Obstacles
     places: Mapping[str, tuple[str, ...]]
+    constraints: frozenset[str]
+    """Their ids. After a plan, some of those that a VM has now are gone."""
 
     def explained(
         self, cluster: Cluster, report: LossReport, response: Sequence[Action]
@@ -53,21 +55,26 @@ class Configured:
             if (closed := why_no_vm_starts(node.state)) is not None:
                 yield Barrier(node.name, closed)
                 continue
-            yield from _bans(vm, node.name)
+            yield from (ban for ban in _bans(vm, node.name) if ban.constraint in self.constraints)
             reasons = dict.fromkeys(each.reason for each in told if each.node == node.name)
             yield from (Barrier(node.name, reason) for reason in reasons)
 
 
-def read_configured(cib: bytes, agents: Agents) -> Configured:
-    """Raises `BadAnswer`."""
+def read_configured(cib: bytes, agents: Agents, first: Sequence[Action] = ()) -> Configured:
+    """`first`: what the scheduler does before the loss. Raises `BadAnswer`."""
     root = parse(cib, "cibadmin")
     places = {name: tuple(sorted(each.nodes)) for name, each in activities(root).items()}
-    return Configured(parse_cib(cib, agents=agents).obstacles, places)
+    return Configured(
+        parse_cib(cib, agents=agents).obstacles,
+        _places_after(places, NO_LOSS, first),
+        frozenset(each.get("id", "") for each in root.iterfind("configuration/constraints/*")),
+    )
 
 
-def read_fence_devices(cib: bytes) -> tuple[FenceDevice, ...]:
+def read_fence_setup(cib: bytes) -> FenceSetup:
     """Raises `BadAnswer`."""
-    return fence_devices(ResolvedConfig(parse(cib, "cibadmin")))
+    configured = ResolvedConfig(parse(cib, "cibadmin"))
+    return FenceSetup(fence_devices(configured), fence_levels(configured))
 
 
 def needs_explanation(report: LossReport) -> bool:

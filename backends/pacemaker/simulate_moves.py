@@ -10,7 +10,7 @@ VM stays. The state in between is kept in a temporary file on that node, in memo
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from lxml import etree
@@ -26,7 +26,7 @@ from backends.pacemaker.xml import cib_version, errors_of, flag, parse
 
 _MARK = "vmferry-constraints"
 
-_ID = "vmferry-move-"
+MOVE_ID = "vmferry-move-"
 """The ids of the constraints do not contain the VM's name. crm_simulate may write such names back
 in a different form, and then the line could not be found again."""
 
@@ -171,12 +171,9 @@ def request(
 ) -> tuple[tuple[str, ...], bytes]:
     """The command and its stdin. `targets`: for each simulation, the VMs with the node to which
     each is to move. `runs`: 2 to simulate also what happens once their constraints are removed."""
-    wanted = [
-        b"".join(_prefer(f"{_ID}{index}", vm, node) for index, (vm, node) in enumerate(moves))
-        for moves in targets
-    ]
+    wanted = [move_constraints(moves) for moves in targets]
     sizes = (str(len(part)) for part in (head, tail))
-    argv = ("sh", "-c", SCRIPT, "vmferry", *sizes, f'id="{_ID}', str(runs))
+    argv = ("sh", "-c", SCRIPT, "vmferry", *sizes, f'id="{MOVE_ID}', str(runs))
     return (*argv, *(str(len(each)) for each in wanted)), head + tail + b"".join(wanted)
 
 
@@ -212,6 +209,11 @@ def parse_single(answer: bytes, stderr: bytes, status: int | None) -> tuple[Acti
     for root in documents(answer, stderr):
         return tuple(_actions(root))
     return tuple(_actions(_document(answer, status or -1, stderr)))
+
+
+def move_constraints(moves: Iterable[tuple[str, str]]) -> bytes:
+    """The constraints that move each of these VMs to its node."""
+    return b"".join(_prefer(f"{MOVE_ID}{index}", *move) for index, move in enumerate(moves))
 
 
 def _prefer(name: str, vm: str, node: str) -> bytes:

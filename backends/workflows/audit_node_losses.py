@@ -7,59 +7,72 @@ from dataclasses import replace
 from itertools import combinations
 
 from backends.aio.run_in_thread import run_in_thread
-from backends.analysis.judge_node_loss import (
-    judge_loss,
-    members,
-    why_unfenced,
-    with_memory,
-    without_fencing,
-)
+from backends.analysis.can_be_fenced import why_unfenced
+from backends.analysis.cluster_after_moves import cluster_after
+from backends.analysis.judge_node_loss import judge_loss, members, without_fencing
+from backends.analysis.memory_in_audit import with_memory
 from backends.backend import Backend
 from backends.history.constraint_authors import find_origin
 from backends.history.has_history import HasHistory
-from backends.model.cluster import Cluster
+from backends.model.cluster import Cluster, NodeKind
 from backends.model.errors import Refused, VmferryError
 from backends.model.findings import ProbeResult
-from backends.model.node_loss import Audit, Barrier, Loss, LossReport
+from backends.model.node_loss import NO_LOSS, Audit, Barrier, Loss, LossReport, PlannedMoves
 from backends.model.plan import Action
 from backends.model.timeline import Entry
 from backends.pacemaker.obstacles_after_node_loss import (
     needs_explanation,
     read_configured,
-    read_fence_devices,
+    read_fence_setup,
 )
 from backends.pacemaker.quorum_votes import QUORUM, Votes, majority, parse_votes
+from backends.pacemaker.simulate_moves import commands_request
 
 
-async def audit(backend: Backend, *, pairs: bool = False) -> Audit:
-    """Ask the scheduler what it would do if each node failed; with `pairs`, also each two nodes at
-    the same moment. Nodes that are down already are left out.
+async def audit(
+    backend: Backend, *, pairs: bool = False, planned: PlannedMoves | None = None
+) -> Audit:
+    """What would happen if each node failed; with `pairs`, also each two nodes at the same moment.
+    Nodes that are down already are left out. `planned`: moves that are carried out first.
 
     Raises `Refused` if the cluster state is outdated, and what `Backend.simulate_losses` raises.
     """
     cluster = await backend.settled()
+    return with_memory(*await ask_scheduler(backend, cluster, pairs=pairs, planned=planned))
+
+
+async def ask_scheduler(
+    backend: Backend, cluster: Cluster, *, pairs: bool = False, planned: PlannedMoves | None = None
+) -> tuple[Cluster, Audit]:
+    """Like `audit`, but without memory. Also returns the cluster in which the nodes fail."""
     if (stale := cluster.stale_pacemaker()) is not None:
         raise Refused(f"the cluster state is outdated: {stale.reason}")
     votes, doubts = await _votes(backend, cluster)
     losses = _losses(cluster, votes, 2 if pairs else 1)
     if not losses:
-        return Audit((), (*doubts, "what a failure would do: fewer than two nodes are up"))
-    responses = await backend.simulate_losses(losses)
-    anyway = await backend.simulate(()) if _concern_others(cluster, responses) else ()
+        return cluster, Audit((), (*doubts, "what a failure would do: fewer than two nodes are up"))
+    responses = await backend.simulate_losses(losses, planned)
     cib = await backend.configuration()
-    devices = await run_in_thread(read_fence_devices, cib)
-    unfenced = {loss: why_unfenced(cluster, devices, loss) for loss in responses}
-    reports = [
-        _judge(cluster, loss, response, anyway, unfenced[loss])
-        for loss, response in responses.items()
-    ]
-    unexplained = [r for r in reports if unfenced[r.loss] is None and needs_explanation(r)]
-    if unexplained:  # otherwise the CIB need not be read as a whole
-        configured = await run_in_thread(read_configured, cib, backend.agents)
-        for report in unexplained:
-            told = configured.explained(cluster, report, responses[report.loss])
-            reports[reports.index(report)] = told
-    return Audit(tuple(reports), tuple(doubts))
+    first = responses.get(NO_LOSS, ())
+    anyway: Sequence[Action] = ()
+    if planned is not None:
+        cluster = cluster_after(cluster, planned, first)
+        _, cib = await run_in_thread(commands_request, cib, planned.commands)
+    elif _concern_others(cluster, responses):
+        anyway = await backend.simulate(())
+    setup = await run_in_thread(read_fence_setup, cib)
+    configured = None
+    reports = []
+    for loss in losses:
+        report = judge_loss(cluster, loss, responses[loss], anyway)
+        if (unfenced := why_unfenced(cluster, setup, loss)) is not None:
+            report = without_fencing(report, unfenced)
+        elif needs_explanation(report):  # otherwise the CIB need not be read as a whole
+            if configured is None:
+                configured = await run_in_thread(read_configured, cib, backend.agents, first)
+            report = configured.explained(cluster, report, responses[loss])
+        reports.append(report)
+    return cluster, Audit(tuple(reports), tuple(doubts))
 
 
 async def with_authors(backend: Backend, found: Audit) -> Audit:
@@ -92,13 +105,14 @@ def _dated(report: LossReport, origins: Mapping[str, Entry | None]) -> LossRepor
 
 async def _votes(backend: Backend, cluster: Cluster) -> tuple[Votes, Sequence[str]]:
     """The votes that corosync counts; if it cannot be asked, one for each node."""
-    ids = [node.id for node in cluster.nodes if node.name in members(cluster)]
     if cluster.queried_node is not None:
         facts = await backend.collect(cluster.queried_node, [QUORUM])
         votes = parse_votes(facts.outputs.get(QUORUM.name, ProbeResult()).stdout)
         if votes is not None:
             return votes, ()
-    return majority(ids), ("how corosync counts votes; one for each node is assumed",)
+    needed = majority([node.id for node in cluster.nodes if node.kind is NodeKind.MEMBER]).needed
+    assumed = Votes(needed, {node.id: 1 for node in cluster.nodes if node.name in members(cluster)})
+    return assumed, ("how corosync counts votes; one for each node is assumed",)
 
 
 def _losses(cluster: Cluster, votes: Votes, at_most: int) -> list[Loss]:
@@ -120,14 +134,3 @@ def _concern_others(cluster: Cluster, responses: Mapping[Loss, Sequence[Action]]
         for loss, response in responses.items()
         for action in response
     )
-
-
-def _judge(
-    cluster: Cluster,
-    loss: Loss,
-    response: Sequence[Action],
-    anyway: Sequence[Action],
-    unfenced: str | None,
-) -> LossReport:
-    report = judge_loss(cluster, loss, response, anyway)
-    return with_memory(cluster, report) if unfenced is None else without_fencing(report, unfenced)

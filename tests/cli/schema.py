@@ -162,6 +162,7 @@ class _Plan(Strict):
     deadline_s: float | None
     returns_to: str | None
     shutdown_limits_s: dict[str, float | None]
+    improvements: list[str]
 
 
 class PreviewSchema(_Plan):

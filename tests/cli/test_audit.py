@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
+from dataclasses import replace
 from typing import Literal
 
 import msgspec
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.errors import Unreachable
+from backends.workflows.audit_node_losses import audit
 from cli.conftest import Vmferry
 from cli.schema import Strict
 from cli.still_backend import failing
@@ -117,3 +120,45 @@ def test_json_is_as_it_is_written_down(vmferry: Vmferry) -> None:
 def test_an_unreachable_cluster_leaves_stdout_empty(vmferry: Vmferry) -> None:
     ended = vmferry("audit", "--json", on=failing(Unreachable("no route", where="alpha")))
     assert (ended.code, ended.out) == (3, "")
+
+
+def test_a_plan_says_that_it_mends_it_and_nothing_if_it_changes_nothing(vmferry: Vmferry) -> None:
+    mends = vmferry("preview", "web2", "alpha", on=with_bans())
+    assert "  afterwards the cluster can lose any node again\n" in mends.out
+    other = vmferry("preview", "web1", "charlie", on=with_bans())
+    assert other.code == 0 and " lose " not in other.out
+
+
+def test_a_plan_warns_that_it_takes_the_memory_for_a_loss(vmferry: Vmferry) -> None:
+    def tight() -> SimulatedBackend:
+        """Each node has one VM. That of bravo has only charlie to go to, which has room for one."""
+        backend = SimulatedBackend(3, 3, speed=0, scenario="calm")
+        state = backend.world.state
+        for guest, node in zip(state.guests.values(), state.hosts, strict=True):
+            guest.host, guest.memory_bytes = node, 4 * 2**30
+            state.touch(guest)
+        state.hosts["charlie"].memory_bytes = 12 * 2**30
+        (banned,) = state.on("bravo")
+        backend.world.execute(("crm_resource", "--ban", "--resource", banned.id, "--node", "alpha"))
+        return backend
+
+    assert vmferry("audit", on=tight()).code == 0
+    said = vmferry("preview", "web1", "charlie", on=tight()).out
+    assert "warning: afterwards the cluster cannot lose bravo: " in said
+    assert "it needs 4 GiB, but charlie would have only 1 GiB left" in said
+
+
+def test_an_evacuation_warns_which_node_must_not_fail_meanwhile(vmferry: Vmferry) -> None:
+    backend = healthy()
+    backend.world.execute(("crm_resource", "--ban", "--resource", "web2", "--node", "charlie"))
+    said = vmferry("evacuate", "alpha", "--dry-run", on=backend).out
+    assert "warning: with alpha in standby the cluster cannot lose bravo" in said
+    assert "(banned from charlie; alpha: it is in standby)" in said
+
+
+async def test_the_audit_waits_for_the_memory_that_is_being_measured() -> None:
+    async with healthy() as backend:
+        early = tuple(replace(node, memory_used_bytes=None) for node in backend.cluster.nodes)
+        backend._states.publish(replace(backend.cluster, nodes=early))
+        found, _ = await asyncio.gather(audit(backend), backend.refresh())
+    assert found.is_memory_known

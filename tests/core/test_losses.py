@@ -7,10 +7,22 @@ from dataclasses import replace
 
 import pytest
 
-from backends.analysis.judge_node_loss import judge_loss, why_unfenced, with_memory, without_fencing
+from backends.analysis.can_be_fenced import why_unfenced
+from backends.analysis.judge_node_loss import judge_loss, without_fencing
+from backends.analysis.memory_in_audit import with_memory
 from backends.analysis.node_loss_text import day_text, reasons, summary
-from backends.model.cluster import Failure, HypervisorState, LibvirtStatus
-from backends.model.node_loss import Audit, Barrier, Fate, FenceDevice, Loss, LossReport, VMFate
+from backends.model.cluster import Failure, Fencing, HypervisorState, LibvirtStatus, NodeState
+from backends.model.node_loss import (
+    Audit,
+    Barrier,
+    Fate,
+    FenceDevice,
+    FenceSetup,
+    Loss,
+    LossReport,
+    VMFate,
+)
+from backends.model.other_resources import Resource
 from backends.model.plan import BLOCKED, Action, ActionKind
 from core.clusters import NODES, GiB, make_cluster, vm
 
@@ -54,14 +66,26 @@ def test_memory_is_counted_as_libvirt_measures_it(free: int, fits: tuple[bool, b
     vms = (replace(vm(name), memory_bytes=3 * GiB // 2) for name in ("web1", "web2"))
     cluster = make_cluster(*vms, nodes=(alpha, bravo, charlie))
     response = [MOVE, replace(MOVE, resource="web2")]
-    report = with_memory(cluster, judge_loss(cluster, ALPHA, response))
+    (report,) = with_memory(cluster, Audit((judge_loss(cluster, ALPHA, response),))).reports
     assert tuple(each.fate is Fate.STARTED for each in report.vms) == fits
     assert all("it needs 1.5 GiB, but bravo would have" in each.reason for each in report.down)
 
 
-def test_nothing_is_said_about_memory_that_is_not_known() -> None:
+def test_memory_that_is_not_known_is_said_to_be() -> None:
     cluster = make_cluster(replace(vm("web1"), memory_bytes=GiB))
-    assert with_memory(cluster, judge_loss(cluster, ALPHA, [MOVE])).is_survived
+    audit = with_memory(cluster, Audit((judge_loss(cluster, ALPHA, [MOVE]),)))
+    assert audit.is_survived
+    assert audit.doubts == ("whether the VMs would fit into the memory of bravo",)
+    assert summary(audit, NOON) == "can lose any node, if the memory suffices"
+
+
+def test_a_vm_that_is_restarted_elsewhere_takes_its_memory_along() -> None:
+    full = tuple(replace(node, memory_bytes=GiB, memory_used_bytes=GiB) for node in NODES)
+    vms = (replace(each, memory_bytes=GiB) for each in (vm("web1"), vm("db1", "bravo")))
+    cluster = make_cluster(*vms, nodes=full)
+    response = [MOVE, Action(ActionKind.MOVE, "db1", "bravo", "charlie")]
+    (report,) = with_memory(cluster, Audit((judge_loss(cluster, ALPHA, response),))).reports
+    assert fates(report) == {"web1": Fate.STARTED, "db1": Fate.NO_ROOM}
 
 
 EVERYWHERE = frozenset({"alpha", "bravo", "charlie"})
@@ -79,18 +103,58 @@ EVERYWHERE = frozenset({"alpha", "bravo", "charlie"})
 def test_a_remaining_node_must_be_able_to_fence_the_lost_one(
     device: FenceDevice, why: str | None
 ) -> None:
-    assert why_unfenced(make_cluster(), [device], ALPHA) == why
+    assert why_unfenced(make_cluster(), FenceSetup((device,)), ALPHA) == why
 
 
 def test_a_fence_device_that_has_failed_is_not_relied_on() -> None:
     failure = Failure("ipmi", "bravo", "monitor", 1, "no answer", None)
     cluster = replace(make_cluster(vm("web1")), failures=(failure,))
     device = FenceDevice("ipmi", None, EVERYWHERE)
-    why = why_unfenced(cluster, [device], ALPHA)
+    why = why_unfenced(cluster, FenceSetup((device,)), ALPHA)
     assert why == "ipmi, which has to fence alpha, has failed on bravo: no answer"
-    assert why_unfenced(cluster, [device, replace(device, id="pdu")], ALPHA) is None
+    assert why_unfenced(cluster, FenceSetup((device, replace(device, id="pdu"))), ALPHA) is None
     report = without_fencing(judge_loss(cluster, ALPHA, [MOVE]), why)
     assert fates(report) == {"web1": Fate.LOST}
+
+
+IPMI = FenceDevice("ipmi", None, EVERYWHERE)
+
+
+def test_a_device_that_runs_again_is_relied_on_if_a_survivor_reaches_it() -> None:
+    def why(*failed_on: str) -> str | None:
+        cluster = replace(
+            make_cluster(),
+            resources=(Resource("ipmi", roles=(("alpha", "Started"),)),),
+            failures=tuple(Failure("ipmi", node, "start", 1, "", None) for node in failed_on),
+        )
+        return why_unfenced(cluster, FenceSetup((IPMI,)), ALPHA)
+
+    assert why("bravo") is None
+    assert why("bravo", "charlie") == "ipmi, which has to fence alpha, has failed on bravo"
+
+
+def test_a_node_that_is_down_fences_no_other() -> None:
+    cluster = make_cluster(nodes=(*NODES[:2], replace(NODES[2], state=NodeState.OFFLINE)))
+    setup = FenceSetup((replace(IPMI, users=frozenset({"charlie"})),))
+    assert why_unfenced(cluster, setup, ALPHA) == "no fence device can fence alpha"
+
+
+def test_a_failed_fencing_counts_until_one_succeeds() -> None:
+    def why(succeeded_at: float) -> str | None:
+        failed = Fencing("alpha", "reboot", "failed", at=NOON)
+        events = (failed, replace(failed, status="success", at=succeeded_at))
+        return why_unfenced(replace(make_cluster(), fencing=events), FenceSetup((IPMI,)), ALPHA)
+
+    assert why(NOON - 1) == "the last attempt to fence alpha failed"
+    assert why(NOON + 1) is None
+
+
+def test_a_fencing_level_needs_all_its_devices() -> None:
+    def why(*levels: tuple[str, ...]) -> str | None:
+        return why_unfenced(make_cluster(), FenceSetup((IPMI,), {"alpha": levels}), ALPHA)
+
+    assert why(("ipmi", "pdu")) == "the fencing topology needs pdu, which cannot fence alpha"
+    assert why(("pdu",), ("ipmi",)) is None
 
 
 def lost(name: str, *barriers: Barrier, reason: str | None = None) -> VMFate:

@@ -8,13 +8,15 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
+from backends.model import build_commands
 from backends.model.errors import CommandFailed
-from backends.model.node_loss import FenceDevice, Loss
+from backends.model.node_loss import NO_LOSS, FenceDevice, Loss, PlannedMoves
 from backends.model.plan import Action, ActionKind
 from backends.pacemaker import simulate_losses
-from backends.pacemaker.fence_devices import fence_devices
+from backends.pacemaker.fence_devices import fence_devices, fence_levels
 from backends.pacemaker.quorum_votes import majority, parse_votes
 from backends.pacemaker.resolved_config import ResolvedConfig
+from pacemaker.large_clusters import at_rest
 
 CIB = (Path(__file__).parents[1] / "samples/cib-before.xml").read_bytes()
 FENCED = CIB.replace(
@@ -76,6 +78,23 @@ def test_a_device_has_its_targets_and_those_who_may_use_it() -> None:
     assert devices(meta='<nvpair id="t" name="target-role" value="Stopped"/>') == ()
 
 
+def test_levels_apply_by_name_pattern_or_attribute() -> None:
+    levels = b"""<fencing-topology>
+        <fencing-level id="a" index="1" target="alpha" devices="ipmi"/>
+        <fencing-level id="b" index="2" target="alpha" devices="pdu1,pdu2"/>
+        <fencing-level id="c" index="1" target-pattern="^[ab]" devices="sbd"/>
+        <fencing-level id="d" index="1" target-attribute="rack" target-value="1" devices="apc"/>
+        </fencing-topology></configuration>"""
+    root = etree.fromstring(CIB.replace(b"</configuration>", levels))
+    known = {"alpha": (("ipmi",), ("pdu1", "pdu2")), "bravo": (("sbd",),)}
+    assert fence_levels(ResolvedConfig(root)) == known
+    rack = (
+        '<instance_attributes id="r"><nvpair id="s" name="rack" value="1"/></instance_attributes>'
+    )
+    root.find(".//node[@uname='charlie']").append(etree.fromstring(rack))
+    assert fence_levels(ResolvedConfig(root)) == {**known, "charlie": (("apc",),)}
+
+
 def asked(cib: bytes, *losses: Loss) -> dict[Loss, tuple[Action, ...]]:
     argv = simulate_losses.argv(losses)
     ran = subprocess.run(argv, input=simulate_losses.prepare(cib), capture_output=True, check=True)
@@ -99,3 +118,19 @@ def test_a_scheduler_that_refuses_is_an_error() -> None:
     newer = CIB.replace(b'crm_feature_set="3.16.1"', b'crm_feature_set="99.0.0"')
     with pytest.raises(CommandFailed):
         asked(newer, Loss(("alpha",)))
+
+
+@pytest.mark.usefixtures("tools")
+@pytest.mark.parametrize(("score", "keep", "ends_on"), [(1, 0, 2), (500, 0, 1), (500, 1, 2)])
+def test_nodes_fail_after_planned_moves(score: int, keep: int, ends_on: int) -> None:
+    """A VM that prefers its node returns there, unless the constraint of the move is kept."""
+    home = f'<rsc_location id="home" rsc="vm0000" node="node1" score="{score}"/>'
+    cib = at_rest(3, 1).replace(b"<constraints/>", f"<constraints>{home}</constraints>".encode())
+    commands = (build_commands.move("vm0000", "node2"), build_commands.clear("vm0000"))
+    stdin = simulate_losses.prepare(cib, PlannedMoves({"vm0000": "node2"}, commands[: 2 - keep]))
+    losses = [Loss(("node1",)), Loss(("node2",))]
+    argv = simulate_losses.argv(losses, planned=True)
+    ran = subprocess.run(argv, input=stdin, capture_output=True, check=True)
+    answers = simulate_losses.parse(ran.stdout, ran.stderr, losses, planned=True)
+    assert answers[NO_LOSS][-1].target == f"node{ends_on}"
+    assert [str(loss) for loss in losses if answers[loss]] == [f"node{ends_on}"]

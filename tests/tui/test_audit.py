@@ -9,9 +9,13 @@ import pytest
 from app_operator import at_the_app
 from backends.backend import Backend
 from backends.clusters.simulated import SimulatedBackend
+from backends.model.cluster import Cluster, Fencing
+from backends.model.errors import TimedOut
 from backends.model.node_loss import Audit
 from backends.workflows import audit_node_losses
 from backends.workflows.journal import Journal
+from tui.session import node_losses
+from waiting import until
 
 
 async def test_the_mark_turns_with_what_a_colleague_does_and_the_view_says_why(
@@ -60,16 +64,16 @@ async def test_no_verdict_outlives_a_lost_node(
     backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Neither before the scheduler is asked again, nor while it works."""
-    asked, answer, audit = asyncio.Event(), asyncio.Event(), audit_node_losses.audit
+    asked, answer, audit = asyncio.Event(), asyncio.Event(), audit_node_losses.ask_scheduler
 
-    async def slow(backend: Backend) -> Audit:
+    async def slow(backend: Backend, cluster: Cluster) -> tuple[Cluster, Audit]:
         asked.set()
         await answer.wait()
-        return await audit(backend)
+        return await audit(backend, cluster)
 
     async with at_the_app(backend, journal, size=(160, 40)) as operator:
         await operator.until_sees("✔ can lose any node")
-        monkeypatch.setattr(audit_node_losses, "audit", slow)
+        monkeypatch.setattr(audit_node_losses, "ask_scheduler", slow)
         backend.world.kill("charlie")
         await backend.refresh()
         assert operator.controller.audits.audit is None
@@ -79,3 +83,68 @@ async def test_no_verdict_outlives_a_lost_node(
         assert not operator.sees("can lose any node")
         answer.set()
         await operator.until_sees("cannot lose any node: without")
+
+
+async def test_the_mark_follows_memory_fencing_and_acts_during_a_migration(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    """Time stands still here: the migration does not end."""
+    world = backend.world
+    async with at_the_app(backend, journal, size=(200, 40)) as operator:
+
+        async def turns(text: str) -> None:
+            await backend.refresh()
+            await until(lambda: operator.sees(text), text)
+
+        await operator.until_sees("✔ can lose any node")
+        world.state.hosts["bravo"].memory_bytes //= 64
+        await turns("would not fit")
+        world.state.hosts["bravo"].memory_bytes *= 64
+        await turns("✔ can lose any node")
+        world.state.fencing.append(Fencing("charlie", "reboot", "failed"))
+        await turns("cannot lose charlie")
+        world.state.fencing.clear()
+        world.execute(("crm_resource", "--move", "--resource", "web1", "--node", "charlie"))
+        await backend.advance(2)
+        await turns("✔ can lose any node")
+        for node in ("alpha", "charlie"):
+            world.execute(("crm_resource", "--ban", "--resource", "web2", "--node", node))
+        await turns("cannot lose bravo: web2")
+        assert backend.cluster.migrations
+
+
+async def test_an_audit_that_fails_is_shown_and_tried_again(
+    backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def silent(*_: object) -> None:
+        raise TimedOut("crm_simulate gave no answer")
+
+    monkeypatch.setattr(node_losses, "RETRY_S", 0)
+    monkeypatch.setattr(backend, "simulate_losses", silent)
+    async with at_the_app(backend, journal, size=(160, 40)) as operator:
+        await operator.until_sees("? node losses not known")
+        await operator.press("8")
+        await operator.until_sees("crm_simulate gave no answer")
+        monkeypatch.delattr(backend, "simulate_losses")
+        await operator.until_sees("✔ can lose any node")
+
+
+def test_many_audits_in_a_row_need_no_pause_but_endless_ones_keep_to_their_share() -> None:
+    budget, begun = node_losses.Budget(share=0.1, credit_s=30), []
+    for second in range(10_000):
+        if budget.allows(second):
+            budget.spend(second, second + 1)
+            begun.append(second)
+    assert begun[:30] == list(range(30))
+    assert len(begun) == pytest.approx(1030, abs=1)
+
+
+async def test_the_dialog_of_a_move_says_that_it_mends_it(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    for node in ("alpha", "charlie"):
+        backend.world.execute(("crm_resource", "--ban", "--resource", "web2", "--node", node))
+    async with at_the_app(backend, journal, size=(160, 40)) as operator:
+        await operator.until_sees("⚠ cannot lose bravo")
+        await operator.drag("web2", "alpha")
+        await operator.until_sees("afterwards the cluster can lose any node again")

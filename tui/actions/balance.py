@@ -5,10 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from backends.analysis.balance import cpu_percents_after, proposals
+from backends.analysis.batches import move_commands
 from backends.analysis.move_queue import Move
 from backends.model.cluster import Cluster
+from backends.model.node_loss import AuditChange, PlannedMoves
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.quantities import change_text
+from backends.workflows.audit_plan import audit_moves
 from tui.action import ActionSpec, Scope
 from tui.actions.risks_and_commands import risks_and_commands
 from tui.dialogs.dialog_content import (
@@ -20,9 +23,11 @@ from tui.dialogs.dialog_content import (
     plain,
     point,
     refused,
+    warning,
 )
 from tui.session.action_runner import ActionRunner
 from tui.session.doctor import DoctorService
+from tui.session.node_losses import AuditService
 from tui.session.queue import QueueService
 from widgets.state_marks import Tone
 from widgets.what_is_selected import Selection
@@ -33,6 +38,7 @@ def balance_dialog(
     proposed: Sequence[Move],
     verdicts: Mapping[str, Verdict],
     then: Callable[[Sequence[Move]], None],
+    losses: AuditChange | None = None,
 ) -> Confirmation:
     """The dialog for moves that even the nodes. Only those with the verdict LIVE are made."""
     if not proposed:
@@ -52,6 +58,9 @@ def balance_dialog(
         lines += [plain(""), plain("Only LIVE moves are made.", Tone.MUTED)]
     if live:
         lines += [heading("Memory and CPU, before and after"), *_evened(cluster, live)]
+    if losses is not None:
+        lines += map(warning, losses.warnings)
+        lines += (point(text, Tone.OK, "✔") for text in losses.improvements)
     lines += risks_and_commands(cluster, live)
     return Confirmation(
         tuple(lines), enter=Answer("Move them", lambda: then(live)) if live else None
@@ -92,9 +101,17 @@ BALANCE = ActionSpec(
 class BalanceAction:
     """Proposes moves that even the nodes. Only those with the verdict LIVE are made."""
 
-    def __init__(self, runner: ActionRunner, *, doctor: DoctorService, queue: QueueService) -> None:
+    def __init__(
+        self,
+        runner: ActionRunner,
+        *,
+        doctor: DoctorService,
+        audits: AuditService,
+        queue: QueueService,
+    ) -> None:
         self._runner = runner
         self._doctor = doctor
+        self._audits = audits
         self._queue = queue
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
@@ -115,6 +132,9 @@ class BalanceAction:
             verdicts = {
                 move.vm: self._doctor.adjust(found[move.vm][move.node]) for move in proposed
             }
-            return balance_dialog(cluster, proposed, verdicts, self._queue.enqueue)
+            live = {vm: each.node for vm, each in verdicts.items() if each.kind is VerdictKind.LIVE}
+            planned = PlannedMoves(live, move_commands(cluster, live))
+            losses = await audit_moves(self._runner.backend, planned, self._audits.audit)
+            return balance_dialog(cluster, proposed, verdicts, self._queue.enqueue, losses)
 
         self._runner.propose("Balance the nodes", make)

@@ -20,6 +20,7 @@ from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.joined_names import all_of
 from backends.model.quantities import bytes_text, duration_text
+from backends.workflows.audit_plan import audited_evacuation
 from backends.workflows.evacuation import Evacuation
 from backends.workflows.evacuation_plan import objection, plan_evacuation
 from backends.workflows.set_on_fail_block import protections
@@ -38,6 +39,7 @@ from tui.dialogs.dialog_content import (
 )
 from tui.session.action_runner import NO_NODE, ActionRunner, RunningAction
 from tui.session.doctor import DoctorService
+from tui.session.node_losses import AuditService
 from tui.session.queue import QueueService
 from widgets.state_marks import WOULD_REBOOT, Tone
 from widgets.what_is_selected import Selection
@@ -219,9 +221,17 @@ EVACUATE = ActionSpec(
 
 
 class EvacuateAction:
-    def __init__(self, runner: ActionRunner, *, doctor: DoctorService, queue: QueueService) -> None:
+    def __init__(
+        self,
+        runner: ActionRunner,
+        *,
+        doctor: DoctorService,
+        audits: AuditService,
+        queue: QueueService,
+    ) -> None:
         self._runner = runner
         self._doctor = doctor
+        self._audits = audits
         self._queue = queue
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
@@ -250,6 +260,7 @@ class EvacuateAction:
             plan = await plan_evacuation(
                 self._runner.backend, node, self._doctor.report, protect=protect
             )
+            plan = await audited_evacuation(self._runner.backend, plan, way, self._audits.audit)
             return evacuation_dialog(plan, way, ways, self._evacuate, self._curable())
 
         self._runner.propose(f"Evacuate {node}", make)

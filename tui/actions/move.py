@@ -19,6 +19,7 @@ from backends.doctor.apply_findings_to_plan import adjust_plan
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.plan import Command, Plan, Verdict, VerdictKind
+from backends.workflows.audit_plan import audit_plan
 from backends.workflows.set_on_fail_block import protections, with_on_fail_block
 from tui.action import ActionSpec, Scope
 from tui.dialogs.dialog_content import (
@@ -37,6 +38,7 @@ from tui.dialogs.dialog_content import (
 from tui.session.action_runner import NO_VM, ActionRunner, names
 from tui.session.doctor import DoctorService
 from tui.session.health import HealthMonitor
+from tui.session.node_losses import AuditService
 from tui.session.queue import QueueService
 from widgets.state_marks import Tone
 from widgets.what_is_selected import Selection
@@ -142,6 +144,8 @@ def _verdict(plan: Plan) -> Iterator[Line]:
     yield plain(meaning)
     for reason in verdict.reasons:
         yield point(reason, tone)
+    for text in plan.improvements:
+        yield point(text, Tone.OK, "✔")
 
 
 def _steps(plan: Plan, *, protected: bool) -> Iterator[Line]:
@@ -213,12 +217,14 @@ class MoveAction:
         *,
         board: DragBoard,
         doctor: DoctorService,
+        audits: AuditService,
         queue: QueueService,
         health_monitor: HealthMonitor,
     ) -> None:
         self._runner = runner
         self._board = board
         self._doctor = doctor
+        self._audits = audits
         self._queue = queue
         self._health_monitor = health_monitor
         self._verdicts: Mapping[str, Verdict] = {}
@@ -314,11 +320,12 @@ class MoveAction:
             from backends.doctor.before_move import check_plan
 
             sent = protections(moving) if way.protect else ()
-            report, stopped = await asyncio.gather(
+            report, stopped, losses = await asyncio.gather(
                 check_plan(backend, plan, self._doctor.report),
                 backend.stopped_by_failures(plan, sent),
+                audit_plan(backend, plan, self._audits.audit),
             )
-            plan = replace(plan, warnings=(*plan.warnings, *stopped))
+            plan = losses.added_to(replace(plan, warnings=(*plan.warnings, *stopped)))
             plan = adjust_plan(cluster, plan, report, time.time())
             return move_dialog(plan, protections(moving), way, offered, self._move)
 

@@ -38,14 +38,16 @@ def change_action(offered: OfferedChange, given: Services) -> Action:
 
 ACTIONS = (
     Registration(ABORT, lambda g: RescueAction(g.runner, g.queue, abort_or_recover)),
-    Registration(EVACUATE, lambda g: EvacuateAction(g.runner, doctor=g.doctor, queue=g.queue)),
+    Registration(EVACUATE, lambda g: EvacuateAction(g.runner, doctor=g.doctor, audits=g.audits,
+                                                    queue=g.queue)),
     Registration(GUARD, lambda g: RescueAction(g.runner, g.queue, lambda _vm: RescueMode.GUARD)),
     Registration(DOWNTIME, lambda g: TuneAction(g.runner, "Allow more downtime for {0}",
                                                    downtime_dialog, copies=g.copies)),
     Registration(SPEED, lambda g: TuneAction(g.runner, "Migrate {0} faster", speed_dialog,
                                                 copies=g.copies)),
     Registration(BRING_BACK, lambda g: EndStandbyAction(g.runner, doctor=g.doctor, queue=g.queue)),
-    Registration(BALANCE, lambda g: BalanceAction(g.runner, doctor=g.doctor, queue=g.queue)),
+    Registration(BALANCE, lambda g: BalanceAction(g.runner, doctor=g.doctor, audits=g.audits,
+                                                  queue=g.queue)),
     Registration(ROLLING_REBOOT, lambda g: RollingRebootAction(g.runner, g.queue)),
     Registration(EXAMINE, lambda g: g.doctor),
     Registration(PICK_UP, lambda g: g.moving),

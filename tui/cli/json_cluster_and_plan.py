@@ -84,6 +84,7 @@ def plan_document(plan: Plan) -> Document:
         "shutdown_limits_s": {vm: _number(limit) for vm, limit in plan.shutdown_limits_s},
         "steps": list(plan.steps),
         "warnings": list(plan.warnings),
+        "improvements": list(plan.improvements),
         "commands": [command_document(command) for command in plan.commands],
         "deadline_s": _number(plan.deadline_s),
     }

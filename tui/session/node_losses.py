@@ -4,104 +4,167 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections import deque
 from collections.abc import Callable
-from types import ModuleType
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from importlib import import_module
 
-from backends.analysis.prediction_cache_key import deciding_state
-from backends.model.cluster import Cluster, NodeState
+from backends.analysis.memory_in_audit import memory_state, with_memory
+from backends.analysis.prediction_cache_key import deciding_for_losses
+from backends.model.cib_version import CibVersion
+from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.node_loss import Audit
 from tui.session.action_runner import ActionRunner
 
 GROUP = "audit"
-REST_FACTOR = 100.0
-"""The pause after an audit, as a multiple of the time that it took: it costs 1 % of a core."""
-AT_ONCE = 3
-"""So many audits need no pause between them, if there was none for long. An act, its end and what
-follows are then seen at once."""
+AUTHORS = "authors of bans"
+LOOK_EVERY_S = 1.0
+"""A change of the CIB that the board does not show, such as a utilization, brings no new state."""
+RECHECK_S = 900.0
+"""Rules may depend on the time. This is Pacemaker's default for `cluster-recheck-interval`."""
+RETRY_S = 15.0
+"""After an audit that failed, and while a constraint has an end."""
+
+
+@dataclass(slots=True)
+class Budget:
+    """Limits work to a `share` of the time. The first `credit_s` of it need no pause."""
+
+    share: float
+    credit_s: float
+    _paid_at: float = float("-inf")
+
+    def allows(self, now: float) -> bool:
+        return (self._paid_at - now) * self.share <= self.credit_s
+
+    def spend(self, began: float, ended: float) -> None:
+        self._paid_at = max(self._paid_at, began) + (ended - began) / self.share
 
 
 class AuditService:
-    """Asks again only if the configuration, a node's state or the place of a VM has changed."""
+    """Asks the scheduler at once if something has changed that is likely to change its answer, and
+    rarely otherwise. Memory is compared with each new state, without the scheduler."""
 
     def __init__(
         self, runner: ActionRunner, monotonic: Callable[[], float] = time.monotonic
     ) -> None:
         self._runner = runner
         self._monotonic = monotonic
-        self._audit: Audit | None = None
-        self._ready = False
-        self._asked: object = None
-        """What the scheduler was last asked about; it may not have answered yet."""
+        self._begun = False
+        self._changed = asyncio.Event()
+        self._after_changes = Budget(share=0.1, credit_s=30.0)
+        self._at_rest = Budget(share=0.002, credit_s=1.0)
+        """A node runs at most two schedulers at a time: this is 0.4 % of a core there."""
+        self._seen: Cluster | None = None
+        self._deciding: object = None
+        """What decides the answer in `_seen`."""
         self._answered: object = None
-        """What the answer belongs to."""
-        self._nodes: list[tuple[str, NodeState]] = []
-        self._asking = False
-        self._next_at: deque[float] = deque([0.0] * AT_ONCE, maxlen=AT_ONCE)
-        """When each of the next audits may begin."""
+        """The same in the state that the answer belongs to."""
+        self._version: CibVersion | None = None
+        self._expires_at = 0.0
+        self._answer: Audit | VmferryError | None = None
+        """Without memory."""
+        self._with_memory: tuple[object, Audit] | None = None
 
     @property
     def audit(self) -> Audit | None:
         """The answer for the cluster as it is now; `None` if there is none yet, or if the scheduler
         cannot be asked."""
-        stale = self._runner.backend.cluster.stale_pacemaker() is not None
-        return None if stale or self.is_outdated else self._audit
+        cluster = self._runner.backend.cluster
+        if not isinstance(self._answer, Audit) or not self._can_ask() or self._is_outdated():
+            return None
+        memory = memory_state(cluster)
+        if self._with_memory is None or self._with_memory[0] != memory:
+            self._with_memory = memory, with_memory(cluster, self._answer)
+        return self._with_memory[1]
 
     @property
-    def is_outdated(self) -> bool:
-        """Whether the cluster has changed since the last answer. While something migrates, only a
-        change of a node counts."""
-        cluster = self._runner.backend.cluster
-        if self._audit is None:
-            return False
-        if [(node.name, node.state) for node in cluster.nodes] != self._nodes:
-            return True
-        return not cluster.migrations and deciding_state(cluster) != self._answered
+    def failure(self) -> str | None:
+        """Why there is no answer; `None` if there is one, or if it is on its way."""
+        if self._runner.backend.cluster.stale_pacemaker() is not None:
+            return "Pacemaker does not answer"
+        return self._answer.what if isinstance(self._answer, VmferryError) else None
+
+    @property
+    def is_checking(self) -> bool:
+        """Whether the answer for the cluster as it is now is still to come."""
+        return self._can_ask() and self._is_outdated()
 
     def begin(self) -> None:
         """Ask from now on. Before, the first board and the doctor have precedence."""
-        if not self._ready:
-            self._ready = True
-            self.follow(self._runner.backend.cluster)
+        if not self._begun:
+            self._begun = True
+            self._runner.ui.run_in_background(GROUP, self._keep_up)
 
-    def follow(self, cluster: Cluster) -> None:
-        """Ask again if necessary and the pause is over. While something migrates, the answer would
-        soon be another."""
-        if not self._ready or self._asking or self._monotonic() < self._next_at[0]:
-            return
-        if cluster.history_position or cluster.migrations or cluster.stale_pacemaker():
-            return
-        if deciding_state(cluster) != self._asked:
-            self._asking = True
-            self._runner.ui.run_in_background(GROUP, self._ask)
+    def follow(self) -> None:
+        """Notice a new state of the cluster."""
+        if self.is_checking:
+            self._changed.set()
+
+    def _can_ask(self) -> bool:
+        cluster = self._runner.backend.cluster
+        return cluster.history_position is None and cluster.stale_pacemaker() is None
+
+    def _is_outdated(self) -> bool:
+        cluster = self._runner.backend.cluster
+        if cluster is not self._seen:
+            self._seen = cluster
+            deciding = deciding_for_losses(cluster)
+            self._deciding = self._answered if deciding == self._answered else deciding
+        return self._deciding is not self._answered and self._deciding != self._answered
+
+    async def _keep_up(self) -> None:
+        # In a thread, and not before now: the board does not wait for it.
+        await asyncio.to_thread(import_module, "backends.workflows.audit_node_losses")
+        while True:
+            self._changed.clear()
+            budget, began = self._due(), self._monotonic()
+            if budget is not None and budget.allows(began):
+                await self._ask()
+                budget.spend(began, self._monotonic())
+            with suppress(TimeoutError):
+                async with asyncio.timeout(LOOK_EVERY_S):
+                    await self._changed.wait()
+
+    def _due(self) -> Budget | None:
+        """The budget from which to ask now; `None` if there is no reason to ask."""
+        if not self._can_ask():
+            return None
+        expired = self._monotonic() >= self._expires_at
+        if self._is_outdated() or (expired and self.failure is not None):
+            return self._after_changes
+        if expired or self._runner.backend.cluster.version != self._version:
+            return self._at_rest
+        return None
 
     async def _ask(self) -> None:
-        began, backend = self._monotonic(), self._runner.backend
-        cluster = backend.cluster
-        self._asked = deciding_state(cluster)
-        nodes = [(node.name, node.state) for node in cluster.nodes]
+        from backends.workflows.audit_node_losses import ask_scheduler
+
+        backend, ui = self._runner.backend, self._runner.ui
+        cluster, asked = backend.cluster, self._deciding
+        answer: Audit | VmferryError
         try:
-            workflow = await asyncio.to_thread(_load)
-            audit = await workflow.audit(backend)
-            self._answered, self._nodes = self._asked, nodes
-            self._take(audit)
-            if not audit.is_survived:
-                self._take(await workflow.with_authors(backend, audit))
-        except VmferryError:
-            self._take(None)  # the command `audit` says why
-        finally:
-            self._asking = False
-            ended = self._monotonic()
-            self._next_at.append(max(ended, self._next_at[-1]) + REST_FACTOR * (ended - began))
+            _, answer = await ask_scheduler(backend, cluster)
+        except VmferryError as error:
+            answer = error
+        ending = any(c.expires for vm in cluster.vms for c in vm.constraints + vm.group_constraints)
+        soon = ending or isinstance(answer, VmferryError)
+        self._expires_at = self._monotonic() + (RETRY_S if soon else RECHECK_S)
+        self._answered, self._version = asked, cluster.version
+        self._take(answer)
+        if isinstance(answer, Audit) and not answer.is_survived:
+            ui.run_in_background(AUTHORS, partial(self._add_authors, answer), exclusive=True)
 
-    def _take(self, audit: Audit | None) -> None:
-        self._audit = audit
+    async def _add_authors(self, answer: Audit) -> None:
+        """Reading the history may take long: the next audit does not wait for it."""
+        from backends.workflows.audit_node_losses import with_authors
+
+        told = await with_authors(self._runner.backend, answer)
+        if self._answer is answer and told is not answer:
+            self._take(told)
+
+    def _take(self, answer: Audit | VmferryError) -> None:
+        self._answer, self._with_memory = answer, None
         self._runner.ui.redraw()
-
-
-def _load() -> ModuleType:
-    """Imported late: the first board does not wait for it."""
-    from backends.workflows import audit_node_losses
-
-    return audit_node_losses

@@ -18,7 +18,7 @@ class AuditView(TableView[LossTable]):
         self._audits = audits
 
     def draw(self, cluster: Cluster) -> None:
-        self.widget.show_audit(self._audits.audit, cluster.taken_at)
+        self.widget.show_audit(self._audits.audit, cluster.taken_at, self._audits.failure)
 
     def highlighted(self) -> Selection:
         vm, node = self.widget.selected

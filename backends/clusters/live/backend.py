@@ -23,7 +23,7 @@ from backends.clusters.live.writer import LiveWriter
 from backends.clusters.ssh import HostPool, Login
 from backends.model.cluster import Cluster, Migration, NodeKind, Phase, StaleSource
 from backends.model.errors import Refused, Unreachable, VmferryError
-from backends.model.node_loss import Loss
+from backends.model.node_loss import Loss, PlannedMoves
 from backends.model.plan import Action, Command, FailedOperation, Prediction
 from backends.pacemaker import domain_names_from_xml_files
 from backends.pacemaker.vm_agents import KNOWN, Agents
@@ -162,9 +162,11 @@ class LiveBackend(Backend):
     ) -> Mapping[FailedOperation, tuple[Action, ...]]:
         return await self._questions.simulate_failures(commands, failures)
 
-    async def simulate_losses(self, losses: Sequence[Loss]) -> Mapping[Loss, tuple[Action, ...]]:
+    async def simulate_losses(
+        self, losses: Sequence[Loss], planned: PlannedMoves | None = None
+    ) -> Mapping[Loss, tuple[Action, ...]]:
         self._require_supported()
-        return await self._questions.simulate_losses(losses)
+        return await self._questions.simulate_losses(losses, planned)
 
     async def scores(self, vm: str) -> Mapping[str, int]:
         return await self._questions.scores(vm)

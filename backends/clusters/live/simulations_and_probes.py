@@ -6,6 +6,7 @@ import asyncio
 import time
 from collections.abc import AsyncGenerator, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import TypeVar
 
 from backends.aio.race import cancel
@@ -16,7 +17,7 @@ from backends.clusters.ssh import Host, HostPool
 from backends.doctor import probe_script as doctor_round
 from backends.model.errors import BadAnswer, CommandFailed, TimedOut, VmferryError
 from backends.model.findings import Facts, Probe, ProbeResult
-from backends.model.node_loss import Loss
+from backends.model.node_loss import Loss, PlannedMoves
 from backends.model.plan import Action, Command, FailedOperation, Prediction
 from backends.pacemaker import (
     placement_scores,
@@ -163,34 +164,39 @@ class Queries:
             simulate_failed_migration.parse, answer.stdout, answer.stderr, failures
         )
 
-    async def simulate_losses(self, losses: Sequence[Loss]) -> Mapping[Loss, tuple[Action, ...]]:
+    async def simulate_losses(
+        self, losses: Sequence[Loss], planned: PlannedMoves | None = None
+    ) -> Mapping[Loss, tuple[Action, ...]]:
         """Several nodes share the work, as in `predict_each`."""
         queried = await self._pacemaker_watcher.active_host()
-        cib = await run_in_thread(simulate_losses.prepare, self._pacemaker_watcher.reading.cib_text)
+        cib = await run_in_thread(
+            simulate_losses.prepare, self._pacemaker_watcher.reading.cib_text, planned
+        )
         tasks = [
-            asyncio.create_task(self._simulate_losses(cib, share, by, queried))
+            asyncio.create_task(
+                self._simulate_losses(cib, share, by, queried, planned=bool(planned))
+            )
             for by, share in self._shares(losses, queried)
         ]
         try:
             answers = await asyncio.gather(*tasks)
         finally:
             await cancel(*tasks)
-        found = {loss: actions for answer in answers for loss, actions in answer.items()}
-        return {loss: found[loss] for loss in losses}
+        return {loss: actions for answer in answers for loss, actions in answer.items()}
 
     async def _simulate_losses(
-        self, cib: bytes, losses: Sequence[Loss], host: Host, queried: Host
+        self, cib: bytes, losses: Sequence[Loss], host: Host, queried: Host, *, planned: bool
     ) -> Mapping[Loss, tuple[Action, ...]]:
         """Some at a time, so that each command ends within the time limit."""
         found: dict[Loss, tuple[Action, ...]] = {}
         for start in range(0, len(losses), LOSSES_AT_ONCE):
             some = losses[start : start + LOSSES_AT_ONCE]
             try:
-                found |= await _ask_about_losses(host, cib, some)
+                found |= await _ask_about_losses(host, cib, some, planned=planned)
             except VmferryError:
                 if host is queried:
                     raise
-                found |= await _ask_about_losses(queried, cib, some)
+                found |= await _ask_about_losses(queried, cib, some, planned=planned)
         return found
 
     async def scores(self, vm: str) -> Mapping[str, int]:
@@ -221,10 +227,11 @@ class Queries:
 
 
 async def _ask_about_losses(
-    host: Host, cib: bytes, losses: Sequence[Loss]
+    host: Host, cib: bytes, losses: Sequence[Loss], *, planned: bool
 ) -> Mapping[Loss, tuple[Action, ...]]:
-    answer = await _ask_scheduler(host, simulate_losses.argv(losses), cib)
-    return await run_in_thread(simulate_losses.parse, answer.stdout, answer.stderr, losses)
+    answer = await _ask_scheduler(host, simulate_losses.argv(losses, planned=planned), cib)
+    parse = partial(simulate_losses.parse, planned=planned)
+    return await run_in_thread(parse, answer.stdout, answer.stderr, losses)
 
 
 async def _ask_scheduler(host: Host, argv: Sequence[str], stdin: bytes) -> CommandResult:

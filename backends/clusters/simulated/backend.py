@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 from backends.aio.run_in_thread import run_in_thread
 from backends.analysis.deliberate_constraints import ids_kept_by_moves
 from backends.backend import Backend, CommandResult, Console, Writer
-from backends.clusters.simulated import cib, probe_output, scenarios
+from backends.clusters.simulated import cib, predict_losses, probe_output, scenarios
 from backends.clusters.simulated.console import SimulatedConsole
 from backends.clusters.simulated.node_logs import printed
 from backends.clusters.simulated.world import TICK_S
@@ -27,7 +27,7 @@ from backends.doctor import probe_script as doctor_round
 from backends.logs.log_line import LogRequest
 from backends.model.errors import BadConfiguration, CommandFailed, Unreachable
 from backends.model.findings import Facts, Probe
-from backends.model.node_loss import Loss
+from backends.model.node_loss import NO_LOSS, Loss, PlannedMoves
 from backends.model.plan import Action, Command, FailedOperation, Prediction
 
 if TYPE_CHECKING:
@@ -145,12 +145,17 @@ class SimulatedBackend(Backend):
             recorder.exit_status = 0
         return found
 
-    async def simulate_losses(self, losses: Sequence[Loss]) -> Mapping[Loss, tuple[Action, ...]]:
+    async def simulate_losses(
+        self, losses: Sequence[Loss], planned: PlannedMoves | None = None
+    ) -> Mapping[Loss, tuple[Action, ...]]:
         found: dict[Loss, tuple[Action, ...]] = {}
         with self.commands.record(self.queried_node(), "crm_simulate --node-fail") as recorder:
+            state = self.world.state.kept()
+            if planned is not None:
+                found[NO_LOSS] = predict_losses.carry_out(state, planned)
             for loss in losses:
                 await self.pause(_SIMULATE_S / len(losses))
-                found[loss] = self.world.simulate_loss(loss)
+                found[loss] = predict_losses.response(state, loss)
             recorder.exit_status = 0
         return found
 

@@ -79,7 +79,7 @@ def fence_on_request(state: State, node: str) -> bool:
     success. A node that Pacemaker takes for fenced, though it runs, stops its own Pacemaker."""
     host = state.hosts[node]
     if host.fence_device is FenceDevice.REFUSES:
-        state.fencing.insert(0, Fencing(node, "reboot", "failed"))
+        state.fencing.insert(0, Fencing(node, "reboot", "failed", at=state.now))
         state.happened()
         return False
     kill(state, node)

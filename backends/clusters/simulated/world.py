@@ -19,7 +19,6 @@ from backends.clusters.simulated.snapshot import SnapshotBuilder
 from backends.clusters.simulated.state import Guest, State
 from backends.clusters.simulated.transition_log import TransitionLog
 from backends.model.cluster import Cluster, StaleSource
-from backends.model.node_loss import Loss
 from backends.model.plan import Action, ActionKind, FailedOperation, Prediction
 
 TICK_S = 0.25
@@ -184,15 +183,6 @@ class World:
             [Action(ActionKind.FENCE, failed.node, failed.node)] if failed.task == "stop" else []
         )
         return (*fenced, *scheduler.decide(state, scheduler.present(state)))
-
-    def simulate_loss(self, loss: Loss) -> tuple[Action, ...]:
-        """The actions once these nodes have failed and, with quorum, have been fenced."""
-        state = self.state.kept()
-        for node in loss.nodes:
-            node_faults.kill(state, node)
-        if loss.quorum:
-            node_faults.fence(state, loss.nodes)
-        return tuple(scheduler.decide(state, scheduler.present(state)))
 
     def scores(self, vm: str) -> Mapping[str, int]:
         """The scheduler's scores for a VM, by node."""

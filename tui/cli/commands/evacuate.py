@@ -21,6 +21,7 @@ from backends.model.cluster import Cluster, NodeState
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.joined_names import all_of
 from backends.model.quantities import bytes_text, span_text
+from backends.workflows.audit_plan import audited_evacuation
 from backends.workflows.evacuation import Evacuation
 from backends.workflows.evacuation_plan import objection, plan_evacuation
 from backends.workflows.journal import Journal
@@ -108,7 +109,7 @@ async def _evacuate(
             printer.print_json("done", {"node": node, "state": NodeState.STANDBY.value, "vms": []})
             printer.print_text(f"{node} is in standby and empty: nothing to do")
             return
-        plan = await wish()
+        plan = await audited_evacuation(backend, await wish(), way)
         _show(plan, way, allow_reboot=given.allow_reboot, err=given.err)
         document = _document(plan, way, allow_reboot=given.allow_reboot)
         printer.print_json("plan", document)

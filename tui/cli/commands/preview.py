@@ -20,6 +20,7 @@ from backends.model.findings import Report
 from backends.model.plan import Command as Sent
 from backends.model.plan import Plan, VerdictKind
 from backends.model.quantities import span_text
+from backends.workflows.audit_plan import audit_plan
 from backends.workflows.set_on_fail_block import protections, with_on_fail_block
 from tui.cli.command_context import Session, run, takes_hosts
 from tui.cli.completion import names_of
@@ -91,8 +92,10 @@ async def plan_with_advice(
         sent = protections(moving) if protect else ()
         if protect:
             plan, cluster = _protected(plan, cluster, sent)
-        stopped = await backend.stopped_by_failures(plan, sent)
-        plan = replace(plan, warnings=(*plan.warnings, *stopped))
+        stopped, losses = await asyncio.gather(
+            backend.stopped_by_failures(plan, sent), audit_plan(backend, plan)
+        )
+        plan = losses.added_to(replace(plan, warnings=(*plan.warnings, *stopped)))
         report = await examination
     finally:
         await cancel(examination)
@@ -131,6 +134,8 @@ def show_plan(plan: Plan, *, err: bool = False) -> None:
         say(f"  because: {reason}" if kind is VerdictKind.REFUSED else f"  {reason}", err=err)
     for number, step in enumerate(plan.steps, start=1):
         say(f"  {number}. {step}", err=err)
+    for improvement in plan.improvements:
+        say(f"  {improvement}", Tone.GOOD, err=err)
     for warning in plan.warnings:
         say(f"  warning: {warning}", Tone.WARNING, err=err)
     if plan.reboots:

@@ -1,0 +1,57 @@
+"""Find out whether a plan changes which nodes the cluster can lose. Changes nothing."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import replace
+
+from backends.aio.race import cancel
+from backends.analysis.evacuation import EvacuationPlan, EvacuationWay
+from backends.analysis.node_loss_text import audit_change
+from backends.backend import Backend
+from backends.model.errors import VmferryError
+from backends.model.node_loss import Audit, AuditChange, PlannedMoves
+from backends.model.plan import Plan
+
+WITHIN_S = 10.0
+"""How long a plan waits for the answer."""
+_NOT_KNOWN = "not known which nodes the cluster can lose afterwards"
+
+
+async def audit_moves(
+    backend: Backend, planned: PlannedMoves, before: Audit | None = None, when: str = "afterwards"
+) -> AuditChange:
+    """What these moves would break or mend. `before`: the audit of the cluster as it is, if the
+    caller has it. If the scheduler fails or needs too long, a warning says so."""
+    # Imported here, so that the board appears before all this is loaded.
+    from backends.workflows.audit_node_losses import audit
+
+    if not planned.commands:
+        return AuditChange()
+    after = asyncio.create_task(audit(backend, planned=planned))
+    try:
+        async with asyncio.timeout(WITHIN_S):
+            before = before or await audit(backend)
+            return audit_change(before, await after, backend.cluster.taken_at, when)
+    except TimeoutError:
+        return AuditChange((f"{_NOT_KNOWN}: the scheduler did not answer within {WITHIN_S:g} s",))
+    except VmferryError as error:
+        return AuditChange((f"{_NOT_KNOWN}: {error.what}",))
+    finally:
+        await cancel(after)
+
+
+async def audit_plan(backend: Backend, plan: Plan, before: Audit | None = None) -> AuditChange:
+    """Like `audit_moves`, for the plan of a move."""
+    planned = PlannedMoves(dict.fromkeys(plan.vms, plan.node), plan.commands)
+    return await audit_moves(backend, planned, before)
+
+
+async def audited_evacuation(
+    backend: Backend, plan: EvacuationPlan, way: EvacuationWay, before: Audit | None = None
+) -> EvacuationPlan:
+    """The plan, with a warning if another node must not fail while this one is in standby."""
+    places = {move.vm: move.node for move in plan.moves if way is EvacuationWay.VM_BY_VM}
+    planned = PlannedMoves(places, plan.commands(way, allow_reboot=True))
+    change = await audit_moves(backend, planned, before, f"with {plan.node} in standby")
+    return replace(plan, warnings=(*plan.warnings, *change.warnings))
