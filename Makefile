@@ -90,7 +90,8 @@ test-incidents: $(STAMP)
 
 # Nodes are killed under random configurations; half a minute each.
 test-losses: $(STAMP)
-	VMFERRY_LOSSES=$(or $(LOSSES),24) $(BIN)/pytest -m loss tests/engine/test_losses.py tests/suite
+	VMFERRY_LOSSES=$(or $(LOSSES),24) $(BIN)/pytest -m loss tests/engine/test_losses.py tests/suite \
+	  tests/engine/test_audit_of_plans.py
 
 test-engine: $(STAMP)
 	$(BIN)/pytest $(SIDE_BY_SIDE) -m 'not profile and not loss' tests/engine

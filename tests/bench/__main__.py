@@ -12,11 +12,11 @@ from pathlib import Path
 
 import click
 
-from bench import doctor, drawing, flood, growth, live, opening, scheduler
+from bench import audit, doctor, drawing, flood, growth, live, opening, scheduler
 from bench.telling import Row, told, write
 from tui.cli.garbage_collector import THRESHOLD
 
-PARTS = ("drawing", "flood", "growth", "opening", "doctor", "scheduler", *live.PARTS)
+PARTS = ("drawing", "flood", "growth", "opening", "doctor", "scheduler", "audit", *live.PARTS)
 SIZES = ("3/20", "8/200", "32/2000")
 
 
@@ -56,6 +56,8 @@ def rows(
         yield from doctor.rows([_size(each) for each in examined] or doctor.SIZES)
     if "scheduler" in parts:
         yield from scheduler.rows()
+    if "audit" in parts:
+        yield from audit.rows(rest_s)
     if set(parts) & set(live.PARTS):
         yield from live.rows(parts, rest_s)
 

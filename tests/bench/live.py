@@ -16,9 +16,10 @@ from bench import changes, far, past, verdicts, wire
 from bench.board import VMFERRY, board, command_s
 from bench.telling import Row
 from lab import Lab
+from lab.cib import MONITOR_S
 from terminal import Terminal
 
-PARTS = ("cold", "verdicts", "glass", "standby", "past", "wire", "changes", "far")
+PARTS = ("cold", "verdicts", "glass", "standby", "mark", "past", "wire", "changes", "far")
 
 
 def rows(parts: Sequence[str], rest_s: float) -> Iterator[Row]:
@@ -34,6 +35,9 @@ def rows(parts: Sequence[str], rest_s: float) -> Iterator[Row]:
         if "standby" in parts:
             with board(lab.ssh_config, home) as terminal:
                 yield standby(lab, terminal)
+        if "mark" in parts:
+            with board(lab.ssh_config, home) as terminal:
+                yield from mark(lab, terminal)
         if "past" in parts:
             yield from past.rows(lab)
         if "wire" in parts:
@@ -111,6 +115,29 @@ def standby(lab: Lab, terminal: Terminal) -> Row:
         terminal.until(lambda text: "standby" not in strip_free(text), "the end of the standby")
         lab.reset()
     return _of_medians("crm_standby to glass", seen, "crm_standby", beside, "0.6 s")
+
+
+def mark(lab: Lab, terminal: Terminal) -> Iterator[Row]:
+    """From an act that leaves db1 no node but bravo, or undoes that, until the status line says so.
+    The acts follow each other without a pause. The standby makes VMs migrate."""
+    lab.run("alpha", "crm_resource", "--ban", "-r", "db1", "-N", "charlie")
+    lab.run("alpha", "crm_resource", "-r", "db1", "--meta", "-p", "migration-threshold", "-v", "1")
+    count = f"attrd_updater -N alpha -n fail-count-db1#monitor_{1000 * MONITOR_S}"
+    targets = "crm_resource -r fencing -p pcmk_host_list -v alpha,charlie"
+    acts = (
+        ("crm_resource --ban -r db1 -N alpha", "crm_resource --clear -r db1 -N alpha"),
+        (f"{count} -U 1", f"{count} -D"),
+        (targets, f"{targets},bravo"),
+    )
+    seen: list[float] = []
+    beside: list[float] = []
+    terminal.until_sees("can lose any")
+    for pair in (*acts * 3, ("crm_standby -N alpha -v on",)):
+        for act, word in zip(pair, ("cannot lose", "can lose any"), strict=False):
+            seen.append(shown(lab, terminal, tuple(act.split()), word, beside))
+    lab.reset()
+    yield _of_medians("an act to the mark for node losses", seen, "the act", beside, "5 s")
+    yield Row(f"the slowest of these {len(seen)}", max(seen), "s", wanted="5 s")
 
 
 def _of_medians(

@@ -1,107 +1,89 @@
-"""What the audit foretells is what happens when a node dies, VM by VM, however it is configured."""
+"""What the audit predicts is what happens when nodes die, VM by VM, however it is configured."""
 
 from __future__ import annotations
 
+import logging
 import os
 import random
-from collections.abc import Callable, Iterator
+import re
+from collections import Counter
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 
 import pytest
 
-from backends.model.node_loss import LossReport
+from backends.analysis.node_loss_text import reasons
+from backends.model.cluster import Cluster
+from backends.model.node_loss import Fate, LossReport
 from backends.workflows.audit_node_losses import audit
 from engine.conftest import new_backend
+from engine.loss_twists import Scene, chosen
 from lab import VMS, Lab
-from lab.cib import MONITOR_S
+from lab.cib import MEMORY_MIB
 from lab.reset import restore
+from waiting import until
 
-CASES = range(int(os.environ.get("VMFERRY_LOSSES", "24")))
+pytestmark = [pytest.mark.loss, pytest.mark.lab]
+
+KILLS = int(os.environ.get("VMFERRY_LOSSES", "24"))
 FIRST = int(os.environ.get("VMFERRY_FIRST_LOSS", "0"))
-FAILS_S = 150
-
-Command = tuple[str, ...]
-Twist = Callable[[random.Random, "dict[str, str]", str], Iterator[Command]]
-"""Something that makes a configuration odd: the commands for it, from where the VMs are and which
-node is going to die."""
-
-NODES = ("alpha", "bravo", "charlie")
-RESOURCES = {vm.name: vm.group or vm.name for vm in VMS}
+OVER_S = 150
 
 
-def bans(dice: random.Random, places: dict[str, str], _lost: str) -> Iterator[Command]:
-    for vm in dice.sample(sorted(places), dice.randint(1, 3)):
-        others = [node for node in NODES if node != places[vm]]
-        for node in dice.sample(others, dice.randint(1, 2)):
-            yield "crm_resource", "--ban", "--resource", RESOURCES[vm], "--node", node
+@pytest.fixture(scope="module")
+def five_nodes() -> Iterator[Lab]:
+    with Lab.up(5, base=f"five-{os.getpid()}", owner=os.getpid()) as lab:
+        lab.enter_network()
+        yield lab
 
 
-def colocation(dice: random.Random, places: dict[str, str], _lost: str) -> Iterator[Command]:
-    one, other = dice.sample(sorted(set(places) - {"mail1"}), 2)
-    score = "INFINITY" if places[one] == places[other] else "-INFINITY"
-    words = f'id="t-with" rsc="{one}" with-rsc="{other}" score="{score}"'
-    yield (
-        "cibadmin",
-        "--create",
-        "--scope",
-        "constraints",
-        "--xml-text",
-        f"<rsc_colocation {words}/>",
-    )
+@pytest.mark.parametrize("case", range(FIRST, FIRST + KILLS))
+async def test_a_loss_does_to_each_vm_what_was_predicted(case: int, lab: Lab) -> None:
+    await kill_and_compare(lab, case, 1)
 
 
-def utilization(dice: random.Random, places: dict[str, str], _lost: str) -> Iterator[Command]:
-    """Each node has room for what is there, and for one or two more."""
-    for node in NODES:
-        room = sum(place == node for place in places.values()) + dice.randint(0, 2)
-        yield "crm_attribute", "-N", node, "--utilization", "-n", "memory", "-v", str(room)
-    for vm in places:
-        yield "crm_resource", "-r", vm, "--utilization", "-p", "memory", "-v", "1"
-    yield "crm_attribute", "-n", "placement-strategy", "-v", "utilization"
+@pytest.mark.parametrize("case", range(FIRST, FIRST + max(1, KILLS // 6)))
+async def test_so_does_the_loss_of_a_pair(case: int, five_nodes: Lab) -> None:
+    await kill_and_compare(five_nodes, case, 2)
 
 
-def threshold(dice: random.Random, places: dict[str, str], lost: str) -> Iterator[Command]:
-    """A VM has failed once on another node, and must not do so again."""
-    vm = dice.choice([vm for vm, node in places.items() if node == lost] or sorted(places))
-    node = dice.choice([node for node in NODES if node not in (lost, places[vm])])
-    yield "crm_resource", "-r", vm, "--meta", "-p", "migration-threshold", "-v", "1"
-    count = f"fail-count-{vm}#monitor_{1000 * MONITOR_S}"
-    yield "attrd_updater", "-n", count, "-N", node, "-U", "1"
-
-
-def standby(dice: random.Random, _places: dict[str, str], lost: str) -> Iterator[Command]:
-    node = dice.choice([node for node in NODES if node != lost])
-    yield "crm_standby", "-N", node, "-v", "on"
-
-
-def unfenced(_dice: random.Random, _places: dict[str, str], lost: str) -> Iterator[Command]:
-    """The fence device does not cover the node."""
-    others = " ".join(node for node in NODES if node != lost)
-    yield "crm_resource", "-r", "fencing", "-p", "pcmk_host_list", "-v", others
-
-
-TWISTS: tuple[Twist, ...] = (bans, bans, colocation, utilization, threshold, standby, unfenced)
-
-
-@pytest.mark.loss
-@pytest.mark.parametrize("seed", [FIRST + case for case in CASES])
-async def test_a_loss_does_to_each_vm_what_was_foretold(seed: int, lab: Lab) -> None:
+async def kill_and_compare(lab: Lab, case: int, count: int) -> None:
     restore(lab)
-    dice = random.Random(seed)
+    dice = random.Random(case)
     places = lab.wait(lambda: everywhere(lab), 60, "every VM to run")
-    lost = dice.choice(sorted(set(places.values())))
-    survivor = next(node for node in NODES if node != lost)
-    twists = dice.sample(TWISTS, dice.randint(1, 3))
-    for command in [command for twist in twists for command in twist(dice, places, lost)]:
-        lab.run(survivor, *command)
-    lab.wait(lab.cluster.is_idle, 90, "rest")
-    before = lab.cluster.placement()
-    async with new_backend(lab, survivor) as backend:
-        (report,) = (r for r in (await audit(backend)).reports if r.loss.nodes == (lost,))
-    lab.kill(lost)
-    lab.wait(lambda: is_over(lab, lost), FAILS_S, f"{lost} to be fenced, or not")
-    names = ", ".join(twist.__name__ for twist in twists)
-    happened = {vm: node for vm, node in lab.cluster.placement().items() if node != lost}
-    assert happened == foretold(report, before, lost), f"{names}; without {lost}: {report}"
+    hosts_first = sorted(lab.nodes, key=lambda node: (node not in places.values(), dice.random()))
+    lost = tuple(sorted(hosts_first[:count]))
+    twists = chosen(case, dice, fencing=count == 1)
+    with ExitStack() as undo:
+        scene = Scene(lab, dice, lost, undo)
+        for twist in twists:
+            twist(scene, places)
+        lab.wait(lambda: is_at_rest(lab), OVER_S, "rest")
+        before, guests = lab.cluster.placement(), running(scene)
+        room = {node: len(guests[node]) + further_guests(lab, node) for node in scene.survivors}
+        boots = {vm: lab.wait_guest(vm).boot_id for vm in before if before[vm] not in lost}
+        async with new_backend(lab, scene.survivors[0]) as backend:
+            await until(lambda: is_measured(backend.cluster), "libvirt on every node")
+            found = await audit(backend, pairs=count > 1)
+        (report,) = (each for each in found.reports if each.loss.nodes == lost)
+        logging.getLogger(__name__).warning("%s: %s", [t.__name__ for t in twists], report)
+        assert found.doubts == ()
+        assert all(reasons(each, 0) for each in report.down)
+
+        undo.callback(switch_on, scene)
+        kill(lab, lost)
+        guests = running(scene)
+        assert sorted((vm, node) for node in guests for vm in guests[node]) == sorted(
+            predicted(report, before).items()
+        )
+        too_many = Counter({node: len(guests[node]) - room[node] for node in guests})
+        assert +too_many == Counter(e.target for e in report.vms if e.fate is Fate.NO_ROOM)
+        fates = {each.vm: each.fate for each in report.vms}
+        for vm, boot_id in boots.items():
+            if fates.get(vm) in (None, Fate.MOVED, Fate.RESTARTED):
+                restarted = lab.wait_guest(vm).boot_id != boot_id
+                assert restarted == (fates.get(vm) is Fate.RESTARTED), vm
 
 
 def everywhere(lab: Lab) -> dict[str, str] | None:
@@ -109,23 +91,63 @@ def everywhere(lab: Lab) -> dict[str, str] | None:
     return places if len(places) == len(VMS) else None
 
 
-def foretold(report: LossReport, before: dict[str, str], lost: str) -> dict[str, str]:
-    """Where each VM runs afterwards; those that run nowhere are left out."""
-    after = {vm: node for vm, node in before.items() if node != lost}
-    for fate in report.vms:
-        after.pop(fate.vm, None)
-        if fate.target is not None:
-            after[fate.vm] = fate.target
-    return after
+def is_measured(cluster: Cluster) -> bool:
+    """A libvirtd that has just started answers late."""
+    return all(n.memory_used_bytes and n.cpu_percent is not None for n in cluster.nodes)
 
 
-def is_over(lab: Lab, lost: str) -> bool:
-    """Whether the node is fenced and the cluster at rest, or the fencing has failed for good."""
-    status = lab.crm_mon()
-    node = status.find(f"./nodes/node[@name='{lost}']")
-    if node is None or node.get("online") == "true":
-        return False
-    if node.get("unclean") == "true":
-        failed = status.findall(f"./fence_history/fence_event[@target='{lost}'][@status='failed']")
-        return len(failed) > 0 and not lab.cluster.pending()
+def is_at_rest(lab: Lab) -> bool:
+    lab.hurry()
     return lab.cluster.is_idle()
+
+
+def running(scene: Scene) -> dict[str, list[str]]:
+    """The guests of each survivor, as its libvirt lists them."""
+    names = {vm.domain_name: vm.name for vm in VMS}
+    return {
+        node: [names[each] for each in scene.lab.run(node, "virsh", "list", "--name").split()]
+        for node in scene.survivors
+    }
+
+
+def further_guests(lab: Lab, node: str) -> int:
+    """For how many more the node has memory."""
+    (kib,) = re.findall(r"MemAvailable: +(\d+)", lab.run(node, "cat", "/proc/meminfo"))
+    return int(kib) // 1024 // MEMORY_MIB
+
+
+def predicted(report: LossReport, before: dict[str, str]) -> dict[str, str]:
+    """Where each VM runs afterwards; those that run nowhere are left out."""
+    after = {**before, **{each.vm: each.target for each in report.vms}}
+    return {vm: node for vm, node in after.items() if node is not None}
+
+
+def kill(lab: Lab, lost: tuple[str, ...]) -> None:
+    """Cut the power of these nodes at once. Wait until they are fenced and the cluster is at rest,
+    or until a fencing has failed again and again."""
+
+    def failed() -> int:
+        history = lab.cluster.ask("stonith_admin", "--history=*", "--verbose", "--output-as=xml")
+        return history.count('status="failed"')
+
+    def is_over() -> bool:
+        nodes = [n for n in lab.crm_mon().iterfind("./nodes/node") if n.get("name") in lost]
+        if any(node.get("online") == "true" for node in nodes):
+            return False
+        if any(node.get("unclean") == "true" for node in nodes):
+            return failed() > earlier + 1 and not lab.cluster.pending()
+        return is_at_rest(lab)
+
+    earlier = failed()
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lab.kill, lost))
+    lab.wait(is_over, OVER_S, f"{lost} to be fenced, or not")
+
+
+def switch_on(scene: Scene) -> None:
+    """Before a broken device is mended: it would fence the nodes while they boot."""
+    for node in scene.lost:
+        scene.run("stonith_admin", "--confirm", node, check=False)
+    for node in scene.lost:
+        scene.lab.start(node)
+    scene.lab.wait_online()

@@ -257,13 +257,18 @@ class Lab:
         """Make the power switch refuse."""
         (self._fence / "broken").touch()
 
+    def unplug_fencing(self) -> None:
+        """Make the power switch refuse, and fail its monitor too."""
+        self.break_fencing()
+        (self._fence / "unplugged").touch()
+
     def let_fencing_lie(self) -> None:
         """Make the power switch report success and do nothing."""
         (self._fence / "lying").touch()
 
     def mend_fencing(self) -> None:
-        """Undo `break_fencing` and `let_fencing_lie`."""
-        for fault in ("broken", "lying"):
+        """Undo `break_fencing`, `unplug_fencing` and `let_fencing_lie`."""
+        for fault in ("broken", "unplugged", "lying"):
             (self._fence / fault).unlink(missing_ok=True)
 
     def reset(self, guests_s: float = PATIENCE_S) -> str:
