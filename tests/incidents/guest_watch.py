@@ -1,7 +1,7 @@
 """From when to when the lab's guests really were down. Neither Pacemaker nor libvirt is asked.
 
-A guest prints a line when it has booted, one each second, and one when it powers off. If it ends
-without a word, the end of its QEMU process says when in that second it was.
+A guest's program first writes to its disk. Then it prints a line each second, and one when it
+powers off. If it ends without a word, the end of its QEMU process says when in that second it was.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ POWERS_OFF = b"LAB powering off"
 
 @dataclass(slots=True)
 class _Boot:
-    """When a guest printed its first line, and its last."""
+    """When a guest wrote to its disk, and when it printed its last line."""
 
     first: float
     last: float
@@ -36,6 +36,7 @@ class _Boot:
 @dataclass(slots=True)
 class _Guest:
     console: Path
+    disk: Path
     read_bytes: int
     boots: dict[str, _Boot]
     processes: set[Path] = field(default_factory=set)
@@ -51,7 +52,8 @@ class _Guest:
         self.read_bytes, at = stat.st_size - len(rest), stat.st_mtime
         for line in lines:
             if tick := TICK.match(line):
-                self.boots.setdefault(tick["boot_id"].decode(), _Boot(at, at)).last = at
+                new = _Boot(self.disk.stat().st_mtime, at)
+                self.boots.setdefault(tick["boot_id"].decode(), new).last = at
             elif POWERS_OFF in line:
                 *_, boot = self.boots.values()
                 boot.last, boot.powered_off = at, True
@@ -72,8 +74,11 @@ class GuestWatch:
         """Forget what was seen. All guests have to run."""
         guests = self._lab.wait_guests()
         now, consoles = time.time(), self._lab.consoles
+        images = self._lab.base / "shared/images"
         self._guests = {
-            vm: _Guest(consoles.path(vm), size, {guests[vm].boot_id: _Boot(now, now)})
+            vm: _Guest(
+                consoles.path(vm), images / f"{vm}.img", size, {guests[vm].boot_id: _Boot(now, now)}
+            )
             for vm, size in consoles.sizes().items()
         }
 
