@@ -138,10 +138,20 @@ class Decisions:
             before = await self._decided(number - 1) if number > 0 else None
             if before is None:
                 return None
-            if not _leads_to(before, entry):
+            if not _leads_to(before, entry) or self._was_carried_out(number - 1, entry):
                 break
             number -= 1
         return await self._changed_by(number, event)
+
+    def _was_carried_out(self, number: int, event: Entry) -> bool:
+        """Whether the VM was started between this decision and the event, which then follows from
+        a later one."""
+        return any(
+            each.vm == event.vm
+            and each.kind == "started"
+            and self._times[number] <= each.at < event.at
+            for each in self._draft.entries
+        )
 
     async def _by_time(self, number: int, event: int) -> Decisive | None:
         """An input that has not changed is not recorded again, though a rule may have made the

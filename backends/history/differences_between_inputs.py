@@ -18,6 +18,7 @@ from backends.history.earlier_cib_with_changes import (
     state_of,
 )
 from backends.history.inputs_of_cut_off_nodes import GONE
+from backends.history.time_dependent_settings import failures_expire
 from backends.history.transition_input import TransitionInput
 from backends.history.vm_events import active_on
 from backends.model.cluster import LOST, NodeState
@@ -95,18 +96,24 @@ def _barred(before: TransitionInput, after: TransitionInput) -> Iterator[Change]
 
 
 def _cleaned(before: TransitionInput, after: TransitionInput) -> Iterator[Change]:
-    """VMs whose history on a node was deleted, though the node has stayed."""
+    """VMs whose history on a node was deleted, though the node has stayed. A cleanup deletes the
+    fail count first, and the scheduler may decide in between."""
+    allowed = before.barred.keys() - after.barred.keys()
     for vm in after.cib.vms:
         had, has = (_history_on(each, vm.id) for each in (before, after))
-        for node in sorted(had.keys() - has.keys()):
+        deleted = had.keys() - has.keys()
+        for node in sorted(deleted | {node for name, node in allowed if name == vm.id}):
             if after.nodes.get(node) in GONE or before.nodes.get(node) in GONE:
                 continue
+            what = "history" if node in deleted else "fail count"
+            expiry = ", and so does failure-timeout" if failures_expire(before) else ""
             text = (
-                f"Pacemaker's history of {vm.id} on {node} was deleted (crm_resource --cleanup or "
-                "--refresh does that)"
+                f"Pacemaker's {what} of {vm.id} on {node} was deleted (crm_resource --cleanup or "
+                f"--refresh does that{expiry})"
             )
             entry = Entry(after.at, "cleaned-up", Severity.NEUTRAL, text, vm.id, node)
-            yield Change(entry, (history_of(node, vm.id), attributes_of(node)), quiet=True)
+            history = () if (vm.id, node) in allowed else (history_of(node, vm.id),)
+            yield Change(entry, (*history, attributes_of(node)), quiet=True)
 
 
 def _history_on(each: TransitionInput, vm: str) -> dict[str, bool]:

@@ -107,8 +107,8 @@ def _gravest(own: Sequence[CausalChain], asked: Sequence[CausalChain], subject: 
     return max(
         (way for way in own if any(each.outage == newest for each in way[-1].all())),
         key=lambda way: (
-            *(way[-1].vm == subject, _harm(way[-1]), len(way)),
-            -way[-1].at,
+            *(way[-1].vm == subject, way[-1].outage in (None, newest)),
+            *(_harm(way[-1]), len(way), -way[-1].at),
         ),
     )
 

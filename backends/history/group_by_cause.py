@@ -26,6 +26,8 @@ _OF_VM = frozenset(
     {"prefer", "ban", "cleared", "target-role", "configuration", BARRED, UTILIZATION}
 )
 """What moves, stops or starts the VM that it names."""
+_UNDECIDED = frozenset({"monitor-failed", "monitor-timed-out", "cleaned-up"})
+"""What follows from no decision of the scheduler: that it came after a change proves nothing."""
 _NEVER_COPIES = frozenset({"configuration", "target-role", UTILIZATION})
 """What restarts or stops a VM, or is written by its agent: no reason for a copy of its memory."""
 _MAKES_ROOM = frozenset({"stopped", "moved", "migrated"})
@@ -82,7 +84,7 @@ def _cause(number: int, entries: Sequence[Entry], inputs: Sequence[TransitionInp
         return None
     if entry.kind == BARRED:
         return _newest(number, entries, lambda other: is_counted(other, entry))
-    if entry.kind in _OF_VM:
+    if entry.kind in _OF_VM | _UNDECIDED:
         return None
     was_on = _place(entry.vm, entry.at, inputs)
     left = was_on if entry.kind == "started" else (entry.node, *was_on)

@@ -16,6 +16,10 @@ def rules_on_time(each: TransitionInput) -> tuple[str, ...]:
     return tuple(dict.fromkeys(_rules(each)))
 
 
+def failures_expire(each: TransitionInput) -> bool:
+    return _EXPIRY in each.configuration
+
+
 def _rules(each: TransitionInput) -> Iterator[str]:
     if _DATE in each.configuration:
         for date in parse(each.configuration, "a recorded input").iter("date_expression"):
@@ -23,5 +27,5 @@ def _rules(each: TransitionInput) -> Iterator[str]:
             if rule is not None:
                 name = rule.get("id") or rule.get("id-ref")
                 yield f"the result of the rule {name} changed at this time"
-    if _EXPIRY in each.configuration:
+    if failures_expire(each):
         yield from (f"the failures of {vm} expired (failure-timeout)" for vm, _ in each.barred)

@@ -84,3 +84,18 @@ def a_failure_expired(base: Path) -> tuple[Past, Told]:
     cluster.run(recorded=False)
     told = Told("web1", at, rebooted(cluster, at), ("failures of web1 expired",))
     return calm_again(cluster), told
+
+
+@FAILURES.add
+def a_cleanup_had_only_deleted_the_fail_count(base: Path) -> tuple[Past, Told]:
+    """No decision lies between that on the failure and that on the cleanup."""
+    fragile = vm("web1", {**FIXED, "migration-threshold": "1"})
+    cluster = Recorder(base, fragile, location("web1", "200", "alpha"))
+    cluster.monitor_fails("web1", "alpha")
+    cluster.run(stop=0.2)
+    cluster.rest(100)
+    cluster.set("status-1", "fail-count-web1#monitor_10000", None)
+    at = cluster.at
+    cluster.run()
+    because = ("fail count of web1 on alpha was deleted",)
+    return calm_again(cluster), Told("web1", at, rebooted(cluster, at), because)

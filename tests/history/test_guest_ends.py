@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from backends.history.guest_ends import GuestEnd, parse
-from backends.history.timeline import ungrouped_timeline
+from backends.history.timeline import build_timeline, ungrouped_timeline
 from backends.model.timeline import OutageKind, outages
 from history.cibs import cib, operation, taken
 
@@ -84,3 +84,13 @@ def test_a_guest_may_have_ended_unnoticed_before_it_was_stopped(ended: int, bega
     ends = {"web": [GuestEnd("alpha", ended, "destroyed")]}
     (outage,) = outages(ungrouped_timeline(inputs, ends=ends).entries)
     assert outage.began == began
+
+
+def test_a_guest_did_not_end_because_of_what_was_changed_last() -> None:
+    failed = operation("monitor", 1000, 0, rc=7, call=12).replace("_last_", "_monitor_")
+    runs = {("web", "alpha"): [operation("start", 700)]}
+    lost = {("web", "alpha"): [*runs["web", "alpha"], failed.replace('val="0"', 'val="60000"')]}
+    moved = '<rsc_location id="cli-prefer-web" rsc="web" node="alpha" score="INFINITY"/>'
+    cibs = {800: cib(800, runs, constraints=moved), 900: cib(900, runs), 1001: cib(1001, lost)}
+    told = build_timeline([taken(each, at) for at, each in cibs.items()])
+    assert [each.kind for each in told] == ["cleared", "monitor-failed"]

@@ -27,6 +27,7 @@ INCIDENTS = CHANGES | FAILURES | MIGRATIONS | NODES | RULES_AND_TICKETS
 SHORT = frozenset(
     {
         "a_guest_ended_as_often_as_it_may",
+        "a_cleanup_had_only_deleted_the_fail_count",
         "a_returning_node_restarted_the_clones",
         "a_vm_needed_more_memory_and_another_one_had_to_go",
         "the_hour_of_a_rule_came_just_after_a_decision",
