@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from backends.analysis.node_loss_text import reasons
+from backends.model.joined_names import some_of
 from backends.model.node_loss import Audit, Fate, LossReport, VMFate
 from widgets.state_marks import Tone
 from widgets.table import Cell, KeyedTable, Row
@@ -13,17 +14,21 @@ _TONES = {Fate.STARTED: Tone.OK, Fate.MOVED: Tone.OK, Fate.RESTARTED: Tone.WARN}
 
 
 class LossTable(KeyedTable):
-    """A row for each VM that a loss concerns; the worst first."""
+    """A row for each loss, then one for each VM that it concerns; the worst first."""
 
     def __init__(self, *, id: str | None = None) -> None:  # noqa: A002
-        super().__init__("if lost", " ", "VM", "runs on", "what would happen", "why", id=id)
+        super().__init__("if lost", " ", "VM", "runs on", "what would happen", lines=5, id=id)
         self._subjects: dict[str, tuple[str | None, str]] = {}
 
     def show_audit(self, audit: Audit | None, now: float, failure: str | None = None) -> None:
         """Draw this; without an audit, say that there is none, and why."""
         rows: dict[str, Row] = {}
         self._subjects = {}
-        for report in audit.reports if audit is not None else ():
+        reports = sorted(audit.reports if audit is not None else (), key=lambda r: r.is_survived)
+        for report in reports:
+            rows[str(report.loss)] = _of_loss(report)
+            self._subjects[str(report.loss)] = None, report.loss.nodes[0]
+        for report in reports:
             for vm, row in _rows(report, now):
                 key = f"{report.loss} {vm}"
                 rows[key] = row
@@ -38,10 +43,19 @@ class LossTable(KeyedTable):
         return self._subjects.get(self.selected_key or "", (None, None))
 
 
+def _of_loss(report: LossReport) -> Row:
+    tone, what = Tone.OK, "all run again" if report.vms else "no VM is affected"
+    if report.down:
+        tone, what = Tone.BAD, f"not survived by {some_of([each.vm for each in report.down])}"
+    elif any(each.fails_first for each in report.vms):
+        tone, what = Tone.WARN, "all run again, some after a failed start"
+    return _row(
+        str(report.loss), tone, f"{len(report.vms)} VM{'s' * (len(report.vms) != 1)}", what=what
+    )
+
+
 def _rows(report: LossReport, now: float) -> Iterator[tuple[str | None, Row]]:
     without = str(report.loss)
-    if not report.vms:
-        yield None, _row(without, Tone.OK, what="no VM is affected")
     for each in sorted(report.vms, key=lambda fate: (not fate.fate.is_bad, not fate.fails_first)):
         yield each.vm, _of_vm(without, each, now)
 
@@ -51,7 +65,7 @@ def _of_vm(without: str, fate: VMFate, now: float) -> Row:
     if fate.fails_first:
         what = f"starts only after failing on {fate.target}"
         return _row(without, Tone.WARN, fate.vm, fate.node, what, why)
-    where = f": {fate.target}" if fate.target is not None else ""
+    where = f" ({fate.target})" if fate.target is not None else ""
     what = f"{fate.fate.value}{where}"
     return _row(without, _TONES.get(fate.fate, Tone.BAD), fate.vm, fate.node, what, why)
 
@@ -65,6 +79,5 @@ def _row(
         Cell(glyph, tone),
         Cell(vm),
         Cell(node, Tone.MUTED),
-        Cell(what, tone),
-        Cell(why, Tone.MUTED),
+        Cell(f"{what}: {why}" if why else what, tone),
     )

@@ -81,7 +81,7 @@ def _if_lost(cluster: Cluster, node: Node) -> Iterator[Content]:
         text = styled(f"no memory elsewhere for {names}", Tone.WARN)
         yield Content.assemble(field("if it fails", ""), text)
     else:
-        yield field("if it fails", "its VMs fit on the other nodes")
+        yield field("if it fails", "the others have enough memory")
 
 
 def _fencing(cluster: Cluster, node: Node, report: Report | None) -> Iterator[Content]:

@@ -6,12 +6,15 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 
 from textual.content import Content
+from textual.events import Click
 from textual.reactive import reactive
+from textual.style import Style
 from textual.widget import Widget
 
 from backends.analysis.health_types import Health, Problem
 from backends.analysis.node_loss_text import summary
 from backends.model.cluster import LOST, Cluster, NodeState, StaleSource, VMState
+from backends.model.joined_names import all_of
 from backends.model.node_loss import Audit
 from backends.model.quantities import clock_text, duration_text, moment_text
 from backends.model.timeline import HistoryPosition
@@ -22,11 +25,12 @@ from widgets.text import cut, escape_control
 MIGRATING = VM_MARKS[VMState.MIGRATING]
 _MOST_STALE = 3
 _LONGEST_FILTER = 24
-ROOMS = ((44, 90), (44, 44), (44, 24), (30, 24), (18, 18))
-"""Cells for the worst problem, and for whether any node can be lost, so that they leave room for
-the rest; fewer where there is little."""
+_WIDE = (*((n, n) for n in range(92, 44, -8)), *((44, n) for n in range(44, 23, -4)))
+"""Cells for the worst problem, and for whether any node can be lost, beside all other facts."""
+_NARROW = ((44, 24), *((n, 18) for n in range(44, 23, -2)))
+"""The same where other facts have to be left out."""
 _ALWAYS = 2
-"""The name of the cluster and its quorum. What is in `ROOMS` follows, and stays as well."""
+"""The name of the cluster and its quorum."""
 
 
 class StatusLine(Widget):
@@ -83,21 +87,23 @@ class StatusLine(Widget):
         right = [*self._marks(), Content.styled(clock_text(self._clock()), MUTED)]
         tail = Content("  ").join(right)
         room = self.content_size.width - tail.cell_length - 1
-        left: list[Content] = []
-        audited = self.audit is not None or self.is_auditing or self.audit_failure is not None
-        told = (self.health.worst is not None) + audited
-        least = _ALWAYS + told if told else 1
-        for rooms in ROOMS:
-            left = list(self._facts(*rooms))
-            while len(left) > least and _width(left) > room:
-                left.pop()
-            if _width(left) <= room:
-                break
+        left = [*self._fitted(room), *self._lesser_facts()]
         while len(left) > 1 and _width(left) > room:
             left.pop()
         head = Content("  ").join(left)
         gap = self.content_size.width - head.cell_length - tail.cell_length
         return Content.assemble(head, " " * max(1, gap), tail)
+
+    def _fitted(self, room: int) -> list[Content]:
+        """The facts, with texts as long as possible. The worst problem gives way last."""
+        for rooms in _WIDE:
+            if _width(facts := list(self._facts(*rooms))) <= room:
+                return facts
+        for rooms in _NARROW:
+            facts = list(self._facts(*rooms))
+            if _width(facts[: _ALWAYS + 1 + (self.health.worst is not None)]) <= room:
+                break
+        return facts
 
     def _facts(self, longest: int, longest_loss: int) -> Iterator[Content]:
         """The most important first: the last ones are left out where there is no room."""
@@ -127,6 +133,10 @@ class StatusLine(Widget):
         yield from _in_standby(cluster)
         if cluster.fencing_enabled is False:
             yield Content.styled("⚠ fencing is off", "$warning")
+
+    def _lesser_facts(self) -> Iterator[Content]:
+        if (cluster := self.cluster) is None:
+            return
         old = "?" if cluster.stale_pacemaker() else ""
         yield Content.styled(
             f"DC {escape_control(cluster.dc) if cluster.dc else 'none'}{old}", MUTED
@@ -142,11 +152,20 @@ class StatusLine(Widget):
         if worst is not None:
             mark = GRADE_MARKS[worst.grade]
             more = f"  +{urgent - 1}" if urgent > 1 else ""
-            yield styled(f"{mark.glyph} {cut(worst.text, longest)}{more}", mark.tone)
+            text = styled(f"{mark.glyph} {cut(worst.text, longest)}{more}", mark.tone)
+            yield text.stylize(Style.from_meta({"problem": True}))
+
+    async def on_click(self, event: Click) -> None:
+        if event.style.meta.get("problem"):
+            await self.run_action("screen.problem(1)")
 
     def _may_fail(self, audit: Audit, longest: int) -> Content:
         """Whether the cluster can lose any node, or which one it cannot, and why."""
-        text = cut(escape_control(summary(audit, self._clock())), longest)
+        text = summary(audit, self._clock())
+        if audit.is_survived and audit.nodes_without_libvirt and len(text) > longest:
+            # Cut off, the summary would say the opposite.
+            text = f"failover at risk: libvirt is down on {all_of(audit.nodes_without_libvirt)}"
+        text = cut(escape_control(text), longest)
         well = audit.is_survived and not audit.nodes_without_libvirt
         if well and not audit.is_memory_known:
             return Content.styled(f"? {text}", MUTED)
@@ -208,7 +227,7 @@ def _where_in_the_past(then: HistoryPosition) -> Content:
     return Content.assemble(
         (f"◀ As it was {day} {clock_text(then.at)}", "bold $warning"),
         (f"  {after}{standing}", "$warning"),
-        ("  [ ] step  Esc returns to the present", MUTED),
+        ("  [ ] step  Esc: back to now", MUTED),
     )
 
 

@@ -13,7 +13,7 @@ ELLIPSIS = "…"
 _REPLACEMENT = "\N{REPLACEMENT CHARACTER}"
 _UNSEEN = frozenset(("Cc", "Cf", "Cs", "Co", "Cn", "Zl", "Zp"))
 _EIGHTHS = "▁▂▃▄▅▆▇█"
-_MARGIN = re.compile(r" *(\d\d:\d\d:\d\d +)?([✔✖⚠·•└→⚑‖] +)*")
+_MARGIN = re.compile(r" *((\d+-[\d-]+ )?\d\d:\d\d:\d\d +)?([✔✖⚠·•└→⚑‖] +)*")
 
 
 def escape_control(text: str) -> str:

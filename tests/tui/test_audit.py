@@ -43,6 +43,8 @@ async def test_a_node_without_libvirt_is_not_relied_on(
         await operator.until_sees("⚠ can lose any node, but VMs cannot start on charlie")
         await operator.press("8")
         await operator.until_sees("starts only after failing on charlie")
+        await operator.pilot.resize_terminal(80, 24)
+        await operator.until_sees("⚠ failover at risk")
         backend.world.start_libvirt("charlie")
         await operator.until_sees("✔ can lose any node")
 

@@ -159,3 +159,21 @@ async def test_why_tells_of_a_reboot_that_happens_while_it_is_open(journal):
         await operator.press("n", "w")
         await operator.until_sees("What happened", step_s=0)
         await operator.until_sees("web1 was rebooted", step_s=STRIDE_S)
+
+
+async def test_the_header_keeps_the_countdown_beside_a_filter_and_leads_to_it(journal):
+    async with small("stubborn", journal) as operator:
+        await operator.until_sees("REBOOT in")
+        await operator.press("slash", *"gitlab", "enter")
+        assert re.search(r"REBOOT of web1 in 0:\d\d", operator.lines()[0])
+        await operator.pilot.click(offset=operator.at("REBOOT of"))
+        await operator.until(lambda: operator.main.selection.vm == "web1", "there", step_s=0)
+
+
+async def test_the_audit_begins_with_a_line_for_each_node_the_worst_first(journal):
+    async with small("night", journal) as operator:
+        await operator.press("8")
+        await operator.until_sees("not survived by web1")
+        _, y = operator.at("if lost")
+        nodes = [line.split()[0] for line in operator.lines()[y + 1 : y + 5]]
+        assert nodes == ["bravo", "alpha", "charlie", "delta"]

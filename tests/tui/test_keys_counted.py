@@ -50,7 +50,7 @@ async def test_the_sickest_thing_and_its_reason_take_two_keys(
         assert hand.pressed <= 2
 
 
-async def test_any_vm_of_two_thousand_takes_its_name_and_two_keys(journal: Journal) -> None:
+async def test_any_vm_of_two_thousand_takes_its_name_and_one_key(journal: Journal) -> None:
     backend = SimulatedBackend(32, 2000, 1, 0, "calm")
     async with at_the_app(backend, journal) as operator:
         names = sorted(vm.id for vm in operator.main.cluster.vms)
@@ -58,10 +58,9 @@ async def test_any_vm_of_two_thousand_takes_its_name_and_two_keys(journal: Journ
             hand = Hand(operator)
             await hand.press("slash")
             await hand.type(name)
-            await hand.press("enter")
             assert operator.main.selection.vm == name
             assert operator.sees(name)
-            assert hand.pressed <= len(name) + 2
+            assert hand.pressed <= len(name) + 1
             await operator.press("escape")
 
 

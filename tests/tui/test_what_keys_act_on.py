@@ -74,3 +74,12 @@ async def test_enter_does_not_confirm_a_variant_that_was_just_left(backend, jour
         await operator.until(lambda: not operator.app.screen.query(".-active"), "released")
         await confirm(operator)
         await operator.until(lambda: confirmed == [1], "carried out")
+
+
+async def test_a_whole_name_selects_that_vm_and_not_a_longer_one(journal):
+    async with at_the_app(SimulatedBackend(4, 24, 1, 0, "calm"), journal) as operator:
+        for view in "12":
+            await operator.press(view, "slash", *"cache-")
+            assert operator.main.selection.vm == "cache-23"
+            await operator.press("backspace", "enter")
+            assert operator.main.selection.vm == "cache"

@@ -83,7 +83,7 @@ async def test_a_node_tells_whether_the_others_could_take_its_vms() -> None:
     async with SimulatedBackend(3, 12, speed=0, scenario="calm") as backend:
         roomy = backend.cluster
     assert any(
-        "its VMs fit on the other nodes" in line for line in await lines(roomy, None, "alpha")
+        "the others have enough memory" in line for line in await lines(roomy, None, "alpha")
     )
     full = tuple(replace(node, memory_used_bytes=node.memory_bytes) for node in roomy.nodes)
     told = await lines(replace(roomy, nodes=full), None, "alpha")

@@ -177,8 +177,8 @@ def _in_turn(plan: Plan) -> Iterator[str]:
 
 _QUEUED = (
     "They are put in a queue. For each VM, vmferry sets a constraint, and waits until the VM is "
-    "confirmed on its target. The constraint is then {}. VMs migrate in parallel if no failure "
-    "would restart them. The queue stops at the first failure."
+    "confirmed on its target. The constraint is then {}. Only VMs that would survive a failed "
+    "migration move in parallel. The queue stops at the first failure."
 )
 _PROTECT = "set on-fail=block on migrate_to and migrate_from of {0}; this does not restart it"
 

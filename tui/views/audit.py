@@ -18,7 +18,8 @@ class AuditView(TableView[LossTable]):
         self._audits = audits
 
     def draw(self, cluster: Cluster) -> None:
-        self.widget.show_audit(self._audits.audit, cluster.taken_at, self._audits.failure)
+        why = "only the present is audited" if cluster.history_position else self._audits.failure
+        self.widget.show_audit(self._audits.audit, cluster.taken_at, why)
 
     def highlighted(self) -> Selection:
         vm, node = self.widget.selected

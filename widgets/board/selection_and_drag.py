@@ -52,6 +52,8 @@ class BoardController:
         before = self._spot()
         self._model.filter(text)
         self._follow(before)
+        if (named := self._model.scene.find(text.strip())) is not None:
+            return self.go(named)  # web1, and not web10
         spot = self._spot()
         if spot is not None and spot[1] is None and self._model.text:
             return self.go((spot[0], ends(self._model.scene, spot[0])[0]))

@@ -118,8 +118,10 @@ class Listing(PaintedList):
 
     def change(self, order: Order) -> None:
         """Show other lines, or another order."""
-        self.order = order
+        typed, self.order = order.text != self.order.text, order
         self._arrange()
+        if typed and order.text.strip() in self._places:  # web1, and not web10
+            self.highlight(order.text.strip())
         self._post_highlighted()
         self._follow()
 

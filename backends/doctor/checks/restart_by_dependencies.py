@@ -66,7 +66,9 @@ def _judge_vm(vm: VM, predictions: Mapping[str, Prediction]) -> Finding:
         _CHECK,
         State.WARNING,
         f"a move to {any_of(bad)} means a stop and a start{beside}{because}",
-        "it depends on a resource that must itself stop or is missing: the guest is rebooted",
+        "it depends on a resource that must itself stop or is missing: the guest is rebooted. "
+        "To migrate it live, make that resource a clone that runs on both nodes, or remove the "
+        "dependency",
         vm=vm.id,
         effect=Effect.RESTARTS,
         paths=() if len(bad) + len(unable) == len(predictions) else _to(bad),
