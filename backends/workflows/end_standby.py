@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import aclosing
 
 from backends.analysis.batches import with_history_cleared
@@ -154,16 +154,22 @@ async def _ended(backend: Backend, node: str) -> None:
 
 
 async def plan_return_moves(
-    backend: Backend, node: str, journal: Journal, report: doctor.Report | None = None
+    backend: Backend,
+    node: str,
+    journal: Journal,
+    report: doctor.Report | None = None,
+    also: Iterable[str] = (),
 ) -> tuple[Move, ...]:
     """The live migrations that would bring the evacuated VMs back to this node.
 
     With the doctor's `report`, VMs whose migration is expected to fail are left out. Offer these
-    moves after `end_standby`, since a node in standby accepts no VMs.
+    moves after `end_standby`, since a node in standby accepts no VMs. `also`: other VMs that were
+    there before.
     """
     cluster = backend.cluster
     moves = []
-    known = (cluster.vm(evacuee.vm) for evacuee in last_evacuees(journal, cluster, node))
+    evacuated = (evacuee.vm for evacuee in last_evacuees(journal, cluster, node))
+    known = map(cluster.vm, dict.fromkeys((*evacuated, *also)))
     away = [vm.id for vm in known if vm is not None and vm.node not in (None, node)]
     for name, verdicts in (await backend.preview_separately(away, [node])).items():
         verdict = verdicts[node]

@@ -76,7 +76,7 @@ async def test_what_is_put_back_gets_no_verdicts_any_more(table: Table) -> None:
 
 async def test_a_node_is_emptied_and_taken_back(table: Table, backend: SimulatedBackend) -> None:
     evacuating = EvacuateAction(table.runner, doctor=table.doctor, queue=table.queue)
-    returning = EndStandbyAction(table.runner, doctor=table.doctor, queue=table.queue)
+    returning = EndStandbyAction(table.runner, doctor=table.doctor, queue=table.queue, seen={})
     node = Selection(node=elsewhere(backend, "web1"))
     cluster = backend.cluster
     assert evacuating.suits(cluster, node) and not returning.suits(cluster, node)

@@ -8,6 +8,7 @@ from app_scene import (
     colleague_moves,
     confirm,
     left_behind,
+    tell,
     until_arrived,
     vm_of,
     writes,
@@ -332,3 +333,19 @@ async def test_the_word_is_taken_wherever_the_focus_is_and_the_commands_are_thos
         await operator.until_sees("Evacuate and reboot guests")
         await operator.until_sees("crm_standby --node")
         assert not writes(operator)
+
+
+async def test_vms_can_move_back_after_the_standby_of_a_colleague(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        operator.step_s = STRIDE_S
+        tell(operator, "crm_standby", "--node", "charlie", "--update", "on")
+        await operator.until(
+            lambda: (
+                all("charlie" not in vm.nodes for vm in operator.main.cluster.vms)
+                and not backend.cluster.migrations
+            ),
+            "empty",
+        )
+        await operator.press("b")
+        await confirm(operator)
+        await operator.until_sees("can move back")

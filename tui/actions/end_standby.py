@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
 from backends.analysis.batches import with_history_cleared
@@ -37,6 +37,8 @@ from widgets.state_marks import WOULD_REBOOT, Tone
 from widgets.what_is_selected import Selection
 
 WORD = "REBOOT"
+_THEN_BACK = "Afterwards, press b again to move its VMs back."
+_NONE_KNOWN = "vmferry has not seen VMs leave it; afterwards, B evens out the load."
 
 
 def end_standby_dialog(
@@ -44,9 +46,10 @@ def end_standby_dialog(
     node: str,
     predicted: Sequence[Action],
     then: Callable[[tuple[str, ...]], None],
+    away: Sequence[str],
 ) -> Confirmation:
-    """The dialog for ending a standby. It shows what Pacemaker will do by itself; the other VMs are
-    offered afterwards."""
+    """The dialog for ending a standby. It shows what Pacemaker will do by itself; the VMs that are
+    `away` are offered afterwards."""
     known = cluster.node(node)
     ending = [ending_standby(known)] if known is not None else []
     stopped = stopped_guests(cluster, predicted)
@@ -55,10 +58,7 @@ def end_standby_dialog(
     title = "What Pacemaker will then do by itself"
     return Confirmation(
         lines=(
-            plain(
-                f"{node} can run VMs again. vmferry then offers to move back the VMs that were "
-                "there before."
-            ),
+            plain(f"{node} will be able to run VMs again. {_THEN_BACK if away else _NONE_KNOWN}"),
             *predicted_lines(cluster, predicted, title),
             *commands_lines(with_history_cleared(ending, cluster, predicted)),
         ),
@@ -114,7 +114,16 @@ BRING_BACK = ActionSpec(
 class EndStandbyAction:
     """Ends a standby; the next press moves the VMs back that were there before."""
 
-    def __init__(self, runner: ActionRunner, *, doctor: DoctorService, queue: QueueService) -> None:
+    def __init__(
+        self,
+        runner: ActionRunner,
+        *,
+        doctor: DoctorService,
+        queue: QueueService,
+        seen: Mapping[str, tuple[str, ...]],
+    ) -> None:
+        self._seen = seen
+        """The VMs that were on each node when its standby began."""
         self._runner = runner
         self._doctor = doctor
         self._queue = queue
@@ -146,7 +155,7 @@ class EndStandbyAction:
         if node is None or not node.standby:
             state = node.state if node is not None else NodeState.OFFLINE
             told = f"{name} is not in standby: it is {node_state_text(state)}"
-            return f"{told}. vmferry has not evacuated it, or its VMs are already back"
+            return f"{told}. There are no VMs to move back"
         if unmet := standby_unended(cluster, node):
             return str(unmet)
         migrating = [m.vm for m in cluster.migrations if name in (m.source, m.target)]
@@ -155,9 +164,10 @@ class EndStandbyAction:
         )
 
     def _away(self, name: str) -> tuple[str, ...]:
-        """The VMs that vmferry has moved away from a node, and that run elsewhere now."""
+        """The VMs that were on a node before its evacuation or standby, and that run elsewhere now."""
         cluster = self._runner.backend.cluster
-        known = (cluster.vm(e.vm) for e in last_evacuees(self._runner.journal, cluster, name))
+        evacuated = (each.vm for each in last_evacuees(self._runner.journal, cluster, name))
+        known = map(cluster.vm, dict.fromkeys((*evacuated, *self._seen.get(name, ()))))
         return tuple(vm.id for vm in known if vm is not None and vm.node not in (None, name))
 
     def _propose(self, name: str) -> None:
@@ -167,7 +177,11 @@ class EndStandbyAction:
             cluster = self._runner.backend.cluster
             predicted = await predict_end_of_standby(self._runner.backend, name)
             return end_standby_dialog(
-                cluster, name, predicted, lambda stopped: self._return(name, stopped)
+                cluster,
+                name,
+                predicted,
+                lambda stopped: self._return(name, stopped),
+                self._away(name),
             )
 
         self._runner.propose(f"End the standby of {name}", make)
@@ -197,7 +211,7 @@ class EndStandbyAction:
 
     async def _return_moves(self, node: str) -> Sequence[Move]:
         return await plan_return_moves(
-            self._runner.backend, node, self._runner.journal, self._doctor.report
+            self._runner.backend, node, self._runner.journal, self._doctor.report, self._away(node)
         )
 
     def _propose_return(self, node: str) -> None:
@@ -207,14 +221,7 @@ class EndStandbyAction:
                 self._returning.pop(node, None)
                 return Confirmation((plain(f"No VM can move back to {node} any more."),))
             cluster = self._runner.backend.cluster
-            before = [each.vm for each in last_evacuees(self._runner.journal, cluster, node)]
-            others = [
-                vm.id
-                for vm in map(cluster.vm, before)
-                if vm is not None
-                and vm.node not in (None, node)
-                and all(vm.id != move.vm for move in moves)
-            ]
+            others = [vm for vm in self._away(node) if all(vm != move.vm for move in moves)]
             return bring_back_dialog(cluster, node, moves, others, self._move_back)
 
         self._runner.propose(f"Move the VMs of {node} back", make)

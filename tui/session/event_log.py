@@ -69,6 +69,8 @@ class SessionEvents:
         self.newest: Cluster | None = None
         self.constraints_since: dict[str, float] = {}
         """When leftover constraints were set, by their ids, as far as it was seen."""
+        self.before_standby: dict[str, tuple[str, ...]] = {}
+        """The VMs that were seen on each node when its last standby began, whoever began it."""
         self.recorded: tuple[Event, ...] = ()
         """What happened before vmferry was started, as the cluster recorded it."""
         self.unread: tuple[Incident, ...] = ()
@@ -98,6 +100,10 @@ class SessionEvents:
         elif cluster.history_position is None:  # who steps through the past makes nothing happen
             self.note(self._not_reported_by_actions((*changes(before, cluster), *restarts)))
             self._date_constraints(before, cluster)
+            for node in cluster.nodes:
+                if node.standby and (was := before.node(node.name)) and not was.standby:
+                    there = tuple(vm.id for vm in before.vms if vm.node == node.name)
+                    self.before_standby[node.name] = there
 
     def note(self, events: Iterable[Event]) -> None:
         """Add events; bad ones are unread until they are looked at."""
