@@ -164,7 +164,7 @@ class EndStandbyAction:
         )
 
     def _away(self, name: str) -> tuple[str, ...]:
-        """The VMs that were on a node before its evacuation or standby, and that run elsewhere now."""
+        """The VMs that were on a node before it was emptied, and that run elsewhere now."""
         cluster = self._runner.backend.cluster
         evacuated = (each.vm for each in last_evacuees(self._runner.journal, cluster, name))
         known = map(cluster.vm, dict.fromkeys((*evacuated, *self._seen.get(name, ()))))
