@@ -157,7 +157,7 @@ update: $(STAMP)
 # Beside .venv: one environment for each Python that is installed here, also by pyenv. Some tests run
 # vmferry under each that is there, so these follow the locks as well.
 test test-fast: $(wildcard .venv-3.*/.installed)
-pythons: $(foreach version,3.11 3.12 3.13 3.14,$(if $(call python,$(version)),.venv-$(version)/.installed))
+pythons: $(foreach version,3.11 3.12 3.13 3.14 3.15,$(if $(call python,$(version)),.venv-$(version)/.installed))
 
 .venv-%/.installed: pyproject.toml $(LOCKS)
 	requirements/install .venv-$* $(call python,$*)

@@ -54,8 +54,7 @@ class Server:
     async def stop(self) -> None:
         """No more connections, and the end of those there are."""
         if self._acceptor is not None:
-            self._acceptor.close()
-            await self._acceptor.wait_closed()
+            self._acceptor.close()  # since Python 3.12, `wait_closed()` waits for the clients, too
             self._acceptor = None
         await self.drop()
         for pid in tuple(self.pids):

@@ -49,6 +49,12 @@ async def test_a_name_that_does_not_resolve_is_said(connect: Connect, site: Site
     assert failure.value.fix
 
 
+async def test_a_python_without_files_in_memory_connects(serve, connect, monkeypatch) -> None:
+    monkeypatch.delattr("os.memfd_create", raising=False)
+    await serve("alpha")
+    assert (await connect("alpha").first_reachable()).name == "alpha"
+
+
 async def test_a_refused_connection_is_said(connect: Connect, site: Site) -> None:
     refused(site, "alpha")
     with pytest.raises(Unreachable, match=r"port \d+ of 127.0.0.1 refuses connections"):

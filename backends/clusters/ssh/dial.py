@@ -18,6 +18,7 @@ from backends.clusters.ssh.given_login_and_address import Login
 from backends.clusters.ssh.identities import Identities, Keys, collect
 from backends.clusters.ssh.known_hosts import Trusted, trusted
 from backends.clusters.ssh.proxy_command import ProxyCommand
+from backends.clusters.ssh.unnamed_file import unnamed_file
 from backends.model.errors import BadConfiguration, Unreachable
 
 __all__ = ["Route", "close_connection", "dial", "route"]
@@ -121,11 +122,11 @@ async def close_connection(connection: asyncssh.SSHClientConnection, within_s: f
 
 @contextmanager
 def _as_file(text: str) -> Iterator[str]:
-    """Yield the path of a file in memory that has this text.
+    """Yield the path of a file that has this text.
 
     asyncssh accepts settings that name unknown algorithms only from a file.
     """
-    with os.fdopen(os.memfd_create("ssh_config"), "w") as file:
+    with os.fdopen(unnamed_file("ssh_config"), "w") as file:
         file.write(text)
         file.flush()
         yield f"/proc/self/fd/{file.fileno()}"

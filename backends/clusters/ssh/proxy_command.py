@@ -9,6 +9,8 @@ import socket
 from asyncio.subprocess import Process
 from contextlib import suppress
 
+from backends.clusters.ssh.unnamed_file import unnamed_file
+
 _ENDS_WITHIN_S = 1.0
 _KEPT_BYTES = 1000
 
@@ -27,8 +29,8 @@ class ProxyCommand:
     @classmethod
     async def start(cls, command: str) -> tuple[ProxyCommand, socket.socket]:
         """Start the program. The returned socket is its stdin and stdout. Raises `OSError`."""
+        said = unnamed_file("ProxyCommand")
         ours, its = socket.socketpair()
-        said = os.memfd_create("ProxyCommand")
         try:
             process = await asyncio.create_subprocess_exec(
                 os.environ.get("SHELL") or "/bin/sh",
