@@ -1,10 +1,11 @@
 """Fixtures that all tests share."""
 
+import gc
 import signal
 
 from hypothesis import HealthCheck, settings
 
-from tui.cli.garbage_collector import begin_loading, end_loading
+from tui.cli.garbage_collector import THRESHOLD
 
 # Properties are never judged by the clock: this machine may be busy. They are seeded.
 settings.register_profile(
@@ -12,16 +13,10 @@ settings.register_profile(
 )
 settings.load_profile("unhurried")
 
+# With Python's default the garbage collector takes a fifth of the CPU time of the tests.
+gc.set_threshold(THRESHOLD)
+
 pytest_plugins = ["both_ends", "lab.fixture", "engine.tally"]
-
-
-def pytest_collection() -> None:
-    """With Python's defaults the garbage collector takes a fifth of the CPU time of the tests."""
-    begin_loading()
-
-
-def pytest_collection_finish() -> None:
-    end_loading()
 
 
 def pytest_configure() -> None:
