@@ -12,17 +12,28 @@ from backends.model.joined_names import all_of
 from backends.model.node_loss import Audit, Fate, LossReport, VMFate
 from backends.model.quantities import bytes_text
 
-_STEP_BYTES = 16 * 2**20
+
+def most_needed(cluster: Cluster, audit: Audit) -> Counter[str]:
+    """By node, the bytes that the worst of the losses would bring there."""
+    most: Counter[str] = Counter()
+    for report in audit.reports:
+        coming: Counter[str] = Counter()
+        for each in report.vms:
+            if each.target is not None and (vm := cluster.vm(each.vm)) is not None:
+                coming[each.target] += vm.memory_bytes or 0
+        most |= coming
+    return most
 
 
-def memory_state(cluster: Cluster) -> object:
-    """Equal as long as `with_memory` would say about the same."""
-    free = (free_memory_bytes(node) for node in cluster.nodes)
+def memory_state(cluster: Cluster, needed: Counter[str]) -> object:
+    """Equal as long as `with_memory` would say the same. Free memory beyond what is `needed` makes
+    no difference."""
+    free = ((node.name, free_memory_bytes(node)) for node in cluster.nodes)
     return (
-        [each and each // _STEP_BYTES for each in free],
+        [size and min(size, needed[name]) for name, size in free],
         [node.free_huge_pages_bytes for node in cluster.nodes],
         [(vm.memory_bytes, vm.on_huge_pages) for vm in cluster.vms],
-        [(each.vm, each.target) for each in cluster.migrations],
+        [(each.vm, each.target, each.percent) for each in cluster.migrations],
     )
 
 
@@ -36,7 +47,7 @@ def with_memory(cluster: Cluster, audit: Audit) -> Audit:
     if not unknown:
         return audit if reports == audit.reports else replace(audit, reports=reports)
     doubt = f"whether the VMs would fit into the memory of {all_of(sorted(unknown))}"
-    return Audit(reports, (*audit.doubts, doubt), is_memory_known=False)
+    return replace(audit, reports=reports, doubts=(*audit.doubts, doubt), is_memory_known=False)
 
 
 def _fates(cluster: Cluster, report: LossReport, unknown: set[str]) -> Iterator[VMFate]:

@@ -135,6 +135,8 @@ class Audit:
     reports: tuple[LossReport, ...]
     doubts: tuple[str, ...] = ()
     is_memory_known: bool = True
+    may_expire: bool = False
+    """Whether it can change while the CIB does not: by a rule with dates, or a quorum device."""
 
     @property
     def is_survived(self) -> bool:

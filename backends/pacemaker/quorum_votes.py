@@ -24,6 +24,10 @@ class Votes:
     needed: int
     by_id: Mapping[str, int]
 
+    @property
+    def has_device(self) -> bool:
+        return "0" in self.by_id
+
     def suffice_without(self, lost: Collection[str]) -> bool:
         """Whether the others keep quorum if the nodes with these ids fail at the same moment."""
         left = {each: votes for each, votes in self.by_id.items() if each not in lost}

@@ -1,7 +1,9 @@
 """Asks the cluster's own scheduler what it would do if nodes failed.
 
-A node receives the CIB once, and runs `crm_simulate --node-fail` for each loss. The scheduler then
-plans to fence the lost nodes, and to start their resources elsewhere.
+A node receives the CIB once. For each loss it sets `in_ccm` of the lost nodes to false, and runs
+`crm_simulate`. The scheduler then plans to fence them, and to start their resources elsewhere.
+`--node-fail` and `--quorum` do the same, but double the time of each run (2.1.5), and the XML of
+3.0.0 then has no actions.
 
 Planned moves are simulated first, in two runs as in `simulate_moves`: with their constraints, and
 without them. The nodes then fail in the state that the second run has saved.
@@ -10,6 +12,8 @@ without them. The nodes then fail in the state that the second run has saved.
 from __future__ import annotations
 
 from collections.abc import Sequence
+
+from lxml import etree
 
 from backends.model.errors import BadAnswer
 from backends.model.node_loss import NO_LOSS, Loss, PlannedMoves
@@ -25,6 +29,9 @@ from backends.pacemaker.simulate_moves import (
     parse_runs,
 )
 
+_NAME = "vmferry-node"
+"""An attribute of each `node_state` with its name in hexadecimal, which means nothing to sed."""
+
 _SCRIPT = (
     SIMULATE_SEVERAL
     + r"""
@@ -34,38 +41,42 @@ if [ -n "$1" ]; then
   grep -v -F "$1" "$dir/moved" | simulate -S -O "$dir/cib"
 fi
 shift
-set -f
-IFS='
-'
-for options; do
+for edit; do
   begun=$((begun + 1))
-  simulate -R $options <"$dir/cib" >"$dir/$begun" &
+  LC_ALL=C sed -e "$edit" "$dir/cib" | simulate -R >"$dir/$begun" &
   [ $((begun % at_once)) != 0 ] || wait
 done
 """
     + PRINT_ALL
 )
 """For a POSIX shell. The first argument identifies the constraints of planned moves, or is empty.
-Each other one has the options of one simulation, one on each line."""
+Each other one is a script for sed that writes one loss into the CIB."""
 
 
 def prepare(cib: bytes, planned: PlannedMoves | None = None) -> bytes:
     """The CIB in a form that every release can read back. Raises `BadAnswer`."""
+    root = xml.parse(commands_request(cib, planned.commands if planned else ())[1], "cibadmin")
+    root.set("have-quorum", root.get("have-quorum", "0"))
+    for state in root.iterfind("status/node_state"):
+        state.set(_NAME, state.get("uname", "").encode().hex())
+        state.text = "\n"  # no line has two of them
     if planned is None:
-        return commands_request(cib, ())[1]
-    head, tail = at_constraints(xml.parse(commands_request(cib, planned.commands)[1], "cibadmin"))
+        return etree.tostring(root)
+    head, tail = at_constraints(root)
     return head + move_constraints(planned.places.items()) + tail
 
 
 def argv(losses: Sequence[Loss], *, planned: bool = False) -> tuple[str, ...]:
     """The command, which reads the prepared CIB from stdin."""
     moves = f'id="{MOVE_ID}' if planned else ""
-    return ("sh", "-c", _SCRIPT, "vmferry", moves, *map(_options, losses))
+    return ("sh", "-c", _SCRIPT, "vmferry", moves, *map(_edit, losses))
 
 
-def _options(loss: Loss) -> str:
-    failing = (f"--node-fail={node}" for node in loss.nodes)
-    return "\n".join((f"--quorum={int(loss.quorum)}", *failing))
+def _edit(loss: Loss) -> str:
+    quorum = f'/^<cib /s/ have-quorum="[^"]*"/ have-quorum="{int(loss.quorum)}"/'
+    names = (node.encode().hex() for node in loss.nodes)
+    failing = (f'/ {_NAME}="{name}"/s/ in_ccm="[^"]*"/ in_ccm="false"/' for name in names)
+    return ";".join((quorum, *failing))
 
 
 def parse(

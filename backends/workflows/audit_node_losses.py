@@ -72,7 +72,8 @@ async def ask_scheduler(
                 configured = await run_in_thread(read_configured, cib, backend.agents, first)
             report = configured.explained(cluster, report, responses[loss])
         reports.append(report)
-    return cluster, Audit(tuple(reports), tuple(doubts))
+    may_expire = votes.has_device or bool(doubts) or _has_dates(cluster, cib)
+    return cluster, Audit(tuple(reports), tuple(doubts), may_expire=may_expire)
 
 
 async def with_authors(backend: Backend, found: Audit) -> Audit:
@@ -124,6 +125,12 @@ def _losses(cluster: Cluster, votes: Votes, at_most: int) -> list[Loss]:
         for nodes in combinations(names, count)
         if len(nodes) < len(names)
     ]
+
+
+def _has_dates(cluster: Cluster, cib: bytes) -> bool:
+    """Whether a constraint has an end, or another rule depends on the time."""
+    ending = any(each.expires for vm in cluster.vms for each in vm.constraints)
+    return ending or b"<date_expression" in cib
 
 
 def _concern_others(cluster: Cluster, responses: Mapping[Loss, Sequence[Action]]) -> bool:

@@ -23,14 +23,15 @@ from backends.analysis.node_loss_text import summary
 from backends.backend import CommandResult
 from backends.clusters.live.simulations_and_probes import Queries
 from backends.model.cluster import HypervisorState, LibvirtStatus
-from backends.model.findings import Facts, Probe
+from backends.model.findings import Facts, Probe, ProbeResult
+from backends.pacemaker.quorum_votes import QUORUM
 from backends.workflows.audit_node_losses import audit
 from bench import drawing
 from bench.scheduler import SINGLE, PaperBackend
 from bench.telling import Row
 from pacemaker.large_clusters import at_rest, nodes
 from terminal import Terminal
-from tui.session.node_losses import RECHECK_S, AuditService
+from tui.session.node_losses import AuditService
 
 NODES, VMS = 16, 300
 SIZE = f"{VMS} VMs on {NODES} nodes"
@@ -89,7 +90,8 @@ class ManyNodes(PaperBackend):
         return self._cib
 
     async def collect(self, node: str, probes: Sequence[Probe]) -> Facts:
-        return Facts(node)
+        votes = "".join(f" {number} 1 {name}\n" for number, name in enumerate(nodes(NODES), 1))
+        return Facts(node, {QUORUM.name: ProbeResult(stdout=f"Quorum: {NODES // 2 + 1}\n{votes}")})
 
     @property
     def _questions(self) -> Queries:
@@ -128,8 +130,7 @@ async def _all_losses(cib: bytes) -> list[Row]:
 
 
 async def _at_rest(cib: bytes, rest_s: float) -> list[Row]:
-    """What the board does for the mark with a state each second, and the share of the audit that it
-    repeats after `RECHECK_S`."""
+    """What the board does for the mark with a state each second."""
     tasks: list[asyncio.Task[None]] = []
     answered = asyncio.Event()
     ui = SimpleNamespace(
@@ -137,11 +138,9 @@ async def _at_rest(cib: bytes, rest_s: float) -> list[Row]:
         redraw=answered.set,
     )
     async with ManyNodes(cib) as backend:
-        service, began = AuditService(SimpleNamespace(backend=backend, ui=ui)), time.process_time()
+        service = AuditService(SimpleNamespace(backend=backend, ui=ui))
         service.begin()
         await answered.wait()
-        here = (time.process_time() - began) / RECHECK_S
-        there = max(backend.used_s.values()) / RECHECK_S
         backend.used_s.clear()
         began = time.process_time()
         for second in range(round(rest_s)):
@@ -149,8 +148,8 @@ async def _at_rest(cib: bytes, rest_s: float) -> list[Row]:
             service.follow()
             assert summary(service.audit, 0) == "can lose any node"
             await asyncio.sleep(1)
-        here += (time.process_time() - began) / rest_s
-        there += max(backend.used_s.values(), default=0) / rest_s
+        here = (time.process_time() - began) / rest_s
+        there = max(backend.used_s.values(), default=0) / rest_s
     return [
         Row(f"the mark at rest, here, {SIZE}", 100 * here, "% of a core", wanted="1 %"),
         Row("the mark at rest, on the busiest node", 100 * there, "% of a core", wanted="0.5 %"),

@@ -9,6 +9,7 @@ from typing import Literal
 import msgspec
 
 from backends.clusters.simulated import SimulatedBackend
+from backends.model import build_commands
 from backends.model.errors import Unreachable
 from backends.workflows.audit_node_losses import audit
 from cli.conftest import Vmferry
@@ -162,3 +163,11 @@ async def test_the_audit_waits_for_the_memory_that_is_being_measured() -> None:
         backend._states.publish(replace(backend.cluster, nodes=early))
         found, _ = await asyncio.gather(audit(backend), backend.refresh())
     assert found.is_memory_known
+
+
+async def test_a_ban_with_an_end_lets_an_audit_expire() -> None:
+    async with healthy() as backend:
+        assert not (await audit(backend)).may_expire
+        backend.world.execute(build_commands.ban("web2", "alpha", "PT2H").argv)
+        await backend.refresh()
+        assert (await audit(backend)).may_expire

@@ -19,13 +19,14 @@ from waiting import until
 async def test_a_move_breaks_it_and_the_move_back_mends_it(
     settled_lab: Lab, connect: Connect, journal: Journal
 ) -> None:
-    """web2 takes the only room on charlie that db1 could have."""
+    """web2 takes the only room on charlie that db1 could have, and has the priority to keep it."""
     lab = settled_lab
     for node, room in {"alpha": 1, "bravo": 3, "charlie": 2}.items():
         lab.run("alpha", "crm_attribute", "-N", node, "--utilization", "-n", "memory", "-v", room)
     for vm, size in {"web2": 1, "db1": 2}.items():
         lab.run("alpha", "crm_resource", "-r", vm, "--utilization", "-p", "memory", "-v", size)
     lab.run("alpha", "crm_attribute", "-n", "placement-strategy", "-v", "utilization")
+    lab.run("alpha", "crm_resource", "-r", "web2", "--meta", "-p", "priority", "-v", "10")
     said = []
     async with connect() as backend:
         await until(lambda: is_measured(backend.cluster), "libvirt on every node")

@@ -115,7 +115,7 @@ def test_the_scheduler_answers_for_each_loss_by_itself() -> None:
 
 @pytest.mark.usefixtures("tools")
 def test_a_scheduler_that_refuses_is_an_error() -> None:
-    newer = CIB.replace(b'crm_feature_set="3.16.1"', b'crm_feature_set="99.0.0"')
+    newer = CIB.replace(b'validate-with="pacemaker-', b'validate-with="pacemaker-99')
     with pytest.raises(CommandFailed):
         asked(newer, Loss(("alpha",)))
 

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from importlib import import_module
 
-from backends.analysis.memory_in_audit import memory_state, with_memory
+from backends.analysis.memory_in_audit import memory_state, most_needed, with_memory
 from backends.analysis.prediction_cache_key import deciding_for_losses
 from backends.model.cib_version import CibVersion
 from backends.model.cluster import Cluster
@@ -22,10 +23,8 @@ GROUP = "audit"
 AUTHORS = "authors of bans"
 LOOK_EVERY_S = 1.0
 """A change of the CIB that the board does not show, such as a utilization, brings no new state."""
-RECHECK_S = 900.0
-"""Rules may depend on the time. This is Pacemaker's default for `cluster-recheck-interval`."""
 RETRY_S = 15.0
-"""After an audit that failed, and while a constraint has an end."""
+"""After an audit that failed, or that may expire."""
 
 
 @dataclass(slots=True)
@@ -67,6 +66,7 @@ class AuditService:
         self._answer: Audit | VmferryError | None = None
         """Without memory."""
         self._with_memory: tuple[object, Audit] | None = None
+        self._needed: Counter[str] = Counter()
 
     @property
     def audit(self) -> Audit | None:
@@ -75,8 +75,9 @@ class AuditService:
         cluster = self._runner.backend.cluster
         if not isinstance(self._answer, Audit) or not self._can_ask() or self._is_outdated():
             return None
-        memory = memory_state(cluster)
-        if self._with_memory is None or self._with_memory[0] != memory:
+        if self._with_memory is None or self._with_memory[0] != memory_state(cluster, self._needed):
+            self._needed = most_needed(cluster, self._answer)
+            memory = memory_state(cluster, self._needed)
             self._with_memory = memory, with_memory(cluster, self._answer)
         return self._with_memory[1]
 
@@ -149,9 +150,8 @@ class AuditService:
             _, answer = await ask_scheduler(backend, cluster)
         except VmferryError as error:
             answer = error
-        ending = any(c.expires for vm in cluster.vms for c in vm.constraints + vm.group_constraints)
-        soon = ending or isinstance(answer, VmferryError)
-        self._expires_at = self._monotonic() + (RETRY_S if soon else RECHECK_S)
+        expires = isinstance(answer, VmferryError) or answer.may_expire
+        self._expires_at = self._monotonic() + RETRY_S if expires else float("inf")
         self._answered, self._version = asked, cluster.version
         self._take(answer)
         if isinstance(answer, Audit) and not answer.is_survived:
