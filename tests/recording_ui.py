@@ -21,6 +21,7 @@ from tui.session.doctor import DoctorService
 from tui.session.event_log import SessionEvents
 from tui.session.health import HealthMonitor
 from tui.session.migration_warnings import MigrationWarnings
+from tui.session.node_losses import AuditService
 from tui.session.queue import QueueService
 from tui.ui import Severity
 from waiting import until
@@ -117,9 +118,11 @@ class Table:
             copies=MigrationWarnings(self.runner),
             session_events=session_events,
         )
+        self.audits = AuditService(self.runner)
         self.moving = MoveAction(
             self.runner,
             board=self.board,
+            audits=self.audits,
             doctor=self.doctor,
             queue=self.queue,
             health_monitor=health_monitor,

@@ -75,7 +75,9 @@ async def test_what_is_put_back_gets_no_verdicts_any_more(table: Table) -> None:
 
 
 async def test_a_node_is_emptied_and_taken_back(table: Table, backend: SimulatedBackend) -> None:
-    evacuating = EvacuateAction(table.runner, doctor=table.doctor, queue=table.queue)
+    evacuating = EvacuateAction(
+        table.runner, audits=table.audits, doctor=table.doctor, queue=table.queue
+    )
     returning = EndStandbyAction(table.runner, doctor=table.doctor, queue=table.queue, seen={})
     node = Selection(node=elsewhere(backend, "web1"))
     cluster = backend.cluster
@@ -189,7 +191,9 @@ async def test_without_anything_highlighted_each_says_what_to_select(
     ):
         assert act.objection(Selection()) == "Select a VM first."
         act.begin(Selection())
-    evacuating = EvacuateAction(table.runner, doctor=table.doctor, queue=table.queue)
+    evacuating = EvacuateAction(
+        table.runner, audits=table.audits, doctor=table.doctor, queue=table.queue
+    )
     assert evacuating.objection(Selection()) == "Select a node first."
     evacuating.begin(Selection())
     assert table.ui.said == [*["Select a VM first."] * 4, "Select a node first."]
@@ -202,7 +206,9 @@ async def test_the_nodes_are_evened_by_moves_that_restart_nothing(
     table: Table, backend: SimulatedBackend
 ) -> None:
     before = boots(backend)
-    balancing = BalanceAction(table.runner, doctor=table.doctor, queue=table.queue)
+    balancing = BalanceAction(
+        table.runner, audits=table.audits, doctor=table.doctor, queue=table.queue
+    )
     assert balancing.objection(Selection()) is None
     balancing.begin(Selection())
     proposed = text(await table.confirm())

@@ -83,3 +83,14 @@ async def test_a_whole_name_selects_that_vm_and_not_a_longer_one(journal):
             assert operator.main.selection.vm == "cache-23"
             await operator.press("backspace", "enter")
             assert operator.main.selection.vm == "cache"
+
+
+async def test_the_arrow_keys_choose_from_a_list_in_a_dialog(backend, journal):
+    async def make(variant):
+        return Confirmation((plain(f"variant {variant}"),), option="other", lists_variants=True)
+
+    async with at_the_app(backend, journal) as operator:
+        operator.controller.runner.propose("Undo", make)
+        await operator.until_sees("o other")
+        await operator.press("down")
+        await operator.until_sees("variant 1")

@@ -74,7 +74,11 @@ class UndoAction:
         further = "an earlier one" if len(past) > 1 else None
         dialog = await self._dialog(past[number])
         return replace(
-            dialog, lines=(*lines, plain(""), *dialog.lines), option=further, variants=len(past)
+            dialog,
+            lines=(*lines, plain(""), *dialog.lines),
+            option=further,
+            variants=len(past),
+            lists_variants=True,
         )
 
     async def _dialog(self, past: PastAction) -> Confirmation:

@@ -254,6 +254,14 @@ class ConfirmDialog(Modal[Then]):
             self._variant = (self._variant + 1) % proposal.variants
             self._make_another()
 
+    def action_scroll(self, lines: int) -> None:
+        proposal = self._proposal
+        if proposal and proposal.lists_variants and 0 <= self._variant + lines < proposal.variants:
+            self._variant += lines
+            self._make_another()
+        else:
+            super().action_scroll(lines)
+
     def action_switch(self, key: str) -> None:
         for switch in self._switches():
             if switch.key == key:

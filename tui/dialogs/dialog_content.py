@@ -114,6 +114,8 @@ class Confirmation:
     """The label of the button that switches to the next variant; `None`: no such button."""
     variants: int = 2
     """How many variants that button cycles through."""
+    lists_variants: bool = False
+    """Whether its lines list the variants. Then the arrow keys choose one."""
     switches: tuple[Switch, ...] = ()
     """Options that can be combined with each other and with each variant."""
     bad: bool = False

@@ -64,7 +64,8 @@ class Modal(ModalScreen[T]):
             self.query_one("#dialog").border_subtitle = "  ·  ".join(told)
 
     def action_page(self, pages: int) -> None:
-        self.action_scroll(pages * max(1, self.query_one(VerticalScroll).size.height - 1))
+        body = self.query_one(VerticalScroll)
+        body.scroll_relative(y=pages * max(1, body.size.height - 1), animate=False, immediate=True)
 
     def action_scroll(self, lines: int) -> None:
         body = self.query_one(VerticalScroll)
