@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import re
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 
 from backends.analysis.evacuation import on_node
 from backends.backend import Backend
 from backends.model.cluster import LOST, Cluster, HypervisorState
-from backends.model.errors import Refused, WorkflowFailed
+from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.findings import Probe, ProbeResult
 from backends.model.quantities import span_text
 from backends.workflows.problems_before_reboot import let_pass
@@ -89,6 +89,8 @@ async def wait_until_joined(backend: Backend, node: str, report: ProgressCallbac
     `WorkflowFailed`."""
     began = backend.cluster.taken_at
     report(Progress("", Stage.PROVING, f"waiting until {node} has joined the cluster"))
+    with suppress(VmferryError):
+        await backend.refresh()  # the last state may be from before the reboot
     async with aclosing(ticking(backend)) as states:
         async for cluster in states:
             missing = _missing(cluster, node)

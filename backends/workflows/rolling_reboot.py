@@ -177,6 +177,7 @@ async def _unmark(backend: Backend, entry: JournalEntry, command: Command) -> No
     known = fingerprint(backend.cluster)
     entry.write(Note(time.time(), Stage.CLEARING, "the cluster as it is now", fingerprint=known))
     await send(backend, entry, Stage.CLEARING, command)
+    await backend.refresh()
 
 
 class _Run:

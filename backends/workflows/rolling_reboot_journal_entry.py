@@ -57,6 +57,9 @@ def standing(cluster: Cluster, entry: JournalEntry) -> str:
     waiting = [node for node in reboot.nodes if node not in (*done, *begun)]
     parts = [f"done: {', '.join(done) or 'no node'}"]
     for name in begun:
+        if cluster.stale_pacemaker() is not None:
+            parts.append(f"the state of {name} is not known")
+            continue
         known = cluster.node(name)
         parts.append(f"{name} is {node_state_text(known.state) if known is not None else 'gone'}")
         here = [vm.id for vm in on_node(cluster, name)]

@@ -69,6 +69,7 @@ def test_three_nodes_are_rebooted_by_the_commands_of_the_plan(
     plan = plan_of(done)
     assert order == [each["node"] for each in plan["nodes"]] and order[-1] == last
     assert done.sent == [each["command"] for each in plan["commands"]]
+    assert not any(each["due"] for each in done.documents[-1]["nodes"])
 
 
 def test_a_round_that_is_killed_at_every_kind_of_step_comes_to_its_end(
@@ -162,6 +163,7 @@ def test_a_copy_that_fails_stops_the_round_and_its_guest_keeps_running(
         assert "would now stop web1" in vmferry.run(*BEGIN, "--end", code=REFUSED).said
         vmferry.run("abort", "web1", "--yes")
         vmferry.run(*CONTINUE)
+    assert plan_of(vmferry.run(*BEGIN, "--dry-run"))["eta_s"], "migrations have been measured"
 
 
 def test_no_second_node_goes_into_standby_after_a_colleagues(
@@ -191,7 +193,7 @@ def test_a_round_is_continued_after_the_line_was_lost(
 
     with nothing_left(vmferry, aftermath, "charlie"):
         stopped = vmferry.run(*BEGIN, "charlie", at="before crm_standby", then=cut, code=FAILED)
-        assert "--continue" in stopped.said
+        assert "--continue" in stopped.said and "state of charlie is not known" in stopped.said
         for node in lab.nodes:
             lab.restore_ssh(node)
         vmferry.run(*CONTINUE)
