@@ -31,16 +31,16 @@ def plan_resource_change(cluster: Cluster, kind: ChangeKind, resource: Resource)
             own = [each.id for each in inside if each.own_target_role is not None]
         case ChangeKind.MAINTENANCE | ChangeKind.END_MAINTENANCE:
             planned, attribute = _maintenance(kind, resource), build_commands.MAINTENANCE
-            own = [each.id for each in inside if each.own_maintenance and each.maintenance]
+            own = [each.id for each in inside if each.own_maintenance is not None]
         case ChangeKind.UNMANAGE | ChangeKind.MANAGE:
             planned, attribute = _management(kind, resource), _MANAGED
-            own = [each.id for each in inside if is_false(each.own_managed)]
+            own = [each.id for each in inside if each.own_managed is not None]
         case _:
             return f"{resource.id} runs no VM"
     if own and isinstance(planned, Change):
         return (
             f"{attribute} is also set on {all_of(own)} within {resource.id}, and crm_resource "
-            "could overwrite that: change it there"
+            "would overwrite that: remove it there first"
         )
     return planned
 

@@ -156,11 +156,14 @@ async def rescue(
     journal: Journal,
     report: ProgressCallback,
     confirmed: Collection[str] = (),
+    *,
+    keep: bool = False,
 ) -> None:
     """Abort, guard or recover one VM. It ends on its source or its target, without a restart.
 
-    `confirmed`: the other VMs whose guests may be stopped by that. Raises `Refused` before anything
-    was sent; `WorkflowFailed`, with the state of the VM, afterwards.
+    `confirmed`: the other VMs whose guests may be stopped by that. `keep`: a guard leaves the
+    constraints of the VM. Raises `Refused` before anything was sent; `WorkflowFailed`, with the
+    state of the VM, afterwards.
     """
     require_writer(backend)
     vm = require_vm(await backend.wait_for_answer(), vm_id)
@@ -197,6 +200,7 @@ async def rescue(
             reboot=False,
             at=time.time(),
             confirmed=predicted.others,
+            keep=keep,
             calls=calls(vm),
             maintenance=vm.own_maintenance,
         ),

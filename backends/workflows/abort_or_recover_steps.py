@@ -164,7 +164,8 @@ async def _carry_out(
             )
     try:
         await require_maintenance(backend, vm_id)
-        if not _wanted_elsewhere(require_vm(backend.cluster, vm_id), intent.target):
+        keeps = intent.kind == RescueMode.GUARD and intent.keep
+        if not keeps and not _wanted_elsewhere(require_vm(backend.cluster, vm_id), intent.target):
             await clear_constraints(backend, entry, report)
         await locate_guest(
             backend,

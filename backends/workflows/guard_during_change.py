@@ -33,6 +33,8 @@ class MigrationGuard:
 
     async def _guard(self, vm: str) -> None:
         try:
-            await rescue(self._backend, vm, RescueMode.GUARD, self._journal, self._report)
+            await rescue(
+                self._backend, vm, RescueMode.GUARD, self._journal, self._report, keep=True
+            )
         except Refused as error:
             self._report(Progress(vm, Stage.FOLLOWING, f"{vm} cannot be guarded: {error.what}"))

@@ -7,7 +7,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from backends.analysis.change_texts import STOPPING
-from backends.analysis.guests_stopped_by_actions import INTERRUPTING, stopped_guests
+from backends.analysis.guests_stopped_by_actions import (
+    INTERRUPTING,
+    stopped_guests,
+    why_migration_fails,
+)
 from backends.analysis.migration_risks import warnings
 from backends.analysis.nodes_that_cannot_run_vms import why_no_libvirt
 from backends.analysis.resource_members import with_members
@@ -59,7 +63,12 @@ async def predict_change(backend: Backend, change: Change) -> PredictedChange:
         or (_why_fenced(cluster, stopped) if change.kind in STOPPING else None)
     )
     risks = tuple(warnings(cluster, migrating, targets)) if migrating else ()
-    return PredictedChange(actions, stopped, objection, risks)
+    failing = (
+        f"the migration of {action.resource} is expected to fail: {why}"
+        for action in actions
+        if (why := why_migration_fails(cluster, action)) is not None
+    )
+    return PredictedChange(actions, stopped, objection, (*failing, *risks))
 
 
 def _why_no_effect(cluster: Cluster, change: Change, actions: Sequence[Action]) -> str | None:

@@ -87,6 +87,19 @@ async def test_the_migration_is_guarded_if_its_target_goes_into_standby(journal:
             target = backend.cluster.migration("web1").target
             backend.world.execute(build_commands.standby(target, on=True).argv)
             await until(lambda: found(backend, "web1").maintenance, "it is guarded")
+            await banning
         finally:
             await cancel(banning)
-        assert "guard" in unfinished(journal)
+        assert found(backend, "web1").constraints, "the guard leaves the ban"
+        assert found(backend, "web1").node not in ("alpha", target)
+        assert (backend.world.guest("web1").boots, unfinished(journal)) == (1, [])
+
+
+async def test_the_plan_says_why_a_migration_would_stop_the_guest() -> None:
+    async with calm() as backend:
+        backend.world.stop_libvirt("bravo")
+        await backend.refresh()
+        predicted = await predict_change(
+            backend, planned(backend, ChangeKind.PREFER, "web1", node="bravo")
+        )
+        assert predicted.stopped == ("web1",) and "libvirt" in predicted.risks[0]
