@@ -183,6 +183,9 @@ def _of_migration(before: Migration | None, after: Migration | None, vm: VM) -> 
         elif before.target is not None and _has_arrived(vm, before.target):
             text = f"{vm.id} reached {before.target}, but Pacemaker could not finish the migration"
             yield "migration-failed", Severity.BAD, text, vm.id, before.target
+        elif before.target in vm.nodes and vm.state is VMState.STOPPING:  # it may have arrived
+            text = f"the migration of {vm.id} to {before.target} has failed"
+            yield "migration-failed", Severity.BAD, text, vm.id, before.target
         else:
             text = f"the migration of {vm.id} ended without reaching {before.target or 'a target'}"
             yield "migration-failed", Severity.BAD, text, vm.id, before.target

@@ -74,8 +74,8 @@ class Problem:
     own text."""
 
     @property
-    def order(self) -> tuple[int, int, str]:
-        return self.grade.rank, self.kind.rank, self.vm or self.node or ""
+    def order(self) -> tuple[int, int, bool, str]:
+        return self.grade.rank, self.kind.rank, self.vm is not None, self.vm or self.node or ""
 
 
 @dataclass(frozen=True, slots=True)

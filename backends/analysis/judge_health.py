@@ -65,6 +65,7 @@ class HealthAssessor:
     def __init__(self) -> None:
         self._vms: dict[str, tuple[_Judged, _Problems]] = {}
         self._report: tuple[Report | None, _Problems] = (None, ())
+        self._faulty: frozenset[str] = frozenset()
         self._found: list[_Problems] = []
         self._health = Health()
 
@@ -93,8 +94,10 @@ class HealthAssessor:
         yield tuple(_of_other_failures(failures))
         yield tuple(_of_bans(cluster))
         yield tuple(_of_copies(cluster, known.forecasts))
-        if known.report is not self._report[0]:
-            self._report = (known.report, tuple(_of_report(known.report)))
+        faulty = frozenset(name for name, fault in faults.items() if fault)
+        if known.report is not self._report[0] or faulty != self._faulty:
+            self._report = (known.report, tuple(_of_report(known.report, faulty)))
+            self._faulty = faulty
         yield self._report[1]
         yield tuple(_of_queue(known.queue))
 
@@ -205,6 +208,9 @@ def _of_vm(known: _Judged) -> Iterator[Problem]:
     elif vm.failed and not failures:
         text = f"Pacemaker has recorded a failure of {vm.id}"
         yield Problem(Grade.WARNING, ProblemKind.FAILURE, text, vm.id, fault=f"VM {vm.id}")
+    if grade is None and known.fault:
+        text = f"not known whether {vm.id} runs: {known.fault} does not answer"
+        yield Problem(Grade.WARNING, ProblemKind.SOURCE, text, vm.id, fault=known.fault)
     for text in failures:
         grade = Grade.WARNING if vm.failed else Grade.NOTE
         yield Problem(grade, ProblemKind.FAILURE, text, vm.id, fault=f"VM {vm.id}")
@@ -282,11 +288,11 @@ def _of_copies(cluster: Cluster, forecasts: Mapping[str, Forecast]) -> Iterator[
         yield Problem(grade, ProblemKind.COPY, text, vm.id, fault=f"migration of {vm.id}")
 
 
-def _of_report(report: Report | None) -> Iterator[Problem]:
+def _of_report(report: Report | None, faulty: frozenset[str]) -> Iterator[Problem]:
     """What the doctor found wrong, for each VM concerned. Its warnings appear only in its
-    own view."""
+    own view, and so does what follows from the fault of a `faulty` node."""
     for finding in report.findings if report is not None else ():
-        if finding.state is State.WRONG:
+        if finding.state is State.WRONG and not finding.involves(faulty):
             where = f" on {finding.node}" if finding.node else ""
             whose = f"{finding.vm}: " if finding.vm else ""
             text = f"{whose}{finding.check}{where}: {finding.seen}"

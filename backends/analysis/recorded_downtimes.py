@@ -16,6 +16,7 @@ from backends.model.quantities import span_text
 from backends.model.timeline import Entry, outages
 
 _ESTIMATE = re.compile(r"\(down about [^)]*\)")
+_FAILED_STOP = ("stop-failed", "stop-timed-out")
 _SEEN_WITHIN_S = 10.0
 
 
@@ -39,6 +40,9 @@ def as_recorded(event: Event, entries: Sequence[Entry]) -> Event:
     if apart_s > _SEEN_WITHIN_S:
         return event
     before, why = _ESTIMATE.split(event.text, maxsplit=1)
-    if not why and first.outage != outage:
+    stop = next((e for e in first.all() if e.kind in _FAILED_STOP and e.node == event.cause), None)
+    if stop is not None:
+        why = f": {event.cause} was fenced after {stop.vm or 'a resource'} failed to stop"
+    elif not why and first.outage != outage:
         why = f", after {first.text}{f' (by {first.who})' if first.who else ''}"
     return replace(event, text=f"{before}(down {span_text(outage.took_s)}){why}")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from functools import cached_property
@@ -138,6 +138,11 @@ class Finding:
     node."""
     passes: bool = False
     """Whether it ends by itself, such as a resync."""
+
+    def involves(self, nodes: Collection[str]) -> bool:
+        """Whether it is about one of these nodes, or only about migrations from or to them."""
+        ends = (path.source in nodes or path.target in nodes for path in self.paths)
+        return self.node in nodes or (bool(self.paths) and all(ends))
 
     def may_affect(self, vm: str) -> bool:
         """Whether it can affect a live migration of this VM."""

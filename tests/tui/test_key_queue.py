@@ -79,3 +79,12 @@ async def test_what_follows_the_end_of_a_filter_acts_on_what_was_found(backend, 
             "typed",
         )
         assert operator.sees("Why web1")
+
+
+async def test_what_follows_escape_goes_to_the_screen_below(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        await operator.press("w")
+        await operator.until_sees("Scores")
+        await all_at_once(operator, "escape", "e", "enter")
+        await operator.until_sees("VMs on alpha")
+        assert not writes(operator)

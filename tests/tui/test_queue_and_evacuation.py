@@ -135,7 +135,7 @@ async def test_an_abort_of_one_move_does_not_stop_the_others(
         await operator.until(lambda: bool(backend.cluster.migrations), "under way", step_s=0.5)
         (flying,) = backend.cluster.migrations
         await operator.press("a")
-        await operator.until_sees("This cancels the migration", step_s=0.1)
+        await operator.until_sees("This aborts the migration", step_s=0.1)
         await confirm(operator)
         others = [vm for vm in ("vpn", "web1", "gitlab") if vm != flying.vm]
         await until_arrived(operator, others, "bravo")

@@ -52,7 +52,7 @@ _DOING = {
 }
 _MEANINGS = {
     RescueMode.ABORT: (
-        "This cancels the migration. The guest keeps running on {source}, and is not restarted."
+        "This aborts the migration. The guest keeps running on {source}, and is not restarted."
     ),
     RescueMode.GUARD: (
         "{vm} stays in maintenance mode until the migration has ended. After the timeout the "
@@ -62,7 +62,7 @@ _MEANINGS = {
         "The migration of {vm} failed, but its guest still runs on {source}. This clears the "
         "failure without restarting the guest."
     ),
-    RescueMode.CUT: "This cancels the migration. {vm} is guarded, and keeps running on {source}.",
+    RescueMode.CUT: "This aborts the migration. {vm} is guarded, and keeps running on {source}.",
 }
 _ORDER = {
     RescueMode.ABORT: (
@@ -103,10 +103,10 @@ _ENDANGERED = (
 )
 _STOPPED = "{0} is stopped as well: its placement depends on {1}"
 _LABELS = {
-    RescueMode.ABORT: "Abort",
+    RescueMode.ABORT: "Abort migration",
     RescueMode.GUARD: "Guard",
     RescueMode.RECOVER: "Recover",
-    RescueMode.CUT: "Abort",
+    RescueMode.CUT: "Abort migration",
 }
 
 

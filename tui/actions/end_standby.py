@@ -207,7 +207,7 @@ class EndStandbyAction:
         if moves:
             self._returning[node] = tuple(move.vm for move in moves)
             can = f"{names(self._returning[node])} can move back to {node}"
-            self._runner.ui.notify(f"{can}: press b.", f"{node} is out of standby", timeout_s=20)
+            self._runner.ui.notify(f"{can}: press b.", "Move VMs back", timeout_s=20)
 
     async def _return_moves(self, node: str) -> Sequence[Move]:
         return await plan_return_moves(

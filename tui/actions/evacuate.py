@@ -109,7 +109,7 @@ def _lines(plan: EvacuationPlan, way: EvacuationWay, curable: Collection[str]) -
     stopped = plan.interrupted(way)
     if stopped:
         yield plain("")
-        yield warning(_interrupted(stopped, way))
+        yield warning(_interrupted(stopped, way is EvacuationWay.VM_BY_VM and bool(plan.moves)))
         for limit in plan.shutdown_limits(way):
             yield warning(limit)
         if could := [vm for vm in stopped if vm in curable]:
@@ -156,6 +156,8 @@ def _carried_out(plan: EvacuationPlan, way: EvacuationWay, *, reboot: bool) -> I
 def _meaning(plan: EvacuationPlan, way: EvacuationWay) -> str:
     if way is EvacuationWay.STANDBY:
         return "The node goes into standby, and Pacemaker moves all VMs at once."
+    if not plan.moves:
+        return "No VM moves live; the node goes into standby."
     together = sum(not leaving.alone for leaving in plan.vms) > 1 and plan.at_once > 1
     how = f"up to {plan.at_once} at once" if together else "one after the other"
     then = "" if plan.interrupted(way) else "; then the node goes into standby"
@@ -171,9 +173,9 @@ def _leaving(leaving: EvacuatedVM, way: EvacuationWay) -> Line:
     return point(f"{leaving.vm}{size} {fate.value}{where}{why}", tone, glyph)
 
 
-def _interrupted(stopped: tuple[str, ...], way: EvacuationWay) -> str:
-    names = ", ".join(stopped)
-    if way is EvacuationWay.STANDBY:
+def _interrupted(stopped: tuple[str, ...], others_can_move: bool) -> str:
+    names = all_of(stopped)
+    if not others_can_move:
         return f"{names} cannot migrate live. Type {WORD} to accept a restart on another node."
     return (
         f"{names} cannot migrate live. Type {WORD} to accept a restart on another node. "
@@ -199,7 +201,8 @@ def _steps(plan: EvacuationPlan, way: EvacuationWay, *, standby: bool) -> Iterat
         yield f"put {plan.node} into standby; Pacemaker moves the VMs away"
         yield "wait until nothing runs there"
         return
-    yield "migrate them live, and confirm each on its target; stop at the first failure"
+    if plan.moves:
+        yield "migrate them live, and confirm each on its target; stop at the first failure"
     if standby:
         yield (
             f"put {plan.node} into standby, unless that would stop a guest that you did not confirm"

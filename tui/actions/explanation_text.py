@@ -19,6 +19,7 @@ from backends.model.quantities import moment_text
 from backends.model.timeline import Severity, outages
 from tui.actions.abort_or_recover_migration import ABORT, GUARD
 from tui.actions.open_logs import OPEN_LOGS
+from tui.actions.tune_migration import DOWNTIME
 from widgets.content_styles import heading, styled
 from widgets.event_line import MARKS
 from widgets.lines_about_failures_and_constraints import keyed
@@ -63,7 +64,8 @@ def keys_that_help(cluster: Cluster, subject: str) -> tuple[KeyThatHelps, ...]:
     if vm is not None and cluster.migration(subject) is not None:
         abort = KeyThatHelps(ABORT.key, "abort the migration without restarting the guest")
         guard = KeyThatHelps(GUARD.key, "guard it, so that a timeout does not restart the guest")
-        return (abort,) if vm.maintenance else (guard, abort)
+        pause = KeyThatHelps(DOWNTIME.key, "allow a longer pause, so that the copy can finish")
+        return (abort, pause) if vm.maintenance else (guard, abort, pause)
     if vm is not None and vm.state is VMState.BLOCKED and runs_on_after_failure(vm) is not None:
         logs = KeyThatHelps(OPEN_LOGS.key, "show its logs, with the messages of libvirt")
         return KeyThatHelps(ABORT.key, "recover it without restarting the guest"), logs

@@ -241,6 +241,7 @@ class ConfirmDialog(Modal[Then]):
             self.dismiss(answer.then)
         else:
             self._pending = answer
+            self.query_one("#confirm", Button).label = "Checking …"
             self._make()
 
     @on(Button.Pressed, "#cancel")

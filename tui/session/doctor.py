@@ -7,12 +7,13 @@ import time
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
+from backends.analysis.stale_vms import silent_nodes
 from backends.backend import Backend
 from backends.doctor.apply_findings_to_plan import adjust_verdict
 from backends.model.cib_version import CibVersion
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
-from backends.model.findings import Report
+from backends.model.findings import Finding, Report, State, Topic
 from backends.model.plan import Verdict
 from tui.action import ActionSpec, Scope
 from tui.session.action_runner import ActionRunner
@@ -52,6 +53,10 @@ class DoctorService:
         self._version: CibVersion | None = None
         """The configuration that was examined."""
         self._again = False
+        self._silent: frozenset[str] = frozenset()
+        """The nodes that were silent during an examination, and have not answered since."""
+        self._returned: frozenset[str] = frozenset()
+        """Those that have answered again since the last examination began."""
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
         return True
@@ -100,13 +105,18 @@ class DoctorService:
 
     async def _examine(self) -> None:
         version = (await self._runner.backend.settled()).version
+        self._silent, self._returned = (
+            self._silent | silent_nodes(self._runner.backend.cluster),
+            frozenset(),
+        )
         examine = await asyncio.to_thread(_load)
         try:
             report = await examine(self._runner.backend)
         except VmferryError as error:
             self.set_examination(replace(self.examination, failed=str(error), running_since=None))
         else:
-            self._take(report, version)
+            self._follow_nodes(self._runner.backend.cluster)
+            self._take(_without(report, self._returned), version)
         if self._again:
             self.examine()
         self._on_examined()
@@ -126,13 +136,35 @@ class DoctorService:
         """The error is reported elsewhere; the examination must not seem to go on."""
         self.set_examination(replace(self.examination, failed=_BUG, running_since=None))
 
+    def _follow_nodes(self, cluster: Cluster) -> None:
+        """What was found about a silent node is out of date as soon as it answers again."""
+        if self.examination.running_since is not None:
+            self._silent |= silent_nodes(cluster)
+        if self._silent and (back := self._silent - silent_nodes(cluster)):
+            self._silent, self._returned = self._silent - back, self._returned | back
+            if self.report is not None:
+                self.report = _without(self.report, back)
+                self.set_examination(replace(self.examination, report=self.report))
+            self.examine()
+
     def follow_configuration(self, cluster: Cluster) -> None:
-        """Notice that the configuration has changed since the examination."""
+        """Notice that the configuration or a node has changed since the examination."""
+        self._follow_nodes(cluster)
         known, now = self._version, cluster.version
         if known is None or now is None or self.examination.stale_since is not None:
             return
         if (known.admin_epoch, known.epoch) != (now.admin_epoch, now.epoch):
             self.set_examination(replace(self.examination, stale_since=cluster.taken_at))
+
+
+def _without(report: Report, nodes: frozenset[str]) -> Report:
+    """The report, in which nothing is known of these nodes."""
+    if not nodes:
+        return report
+    seen = "it did not answer, and is being examined again"
+    unknown = (Finding(Topic.NODE, "answers", State.UNKNOWN, seen, node=n) for n in sorted(nodes))
+    kept = (each for each in report.findings if not each.involves(nodes))
+    return replace(report, findings=tuple(sorted((*kept, *unknown), key=lambda f: f.state.rank)))
 
 
 def _load() -> Callable[[Backend], Awaitable[Report]]:

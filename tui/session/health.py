@@ -86,7 +86,10 @@ class HealthMonitor:
         if any(each.kind is MobilityKind.STAYS for each in self._mobilities.values()):
             known = self._mobilities.items()  # what held a VM is often over after a moment
             self._mobilities = {vm: m for vm, m in known if m.kind is not MobilityKind.STAYS}
-        self.ask(at_once=self._asked is not None and basis[-1] != self._asked[-1])
+        other_nodes = self._asked is not None and basis[-1] != self._asked[-1]
+        if other_nodes and self._mobilities:
+            self._mobilities = {}
+        self.ask(at_once=other_nodes)
 
     def ask(self, *, at_once: bool = False) -> None:
         """Ask how each VM could leave its node; `at_once`: without a pause, after a new report."""
@@ -101,11 +104,15 @@ class HealthMonitor:
         try:
             found = await assess_mobility(backend, report) if report is not None else {}
         except VmferryError as error:
-            self._runner.show_failure("not known which VMs can migrate live", error)
+            if backend.cluster.stale_pacemaker() is None:  # otherwise the status line says it
+                self._runner.show_failure("not known which VMs can migrate live", error)
             found = self._mobilities
         finally:
             self._asking = False
             self._next_at = self._monotonic() + REST_FACTOR * (self._monotonic() - began)
+        if report is not self._doctor.report or basis[-1] != _basis(backend.cluster)[-1]:
+            self.ask(at_once=True)  # the answer is already out of date
+            return
         self._mobilities, self._asked = found, basis
         self._runner.ui.redraw()
 

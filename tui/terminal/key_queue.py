@@ -4,7 +4,8 @@ Textual gives a key to the widget that has the focus when it arrives, before ear
 acted. A key after that of a view or of the filter would go to the previous widget: `3 ↓` would move
 the board's cursor, `/web1` would lose its letters. Here a key waits until the one before it has
 acted. It never leaves the screen on which it was typed: nobody confirms a dialog that was not there
-to be read. Only letters that follow the key of a search are looked for there.
+to be read. Only letters that follow the key of a search are looked for there, and Esc always
+arrives.
 """
 
 from __future__ import annotations
@@ -65,7 +66,11 @@ class TypedAhead:
 
     async def _acted(self, key: events.Key) -> None:
         if self._keys and self._keys[0][0] is key:
-            self._keys.popleft()
+            _, closed = self._keys.popleft()
+            stack = self._app.screen_stack
+            if key.key == "escape" and stack and closed not in stack and not stack[-1].is_modal:
+                # Who closes a dialog means the screen below it with the next keys.
+                self._keys = deque((k, stack[-1] if on is closed else on) for k, on in self._keys)
             while self._keys and not self._is_for_current_screen(*self._keys[0]):
                 self._keys.popleft()
             if self._keys:
@@ -73,12 +78,14 @@ class TypedAhead:
 
     def _is_for_current_screen(self, key: events.Key, typed_on: Screen[object]) -> bool:
         return any(
-            typed_on is current or (key.is_printable and isinstance(current, self._searches))
+            typed_on is current
+            or key.key == "escape"
+            or (key.is_printable and isinstance(current, self._searches))
             for current in self._app.screen_stack[-1:]  # an app that ends has none
         )
 
     async def _pass_first_on(self) -> None:
-        key, screen = self._keys[0]
+        (key, _), screen = self._keys[0], self._app.screen
         receiver = await self._pass_on(key)
         receiver.post_message(Acted(key))
 

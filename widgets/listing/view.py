@@ -164,6 +164,8 @@ class Listing(PaintedList):
             return f"Nothing matches “{escape_control(text)}”. Esc shows all."
         if only is QuickFilter.ALL:
             return "There are no nodes." if self.order.nodes else "There are no VMs."
+        if only is QuickFilter.SICK and (worst := self._judged.health.worst) is not None:
+            return f"None in this list, but {escape_control(worst.text)}"
         return f"Nothing is {only.value}. {only.key} or Esc shows all."
 
     def _content(self, y: int) -> _Content:
