@@ -169,7 +169,13 @@ def _of_node(before: Node | None, after: Node) -> Iterator[_Change]:
 def _of_migration(before: Migration | None, after: Migration | None, vm: VM) -> Iterator[_Change]:
     if after is not None and before is None:
         way = f"{after.source} → {after.target or '?'}"
-        yield "migration-started", Severity.NEUTRAL, f"{vm.id} migrates {way}", vm.id, after.target
+        yield (
+            "migration-started",
+            Severity.NEUTRAL,
+            f"{vm.id} is migrating {way}",
+            vm.id,
+            after.target,
+        )
     elif after is not None and before is not None and after.phase is not before.phase:
         text = f"{vm.id}: {after.phase.value}"
         yield "migration-phase", Severity.NEUTRAL, text, vm.id, after.target

@@ -108,7 +108,7 @@ def total(findings: Iterable[Finding]) -> str:
     """Such as `nothing wrong, 3 warnings`. The same problem in several places counts once."""
     states = [alike[0].state for alike in group_findings(findings)]
     wrong, unknown, warnings = map(states.count, TROUBLE)
-    words = [f"{wrong or 'nothing'} wrong"]
+    words = [f"{wrong} error{'s' * (wrong > 1)}" if wrong else "nothing wrong"]
     if unknown:
         words.append(f"{unknown} unknown")
     if warnings:

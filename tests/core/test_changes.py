@@ -138,7 +138,7 @@ def test_what_was_told_before_is_not_told_again() -> None:
 def test_events_name_what_they_are_about() -> None:
     (started,) = changes(BASE, migrating())
     assert (started.vm, started.node, started.text) == (
-        "web1", "bravo", "web1 migrates alpha → bravo",
+        "web1", "bravo", "web1 is migrating alpha → bravo",
     )  # fmt: skip
     (resting,) = changes(BASE, node_is(NodeState.STANDBY))
     assert resting.text == "bravo is in standby"

@@ -64,3 +64,21 @@ async def test_an_evacuation_says_once_that_its_node_may_be_fenced() -> None:
     async with SimulatedBackend(speed=0, scenario="calm") as backend:
         plan = await plan_evacuation(backend, "delta")
         assert sum("fences delta" in warning for warning in plan.move_risks) == 1
+
+
+async def test_a_failed_migration_is_not_said_to_stop_one_that_runs_elsewhere() -> None:
+    async with SimulatedBackend(speed=0, scenario="stubborn") as backend:
+        await backend.advance(10)
+        assert backend.cluster.migration("web1") is not None
+        plan = await backend.plan(["ldap"], "charlie")
+        assert plan.commands and not await backend.stopped_by_failures(plan)
+
+
+async def test_after_a_failed_stop_the_vm_is_restarted_only_once_its_source_is_fenced() -> None:
+    async with SimulatedBackend(speed=0, scenario="stop-fails") as backend:
+        unclean = []
+        for _ in range(40):
+            await backend.advance(1)
+            if backend.cluster.vm("web1").state == "starting":
+                unclean.append(backend.cluster.node("alpha").unclean)
+        assert unclean and not any(unclean)

@@ -40,7 +40,7 @@ async def propose(operator: Operator, text: str, title: str) -> None:
     await choose(operator, text)
     await operator.press("c")
     await operator.until_sees(title)
-    await operator.until_sees("Exactly th")
+    await operator.until_sees(" to be run")
 
 
 def turn(operator: Operator, vm: str, role: str) -> None:
@@ -66,7 +66,7 @@ async def test_the_cluster_is_examined_by_itself_and_4_shows_what_was_found(
     async with at_the_app(unfit, journal) as operator:
         await operator.until(lambda: operator.controller.doctor.report is not None, "examined")
         await operator.press("5")
-        await operator.until_sees("6 wrong, 5 warnings")
+        await operator.until_sees("6 errors, 5 warnings")
         for check in ("names: node names", "config file", "timeout of migrate_to", "on-fail"):
             assert operator.sees(check), check
         assert operator.at("✖ wrong")[1] < operator.at("⚠ warning")[1] < operator.at("✔ ok")[1]
@@ -255,12 +255,12 @@ async def test_the_selected_vm_has_its_checklist(unfit: SimulatedBackend, journa
         await operator.press("escape")
         await operator.until_sees("● web2")
         await operator.press("5")
-        await operator.until_sees("6 wrong, 5 warnings")
+        await operator.until_sees("6 errors, 5 warnings")
         await choose(operator, "resource: allow-migrate")
         await operator.press("v")
         await operator.until_sees("legacy-erp  cannot migrate live")
         await operator.press("v")
-        await operator.until_sees("6 wrong, 5 warnings")
+        await operator.until_sees("6 errors, 5 warnings")
 
 
 async def test_keys_that_do_nothing_now_say_why(unfit: SimulatedBackend, journal: Journal) -> None:

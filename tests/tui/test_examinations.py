@@ -127,7 +127,7 @@ async def test_an_examination_that_failed_says_why_and_can_be_tried_again(
         assert operator.sees("look at alpha")
         backend.forgiven = True
         await operator.press("r")
-        await operator.until_sees("6 wrong, 5 warnings")
+        await operator.until_sees("6 errors, 5 warnings")
         assert not operator.sees("not examined")
 
 

@@ -252,7 +252,7 @@ async def test_why_begins_with_the_state_and_the_outage_that_a_caller_means(
         assert "web1 can run only on bravo: it is banned from alpha, charlie, delta" in said
         assert "web1 went down with bravo: it was down for 4 min" in said
         assert "because it was banned from alpha, charlie and delta (by carl" in said
-        assert "c undo that (shows a preview first)" in said
+        assert "c remove its constraints (shows a preview first)" in said
         assert said.index("web1 runs on bravo") < said.index("by carl") < said.index("Scores")
         await operator.press("c")
         await operator.until_sees("crm_resource --clear --resource web1")
@@ -274,7 +274,7 @@ async def test_why_offers_no_key_in_the_past(operator: Operator) -> None:
     screen.board.select("web1")
     await operator.press("w")
     await operator.until_sees("What happened")
-    assert "undo that" not in read(operator)
+    assert "remove its constraints" not in read(operator)
 
 
 async def test_why_tells_of_a_pause_that_only_the_board_has_seen(journal: Journal) -> None:

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from app_operator import BARS, at_the_app
-from app_scene import arrived, vm_of, writes
+from app_scene import arrived, confirm, vm_of, writes
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.plan import Prediction
 from backends.workflows.journal import Journal
@@ -60,8 +60,10 @@ async def test_a_second_drop_waits_until_the_first_has_arrived(
         for vm, node in (("web1", "bravo"), ("vpn", "charlie")):
             await operator.drag(vm, node)
             await operator.until_sees(f"crm_resource --move --resource {vm} --node {node}")
-            await operator.press("enter")
-        assert len(operator.controller.runner.under_way) == 2
+            operator.step_s = 0.0
+            await confirm(operator)
+        await operator.until(lambda: len(operator.controller.runner.under_way) == 2, "queued")
+        operator.step_s = 1.0
         await operator.until(both_arrived, "both arrived")
         assert at_once == 1
 

@@ -115,7 +115,7 @@ async def test_the_worst_is_first_and_what_is_alike_is_told_together() -> None:
     async with reading(Examination(REPORT, NOON - 65)) as reader:
         states = [" ".join(row.split()[:2]) for row in reader.rows()]
         assert states == ["✖ wrong", "? unknown", "⚠ warning", "✔ ok", "· not"]
-        assert "1 wrong, 1 unknown, 1 warning" in reader.line("Doctor")
+        assert "1 error, 1 unknown, 1 warning" in reader.line("Doctor")
         assert "1:05 ago" in reader.line("Doctor")
         assert "▸ 2 VMs" in reader.line("on-fail")
         assert reader.line("✔ ok").endswith("names")

@@ -95,8 +95,9 @@ def _outcome(past: Explanation, at: float) -> Iterator[Content]:
     for each in past.remainders:
         yield styled(f"⚠ {each.text}", Tone.WARN)
         if each.key is not None:
-            yield keyed(each.key, "undo that (shows a preview first)")
-    title, others = "Other outages", past.others
+            what = "remove its constraints" if each.constraints_of else "end the standby"
+            yield keyed(each.key, f"{what} (shows a preview first)")
+    title, others = "Other outages (their causes are in 4 Events)", past.others
     if past.event.vm != past.subject:
         title = "Guests that went down"
         others = tuple(dict.fromkeys((*others, *outages([past.event]))))

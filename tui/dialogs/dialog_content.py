@@ -159,7 +159,7 @@ def verdict_line(kind: VerdictKind, what: str = "") -> Line:
 def commands_lines(commands: Sequence[Command]) -> Iterator[Line]:
     """The exact commands, each with its node if that matters."""
     if commands:
-        yield heading("Exactly this command" if len(commands) == 1 else "Exactly these commands")
+        yield heading("Command to be run" if len(commands) == 1 else "Commands to be run")
     for command in commands:
         where = styled(f"  on {command.node}" if command.node else "", Tone.MUTED)
         text = Content.assemble(styled(str(command), Tone.ACCENT), where)

@@ -51,7 +51,7 @@ def paint_foot(drag: Dragging, verdict: Verdict | None, width: int, look: StyleL
 def _hints(drag: Dragging) -> tuple[str, ...]:
     """The keys that work now, the longest wording first: the reason comes before them."""
     if drag.by_mouse:
-        return ("Release drops  Esc back ",)
+        return ("Release to drop  Esc back ",)
     how = "Enter drops  Esc back "
     if drag.target is not None:
         return f"Tab list  {how}", how

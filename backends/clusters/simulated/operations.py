@@ -46,9 +46,13 @@ def settle(state: State) -> None:
         else:
             state.engage(guest, None)
     for vm, action in wanted.items():
-        if vm in state.guests:
+        if vm in state.guests and not _waits_for_fencing(state, state.guests[vm]):
             _begin(state, state.guests[vm], action)
     state.unsettled = False
+
+
+def _waits_for_fencing(state: State, guest: Guest) -> bool:
+    return guest.failed and guest.half_on is not None and state.hosts[guest.half_on].unclean
 
 
 def _begin(state: State, guest: Guest, action: Action) -> None:

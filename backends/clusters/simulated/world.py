@@ -177,7 +177,7 @@ class World:
                 continue
             if guest.id == failed.vm:
                 operations.leave_failed(state, guest, failed.task, action)
-            else:
+            elif guest.activity is None:  # a migration that is running just goes on
                 guest.host = action.target
         fenced = (
             [Action(ActionKind.FENCE, failed.node, failed.node)] if failed.task == "stop" else []
