@@ -212,12 +212,7 @@ class Journal:
     def finished(self, cluster: Cluster) -> Iterator[Intent]:
         """The finished workflows on this cluster, the newest first. Only `KEEP_CLOSED` files are
         kept."""
-        yield from (intent for intent, _ in self.finished_with_effect(cluster))
-
-    def finished_with_effect(self, cluster: Cluster) -> Iterator[tuple[Intent, bool]]:
-        """Like `finished`, with whether any command of the workflow was sent."""
-        for intent, lines in self.finished_entries(cluster):
-            yield intent, any(isinstance(line, Note) and line.command for line in lines)
+        yield from (intent for intent, _ in self.finished_entries(cluster))
 
     def finished_entries(self, cluster: Cluster) -> Iterator[tuple[Intent, tuple[Entry, ...]]]:
         """Like `finished`, with all lines of the workflow."""

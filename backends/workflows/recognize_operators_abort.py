@@ -10,7 +10,7 @@ from backends.model.cluster import Cluster
 from backends.model.explanation import Explanation
 from backends.model.timeline import Entry, Severity
 from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.journal import Intent, Journal
+from backends.workflows.journal import Intent, Journal, Note
 
 KIND = "migration-aborted"
 _ABORTS = (RescueMode.ABORT, RescueMode.CUT)
@@ -25,7 +25,8 @@ def with_own_abort(found: Explanation, journal: Journal, cluster: Cluster) -> Ex
     event = found.event
     if found.outage is not None or (event is not None and not _is_trace(event, found.subject)):
         return found
-    for intent, changed in journal.finished_with_effect(cluster):
+    for intent, lines in journal.finished_entries(cluster):
+        changed = any(isinstance(line, Note) and line.command for line in lines)
         if changed and intent.vm == found.subject and intent.kind in _ABORTS:
             near = event is None or abs(event.at - intent.at) <= _LASTS_S
             return _of_abort(found, intent) if near else found

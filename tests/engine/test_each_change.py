@@ -7,14 +7,16 @@ import os
 import subprocess
 import sys
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
 from engine.acting import ROOT
-from engine.aftermath import configuration
+from engine.aftermath import configuration, in_maintenance
 from engine.running_guests import ended, running_guests
 from lab import Lab
+from lab.pace import held
 from waiting import PATIENCE_S
 
 pytestmark = pytest.mark.variant
@@ -96,6 +98,26 @@ def test_a_refresh_finds_a_guest_that_virsh_has_migrated(settled_lab: Lab, run: 
     named = run("refresh web2") | run("maintenance web2 --end")
     assert named == ended(before, running_guests(lab)) == set()
     assert lab.where("web2") == "bravo"
+
+
+def test_the_migration_of_a_ban_survives_a_ban_from_its_target(settled_lab: Lab, run: Run) -> None:
+    lab = settled_lab
+    before = running_guests(lab)
+
+    def target() -> str | None:
+        assert not banning.done(), banning.result()
+        return next((n for n in lab.nodes[1:] if "web1" in lab.run(n, "virsh", "list")), None)
+
+    lab.wait(lambda: not run("ban web1 alpha --dry-run"), PATIENCE_S, "libvirt answers in time")
+    with ThreadPoolExecutor() as pool:
+        with held(lab, "web1"):
+            banning = pool.submit(run, "ban web1 alpha")
+            node = lab.wait(target, PATIENCE_S, "the copy")
+            lab.run("alpha", "crm_resource", "--ban", "--resource", "web1", "--node", node)
+            lab.wait(lambda: in_maintenance(lab), PATIENCE_S, "web1 is guarded")
+        assert banning.result() == set()
+    assert not ended(before, running_guests(lab))
+    assert lab.where("web1") not in ("alpha", node) and not in_maintenance(lab)
 
 
 def test_a_fencing_is_confirmed_by_hand(settled_lab: Lab, run: Run) -> None:

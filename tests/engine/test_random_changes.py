@@ -41,6 +41,8 @@ OTHERS = [vm.name for vm in VMS if vm.name not in LIVE]
 """The colleague pauses and stops these."""
 KINDS = [kind for kind in ChangeKind if "cluster" not in kind]
 """Maintenance of the whole cluster would leave little else to do."""
+MOVES = [None] * 10
+"""Most moves that are drawn are not possible."""
 Undo = Callable[[], Awaitable[None]]
 
 
@@ -58,13 +60,15 @@ class Operators:
     attributes: set[tuple[str, str]] = field(default_factory=set)
 
     async def by_vmferry(self) -> Undo | None:
-        kind, node = self.chance.choice([*KINDS, None, None]), self.chance.choice(self.lab.nodes)
+        kind, node = self.chance.choice([*KINDS, *MOVES]), self.chance.choice(self.lab.nodes)
         if kind is None:
             if (plan := await self._live_move(self.chance.randint(1, 2))) is None:
                 return None
             await carry_out(MoveQueue(self.backend, self.journal, confirmed(plan.verdict)).run)
         else:
             name = node if kind in NODE_CHANGES else self.chance.choice(LIVE)
+            if kind in (ChangeKind.MAINTENANCE, ChangeKind.UNMANAGE):
+                name = LIVE[0]  # the others can still move
             lifetime_s = self.chance.choice([None, 7200])
             change = plan_change(self.backend.cluster, kind, name, node, lifetime_s)
             if isinstance(change, str) or not change.undo or not await self._make(change):
@@ -107,7 +111,7 @@ class Operators:
 
     async def by_a_colleague(self) -> Undo | None:
         return await self.chance.choice(
-            [self._meta, self._stop, self._move, self._pause, self._describe]
+            [self._meta, self._stop, *[self._move] * 4, self._pause, self._describe]
         )()
 
     async def _run(self, node: str, *words: str) -> None:

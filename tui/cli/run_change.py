@@ -69,6 +69,7 @@ async def _run(
         journal = Journal.default()
         choose(backend.cluster)  # a misspelt name is an error before anything else is done
         await finish_interrupted(backend, journal, printer, yes=given.yes, dry_run=given.dry_run)
+        await backend.settled()  # a stop where libvirt is down would have the node fenced
         await show_and_change(backend, printer, journal, choose(backend.cluster), given)
 
 

@@ -65,7 +65,7 @@ async def _undo(
     async with backend:
         journal = Journal.default()
         await finish_interrupted(backend, journal, printer, yes=given.yes, dry_run=given.dry_run)
-        past = past_actions(journal, backend.cluster)
+        past = past_actions(journal, await backend.settled())
         if len(past) < number:
             why = f"there is no action {number} to undo: see `vmferry undo --list`"
             raise Refused(why if past else _NONE, fix="nothing was changed")
