@@ -92,8 +92,9 @@ def everywhere(lab: Lab) -> dict[str, str] | None:
 
 
 def is_measured(cluster: Cluster) -> bool:
-    """A libvirtd that has just started answers late."""
-    return all(n.memory_used_bytes and n.cpu_percent is not None for n in cluster.nodes)
+    """A libvirtd that has just started answers late. A VM's size needs the name of its domain."""
+    sizes = all(vm.memory_bytes for vm in cluster.vms if vm.node is not None)
+    return sizes and all(n.memory_used_bytes and n.cpu_percent is not None for n in cluster.nodes)
 
 
 def is_at_rest(lab: Lab) -> bool:
