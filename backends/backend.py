@@ -209,7 +209,7 @@ class Backend(ABC):
     def console(self, vm: str, node: str) -> AbstractAsyncContextManager[Console]:
         """Open the console of a VM on this node; leaving the context closes it. Entering raises
         `Unreachable`, `NotPermitted`, or `Refused` if this backend shows the past."""
-        raise Refused("the past has no console")
+        raise Refused("no console while viewing the past")
 
     @property
     def cluster(self) -> Cluster:

@@ -86,7 +86,7 @@ class VmferryApp(App[None]):
         Binding("T", "next_theme", "Theme", id="theme", show=False,
                 tooltip="Dark, light, or the terminal's own 16 colours"),
         Binding("M", "release_mouse", "Mouse", id="mouse", show=False,
-                tooltip="Let the terminal select text with the mouse, or stop that"),
+                tooltip="Turn the terminal's own mouse selection on or off"),
         Binding("ctrl+l", "redraw", "Redraw", id="redraw", show=False,
                 tooltip="Redraw the screen"),
         Binding("q", "quit", "Quit", id="quit",
@@ -301,7 +301,7 @@ class VmferryApp(App[None]):
         if hasattr(self, "_driver"):  # private to Textual, which has no public API for this
             self.mouse_released = not self.mouse_released
         else:
-            self.notify("This release of Textual keeps the mouse. Hold Shift to select text.")
+            self.notify("This Textual version cannot release the mouse. Hold Shift to select text.")
 
     def watch_mouse_released(self, released: bool) -> None:
         end = "l" if released else "h"

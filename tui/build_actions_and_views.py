@@ -108,7 +108,7 @@ class Controller:
     def begin(self, name: str, chosen: Selection) -> None:
         """Start an action, unless it would change the cluster and the screen shows the past."""
         if SPECS[name].changes and self.runner.backend.cluster.history_position is not None:
-            self.runner.warn("This is the past. Press Esc to return to the present first.")
+            self.runner.warn("You are viewing the past. Press Esc to return to the present first.")
         else:
             self.actions[name].begin(chosen)
 

@@ -58,7 +58,7 @@ class LogView(PaintedList):
                 tooltip="A screenful down"),
         Binding("home", "end(0)", "First", show=False, id="log.first", tooltip="The oldest line"),
         Binding("end", "end(-1)", "Newest", show=False, id="log.last",
-                tooltip="The newest line, and stay there"),
+                tooltip="The newest line, then follow the log"),
         Binding("enter", "open", "Whole line", id="log.open",
                 tooltip="The whole line, and those around it"),
         Binding("s", "change('source')", "Source", id="log.source",

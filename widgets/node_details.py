@@ -50,7 +50,7 @@ def node_lines(
         yield field("marked", ", ".join(word for word, is_set in marks.items() if is_set))
     if node.rolling_reboot:
         who = escape_control(node.rolling_reboot)
-        yield styled(f"⚠ to be rebooted: rolling reboot of {who}", Tone.WARN)
+        yield styled(f"⚠ to be rebooted: rolling reboot by {who}", Tone.WARN)
     yield from chart
     yield from _hypervisor(node, cluster.taken_at)
     for stale in cluster.stale:

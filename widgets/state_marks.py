@@ -117,7 +117,7 @@ MOVE_UNKNOWN = Badge("?", "not yet known whether it can migrate live", Tone.MUTE
 CONSTRAINT_LEFT = Badge("⚑", "a move or ban has left a constraint", Tone.WARN)
 HAS_FAILED = Badge("✖", "Pacemaker has recorded a failure", Tone.BAD)
 REBOOTED = Badge("↻", "its guest was rebooted, and you have not seen that yet", Tone.BAD)
-QUEUED = Badge("◷", "its move waits in the queue", Tone.BUSY)
+QUEUED = Badge("◷", "its move is queued", Tone.BUSY)
 UNMANAGED = Badge("‖", "Pacemaker does not manage it", Tone.WARN)
 MOBILITY_BADGES = {
     MobilityKind.LIVE: LIVE_MIGRATABLE,

@@ -23,7 +23,7 @@ class Timeline(KeyedTable):
 
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("enter", "select_cursor", "Go there", id="timeline.open",
-                tooltip="The board as it was then; for an event of this session, what it is about"),
+                tooltip="The board as it was then; for an event of this session, its VM or node"),
     ]  # fmt: skip
 
     def __init__(self, *, id: str | None = None) -> None:  # noqa: A002

@@ -1,4 +1,4 @@
-"""What the changes of the change table are called, and what an operator must know of them."""
+"""What the kinds of `Change` are called, and what an operator must know of them."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ TEXTS: Mapping[ChangeKind, Texts] = {
         "restarting {0}",
         "{0} was restarted",
         warning="THIS REBOOTS THE GUEST OF {0}: it is shut down, and started again.",
-        no_undo="what was restarted has lost what it had in memory",
+        no_undo="anything restarted has lost its memory contents",
     ),
     ChangeKind.POWER_OFF: Texts(
         "Power off",
@@ -55,7 +55,7 @@ TEXTS: Mapping[ChangeKind, Texts] = {
         "powering off {0}",
         "{0} is powered off until somebody starts it",
         warning=(
-            "THIS CUTS THE POWER OF {0}, as if its plug were pulled: what its guest has not "
+            "THIS CUTS THE POWER TO {0}, as if its plug were pulled: data its guest has not "
             "written to disk is lost. Pacemaker does not start it again."
         ),
     ),
@@ -190,5 +190,5 @@ def warning_of(cluster: Cluster, change: Change) -> str:
         return f"While {name} is stopped, it fences no node: the VMs of a lost node may stay down."
     return (
         f"This stops {name} on all nodes. Pacemaker first stops what depends on it by a constraint "
-        "or a group. Other guests that use it lose it while they run."
+        "or a group. Other guests that use it keep running, but lose access to it."
     )

@@ -124,7 +124,7 @@ def describe(vm: VM, target: str, *, keep: bool = False) -> Iterator[str]:
         elif c not in gone:
             yield f"{c.id} remains: it keeps {vm.id} off {c.node} ({why or 'as before'})"
         elif keep and c.kind is ConstraintKind.PREFER:
-            yield f"{c.id} will name {target}: {vm.id} returns there whenever it can"
+            yield f"{c.id} will point to {target}: {vm.id} returns there whenever it can"
         elif keep and c.node != target:
             yield f"{c.id} remains: it keeps {vm.id} off {c.node}"
         elif why is None:
@@ -133,5 +133,5 @@ def describe(vm: VM, target: str, *, keep: bool = False) -> Iterator[str]:
             yield (
                 f"{c.id} seems to be intentional ({why}), but is removed: {vm.id} no longer "
                 f"prefers {c.node}, and stays on {target}. If you keep it (o in the dialog, "
-                f"migrate --keep), it names {target}, and {vm.id} returns there whenever it can"
+                f"migrate --keep), it points to {target}, and {vm.id} returns there whenever it can"
             )

@@ -133,7 +133,7 @@ class CopyTrend:
     def _later(self, migration: Migration, eta_s: float | None) -> Forecast:
         vm, deadline_s = migration.vm, migration.deadline_s
         if eta_s is None:
-            return Forecast(ForecastKind.UNKNOWN, f"it is not known when {vm} arrives")
+            return Forecast(ForecastKind.UNKNOWN, f"it is not known when {vm} will arrive")
         text = f"{vm} arrives in about {eta_s:.0f} s"
         if deadline_s is None:
             return Forecast(ForecastKind.UNKNOWN, f"{text}; its timeout is not known", eta_s=eta_s)

@@ -37,7 +37,7 @@ def risks(
     for (timeout_s, answer), names in _failures(cluster, copied, going, "migrate_from"):
         yield (
             f"if {any_of(names)} is not confirmed as running on the target within "
-            f"{_span(timeout_s)} after the copy, {answer}: then on-fail of migrate_from applies"
+            f"{_span(timeout_s)} after the copy, {answer} (on-fail of migrate_from)"
         )
     yield from _failed_stops(cluster, vms)
     yield from _too_slow(vms)

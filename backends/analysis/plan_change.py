@@ -109,7 +109,8 @@ def _release(vm: VM) -> tuple[Step, ...]:
 def _in_maintenance(vm: VM) -> str | None:
     in_the_way = vm.settings.maintenance_in_the_way
     if in_the_way:
-        return f"its maintenance is set in several places or under a rule: {', '.join(in_the_way)}"
+        ids = ", ".join(in_the_way)
+        return f"its maintenance attribute is set in several places or under a rule: {ids}"
     return f"{vm.id} is already in maintenance mode" if vm.maintenance else None
 
 

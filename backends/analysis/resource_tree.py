@@ -59,7 +59,7 @@ class FailedOn:
         if self.count is None:
             often = "failed"
         elif self.count >= INFINITY:
-            often = "failed for good"
+            often = "failed permanently"
         else:
             often = "failed once" if self.count == 1 else f"failed {self.count} times"
         if self.last is None:
@@ -107,9 +107,7 @@ class TreeItem:
         """What it is, such as `fence device for alpha, bravo (stonith:fence_ipmilan)`."""
         targets = ""
         if self.is_fence_device:
-            listed = (
-                sorted(self.fences) if self.fences is not None else ["nodes that it lists itself"]
-            )
+            listed = sorted(self.fences) if self.fences is not None else ["the nodes it reports"]
             targets = f" for {', '.join(listed)}"
         agent = f" ({self.agent})" if self.agent and not self.is_vm else ""
         return f"{self.kind}{targets}{agent}"

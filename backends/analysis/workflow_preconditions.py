@@ -101,7 +101,7 @@ def _maintenance(vm: VM) -> Iterator[Unmet]:
         remove = " and ".join(str(build_commands.delete_nvpair(each)) for each in ids)
         yield Unmet(
             f"maintenance of {vm.id} is set in several places or under a rule ({', '.join(ids)})",
-            "no command is certain to switch it on",
+            "vmferry cannot reliably switch it on",
             f"remove it there first: {remove}",
         )
 
@@ -155,7 +155,7 @@ def _standby_unchangeable(node: Node) -> Unmet | None:
     return Unmet(
         f"standby of {node.name} is set in several places or under a rule "
         f"({', '.join(node.standby_in_the_way)})",
-        "no command is certain to change it",
+        "vmferry cannot reliably change it",
         f"remove it there first: {remove}",
     )
 

@@ -16,4 +16,4 @@ def decode(text: str, kind: type[T], what: str) -> T:
     try:
         return msgspec.json.decode(text.encode(errors="replace"), type=kind)
     except (msgspec.MsgspecError, ValueError, RecursionError) as error:
-        raise BadAnswer(f"{what} answered something that cannot be understood: {error}") from error
+        raise BadAnswer(f"{what} returned output that cannot be parsed: {error}") from error

@@ -152,7 +152,7 @@ async def _missing(predicting: asyncio.Task[None]) -> str:
         async with asyncio.timeout(PREDICTIONS_S):
             await predicting
     except TimeoutError:
-        return f"the scheduler did not answer within {PREDICTIONS_S:g} s after the nodes"
+        return f"the scheduler did not answer within {PREDICTIONS_S:g} s of the node checks"
     except VmferryError as error:
         return f"the scheduler did not answer: {error.what}"
     return ""

@@ -132,7 +132,7 @@ def _beside_roles(vm: str, then: TransitionInput) -> Iterator[str]:
         if vm in members.get(rule.get("rsc", ""), ()):
             apart = (rule.get("score") or "").startswith("-")
             where = f"where {rule.get('with-rsc')} is {rule.get('with-rsc-role')}"
-            yield f"{rule.get('id')} {'keeps it from the node' if apart else 'requires it'} {where}"
+            yield f"{rule.get('id')} {'keeps it off the node' if apart else 'requires it'} {where}"
 
 
 def _otherwise(action: Action) -> str:

@@ -34,9 +34,9 @@ _CRASHED = "crashed"
 _KILLED = "killed"
 """No word of libvirt, which takes a signal from another program for a shutdown."""
 _HOW = {
-    _KILLED: "another program than libvirt had ended its QEMU process",
+    _KILLED: "a program other than libvirt had ended its QEMU process",
     "shutdown": "it had shut down by itself",
-    _FORCED: "somebody had ended its QEMU process, as `virsh destroy` does",
+    _FORCED: "somebody had killed its QEMU process, as `virsh destroy` does",
     _CRASHED: "its QEMU process had crashed",
 }
 _UNNOTICED_S = 3600.0

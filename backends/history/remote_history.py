@@ -100,7 +100,7 @@ class NodeHistory(ClusterHistory):
         answer = await self.site.ask(node, pe_files.LIST)
         if answer.exit_status != 0:
             raise Unknown(
-                _error_text(answer) or f"find ended with {answer.exit_status}", where=node
+                _error_text(answer) or f"find exited with {answer.exit_status}", where=node
             )
         return pe_files.parse_list(node, answer.stdout)
 
@@ -192,7 +192,7 @@ class NodeHistory(ClusterHistory):
             packed = gzip.compress(form.text, compresslevel=6)
             answer = await self._ask_in_turn(("sh", "-c", _SHOW, "vmferry"), packed)
             text = answer.stdout
-            said = (errors_of(text) or "") if text else (_error_text(answer) or "it says nothing")
+            said = (errors_of(text) or "") if text else (_error_text(answer) or "no output")
             if not said:
                 self._freed[shape] = form.frees
                 return parse_status(text)

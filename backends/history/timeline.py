@@ -173,7 +173,7 @@ def _found(first: TransitionInput) -> Iterator[Entry]:
     been lost itself."""
     for name, state in first.nodes.items():
         if state is NodeState.UNCLEAN:
-            text = lost_text(name, first, first).replace(" was lost: ", " was lost by then: ", 1)
+            text = lost_text(name, first, first).replace(" was lost: ", " was already lost: ", 1)
             yield Entry(first.at, LOST, Severity.BAD, text, node=name)
 
 

@@ -225,7 +225,7 @@ def mark_for_reboot(node: str, mark: str) -> Command:
 
 def unmark_for_reboot(node: str) -> Command:
     words = ("--node", node, "--name", ROLLING_REBOOT, "--delete")
-    return Command(("crm_attribute", *words), f"remove the mark of the rolling reboot from {node}")
+    return Command(("crm_attribute", *words), f"remove the rolling reboot mark from {node}")
 
 
 def reboot(node: str, words: Sequence[str]) -> Command:
@@ -235,7 +235,7 @@ def reboot(node: str, words: Sequence[str]) -> Command:
 
 def fence(node: str, by: str) -> Command:
     """Have the cluster's fence device restart a node. `by`: another node, which asks for it."""
-    purpose = f"cut the power of {node} by its fence device"
+    purpose = f"cut the power to {node} using its fence device"
     return Command(("stonith_admin", "--reboot", node), purpose, by)
 
 
@@ -313,7 +313,7 @@ def abort_job(domain: str, source: str) -> Command:
 
 def power_off(domain: str, node: str) -> Command:
     """End the domain at once. Only for a VM that Pacemaker is stopping, or it starts it again."""
-    return Command(("virsh", "destroy", domain), f"cut the power of {domain}", node)
+    return Command(("virsh", "destroy", domain), f"cut the power to {domain}", node)
 
 
 def set_downtime(domain: str, source: str, downtime_ms: int) -> Command:

@@ -42,13 +42,13 @@ OPTIONS: Mapping[str, tuple[str, str]] = {
     "stonith-timeout": ("60s", "How long a fence device may take."),
     "stonith-watchdog-timeout": (
         "0",
-        "After how long a lost node counts as reset by its own watchdog.",
+        "How long until a lost node counts as reset by its own watchdog.",
     ),
     "stonith-max-attempts": (
         "10",
-        "After how many failures fencing is no longer repeated at once.",
+        "How many times fencing may fail before it is no longer retried at once.",
     ),
-    "fence-reaction": ("stop", "What a node does when it hears that it has been fenced itself."),
+    "fence-reaction": ("stop", "What a node does when it is notified of its own fencing."),
     "fence-remote-without-quorum": (
         "false",
         "Whether remote nodes are fenced without quorum, too.",
@@ -62,7 +62,7 @@ OPTIONS: Mapping[str, tuple[str, str]] = {
         "0",
         "How much longer fencing waits if the other side of a split runs more important resources.",
     ),
-    "node-pending-timeout": ("0", "After how long a node that does not finish joining is fenced."),
+    "node-pending-timeout": ("0", "How long until a node that does not finish joining is fenced."),
     "cluster-delay": ("60s", "How long a command may take to reach another node and return."),
     "batch-limit": (
         "0",
@@ -96,7 +96,7 @@ OPTIONS: Mapping[str, tuple[str, str]] = {
     "placement-strategy": ("default", "Whether resources are placed by the capacity of the nodes."),
     "cluster-recheck-interval": (
         "15min",
-        "How often Pacemaker checks rules with times, and whether failures have expired.",
+        "How often Pacemaker checks time-based rules, and whether failures have expired.",
     ),
     "dc-deadtime": ("20s", "How long a starting node waits for a DC before an election."),
     "load-threshold": ("80%", "Above this load a node is given fewer operations at a time."),

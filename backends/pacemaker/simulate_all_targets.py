@@ -70,7 +70,7 @@ class MovesTogether:
         """`key`: which of the moves belong together."""
         found = [*simulate_moves.parse_runs(answer, stderr), ()]
         if len(found) != self.runs + 1:
-            raise BadAnswer("crm_simulate answered for fewer runs than it was asked")
+            raise BadAnswer("crm_simulate returned fewer results than requested")
         moved, cleared = found[:2]
         if any(action.resource not in self.copies for action in (*moved, *cleared)):
             return {}
@@ -130,7 +130,7 @@ def _only_moves(prediction: Prediction, node: str, vms: Collection[str]) -> bool
 def moves_together(
     cib: bytes, vms: Sequence[str], nodes: Sequence[str], kept: Collection[str] = ()
 ) -> MovesTogether | MovesApart | None:
-    """Like `simulate.moves_question`, but in a large cluster many times faster. `None` if the moves
+    """Like `simulate_moves.moves_question`, but in a large cluster many times faster. `None` if the moves
     may influence others: then the scheduler needs the whole CIB for each of them.
 
     Actions that the cluster takes without the move as well are left out. Raises `BadAnswer`.

@@ -129,8 +129,7 @@ class MovesQuestion:
         if len(found) != 2 * len(nodes):
             said = " ".join(stderr.decode(errors="replace").split())
             raise BadAnswer(
-                "crm_simulate answered for fewer nodes than it was asked"
-                f"{': ' + said if said else ''}"
+                f"crm_simulate answered for fewer nodes than requested{': ' + said if said else ''}"
             )
         each = iter(found)
         return {node: Prediction(next(each), next(each), self.version) for node in nodes}
@@ -245,7 +244,7 @@ def _document(text: bytes, status: int, stderr: bytes) -> etree._Element:
     if status != 0:
         said = errors_of(text) or stderr.decode(errors="replace").strip().rpartition("\n")[2]
         raise CommandFailed(
-            f"crm_simulate ended with {status}{': ' + said if said else ''}",
+            f"crm_simulate exited with {status}{': ' + said if said else ''}",
             fix="it must be at least as new as the cluster, and at least Pacemaker 2.1.0",
         )
     root = parse(text, "crm_simulate")
@@ -316,10 +315,10 @@ _WORDS = {
 }
 _WHY_FENCED = {
     "peer is no longer part of the cluster": "it has left the cluster unexpectedly",
-    "peer process is no longer available": "its Pacemaker has ended unexpectedly",
-    "peer has not been seen by the cluster": "the cluster has not seen it since its own start",
+    "peer process is no longer available": "Pacemaker exited unexpectedly there",
+    "peer has not been seen by the cluster": "it has not been seen since the cluster started",
     "node is unclean": "its state is not known",
-    "guest is unclean": "the VM or container that it consists of has failed",
+    "guest is unclean": "the VM or container that hosts it has failed",
     "cluster does not have quorum": "the cluster has no quorum",
     "deadman ticket was lost": "a ticket was lost, and its loss-policy is fence",
     "termination was requested": "somebody asked for that",

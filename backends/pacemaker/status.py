@@ -71,7 +71,7 @@ def parse_status(data: bytes) -> Status:
     outcome = root.find("status")
     if outcome is not None and number(outcome.get("code")) == NOT_CONNECTED:
         raise ClusterStopped(
-            "Pacemaker does not run there",
+            "Pacemaker is not running there",
             fix="start it (systemctl start pacemaker), or connect to another node",
         )
     if root.find("nodes") is None:

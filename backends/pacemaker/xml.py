@@ -30,16 +30,16 @@ def parse(data: bytes, what: str) -> etree._Element:
             with suppress(etree.XMLSyntaxError, ValueError):
                 return parse_strictly(mended)
         raise BadAnswer(
-            f"{what} answered something that is not XML: {_where(data, error)}{error}"
+            f"{what} returned output that is not XML: {_where(data, error)}{error}"
         ) from error
 
 
 def decoded(data: bytes, what: str) -> bytes:
     """The data with its octal escapes decoded. Raises `BadAnswer` if it is empty or too large."""
     if not data or data.isspace():
-        raise BadAnswer(f"{what} answered nothing")
+        raise BadAnswer(f"{what} returned no output")
     if len(data) > LIMIT_BYTES:
-        raise BadAnswer(f"{what} answered {len(data) >> 20} MiB, which no cluster does")
+        raise BadAnswer(f"{what} returned {len(data) >> 20} MiB, too much for any cluster")
     return xml_repair.decode_octal(data)
 
 

@@ -187,7 +187,7 @@ async def rescue(
     if surprised := [name for name in predicted.others if name not in confirmed]:
         raise Refused(
             f"Pacemaker would stop {', '.join(surprised)} because of it, which was not confirmed",
-            fix="check it again; nothing was changed",
+            fix="review the new plan; nothing was changed",
         )
     await require_permission(backend, vm_id, steps(backend.cluster, vm, way), report)
     entry = journal.create_entry(
@@ -216,9 +216,9 @@ def _begins_again(vm: VM, planned: Sequence[Action]) -> str:
     """Why an abort is refused after which Pacemaker would move the VM again at once: it would have
     to stay in maintenance."""
     return (
-        f"after the abort Pacemaker would at once {' and '.join(map(str, planned))}: it prefers "
-        f"{vm.id} there even without a move. Before you abort the next migration, give {vm.id} a "
-        "location constraint for its node, or more stickiness"
+        f"after the abort Pacemaker would immediately {' and '.join(map(str, planned))}: it "
+        f"prefers {vm.id} there even without a move. Before you abort the next migration, give "
+        f"{vm.id} a location constraint for its node, or more stickiness"
     )
 
 

@@ -227,7 +227,7 @@ async def _release(backend: Backend, entry: JournalEntry, report: ProgressCallba
         raise WorkflowFailed(
             (
                 f"{vm} runs on {place} and stays in maintenance mode, because Pacemaker would "
-                f"at once {' and '.join(map(str, planned))}"
+                f"immediately {' and '.join(map(str, planned))}"
             ),
             fix=f"fix the cause, then run: {command}",
         )
@@ -239,8 +239,8 @@ async def _release(backend: Backend, entry: JournalEntry, report: ProgressCallba
         entry.close("left in maintenance")
         raise WorkflowFailed(
             f"{vm} runs on {place or 'no node'} and stays in maintenance mode, because Pacemaker "
-            f"would at once stop {names}, which was not confirmed",
-            fix=f"when {names} may be stopped: {command}",
+            f"would immediately stop {names}, which was not confirmed",
+            fix=f"once it is safe to stop {names}, run: {command}",
         )
     report(Progress(vm, Stage.RELEASING, command.purpose))
     known = calls(require_vm(backend.cluster, vm))

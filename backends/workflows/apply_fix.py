@@ -187,7 +187,7 @@ async def _confirmed(
     if shown is not None and {each.what for each in shown} != {each.what for each in actions}:
         now = " and ".join(map(str, actions)) or "do nothing"
         raise Refused(
-            f"the cluster has changed since: Pacemaker would now {now}", fix="check it again"
+            f"the cluster has changed since: Pacemaker would now {now}", fix="review the new plan"
         )
     stopped = guests_stopped(cluster, fix, actions)
     if fix.restarts and not stopped and not await is_stopped_for_good(backend, fix.vm):
@@ -195,7 +195,7 @@ async def _confirmed(
     if stopped and not allow_reboot:
         raise Refused(
             f"{in_short(fix.commands)}: it restarts {', '.join(stopped)}",
-            fix="let it wait for the next stop, or confirm the restart",
+            fix="defer it until the next stop, or confirm the restart",
         )
     return stopped
 

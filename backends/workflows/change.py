@@ -1,4 +1,4 @@
-"""Carries out one change of the change table: simulate, journal, send, and prove each command."""
+"""Carries out one `Change`: simulate, journal, send, and prove each command."""
 
 from __future__ import annotations
 

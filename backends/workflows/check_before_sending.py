@@ -85,7 +85,7 @@ async def wait_until_safe(
         surprised = [vm for vm in stopped_guests(cluster, predicted) if vm not in confirmed]
         if surprised:
             names = ", ".join(surprised)
-            raise Refused(f"Pacemaker would at once stop {names}, which you did not confirm")
+            raise Refused(f"Pacemaker would immediately stop {names}, which you did not confirm")
         live = {a.resource: a.target for a in predicted if a.kind is ActionKind.MIGRATE}
         await require_live(backend, live, report, confirmed)
         stays = list(earlier_stays(cluster, predicted))
@@ -149,7 +149,7 @@ async def clear_old_history(
         await backend.refresh()
         if predicted := await predict_side_effects(backend, [command]):
             raise Refused(
-                f"clearing the old history of {vm_id} on {node} would do more: "
+                f"clearing the old history of {vm_id} on {node} would also "
                 + " and ".join(map(str, predicted))
             )
         judged = True

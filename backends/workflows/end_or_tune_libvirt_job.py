@@ -55,7 +55,7 @@ async def ask_job(backend: Backend, node: str, domain: str) -> Job:
     found = dict(_LINE.findall(output.stdout))
     if not output.ok or "Job type" not in found:
         said = " ".join(output.stderr.split())
-        return Job(None, said or f"virsh ended with {output.exit_status}")
+        return Job(None, said or f"virsh exited with {output.exit_status}")
     if found["Job type"] == NONE:
         return Job(NONE)
     return Job(found.get("Operation", MIGRATION_OUT))

@@ -63,7 +63,7 @@ async def end_standby(
     require_endable(cluster, node)
     predicted = await predict_end_of_standby(backend, node)
     if stopped := _surprised(cluster, predicted, confirmed):
-        raise Refused(f"Pacemaker would at once stop and start {stopped}", where=node)
+        raise Refused(f"Pacemaker would immediately stop and start {stopped}", where=node)
     needed = with_history_cleared([ending_standby(require_node(cluster, node))], cluster, predicted)
     await require_permission(backend, "", needed, report)
     reboot = bool(confirmed)

@@ -78,7 +78,7 @@ async def _require_no_panic(backend: Backend) -> None:
             raise Refused(
                 f"with {each.name}=panic a node reboots itself when it hears that it was fenced, "
                 "so a new boot id proves nothing",
-                fix=f"set {each.name}=stop for the time of the test",
+                fix=f"set {each.name}=stop during the test",
             )
 
 
@@ -122,7 +122,7 @@ async def prove_fencing(
         Progress(
             "",
             Stage.DONE,
-            f"the fence device has cut the power of {node}, and {node} has booted again. It is "
+            f"the fence device has cut the power to {node}, and {node} has booted again. It is "
             f"still in standby: `vmferry unstandby {node}`",
         )
     )

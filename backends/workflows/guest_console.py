@@ -48,7 +48,7 @@ class GuestConsole:
         if self.node is not None:
             return f"on {self.node}"
         if not self._places():
-            return "not open: the VM does not run"
+            return "not open: the VM is not running"
         return "not open yet" if self._problem is None else f"not open: {self._problem}"
 
     async def follow(self) -> None:

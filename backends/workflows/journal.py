@@ -76,7 +76,7 @@ class JournalEntry:
     def intent(self) -> Intent:
         first = self._entries[0]
         if not isinstance(first, Intent):
-            raise BadConfiguration(f"{self.path} is not a journal", fix="move it away")
+            raise BadConfiguration(f"{self.path} is not a journal", fix="move the file elsewhere")
         return first
 
     @property

@@ -156,9 +156,9 @@ def read(data: bytes) -> Contents:
             return Contents(whole=whole, trouble=f"{by} wrote it in another format")
         del read_lines[0]
     if not read_lines:
-        return Contents(whole=whole, trouble="it ends within its first line" if data else None)
+        return Contents(whole=whole, trouble="its first line is truncated" if data else None)
     if not isinstance(read_lines[0], Intent):
-        why = read_lines[0] if isinstance(read_lines[0], str) else "it begins in the middle"
+        why = read_lines[0] if isinstance(read_lines[0], str) else "its beginning is missing"
         return Contents(whole=whole, trouble=f"it is damaged: {why}")
     renewed = [e.fingerprint for e in read_lines if isinstance(e, Note) and e.fingerprint]
     if renewed:

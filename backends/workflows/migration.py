@@ -248,7 +248,7 @@ async def _still_predicted(backend: Backend, vm: str, shown: Sequence[Action]) -
     if new := [action for action in predicted if action.what not in known]:
         raise Refused(
             f"the cluster has changed since: Pacemaker would now {' and '.join(map(str, new))}",
-            fix="check it again",
+            fix="review the new plan",
         )
 
 

@@ -49,7 +49,7 @@ def _reasons(running: str, booted_at: str, *rest: str) -> Iterator[str]:
     if _in_order(newest) > _in_order(running):
         yield f"kernel {newest} is installed, but {running} is running"
     elif kernels.get(running, 0) > int(booted_at):
-        yield f"kernel {running} was installed again after the boot"
+        yield f"kernel {running} was reinstalled since the last boot"
     if any(line.endswith(" (deleted)") for line in rest):
         yield "guests run an older QEMU than is installed"
 

@@ -1,4 +1,4 @@
-"""Asks the scheduler what a change of the change table would do."""
+"""Asks the scheduler what a `Change` would do."""
 
 from __future__ import annotations
 

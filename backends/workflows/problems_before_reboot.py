@@ -93,7 +93,7 @@ async def require_ready(
         waited_s = backend.cluster.taken_at - began
         if not all(each.passes for each in new) or waited_s > PASSED_WITHIN_S:
             raise Refused(f"new since you confirmed the plan: {told}")
-        report(Progress("", Stage.PREPARING, f"waiting until this is over: {told}"))
+        report(Progress("", Stage.PREPARING, f"waiting for this to clear: {told}"))
         await let_pass(backend, ASK_EVERY_S)
 
 
@@ -110,8 +110,8 @@ async def examine_after_resync(backend: Backend, report: ProgressCallback) -> do
         if not told:
             return found
         if backend.cluster.taken_at - began > PASSED_WITHIN_S:
-            raise Refused(f"this is still not over: {told}")
-        report(Progress("", Stage.PREPARING, f"waiting until this is over: {told}"))
+            raise Refused(f"this has still not cleared: {told}")
+        report(Progress("", Stage.PREPARING, f"waiting for this to clear: {told}"))
         await let_pass(backend, ASK_EVERY_S)
 
 

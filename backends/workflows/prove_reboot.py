@@ -107,6 +107,6 @@ def _missing(cluster: Cluster, name: str) -> str | None:
     """Why the node cannot run VMs yet, apart from its standby."""
     node = cluster.node(name)
     if node is None or node.state in LOST or cluster.stale_pacemaker() is not None:
-        return "Pacemaker does not run there"
+        return "Pacemaker is not running there"
     answers = {each.name for each in cluster.nodes if each.hypervisor.state is HypervisorState.UP}
     return "libvirt does not answer" if answers and name not in answers else None

@@ -111,7 +111,7 @@ async def locate_guest(
             abort = partial(send, backend, entry, Stage.ABORTING)
             await end_job(backend, found, intent.source or "", abort, report)
         await asyncio.sleep(LOOK_AGAIN_S)
-    where = f"still active on {all_of(places)}" if places else "Pacemaker finds it on no node"
+    where = f"still active on {all_of(places)}" if places else "Pacemaker cannot find it anywhere"
     raise WorkflowFailed(
         f"{vm} is in maintenance mode, and {where}",
         fix="check with virsh where it runs",

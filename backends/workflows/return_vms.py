@@ -66,7 +66,7 @@ class ReturnOfVMs:
         if order is None:
             names = ", ".join(f"{vm} to {node}" for vm, node in targets.items())
             raise WorkflowFailed(
-                f"there is too little free memory for the return of {names}",
+                f"there is too little free memory to move {names} back",
                 fix="make room, or move them by hand with `vmferry migrate`",
             )
         return order

@@ -231,7 +231,7 @@ class _Run:
         raise WorkflowFailed(
             f"the rolling reboot has stopped{f' at {node}' if node else ''}: {error.text}. "
             f"Everything stays as it is: {standing(cluster, self._entry)}",
-            fix=f"{before}`{GO_ON}` resumes it, `{GIVE_UP}` gives it up",
+            fix=f"{before}`{GO_ON}` resumes it, `{GIVE_UP}` abandons it",
         ) from error
 
     def _say_done(self, text: str) -> None:

@@ -77,7 +77,7 @@ def result_text(cluster: Cluster, entry: JournalEntry) -> str:
     nodes = reboot_of(entry).nodes
     begun = (each for each in entry.lines if isinstance(each, Note) and each.stage == Mark.BEGUN)
     away = ", ".join(away_from(cluster, next((dict(note.places) for note in begun), {})))
-    vms = f"; on other nodes than before: {away}" if away else ", and all VMs are back"
+    vms = f"; now on different nodes: {away}" if away else ", and all VMs are back"
     return f"{len(nodes)} node{'s' * (len(nodes) > 1)} done{vms}"
 
 

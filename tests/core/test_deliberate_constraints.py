@@ -109,7 +109,7 @@ def test_what_is_to_be_kept_names_the_target_from_now_on() -> None:
     steps, warnings, commands = planned(web1(prefer("alpha"), ban("charlie")), keep=True)
     assert not any("--clear" in command for command in commands)
     assert steps[-1] == "keep the constraint, as requested"
-    assert "cli-prefer-web1 will name bravo" in warnings[0]
+    assert "cli-prefer-web1 will point to bravo" in warnings[0]
 
 
 def test_what_is_offered_to_be_kept_is_on_purpose_and_would_go() -> None:

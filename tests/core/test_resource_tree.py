@@ -50,7 +50,7 @@ def test_failures_are_counted_and_the_last_one_is_told() -> None:
     (web1,) = resource_tree(cluster, ResourceSettings())
     assert web1.notes(0.0) == (
         "failed 3 times on alpha, last: monitor: not running",
-        "failed for good on bravo",
+        "failed permanently on bravo",
     )
 
 

@@ -50,8 +50,8 @@ OTHER_DISK = Finding(
     Topic.STORAGE,
     "disks",
     State.WRONG,
-    "vda: /dev/sdb is another disk on each node",
-    "after a migration the guest would write to another disk: its data is lost",
+    "vda: /dev/sdb is a different disk on each node",
+    "after a migration the guest would write to a different disk: its data is lost",
     vm="web1",
     effect=Effect.HARMS,
 )

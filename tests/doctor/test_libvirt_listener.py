@@ -54,7 +54,7 @@ def test_one_that_listens_is_well() -> None:
             "/etc/default/libvirtd",
         ),
         ({"libvirt_settings": ""}, "listen_tcp is off", "/etc/libvirt/libvirtd.conf"),
-        ({"processes": "1 init init\n"}, "libvirtd does not run", "systemctl restart libvirtd"),
+        ({"processes": "1 init init\n"}, "libvirtd is not running", "systemctl restart libvirtd"),
         (
             {
                 "processes": "12 libvirtd /usr/sbin/libvirtd --timeout 120\n",

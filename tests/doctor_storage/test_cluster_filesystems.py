@@ -79,10 +79,10 @@ def test_what_pacemaker_is_to_mount_already_needs_no_second_resource() -> None:
 @pytest.mark.parametrize(
     ("change", "seen"),
     [
-        ({fs.DLM.name: answer("dlm-status-none")}, "does not run"),
-        ({fs.DLM.name: ProbeResult(127)}, "does not run"),
+        ({fs.DLM.name: answer("dlm-status-none")}, "is not running"),
+        ({fs.DLM.name: ProbeResult(127)}, "is not running"),
         ({fs.DLM.name: answer("dlm-status").replace("quorate 1", "quorate 0")}, "no quorum"),
-        ({fs.LOCKSPACES.name: answer("dlm-ls-stopped")}, "waits for fencing"),
+        ({fs.LOCKSPACES.name: answer("dlm-ls-stopped")}, "waiting for fencing"),
     ],
 )
 def test_a_dlm_that_stands_still_is_wrong(change: Outputs, seen: str) -> None:

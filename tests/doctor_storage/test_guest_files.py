@@ -65,7 +65,7 @@ def test_a_memory_saved_on_the_nodes_own_disk_damages_the_guest_when_it_returns(
     for there in ("", place(SAVED, kind="directory", mount=LOCAL)):
         (finding,) = found(SAVED, here=LOCAL, there=there, saved=SAVED)
         assert brief([finding]) == {(State.WRONG, "alpha", "web")}
-        assert "old memory" in finding.why
+        assert "stale memory" in finding.why
 
 
 @pytest.mark.parametrize("domain", [f"<os><nvram>{SAVED}</nvram></os>", ""], ids=["nvram", "saved"])

@@ -120,7 +120,7 @@ async def test_another_lock_manager_without_its_daemon_is_found_and_keeps_the_vm
         assert (finding.node, finding.vm) == ("charlie", None)
         assert "sanlock" in finding.seen and "none" in finding.seen
         (keeping,) = [each for each in findings if each.effect is Effect.SENDING_FAILS]
-        assert "the sanlock daemon does not run" in keeping.seen
+        assert "the sanlock daemon is not running" in keeping.seen
         assert keeping.affects("web2", "alpha", "charlie")
 
         before = lab.guest("web2")
@@ -181,7 +181,7 @@ async def test_a_sanlock_that_does_not_run_or_leases_of_its_own_are_found(
     lab = editable_lab
     set_up_sanlock(lab, {"alpha": 1, "bravo": 2}, local="bravo")
     findings = wrong(await look(lab))
-    assert [each.node for each in findings if "does not run" in each.seen] == ["charlie"]
+    assert [each.node for each in findings if "is not running" in each.seen] == ["charlie"]
     strangers = [each for each in findings if "does not see" in each.seen]
     assert [(each.node, each.seen.split()[-1]) for each in strangers] == [
         ("alpha", "bravo"),

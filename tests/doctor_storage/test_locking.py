@@ -120,7 +120,7 @@ def test_sanlock_that_works_on_both_is_good() -> None:
 def test_a_sanlock_daemon_that_does_not_run_is_wrong() -> None:
     findings = bad(sanlock_found(bravo={sanlock.STATUS.name: NO_DAEMON}))
     assert (State.WRONG, "bravo") in {(each.state, each.node) for each in findings}
-    (silent,) = [each for each in findings if "does not run" in each.seen]
+    (silent,) = [each for each in findings if "is not running" in each.seen]
     assert (silent.effect, silent.paths) == (Effect.SENDING_FAILS, (MigrationPath(target="bravo"),))
 
 

@@ -54,7 +54,7 @@ async def test_the_daemon_that_listens_is_reached_whichever_it_is(
         async with libvirt_socket(here, sockets) as path:
             assert await greeting(path) == b"libvirt"
     server.close()
-    with pytest.raises(LibvirtDown, match="libvirt does not run there"):
+    with pytest.raises(LibvirtDown, match="libvirt is not running there"):
         async with libvirt_socket(here, (left, absent)):
             pass
 

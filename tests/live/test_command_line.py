@@ -173,7 +173,7 @@ class TestHalves:
         try:
             done = vmferry(settled_lab, "status", state=tmp_path)
             assert done.returncode == 3, done.stderr
-            assert "alpha" in done.stderr and "Pacemaker does not run there" in done.stderr
+            assert "alpha" in done.stderr and "Pacemaker is not running there" in done.stderr
             other = vmferry(settled_lab, "status", "--json", state=tmp_path, host="bravo")
             assert other.returncode == 0, other.stderr
         finally:

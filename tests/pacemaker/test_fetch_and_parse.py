@@ -80,12 +80,12 @@ async def test_a_node_on_which_pacemaker_does_not_run(
 ) -> None:
     tools_of(**{tool: f"echo Connection to cluster failed; exit {status}"})
     told = await refused(ClusterStopped)
-    assert "Pacemaker does not run there" in told and "start it" in told
+    assert "Pacemaker is not running there" in told and "start it" in told
 
 
 async def test_what_a_tool_says_on_stdout_is_told_too(tools_of: Tools) -> None:
     tools_of(crm_mon="echo; echo 'the schema is from the future'; exit 78")
-    assert "crm_mon ended with 78: the schema is from the future" in await refused(BadAnswer)
+    assert "crm_mon exited with 78: the schema is from the future" in await refused(BadAnswer)
 
 
 async def test_a_login_that_acls_limit_is_told_so_whatever_crm_mon_makes_of_it(

@@ -31,7 +31,7 @@ def test_a_vm_has_its_score_on_each_node() -> None:
 
 
 def test_what_is_no_answer_is_an_error() -> None:
-    with pytest.raises(CommandFailed, match="ended with 76"):
+    with pytest.raises(CommandFailed, match="exited with 76"):
         parse_scores(ENDED % 76, b"", "web1")
     for answer in (b"", b"<crm_mon/>" + ENDED % 0, SAID[:200] + ENDED % 0):
         with pytest.raises(BadAnswer):

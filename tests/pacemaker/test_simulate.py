@@ -149,7 +149,7 @@ class TestTheScheduler:
 
     def test_a_bad_cib_fails_with_the_words_of_the_tool(self) -> None:
         text = sample("cib-before").replace(b"pacemaker-3.8", b"pacemaker-99.9")
-        with pytest.raises(CommandFailed, match="ended with 78: Invalid configuration"):
+        with pytest.raises(CommandFailed, match="exited with 78: Invalid configuration"):
             ask(text, ["vm1"], ["bravo"])
 
     def test_the_state_of_the_cluster_does_not_come_back(self) -> None:

@@ -104,7 +104,7 @@ def test_a_pacemaker_2_0_2_is_understood() -> None:
 
 
 def test_a_cluster_that_does_not_run_says_so() -> None:
-    with pytest.raises(ClusterStopped, match="does not run"):
+    with pytest.raises(ClusterStopped, match="is not running"):
         parse_status(answer("crm_mon-stopped"))
 
 

@@ -30,7 +30,7 @@ def test_what_was_not_is_left_as_it_is(text: bytes) -> None:
 def test_nothing_is_believed_that_breaks_off(data: st.DataObject) -> None:
     packed = lzma.compress(b"<cib/>" * 100)
     end = data.draw(st.integers(6, len(packed) - 1))
-    with pytest.raises(BadAnswer, match="breaks off"):
+    with pytest.raises(BadAnswer, match="is truncated"):
         decompress(packed[:end], most_bytes=MOST_BYTES)
 
 

@@ -181,7 +181,7 @@ async def test_a_node_whose_name_is_no_hosts_is_not_reachable(
 @pytest.mark.parametrize(
     ("command", "said"),
     [
-        ("no-such-program %h", r"it ended with 127: .*no-such-program"),
+        ("no-such-program %h", r"it exited with 127: .*no-such-program"),
         ("sh -c 'echo closed for today >&2'", "closed for today"),
     ],
 )

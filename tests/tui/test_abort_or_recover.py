@@ -237,7 +237,7 @@ async def test_a_long_downtime_is_called_that_and_a_smaller_step_may_be_chosen(
         assert seconds > 1
         await operator.until_sees(f"the guest does not respond for {seconds:g} s")
         await operator.until_sees("connections")
-        await operator.until_sees(f"{seconds:g} s, as needed now")
+        await operator.until_sees(f"{seconds:g} s, enough at the current rate")
         for step in ("5 s", "2 s", "1 s"):
             if float(step.removesuffix(" s")) < seconds:
                 await operator.press("o")

@@ -47,7 +47,7 @@ async def test_keys_go_to_the_guest_only_after_t_and_until_ctrl_g(
         await operator.type("hal")
         assert "hal" not in console._terminal.text()
         await operator.press("t")
-        await operator.until_sees("Ctrl+G ends that")
+        await operator.until_sees("Ctrl+G to stop")
         await operator.type("quit t")
         await operator.press("ctrl+c", "ctrl+q", "escape")
         await operator.until(lambda: "quit t" in console._terminal.text(), "the guest got it")

@@ -261,7 +261,7 @@ async def test_why_begins_with_the_state_and_the_outage_that_a_caller_means(
 async def test_the_past_is_not_changed(operator: Operator) -> None:
     await back(operator)
     await operator.press("c")
-    await operator.until_sees("This is the past")
+    await operator.until_sees("You are viewing the past")
 
 
 async def test_why_offers_no_key_in_the_past(operator: Operator) -> None:

@@ -173,7 +173,7 @@ async def test_a_node_is_emptied_taken_back_and_its_vms_come_home(
         operator.board.select(None, "charlie")
         await operator.press("e")
         await operator.until_sees("Evacuate charlie")
-        await operator.until_sees("Does the memory fit?")
+        await operator.until_sees("Is there enough memory?")
         for vm in home:
             assert operator.sees(f"{vm} (")
         await operator.press("o", "o")

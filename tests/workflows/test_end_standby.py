@@ -98,7 +98,7 @@ async def test_a_later_run_begins_no_restart_that_was_confirmed(
     before = boots(backend)
     act = await killed(backend, journal, "legacy-erp")
     error = await failure_of(carry_out(resume, backend, act))
-    assert isinstance(error, WorkflowFailed) and "at once stop legacy-erp" in str(error)
+    assert isinstance(error, WorkflowFailed) and "immediately stop legacy-erp" in str(error)
     assert (written(backend), rebooted(backend, before), unfinished(journal)) == ([], set(), [])
 
     await carry_out(end_standby, backend, "charlie", journal, confirmed=("legacy-erp",))

@@ -35,7 +35,7 @@ async def test_a_device_that_works_passes_and_the_audit_knows_since_when(
     command = await plan_fence_test(backend, "charlie")
     assert command.node != "charlie"
     reports = await carry_out(prove_fencing, backend, "charlie", command, journal)
-    assert "has cut the power of charlie" in reports[-1].text
+    assert "has cut the power to charlie" in reports[-1].text
     assert (rebooted(backend, guests), unfinished(journal)) == (set(), [])
     fenced = await last_fencings(backend, journal)
     assert [node for node, at in fenced.items() if at] == ["charlie"]

@@ -25,7 +25,7 @@ OLD, NEW = "1690000000", "1710000000"
         ),
         (
             ["6.1.0-9-amd64", BOOTED, f"{NEW} /boot/vmlinuz-6.1.0-9-amd64"],
-            "kernel 6.1.0-9-amd64 was installed again after the boot",
+            "kernel 6.1.0-9-amd64 was reinstalled since the last boot",
         ),
         (
             [

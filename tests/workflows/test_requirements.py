@@ -247,7 +247,7 @@ async def test_an_abort_that_pacemaker_would_undo_at_once_is_refused(
     backend.world.state.configured()
     await until(lambda: (m := backend.cluster.migration(VM)) and m.percent, "being copied")
     error = await failure_of(carry_out(rescue, backend, VM, RescueMode.ABORT, journal))
-    assert isinstance(error, Refused) and "Pacemaker would at once migrate web1" in str(error)
+    assert isinstance(error, Refused) and "Pacemaker would immediately migrate web1" in str(error)
     assert (written(backend), unfinished(journal)) == ([], [])
 
 

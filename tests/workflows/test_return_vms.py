@@ -99,7 +99,7 @@ async def test_a_vm_that_pacemaker_would_move_away_again_is_not_moved_and_is_nam
     backend.world.guest(VM).preferences = {place(backend, VM): 100_000}
     entry = stopped_reboot(backend, journal)
     reports = await carry_out(continue_rolling_reboot, backend, entry, journal)
-    assert reports[-1].text == f"1 node done; on other nodes than before: {VM}"
+    assert reports[-1].text == f"1 node done; now on different nodes: {VM}"
     assert f"crm_resource --move --resource {VM} --node charlie" not in written(backend)
 
 

@@ -46,7 +46,7 @@ def balance_dialog(
     live = [move for move in proposed if verdicts[move.vm].kind is VerdictKind.LIVE]
     left_out = [move for move in proposed if move not in live]
     lines = [
-        plain("Each move spreads memory and CPU more evenly, assuming the moves above it."),
+        plain("Each move spreads memory and CPU more evenly, once the moves above it are done."),
         heading("What the scheduler predicts"),
     ]
     for move in proposed:

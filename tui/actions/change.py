@@ -1,6 +1,6 @@
 """Changes a VM, a node or the cluster: start, shut down, restart, maintenance.
 
-One dialog and one action serve every row of the change table. An action may have two kinds of
+One dialog and one action serve every `ChangeKind`. An action may have two kinds of
 change that are each other's opposite; what is selected decides which of them is meant.
 """
 
@@ -197,7 +197,7 @@ _ROWS: tuple[tuple[str, Scope, Kinds, str, str, str | None], ...] = (
         "prefer",
         Scope.VM,
         (ChangeKind.LIFT_PREFERENCE, ChangeKind.PREFER),
-        "Keep the VM on its node whenever it can run there, or end that (pin)",
+        "Keep the VM on its node whenever it can run there, or undo that (pin)",
         "",
         None,
     ),
@@ -213,7 +213,7 @@ _ROWS: tuple[tuple[str, Scope, Kinds, str, str, str | None], ...] = (
         "power_off",
         Scope.VM,
         (ChangeKind.POWER_OFF,),
-        "Cut the power of a guest that does not respond (kill, destroy)",
+        "Cut the power to a guest that does not respond (kill, destroy)",
         "",
         None,
     ),
@@ -266,7 +266,7 @@ CHANGES = tuple(
 
 
 class ChangeAction:
-    """Makes the change of the change table that is meant for the selection."""
+    """Makes the `Change` that is meant for the selection."""
 
     def __init__(self, runner: ActionRunner, queue: QueueService, offered: OfferedChange) -> None:
         self._runner = runner

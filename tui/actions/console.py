@@ -21,7 +21,7 @@ CONSOLE = ActionSpec(
     Scope.VM,
     "V",
     listed="Console of {0}",
-    help="What the guest writes, also during and after a migration (serial, terminal, virsh)",
+    help="The guest's output, even during and after a migration (serial, terminal, virsh)",
     changes=False,
 )
 _MOST_TERMINALS = 8
@@ -38,7 +38,7 @@ class ConsoleAction:
 
     def objection(self, chosen: Selection) -> str | None:
         if self._runner.backend.cluster.history_position is not None:
-            return "the past has no console"
+            return "no console while viewing the past"
         return None if self._runner.selected_vm(chosen) is not None else NO_VM
 
     def begin(self, chosen: Selection) -> None:

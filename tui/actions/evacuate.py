@@ -120,7 +120,7 @@ def _lines(plan: EvacuationPlan, way: EvacuationWay, curable: Collection[str]) -
                 Tone.OK,
             )
     if loads := plan.loads(way):
-        yield heading("Does the memory fit?")
+        yield heading("Is there enough memory?")
         for load in loads:
             yield _load(load)
 

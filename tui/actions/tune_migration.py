@@ -161,7 +161,7 @@ def _choice(steps_ms: Sequence[int], chosen: int) -> Iterator[Line]:
     yield heading("For how long")
     for number, step_ms in enumerate(steps_ms):
         tone, mark = (Tone.STRONG, "▸") if number == chosen else (Tone.MUTED, " ")
-        needed = ", as needed now" if number == 0 else ""
+        needed = ", enough at the current rate" if number == 0 else ""
         yield point(f"{_seconds(step_ms)}{needed}", tone, mark)
 
 

@@ -13,7 +13,7 @@ from tui.cli.options import COMMON, CONNECTION, Command
 
 _FILES = (
     ("~/.config/vmferry/config.toml", "The configuration."),
-    ("~/.local/state/vmferry/", "The journal, by which a later run finishes what was interrupted."),
+    ("~/.local/state/vmferry/", "The journal, which lets a later run finish what was interrupted."),
 )
 
 

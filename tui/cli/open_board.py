@@ -49,5 +49,5 @@ def need_terminal() -> None:
     """Raises `BadConfiguration` if stdin or stdout is not a terminal."""
     if not (sys.stdin.isatty() and sys.stdout.isatty()):
         raise BadConfiguration(
-            "the board needs a terminal", fix="`vmferry status` and `vmferry watch` need none"
+            "the board needs a terminal", fix="`vmferry status` and `vmferry watch` do not need one"
         )

@@ -1,4 +1,4 @@
-"""Makes the commands that carry out a change of the change table, such as `vmferry restart`."""
+"""Makes the commands that carry out a `Change`, such as `vmferry restart`."""
 
 from __future__ import annotations
 
@@ -183,6 +183,6 @@ def left_behind(last: Progress | None) -> str:
     if last is None:
         return "interrupted: nothing was changed"
     return (
-        "interrupted: the change is unfinished. The next vmferry command that changes this cluster "
-        "finishes it, or the board when you open it"
+        "interrupted: the change is unfinished. vmferry finishes it the next time you open the "
+        "board or run a command that changes this cluster"
     )

@@ -59,7 +59,7 @@ class ConfirmDialog(Modal[Then]):
             "option",
             "Option",
             id="proposal.option",
-            tooltip="Switch the option that the dialog offers",
+            tooltip="Toggle the dialog's option",
         ),
     ]
 

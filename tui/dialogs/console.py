@@ -118,7 +118,7 @@ class ConsoleScreen(Modal[None]):
         """Where the console is, and the keys that work now."""
         title = f"Console of {self._vm}, {self._guest.state}"
         if self.typing:
-            keys = "TYPING: every key goes to the guest  ·  Ctrl+G ends that"
+            keys = "TYPING: every key goes to the guest  ·  Ctrl+G to stop"
         else:
             types = "" if self._read_only else "t types  ·  "
             keys = f"{types}↑ ↓ scroll  ·  y copies all  ·  Esc closes"

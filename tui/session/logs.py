@@ -167,4 +167,4 @@ class LogService:
             return "The logs are being read."
         if self._read.log.lines:
             return "No line matches. Esc shows all."
-        return "Nothing was logged in this time." if self.moment else "Nothing was logged yet."
+        return "Nothing was logged in this period." if self.moment else "Nothing logged yet."

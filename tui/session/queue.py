@@ -59,7 +59,7 @@ class QueueService:
             if self._takes_more and self._queue is not None and self._host is not None:
                 self._queue.add(moves)
                 self._runner.join(action, self._host)
-                self._runner.warn("It waits for earlier moves. Press 7 to see the queue.", "Queued")
+                self._runner.warn("Waiting for earlier moves. Press 7 to see the queue.", "Queued")
                 return
             queue = MoveQueue(
                 self._runner.backend, self._runner.journal, moves, advised=self._advised
@@ -70,7 +70,7 @@ class QueueService:
         if migrating := [migration.vm for migration in self._runner.backend.cluster.migrations]:
             have = "have" if len(migrating) > 1 else "has"
             self._runner.warn(
-                f"It waits until {', '.join(migrating)} {have} arrived. Press 7 to see the queue.",
+                f"Waiting until {', '.join(migrating)} {have} arrived. Press 7 to see the queue.",
                 "Queued",
             )
         self._host = action

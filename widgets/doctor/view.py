@@ -62,7 +62,7 @@ class DoctorView(Vertical):
         Binding("r", "examine", "Examine", show=False, id="doctor.examine",
                 tooltip="Examine the cluster again; this changes nothing"),
         Binding("x,delete", "call_off", "Cancel", show=False, id="doctor.call_off",
-                tooltip="Cancel the fix that waits for its VM to stop"),
+                tooltip="Cancel the fix that is waiting for its VM to stop"),
         Binding("escape", "all", "All", show=False, id="doctor.all",
                 tooltip="From a checklist back to all findings"),
     ]  # fmt: skip

@@ -33,5 +33,5 @@ def check(answer: str, node: str) -> None:
         raise Unreachable(
             f"{busy} of libvirt's {most} workers are busy, and vmferry leaves the others free",
             where=node,
-            fix="check whether the storage of a guest hangs",
+            fix="check whether a guest's storage is hung",
         )

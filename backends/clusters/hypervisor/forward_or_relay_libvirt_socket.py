@@ -51,7 +51,7 @@ async def libvirt_socket(host: Host, sockets: Sequence[str] = SOCKETS) -> AsyncI
                 return
             raise Unreachable(
                 "sshd does not forward libvirt's socket, and no virt-ssh-helper, nc or socat is"
-                " there to pass it on",
+                " installed to relay it",
                 where=host.name,
                 fix="install netcat, or set AllowStreamLocalForwarding in sshd_config",
             )
@@ -86,7 +86,7 @@ def choose_relay(found: list[list[str]], node: str) -> tuple[str, ...] | None:
     """
     if not found:
         raise LibvirtDown(
-            "libvirt does not run there", where=node, fix="start libvirtd, or virtqemud"
+            "libvirt is not running there", where=node, fix="start libvirtd, or virtqemud"
         )
     usable = next((words for words in found if words[0] == "open"), None)
     if usable is None:

@@ -244,7 +244,7 @@ class Watcher:
             return
         except VmferryError:
             pass  # this is an answer too
-        fix = "check whether the storage of a guest hangs"
+        fix = "check whether a guest's storage is hung"
         what = "the node answers, but a call to its libvirt does not return"
         self._fail(LibvirtDown(what, where=self._node, fix=fix))
 

@@ -205,7 +205,7 @@ class PacemakerWatcher:
         """Report a node that is not given up, but has sent no whole line or answer for too long."""
         behind_s = time.monotonic() - max(self._heard_at, self._read_at)
         if behind_s > (MOST_MISSED + 1) * UNEASY_AFTER_S:
-            self._lost(TimedOut("its answer is still coming", where=host.name))
+            self._lost(TimedOut("its answer is still incomplete", where=host.name))
 
     async def _read_on_change(self, host: Host) -> None:
         while True:

@@ -81,7 +81,7 @@ def _check(answer: CommandResult, where: str, tool: str) -> None:
             )
         case status if status in _NOT_CONNECTED:
             raise ClusterStopped(
-                "Pacemaker does not run there",
+                "Pacemaker is not running there",
                 where=where,
                 fix="start it (systemctl start pacemaker), or connect to another node",
             )
@@ -93,6 +93,6 @@ def _check(answer: CommandResult, where: str, tool: str) -> None:
             )
         case _:
             raise BadAnswer(
-                f"{tool} ended with {answer.exit_status}: {said[:300] or 'no output'}",
+                f"{tool} exited with {answer.exit_status}: {said[:300] or 'no output'}",
                 where=where,
             )

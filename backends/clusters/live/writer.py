@@ -39,7 +39,7 @@ class LiveWriter(Writer):
                 fix="log in as root, or use --sudo",
             )
         raise CommandFailed(
-            f"`{command}` ended with {answer.exit_status}: {said or 'no output'}",
+            f"`{command}` exited with {answer.exit_status}: {said or 'no output'}",
             where=host.name,
         )
 

@@ -58,7 +58,7 @@ class SimulatedBackend(Backend):
         if nodes < 1 or vms < 0 or speed < 0:
             raise BadConfiguration(
                 f"no cluster of {nodes} nodes and {vms} VMs at speed {speed:g}",
-                fix="give at least one node, no negative number of VMs and no negative speed",
+                fix="give at least one node, and do not use negative numbers",
             )
         name = scenario or scenarios.DEFAULT
         if name not in scenarios.SCENARIOS:
@@ -281,7 +281,7 @@ class _Writer(Writer):
         if answer.exit_status != 0:
             said = " ".join(answer.stderr.decode().split())
             raise CommandFailed(
-                f"`{command}` ended with {answer.exit_status}: {said or 'no output'}",
+                f"`{command}` exited with {answer.exit_status}: {said or 'no output'}",
                 where=node,
             )
         await backend.refresh()

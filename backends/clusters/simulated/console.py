@@ -34,7 +34,7 @@ class SimulatedConsole(Console):
         if host.libvirt_down is not None:
             raise Unreachable(host.libvirt_down, where=self._node)
         if not self._exists:
-            raise Unreachable(f"{self._vm} does not run there", where=self._node)
+            raise Unreachable(f"{self._vm} is not running there", where=self._node)
         self._world.consoles.append(self._pass_time)
         return self
 

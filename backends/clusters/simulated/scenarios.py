@@ -331,7 +331,7 @@ _NAMES = (
 _SCENARIOS: Mapping[str, _Scenario] = {
     "busy": _Scenario("now and then somebody moves a VM", _busy),
     "calm": _Scenario("nothing happens by itself", _calm),
-    "stubborn": _Scenario("a copy never converges and runs into the timeout", _stubborn),
+    "stubborn": _Scenario("a copy never converges and times out", _stubborn),
     "failed": _Scenario("a failed, blocked migration and constraints left behind", _failed),
     "arrival-fails": _Scenario("migrations fail on the target, after the copy", _arrival_fails),
     "stop-fails": _Scenario("after a migration, the source node is fenced", _stop_fails),
@@ -342,10 +342,10 @@ _SCENARIOS: Mapping[str, _Scenario] = {
     "reboot-fails": _Scenario(
         "a node that is rebooted does not come back: try a rolling reboot", _reboot_fails
     ),
-    "libvirt-down": _Scenario("the libvirt of one node stops answering for a while", _libvirt_down),
+    "libvirt-down": _Scenario("libvirt on one node stops answering for a while", _libvirt_down),
     "pacemaker-silent": _Scenario("Pacemaker does not answer on any node for a while", _silence),
     "evacuation": _Scenario("somebody puts a node into standby", _evacuation),
-    "unfit": _Scenario("what makes migrations fail, for the doctor to find", _unfit),
+    "unfit": _Scenario("migration problems for the doctor to find", _unfit),
     "night": _Scenario(
         "a night with a standby, a copy that timed out, a forgotten ban and a lost node: "
         "press [ to look at it",

@@ -85,7 +85,7 @@ def _changed(way: Route, client: Client, what: str) -> HostKeyChanged:
     return HostKeyChanged(
         f"{what}; expected: {places}",
         where=way.address.host,
-        fix="this may be another machine that intercepts the connection: ask its administrator. If"
+        fix="another machine may be intercepting the connection: ask its administrator. If"
         f" the key was changed on purpose: ssh-keygen -R '{name}', then accept the new one",
     )
 
@@ -111,7 +111,7 @@ def login_refused(way: Route, keys: Keys | None, *, too_many: bool = False) -> L
     if token := way.identities.token:
         fixes.append(f"load the keys of the smart card into the agent with ssh-add -s {token}")
     if "gssapiauthentication yes" in way.configuration and find_spec("gssapi") is None:
-        fixes.append("for Kerberos install the Python package gssapi beside vmferry")
+        fixes.append("for Kerberos install the Python package gssapi alongside vmferry")
     return LoginRefused(
         f"the login as {way.user} was refused ({tried})",
         where=way.address.host,

@@ -28,6 +28,6 @@ def decompress(text: bytes, *, most_bytes: int) -> bytes:
         raise BadAnswer(f"a compressed answer that is damaged: {error}") from None
     if not unpacking.eof:
         cut = unpacking.needs_input
-        wrong = "that breaks off" if cut else f"of more than {most_bytes >> 20} MiB"
+        wrong = "that is truncated" if cut else f"of more than {most_bytes >> 20} MiB"
         raise BadAnswer(f"a compressed answer {wrong}")
     return whole

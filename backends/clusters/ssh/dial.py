@@ -58,7 +58,7 @@ async def dial(
         if client.trusted.keys and "host key" in str(error):
             raise connection_errors.host_key_type_changed(way, client) from None
         raise Unreachable(
-            f"no common way to encrypt: {error.reason}", where=way.address.host
+            f"no encryption algorithm in common: {error.reason}", where=way.address.host
         ) from None
     except asyncssh.PermissionDenied:
         raise connection_errors.login_refused(way, client.keys) from None

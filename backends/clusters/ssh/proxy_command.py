@@ -58,7 +58,7 @@ class ProxyCommand:
         words = os.pread(self._said, _KEPT_BYTES, max(0, size - _KEPT_BYTES))
         said = " ".join(words.decode(errors="replace").split())
         status = self._process.returncode
-        return said if status is None else f"it ended with {status}: {said or 'no output'}"
+        return said if status is None else f"it exited with {status}: {said or 'no output'}"
 
     def forget(self) -> None:
         """Discard its error messages."""

@@ -118,7 +118,7 @@ def _ask_openssh(address: Address, user: str | None, file: Path | None) -> Setti
     if answer.returncode:
         if "usage:" in said.lower():
             return None  # another program, or a release without -G
-        lines = " ".join(said.split()) or f"`ssh -G` ended with {answer.returncode}"
+        lines = " ".join(said.split()) or f"`ssh -G` exited with {answer.returncode}"
         raise BadConfiguration(
             f"the SSH configuration cannot be used: {lines}",
             where=address.host,

@@ -46,7 +46,7 @@ def read_by_asyncssh(address: Address, user: str | None, file: Path | None) -> S
     except AttributeError:
         # These attributes are undocumented: another release may not have them.
         raise BadConfiguration(
-            "this release of asyncssh does not tell what the SSH configuration says",
+            "this release of asyncssh does not expose the SSH configuration",
             where=address.host,
             fix=_INSTALL_SSH,
         ) from None

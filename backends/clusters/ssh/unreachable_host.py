@@ -44,5 +44,5 @@ class UnreachableHost(Host):
         return Unreachable(
             "this is not a host name",
             where=self.name,
-            fix="give the node the name of its host in corosync.conf",
+            fix="name the node after its host in corosync.conf",
         )

@@ -149,7 +149,7 @@ def _judge_recording(vm: VM, resource: Resource, release: Release) -> Iterator[F
             if "migrate_to" in silent
             else "the operation is not shown while it runs, and the VM looks idle",
             vm=vm.id,
-            fixes=(Fix((f"record-pending=true for {', '.join(silent)}, or none at all",)),),
+            fixes=(Fix((f"record-pending=true for {', '.join(silent)}, or leave it unset",)),),
         )
 
 
@@ -167,7 +167,7 @@ def _judge_utilization(context: CheckContext) -> Iterator[Finding]:
                 "utilization",
                 State.WARNING,
                 f"placement-strategy is {strategy}, and the node has no capacity set",
-                "capacity that is not set counts as 0: no VM that needs some may run here",
+                "capacity that is not set counts as 0: no VM with a utilization may run here",
                 node,
                 fixes=(Fix((f"{_CAPACITY} --node {node}",)),),
             )

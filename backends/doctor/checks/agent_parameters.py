@@ -118,7 +118,7 @@ def _judge_uris(resource: Resource) -> Iterator[Finding]:
                 name,
                 State.WARNING,
                 f"{name} is {said}, without %n",
-                "migrations to any node go to this one, and migrations from it go to itself",
+                "every migration goes to the host named there, even one that starts on that host",
             )
     port = given.get("migrateport", "")
     if port and picks_port(resource) and not _DECIMAL.fullmatch(port):
@@ -153,7 +153,7 @@ def _hypervisor(context: CheckContext, resource: Resource) -> Iterator[Finding]:
         )
         yield _wrong("hypervisor", f"hypervisor is {uri}", why)
     elif not resource.parameters.get("remoteuri") and not makes_remote(resource):
-        why = "the agent cannot make the URI of another host from it: it would migrate to itself"
+        why = "the agent cannot derive another host's URI from it: it would migrate to itself"
         yield _wrong("hypervisor", f"hypervisor is {uri}", why, Fix((f"hypervisor={LOCAL_QEMU}",)))
     elif kind != driver(hypervisor_of(context)):
         why = (

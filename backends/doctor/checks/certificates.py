@@ -242,7 +242,7 @@ def _names_used(context: CheckContext, node: str) -> list[str]:
 
 
 _OF_QEMU_CURES = (
-    Fix(("new ones from the same CA; QEMU reads them at each migration", f"see {_DOC}")),
+    Fix(("issue new ones from the same CA; QEMU reads them at each migration", f"see {_DOC}")),
 )
 
 

@@ -37,7 +37,7 @@ def _judge_quorum(context: CheckContext) -> Iterator[Finding]:
             "quorum",
             State.WRONG if known else State.UNKNOWN,
             without_quorum(context.cluster) or "it is not known whether the cluster has quorum",
-            "only a partition with most of the nodes may decide what runs where",
+            "only a partition with a majority of the nodes may decide what runs where",
             fixes=(Fix(("corosync-quorumtool -s",)),),
         )
     elif policy == "ignore":

@@ -92,8 +92,8 @@ def _on_purpose(vm: VM, lost: tuple[Constraint, ...]) -> Iterator[Finding]:
             State.WARNING,
             f"{seen} ({why}), but it has the name that every move uses",
             f"the next move, or crm_resource --clear, removes it for good: {vm.id} then "
-            f"no longer prefers {node}; under a name of its own, with a score below INFINITY, it "
-            "outlasts moves",
+            f"no longer prefers {node}; to keep the constraint, rename it and give it a score "
+            "below INFINITY",
             vm=vm.id,
             fixes=tuple(Fix((line,)) for line in _renamed(vm.id, node)),
         )

@@ -121,7 +121,7 @@ def judge_daemon(node: str, answer: ProbeResult, daemon: Daemon) -> Iterator[Fin
         "daemon",
         State.WRONG,
         "virsh is not installed" if answer.missing else f"libvirt does not answer: {answer.said}",
-        "no VM can be moved to or from here: the agent of VMs needs virsh, and virsh needs libvirt",
+        "no VM can be moved to or from here: the resource agent needs virsh, which needs libvirt",
         node,
         fixes=_INSTALL if answer.missing else _fixes_for_no_answer(daemon),
         effect=Effect.SENDING_FAILS,

@@ -83,7 +83,7 @@ class Daemon:
         if self.modular or self.activated:
             return f"{self.name}-{transport}.socket is not active"
         if not self.running:
-            return f"{self.name} does not run"
+            return f"{self.name} is not running"
         if not self.listens:
             return f"{self.name} runs without --listen"
         if not self.listens_for(transport):

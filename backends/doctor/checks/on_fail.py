@@ -51,8 +51,8 @@ _REBOOTS = (State.WARNING, "a migration that fails or takes too long reboots the
 
 
 _HARMS_OTHERS = {
-    "fence": "if that fails once, the node is fenced, with all its guests",
-    "standby": "if that fails once, all VMs have to leave the node, live or by a restart",
+    "fence": "if that fails even once, the node is fenced, with all its guests",
+    "standby": "if that fails even once, all VMs have to leave the node, live or by a restart",
 }
 
 
@@ -75,7 +75,7 @@ def _judge_others(vm: str, resource: Resource, *, fencing: bool | None) -> Itera
                 f"on-fail of {name} is {action}",
                 _HARMS_OTHERS[action],
                 vm=vm,
-                fixes=(Fix((f"on-fail=restart for {name}, or none at all",)),),
+                fixes=(Fix((f"on-fail=restart for {name}, or leave it unset",)),),
             )
 
 

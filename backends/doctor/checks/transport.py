@@ -207,7 +207,7 @@ def _error(output: ProbeResult) -> str:
     lines = [line.strip() for line in output.stderr.splitlines()]
     errors = [line.removeprefix("error: ") for line in lines if line.startswith("error: ")]
     telling = [line for line in errors if "failed to connect to the hypervisor" not in line]
-    return " ".join(telling) or output.said or f"virsh ended with {output.exit_status}"
+    return " ".join(telling) or output.said or f"virsh exited with {output.exit_status}"
 
 
 def _fixes(uri: str, target: str, output: ProbeResult) -> tuple[Fix, ...]:
@@ -242,13 +242,13 @@ def _fixes(uri: str, target: str, output: ProbeResult) -> tuple[Fix, ...]:
                 Fix(("zypper install netcat-openbsd",), family=Family.SUSE, node=target),
             )
     if "refused" in said:
-        return (Fix((f"let libvirt listen on {target}: see the topic libvirt there",)),)
+        return (Fix((f"let libvirt listen on {target}: see the libvirt findings there",)),)
     if "No route to host" in said or "timed out" in said:
         return _firewall(target, "16509/tcp" if "+tcp" in uri else "16514/tcp")
     if "uthentication failed" in said or "SASL" in said:
         return _sasl(uri, target)
     if "ertificate" in said:
-        return (Fix(("repair its certificates: see the topic libvirt",)),)
+        return (Fix(("repair its certificates: see the libvirt findings",)),)
     return (Fix((f"virsh -c {shlex.quote(uri)} version",)),)
 
 
@@ -260,7 +260,7 @@ def _sasl(uri: str, target: str) -> tuple[Fix, ...]:
         return (
             Fix(("mech_list: gssapi",), server, node=target),
             Fix(("kinit -k    # and a key of libvirt/HOST in the keytab of each node",)),
-            Fix(("over plain TCP libvirt accepts only this; to use a password, switch to TLS",)),
+            Fix(("over plain TCP libvirt accepts only GSSAPI; to use a password, switch to TLS",)),
         )
     return (
         Fix(
@@ -343,7 +343,7 @@ def _blocked(
         "migration ports",
         State.WRONG,
         f"port {last} of {target}: {said}",
-        f"the RAM of a VM is sent to a port of {first}–{last} there, and does not arrive",
+        f"the RAM of a VM is sent to a port in {first}–{last} there, and does not arrive",
         source,
         fixes=_firewall(target, f"{first}-{last}/tcp"),
         concerns=vms,

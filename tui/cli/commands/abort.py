@@ -50,8 +50,8 @@ def abort(session: Session, given: ChangeOptions, vm: str) -> int:
     """End the migration of VM. Its guest keeps running where it is, and is not restarted.
 
     Works no matter who started the migration. Also recovers a VM that is blocked after a failed
-    migration. Shows the steps and asks first. Where the guest of another migrating VM might be
-    restarted, it asks for that separately.
+    migration. Shows the steps and asks first. If the guest of another migrating VM might be
+    restarted, you confirm that separately.
     """
     run(_abort(*given.connect(session, "abort"), vm, given))
     return 0
@@ -147,7 +147,7 @@ def _left_behind(vm: str, last: Progress | None) -> str:
     if last is None:
         return "interrupted: nothing was changed"
     return (
-        f"interrupted: {vm} may still be in maintenance mode, where Pacemaker leaves it alone. The "
-        "next vmferry command that changes this cluster finishes this, or the board when you open "
-        "it"
+        f"interrupted: {vm} may still be in maintenance mode, where Pacemaker leaves it alone. "
+        "vmferry finishes this the next time you open the board or run a command that changes "
+        "this cluster"
     )

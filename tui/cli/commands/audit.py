@@ -35,7 +35,7 @@ from tui.cli.output import Tone, emit, say
 @click.option("--json", "as_json", is_flag=True, help="One JSON document on stdout.")
 @takes_hosts
 def audit(session: Session, pairs: bool, as_json: bool) -> int:
-    """Check whether every VM would run again if a node failed, and show what prevents it.
+    """Check whether every VM would run again if a node failed, and if not, why not.
 
     The cluster's own scheduler simulates the failure of each node; nothing is changed. Exit code 0:
     the cluster survives each of them. 1: it does not.

@@ -24,8 +24,8 @@ def cleanup(session: Session, given: ChangeOptions, name: str) -> int:
     """Have Pacemaker forget the failures of NAME, a VM or another resource, and check again where
     it runs.
 
-    A VM is in maintenance mode meanwhile: its guest is not restarted. Shows what Pacemaker would
-    do without the failures, and asks first.
+    A VM is put into maintenance mode for this, so its guest is not restarted. Shows what
+    Pacemaker would do without the failures, and asks first.
     """
     return run_change(
         session,

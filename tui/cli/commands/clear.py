@@ -35,7 +35,7 @@ from tui.cli.run_workflow import named_vm, run_workflow, state_of, vm_subject
 
 @click.command(
     cls=Command,
-    short_help="Remove constraints that moves have left.",
+    short_help="Remove constraints left behind by moves.",
     examples={
         "vmferry clear web1": "Let Pacemaker place web1 freely again",
     },
@@ -101,7 +101,7 @@ async def _confirm_and_clear(
     report: ProgressCallback,
 ) -> None:
     reboots = stopped_guests(backend.cluster, shown)
-    question = f"Remove what moves have left on {vm}?"
+    question = f"Remove the leftover constraints of {vm}?"
     await given.consent(vm, reboots, question)
     await carry_out(backend, vm, journal, report, shown=shown)
 

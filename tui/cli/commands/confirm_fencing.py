@@ -17,7 +17,7 @@ from tui.cli.run_change import run_change, takes_consent
     "confirm-fencing",
     cls=Command,
     short_help="Confirm that a node is off, after its fencing failed.",
-    examples={"vmferry confirm-fencing alpha": "alpha is off for certain: start its VMs"},
+    examples={"vmferry confirm-fencing alpha": "alpha is definitely off: start its VMs"},
 )
 @click.argument("node", shell_complete=names_of("nodes"))
 @click.option("--powered-off", is_flag=True, help="With --yes: you have seen that NODE is off.")

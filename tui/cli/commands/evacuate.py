@@ -163,8 +163,8 @@ def _left_behind(backend: Backend, node: str, last: Progress | None) -> str:
         return "interrupted: nothing was changed"
     return (
         f"interrupted: running migrations continue, but no other VM leaves {node}; "
-        f"{_standing_words(backend, node)}. The next vmferry command that changes this cluster "
-        "cleans up, or the board when you open it"
+        f"{_standing_words(backend, node)}. vmferry cleans up the next time you open the board or "
+        "run a command that changes this cluster"
     )
 
 

@@ -1,4 +1,4 @@
-"""`vmferry fence-test`: does the fence device really cut the power of a node?"""
+"""`vmferry fence-test`: does the fence device really cut the power to a node?"""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from tui.cli.run_workflow import Subject, node_state_words, run_workflow
 @click.command(
     "fence-test",
     cls=Command,
-    short_help="Prove that the fence device cuts the power of an empty node.",
+    short_help="Prove that the fence device cuts the power to an empty node.",
     examples={
         "vmferry evacuate alpha && vmferry fence-test alpha": "Empty alpha, then cut its power",
     },
@@ -33,7 +33,7 @@ from tui.cli.run_workflow import Subject, node_state_words, run_workflow
 @click.argument("node", shell_complete=names_of("nodes"))
 @takes_change_options(yes="Do not ask.")
 def fence_test(session: Session, given: ChangeOptions, node: str) -> int:
-    """Have the cluster fence NODE, and check by its boot id that it has really lost its power.
+    """Have the cluster fence NODE, and check by its boot id that it has really lost power.
 
     NODE has to be empty and in standby. Refused while a guest runs there, or if the others would
     have no quorum without it. Afterwards NODE is still in standby. `vmferry audit` shows when
@@ -51,7 +51,7 @@ async def _test(
         require_node(backend.cluster, node)
         await finish_interrupted(backend, journal, printer, yes=given.yes, dry_run=given.dry_run)
         command = await plan_fence_test(backend, node)
-        say(f"the power of {node} is cut, without a shutdown", Tone.BAD, err=given.err)
+        say(f"the power to {node} is cut, without a shutdown", Tone.BAD, err=given.err)
         say(f"  $ {command}  (on {command.node})", Tone.QUIET, err=given.err)
         printer.print_json("plan", {"node": node, "commands": [command_document(command)]})
         if given.dry_run:
@@ -75,7 +75,7 @@ async def _confirm_and_test(
     given: ChangeOptions,
     report: ProgressCallback,
 ) -> None:
-    await given.consent(node, (), f"Cut the power of {node}?")
+    await given.consent(node, (), f"Cut the power to {node}?")
     await prove_fencing(backend, node, command, journal, report)
 
 

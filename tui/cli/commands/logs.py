@@ -36,7 +36,7 @@ _LEVELS = [level.word for level in Level]
     cls=TimedCommand,
     short_help="Show the logs of all nodes as one.",
     examples={
-        "vmferry logs --host alpha --follow": "What all nodes of the cluster of alpha log now",
+        "vmferry logs --host alpha --follow": "Follow the logs of all nodes in alpha's cluster",
         "vmferry logs bravo --vm web1 --since 02:10 --until 02:20": "What bravo logged about a VM",
     },
 )
@@ -48,9 +48,9 @@ _LEVELS = [level.word for level in Level]
     *("--since", "began"),
     metavar="TIME",
     default=DEFAULT,
-    help="Begin there, such as 02:13 or -3h. The default is -1h.",
+    help="Start at TIME, such as 02:13 or -3h. The default is -1h.",
 )
-@click.option("--until", "ended", metavar="TIME", help="End there.")
+@click.option("--until", "ended", metavar="TIME", help="End at TIME.")
 @click.option("-f", "--follow", is_flag=True, help="Continue with new lines until Ctrl-C.")
 @click.option(
     "--source",
@@ -79,9 +79,9 @@ def logs(
     grep: str,
     as_json: bool,
 ) -> int:
-    """Show the logs of Pacemaker, corosync, libvirt and QEMU from all nodes, or from each NODE.
+    """Show the logs of Pacemaker, corosync, libvirt and QEMU from all nodes, or the NODEs given.
 
-    The lines are sorted by time, whatever the clocks of the nodes say. Without --host and a
+    The lines are sorted by time, even if the nodes' clocks differ. Without --host or a
     configured cluster, vmferry connects to the first NODE that answers.
     """
     now = time.time()

@@ -30,7 +30,7 @@ from tui.cli.time_argument import duration_s
 def prefer(
     session: Session, given: ChangeOptions, vm: str, node: str, lifetime: str | None, lift: bool
 ) -> int:
-    """Let VM prefer NODE. If it runs elsewhere, Pacemaker moves it at once, live where possible.
+    """Make VM prefer NODE. If it runs elsewhere, Pacemaker moves it at once, live where possible.
 
     If NODE fails, VM is started elsewhere, and returns when NODE is back. Shows what Pacemaker
     would do, and asks first. Without --for, the preference holds until --lift removes it.

@@ -12,7 +12,7 @@ refresh = vm_command(
     """Have Pacemaker forget the operation history and the failures of VM, or of another resource,
     and probe it on all nodes.
 
-    A VM is in maintenance mode meanwhile: its guest is not restarted. Asks first.
+    A VM is put into maintenance mode for this, so its guest is not restarted. Asks first.
     """,
     {"vmferry refresh web1": "Let Pacemaker find web1 after it was migrated with virsh"},
 )

@@ -52,7 +52,7 @@ MOST_WHYS = 5
 def report(session: Session, file: Path, since: str) -> int:
     """Write a report to FILE, in Markdown. With `-` it goes to standard output.
 
-    It holds nodes and VMs, what happened and why, the findings of the doctor, and the commands that
+    It lists nodes and VMs, what happened and why, the findings of the doctor, and the commands that
     vmferry sent. Passwords are left out of it. Nothing is changed on the cluster, and an
     existing FILE is not overwritten.
     """

@@ -69,11 +69,11 @@ class _Wish:
     cls=Command,
     short_help="Reboot the nodes one by one while their VMs keep running.",
     examples={
-        "vmferry rolling-reboot --dry-run": "Show the order, and who goes where",
+        "vmferry rolling-reboot --dry-run": "Show the order, and which VM goes where",
         "vmferry rolling-reboot bravo charlie": "Reboot two nodes, the DC last",
         "vmferry rolling-reboot --outdated": "Reboot the nodes that have a new kernel or QEMU",
         "vmferry rolling-reboot --restart db1 --yes": "Accept that db1 cannot migrate live",
-        "vmferry rolling-reboot --no-reboot": "Empty each node in turn, and wait for work by hand",
+        "vmferry rolling-reboot --no-reboot": "Empty each node in turn, and wait for manual work",
         "vmferry rolling-reboot --continue": "Continue after a pause or a failure",
     },
 )
@@ -81,7 +81,7 @@ class _Wish:
 @click.option(
     "--outdated",
     is_flag=True,
-    help="Only nodes where a newer kernel or QEMU is installed than the one that runs.",
+    help="Only nodes where the installed kernel or QEMU is newer than the running one.",
 )
 @click.option(
     "--reboot",
@@ -91,11 +91,11 @@ class _Wish:
     metavar="COMMAND",
     help="Runs on each node, as root, to reboot it.",
 )
-@click.option("--no-reboot", is_flag=True, help="Do not reboot: pause for work by hand.")
+@click.option("--no-reboot", is_flag=True, help="Do not reboot: pause for manual work.")
 @click.option(
     "--pause",
     type=click.Choice(list(_PAUSES)),
-    help="Pause before each reboot, when the node is empty; after it; or each time.",
+    help="Pause before each reboot (once the node is empty), after it, or both.",
 )
 @click.option(
     "--restart",
@@ -144,14 +144,14 @@ def rolling_reboot(
     dry_run: bool,
     as_json: bool,
 ) -> int:
-    """Reboot every NODE, or all nodes, one after the other, the DC last.
+    """Reboot the NODEs given, or all nodes, one after the other, the DC last.
 
-    Each node is emptied live, put into standby and rebooted. A new boot id proves that it was
+    Each node is evacuated, put into standby and rebooted. A new boot id proves that it was
     rebooted; then its VMs return. Fencing and high availability stay on. A node with a VM that
     cannot migrate live is left out, unless --restart or --shut-down names that VM.
 
     Before each node, audit and doctor run again. If anything goes wrong, the rolling reboot stops
-    there and leaves everything as it is. --continue resumes it, also after a lost connection.
+    there and leaves everything as it is. --continue resumes it, even after a lost connection.
     """
     others = (nodes, outdated, pause, no_reboot, restarted, shut_down, protect)
     if (go_on or end) and any(others):
@@ -186,7 +186,7 @@ async def _begin(
         if unfinished_reboot(journal, backend.cluster) is not None:
             raise Refused(
                 "an earlier rolling reboot has not ended",
-                fix=f"`{GO_ON}` resumes it, `{GIVE_UP}` gives it up",
+                fix=f"`{GO_ON}` resumes it, `{GIVE_UP}` abandons it",
             )
         await finish_interrupted(backend, journal, printer, yes=given.yes, dry_run=given.dry_run)
         if wish.outdated:
@@ -297,7 +297,7 @@ async def _resume(
 async def _confirm_and_end(
     backend: Backend, entry: JournalEntry, given: ChangeOptions, report: ProgressCallback
 ) -> None:
-    await given.consent(_SUBJECT, (), "Give it up, and leave the nodes as they are?")
+    await given.consent(_SUBJECT, (), "Abandon it, and leave the nodes as they are?")
     await end_rolling_reboot(backend, entry, report)
 
 

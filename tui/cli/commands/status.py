@@ -35,7 +35,7 @@ _MOVES = {True: "live", False: "reboot", None: UNKNOWN}
     cls=Command,
     short_help="Show nodes, VMs and migrations.",
     examples={
-        "vmferry status alpha": "The cluster of the node alpha",
+        "vmferry status alpha": "The cluster that alpha belongs to",
         """vmferry status --json | jq '.vms[] | select(.state == "failed") | .id'""": "Failed VMs",
     },
 )
@@ -122,7 +122,7 @@ def _node_row(cluster: Cluster, node: Node) -> tuple[Cell, ...]:
 
 
 def _node_state(node: Node) -> str:
-    due = f", rolling reboot of {node.rolling_reboot}" if node.rolling_reboot else ""
+    due = f", rolling reboot by {node.rolling_reboot}" if node.rolling_reboot else ""
     return f"{node.state.value}{' (DC)' if node.is_dc else ''}{due}"
 
 

@@ -18,7 +18,7 @@ from tui.cli.run_change import run_change, takes_consent
     short_help="Shut a VM down, and keep it stopped.",
     examples={
         "vmferry stop web1": "Shut web1 down",
-        "vmferry stop web1 --power-off": "Cut the power of a guest that does not respond",
+        "vmferry stop web1 --power-off": "Cut the power to a guest that does not respond",
     },
 )
 @click.argument("vm", shell_complete=names_of("vms"))

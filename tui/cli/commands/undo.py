@@ -45,7 +45,7 @@ _NONE = "you have changed nothing on this cluster with vmferry yet"
     "--number",
     type=click.IntRange(1, MOST),
     default=1,
-    help="Undo this action of --list. 1 is the latest.",
+    help="Undo the action with this number in --list. 1 is the latest.",
 )
 @takes_consent
 def undo(session: Session, given: ChangeOptions, only_list: bool, number: int) -> int:

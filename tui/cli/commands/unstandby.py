@@ -149,8 +149,8 @@ def _left_behind(node: str, last: Progress | None) -> str:
     if last is None:
         return "interrupted: nothing was changed"
     return (
-        f"interrupted: `vmferry status` shows whether {node} is still in standby. The next "
-        "vmferry command that changes this cluster finishes this, or the board when you open it"
+        f"interrupted: `vmferry status` shows whether {node} is still in standby. vmferry finishes "
+        "this the next time you open the board or run a command that changes this cluster"
     )
 
 
@@ -162,7 +162,7 @@ def _show(cluster: Cluster, plan: _Plan, *, err: bool) -> None:
     if not plan.actions:
         say("  no VM moves by itself", Tone.GOOD, err=err)
     if plan.were_here:
-        say(f"  stay where they are now: {', '.join(plan.were_here)}", err=err)
+        say(f"  staying where they are: {', '.join(plan.were_here)}", err=err)
     for limit in limits_of(cluster, plan.reboots):
         say(f"  warning: {limit}", Tone.WARNING, err=err)
     for command in plan.commands:

@@ -35,7 +35,7 @@ _TONE = {
     cls=Command,
     short_help="Print a line for each event.",
     examples={
-        "vmferry watch alpha": "What happens on the cluster of alpha, as it happens",
+        "vmferry watch alpha": "What happens in alpha's cluster, as it happens",
     },
 )
 @click.option("--json", "as_json", is_flag=True, help="One JSON object per line on stdout.")

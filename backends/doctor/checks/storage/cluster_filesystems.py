@@ -164,13 +164,13 @@ def _of_dlm(context: CheckContext, node: str) -> Iterator[Finding]:
     if not output.answered:
         yield Finding(Topic.STORAGE, "file system", State.UNKNOWN, "dlm_tool: no answer", node=node)
     elif not state.running:
-        yield _wrong(node, "the dlm does not run", why, *_controld())
+        yield _wrong(node, "the dlm is not running", why, *_controld())
     elif not state.quorate:
         yield _wrong(node, "the dlm has no quorum", why, Fix(("corosync-quorumtool -s",)))
     else:
         for space in parse_lockspaces(context.output(node, LOCKSPACES.name).stdout):
             if space.stopped:
-                seen = f"lockspace {space.name} is stopped: it waits for fencing"
+                seen = f"lockspace {space.name} is stopped: it is waiting for fencing"
                 fix = Fix(("dlm_tool ls -n", "stonith_admin --history '*'"))
                 yield _wrong(node, seen, why, fix)
 

@@ -243,7 +243,7 @@ def _unguarded(name: str) -> Finding:
         fixes=(
             Fix(
                 (
-                    "first: dlm and lvmlockd as clones in the cluster, no guest on the group",
+                    "first run dlm and lvmlockd as clones, and stop the guests that use the group",
                     f"vgchange --lock-type dlm {group}",
                 )
             ),

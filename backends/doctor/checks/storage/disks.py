@@ -135,8 +135,8 @@ def _of_disk(
             State.WRONG,
             f"{disk.target}: {disk.path} is {evidence}{lacking}",
             (
-                "the target of a live migration would not find the disk, or would find another one "
-                "with its name"
+                "the target of a live migration would not find the disk, or would find a different "
+                "one of that name"
             ),
             node=vm.node,
             fixes=_to_shared(vm, resource, disk),
@@ -170,7 +170,7 @@ def _of_sharing(
     seen = f"{disk.target}: {disk.path} is {evidence}"
     release = common_probes.libvirt_release(context, vm.node or "")
     if how is Sharing.DIFFERENT:
-        why = "after a migration the guest would write to another disk: its data is lost"
+        why = "after a migration the guest would write to a different disk: its data is lost"
         fixes = _stable_path(vm, resource)
         yield _finding(vm, State.WRONG, seen, why, fixes=fixes, effect=Effect.HARMS)
     elif how is Sharing.UNKNOWN:
@@ -203,7 +203,7 @@ def _to_allow(vm: VM, resource: Resource) -> tuple[Fix, ...]:
     return (
         Fix((shlex.join(words),), restarts=True),
         Fix(
-            ('shared_filesystems = [ "DIRECTORY" ]    # a libvirt that knows it, on every node',),
+            ('shared_filesystems = [ "DIRECTORY" ]    # on every node, if libvirt supports it',),
             "/etc/libvirt/qemu.conf",
         ),
     )
@@ -214,7 +214,7 @@ def _of_remote(vm: VM, disk: Disk) -> Iterator[Finding]:
     if disk.kind == "network" and not disk.only_here:
         return
     if disk.kind in ("network", "nvme"):
-        why = "a disk that one node serves by itself is missing for a guest on another node"
+        why = "a disk that a node serves locally is unavailable to a guest on another node"
         seen = f"{seen}, served by the node itself"
         failing = Effect.SENDING_FAILS
         yield _finding(vm, State.WRONG, seen, why, node=vm.node, effect=failing)
@@ -248,7 +248,7 @@ def _of_cache(
         State.WRONG if refused else State.WARNING,
         f"{disk.target}: cache={disk.cache or 'default'}; "
         + (listed or "the version of QEMU is not known"),
-        "before QEMU 4.0 the target may go on with old pages of its own cache: libvirt refuses the "
+        "before QEMU 4.0 the target may use stale pages from its own cache: libvirt refuses the "
         "migration, and with --unsafe the guest's data may be damaged",
         vm=vm.id,
         fixes=(Fix((f"<driver name='qemu' cache='none'/>  (of {disk.target})",), resource.config),),

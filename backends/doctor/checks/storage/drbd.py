@@ -216,7 +216,7 @@ def _of_view(node: str, view: View, *, opened: bool) -> Iterator[Finding]:
             )
             add(State.WARNING, seen, why, fix, passes=True)
     if net.fencing == "dont-care" and not net.quorum:
-        why = "with two primaries a lost connection splits the data unless the peer is fenced"
+        why = "with two primaries a lost connection causes split-brain unless the peer is fenced"
         add(State.WARNING, "fencing is dont-care", why, *_fencing(view))
     allowed = "the agent allows two primaries" if opened else "two primaries allowed"
     seen = f"{resource.name}: {allowed}, connected, up to date"

@@ -40,7 +40,7 @@ def parse_sessions(output: ProbeResult) -> tuple[Session, ...]:
     if output.exit_status == NO_OBJECTS:
         return ()
     if not output.ok:
-        raise BadAnswer(f"iscsiadm ended with {output.exit_status}: {output.said}")
+        raise BadAnswer(f"iscsiadm exited with {output.exit_status}: {output.said}")
     found = []
     for line in output.lines:
         match = _SESSION.fullmatch(line.strip())
@@ -55,7 +55,7 @@ def parse_records(output: ProbeResult) -> dict[str, str]:
     if output.exit_status == NO_OBJECTS:
         return {}
     if not output.ok:
-        raise BadAnswer(f"iscsiadm ended with {output.exit_status}: {output.said}")
+        raise BadAnswer(f"iscsiadm exited with {output.exit_status}: {output.said}")
     found: dict[str, str] = {}
     target = ""
     for line in output.lines:

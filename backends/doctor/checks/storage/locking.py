@@ -54,7 +54,7 @@ def parse_settings(text: str) -> Settings:
     for line in filter(str.strip, text.splitlines()):
         match = _SETTING.fullmatch(line)
         if match is None or match["file"] not in found:
-            raise BadAnswer(f"a setting of unknown form: {line[:80]!r}")
+            raise BadAnswer(f"a setting in an unknown format: {line[:80]!r}")
         found[match["file"]][match["key"]] = match["value"].strip("\"'")
     qemu, of_sanlock, of_lockd = (found[file] for file in _FILES)
     manager = qemu.get("lock_manager", "")

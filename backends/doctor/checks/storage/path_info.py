@@ -252,7 +252,7 @@ def _sharing_of_devices(
     if frozenset.intersection(*wwns):
         return Sharing.SHARED, f"on the LUN {', '.join(sorted(frozenset.intersection(*wwns)))}"
     listed = "; ".join(f"{node}: {', '.join(sorted(p.wwns))}" for node, p in places.items())
-    return Sharing.DIFFERENT, f"another disk on each node ({listed})"
+    return Sharing.DIFFERENT, f"a different disk on each node ({listed})"
 
 
 def _sharing_of_files(places: Mapping[str, PathInfo]) -> tuple[Sharing, str]:

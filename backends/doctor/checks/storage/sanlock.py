@@ -69,7 +69,7 @@ def parse_status(output: ProbeResult) -> Status:
             case "s":
                 space = _LOCKSPACE.fullmatch(line)
                 if space is None:
-                    raise BadAnswer(f"sanlock named a lockspace in an unknown form: {line[:80]!r}")
+                    raise BadAnswer(f"sanlock listed a lockspace in unknown format: {line[:80]!r}")
                 path = space["path"].replace("\\:", ":")
                 found.append(Lockspace(space["name"], int(space["id"]), path))
             case "daemon" | "p" | "r":
@@ -144,16 +144,16 @@ def _of_node(
         why = "libvirt uses sanlock there: without its daemon no guest starts on this node"
         lines = ("systemctl enable --now wdmd.service sanlock.service",)
         yield _blocks_migrations_to(
-            _wrong(node, "the sanlock daemon does not run", why, Fix(lines))
+            _wrong(node, "the sanlock daemon is not running", why, Fix(lines))
         )
     if not conf.auto:
         return
-    own = Fix(("host_id = N   (another number on each node, 1 to 2000)",), CONF)
+    own = Fix(("host_id = N   (a different number on each node, 1 to 2000)",), CONF)
     if conf.host_id is None:
         why = "with auto_disk_leases libvirt does not start without a host_id"
         yield _wrong(node, "host_id is not set", why, own, restart)
     elif ids[conf.host_id] > 1:
-        why = "two nodes with one host_id cannot be in the lockspace at once: libvirt fails on one"
+        why = "two nodes with the same host_id cannot both join the lockspace: libvirt fails on one"
         yield _wrong(node, f"another node has host_id {conf.host_id} too", why, own, restart)
     elif status.running and LIBVIRT not in {space.name for space in status.lockspaces}:
         why = "libvirt cannot take the leases of a guest's disks there: no guest starts"

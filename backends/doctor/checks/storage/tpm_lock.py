@@ -74,7 +74,7 @@ def _finding(vm: VM, node: str, seen: str, way: MigrationPath, *, fails: bool) -
         seen,
         "libvirt refuses to migrate it"
         if fails
-        else f"a live migration of it needs {_NEEDED}, which hand over the lock on it",
+        else f"a live migration needs {_NEEDED}, to hand over the lock",
         node,
         vm.id,
         (Fix((f"{_NEEDED}{start}",)),),

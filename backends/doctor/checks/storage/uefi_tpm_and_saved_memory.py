@@ -108,7 +108,7 @@ def _finding(vm: VM, it: GuestFile, how: Sharing, evidence: str) -> Iterator[Fin
     if how is Sharing.LOCAL:
         why = f"if it is started on another node, {it.lost}"
         if it.returns:
-            why += "; back here it resumes with that old memory, and damages its newer disks"
+            why += "; if it returns here, it resumes from stale memory and corrupts its disks"
         yield Finding(
             Topic.STORAGE,
             _CHECK,

@@ -68,7 +68,7 @@ def judge(
             fix = Fix(tuple(f'{key} = "{path}"' for key, path in first.directories), CONF)
             seen = f"its locks are in {named}"
             problems.append(_finding(node, State.WRONG, seen, why, fix, restart(node)))
-        seen = "virtlockd listens"
+        seen = "virtlockd is listening"
         yield from problems or [Finding(Topic.LOCKING, "virtlockd", State.OK, seen, node=node)]
     if on_block and settings and not any(conf.directories for conf in settings.values()):
         yield Finding(
@@ -87,12 +87,12 @@ def judge(
 
 def _of_node(node: str, conf: Settings, listening: bool | None) -> Iterator[Finding]:
     if listening is None:
-        seen = "it is not known whether virtlockd listens"
+        seen = "it is not known whether virtlockd is listening"
         yield Finding(Topic.LOCKING, "virtlockd", State.UNKNOWN, seen, node=node)
     elif not listening:
         why = "libvirt uses virtlockd there: without it no guest starts on this node"
         fix = Fix(("systemctl enable --now virtlockd.socket",))
-        silent = _finding(node, State.WRONG, "virtlockd does not listen", why, fix)
+        silent = _finding(node, State.WRONG, "virtlockd is not listening", why, fix)
         yield replace(silent, effect=Effect.SENDING_FAILS, paths=(MigrationPath(target=node),))
 
 
