@@ -10,7 +10,7 @@ from typing import Protocol
 from textual.binding import Binding
 
 from backends.model.cluster import Cluster
-from tui.other_words import words_for
+from tui.command_synonyms import words_for
 from widgets.what_is_selected import Selection
 
 

@@ -14,7 +14,7 @@ from tui.action import resolve_target
 from tui.actions.apply_fixes import FixAction
 from tui.actions.move import MoveAction
 from tui.actions.registry import ACTIONS, SPECS
-from tui.actions.services import Services
+from tui.actions.session_services import Services
 from tui.session.action_runner import ActionRunner
 from tui.session.doctor import DoctorService
 from tui.session.earlier_events import SessionHistory

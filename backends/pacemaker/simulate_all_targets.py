@@ -130,7 +130,7 @@ def _only_moves(prediction: Prediction, node: str, vms: Collection[str]) -> bool
 def moves_together(
     cib: bytes, vms: Sequence[str], nodes: Sequence[str], kept: Collection[str] = ()
 ) -> MovesTogether | MovesApart | None:
-    """Like `simulate_moves.moves_question`, but in a large cluster many times faster. `None` if the moves
+    """Like `moves_question()`, but in a large cluster many times faster. `None` if the moves
     may influence others: then the scheduler needs the whole CIB for each of them.
 
     Actions that the cluster takes without the move as well are left out. Raises `BadAnswer`.

@@ -73,7 +73,7 @@ from backends.workflows.rolling_reboot_journal_entry import (
     unfinished_reboot,
 )
 from backends.workflows.rolling_reboot_plan import plan_turn
-from backends.workflows.rolling_reboot_rest import (
+from backends.workflows.rolling_reboot_remaining import (
     boot_id_before,
     is_being_rebooted,
     is_emptied,

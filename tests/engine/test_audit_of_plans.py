@@ -6,9 +6,9 @@ import pytest
 
 from backends.model.node_loss import PlannedMoves
 from backends.workflows.audit_node_losses import audit
-from backends.workflows.audit_plan import audit_plan
 from backends.workflows.journal import Journal
 from backends.workflows.migration import migrate
+from backends.workflows.node_losses_after_plan import audit_plan
 from engine.conftest import Connect
 from engine.test_losses import is_measured
 from lab import Lab

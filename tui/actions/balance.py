@@ -11,7 +11,7 @@ from backends.model.cluster import Cluster
 from backends.model.node_loss import AuditChange, PlannedMoves
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.quantities import change_text
-from backends.workflows.audit_plan import audit_moves
+from backends.workflows.node_losses_after_plan import audit_moves
 from tui.action import ActionSpec, Scope
 from tui.actions.risks_and_commands import risks_and_commands
 from tui.dialogs.dialog_content import (

@@ -19,7 +19,7 @@ from backends.doctor.apply_findings_to_plan import adjust_plan
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.plan import Command, Plan, Verdict, VerdictKind
-from backends.workflows.audit_plan import audit_plan
+from backends.workflows.node_losses_after_plan import audit_plan
 from backends.workflows.set_on_fail_block import protections, with_on_fail_block
 from tui.action import ActionSpec, Scope
 from tui.dialogs.dialog_content import (

@@ -21,7 +21,7 @@ from tui.actions.move import PICK_UP
 from tui.actions.open_doctors_checklist import CHECKLIST, ChecklistAction
 from tui.actions.open_logs import OPEN_LOGS, OpenLogsAction
 from tui.actions.rolling_reboot import ROLLING_REBOOT, RollingRebootAction
-from tui.actions.services import Services
+from tui.actions.session_services import Services
 from tui.actions.tune_migration import DOWNTIME, SPEED, TuneAction, downtime_dialog, speed_dialog
 from tui.actions.undo import UNDO, UndoAction
 from tui.session.doctor import EXAMINE

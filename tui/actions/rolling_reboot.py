@@ -26,7 +26,7 @@ from backends.workflows.rolling_reboot_journal_entry import (
     unfinished_reboot,
 )
 from backends.workflows.rolling_reboot_plan import new_mark, plan_rolling_reboot
-from backends.workflows.rolling_reboot_rest import commands_to_end, plan_rest
+from backends.workflows.rolling_reboot_remaining import commands_to_end, plan_rest
 from backends.workflows.set_on_fail_block import protections
 from backends.workflows.shared_steps import RunWorkflow
 from tui.action import ActionSpec, Scope

@@ -23,7 +23,7 @@ from rich.segment import Segment
 from textual.geometry import Region
 from textual.strip import Strip
 
-from tui.terminal.escape_sequences import Piece, encode
+from tui.terminal.encode_styled_text import Piece, encode
 
 log = logging.getLogger(__name__)
 

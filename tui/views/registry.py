@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
-from tui.actions.services import Services
+from tui.actions.session_services import Services
 from tui.views.audit import AUDIT, AuditView
 from tui.views.board import BOARD, BoardView
 from tui.views.cluster_tables import CLUSTER, ClusterView

@@ -21,10 +21,10 @@ from backends.model.cluster import Cluster, NodeState
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.joined_names import all_of
 from backends.model.quantities import bytes_text, span_text
-from backends.workflows.audit_plan import audited_evacuation
 from backends.workflows.evacuation import Evacuation
 from backends.workflows.evacuation_plan import objection, plan_evacuation
 from backends.workflows.journal import Journal
+from backends.workflows.node_losses_after_plan import audited_evacuation
 from backends.workflows.shared_steps import Progress, ProgressCallback
 from tui.cli.change_options import ChangeOptions, takes_change_options
 from tui.cli.command_context import Session, run

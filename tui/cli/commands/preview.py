@@ -20,7 +20,7 @@ from backends.model.findings import Report
 from backends.model.plan import Command as Sent
 from backends.model.plan import Plan, VerdictKind
 from backends.model.quantities import span_text
-from backends.workflows.audit_plan import audit_plan
+from backends.workflows.node_losses_after_plan import audit_plan
 from backends.workflows.set_on_fail_block import protections, with_on_fail_block
 from tui.cli.command_context import Session, run, takes_hosts
 from tui.cli.completion import names_of

@@ -27,7 +27,7 @@ from backends.workflows.rolling_reboot_journal_entry import (
     unfinished_reboot,
 )
 from backends.workflows.rolling_reboot_plan import plan_rolling_reboot
-from backends.workflows.rolling_reboot_rest import commands_to_end, plan_rest
+from backends.workflows.rolling_reboot_remaining import commands_to_end, plan_rest
 from backends.workflows.shared_steps import Progress, ProgressCallback
 from tui.cli.change_options import ChangeOptions
 from tui.cli.command_context import Session, run, takes_session
