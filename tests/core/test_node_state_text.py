@@ -32,7 +32,7 @@ def test_a_move_a_placement_and_an_audit_give_the_same_reason(state: NodeState) 
     assert [place.reasons for place in of_vm.places] == [(why,)]
 
     report = LossReport(Loss(("alpha",)), (VMFate("web1", "alpha", Fate.LOST),))
-    (fate,) = Configured(Obstacles(), {}).explained(cluster, report, ()).vms
+    (fate,) = Configured(Obstacles(), {}, frozenset()).explained(cluster, report, ()).vms
     assert [barrier.reason for barrier in fate.barriers] == [why]
 
 

@@ -11,6 +11,7 @@ from app_operator import STRIDE_S, at_the_app
 from app_scene import at_the_doctor, confirm
 from backends.clusters.simulated import SimulatedBackend
 from tui.build_actions_and_views import Controller
+from tui.messages import HistoryRequested
 
 
 def small(scenario, journal):
@@ -177,3 +178,29 @@ async def test_the_audit_begins_with_a_line_for_each_node_the_worst_first(journa
         _, y = operator.at("if lost")
         nodes = [line.split()[0] for line in operator.lines()[y + 1 : y + 5]]
         assert nodes == ["bravo", "alpha", "charlie", "delta"]
+
+
+async def test_why_leads_from_a_blocked_vm_to_its_recovery_and_events_say_who_moved_it(journal):
+    async with small("failed", journal) as operator:
+        await operator.until_sees("web1 is blocked")
+        events = operator.controller.session_events.log.events
+        assert any("cli-prefer-web1 was set (by root" in event.text for event in events)
+        await operator.press("n", "w")
+        await operator.until_sees("a recover it")
+        await operator.press("a")
+        await operator.until_sees("Recover web1")
+
+
+async def test_a_moment_of_the_past_has_events_and_a_timeout_the_time_of_its_end(journal):
+    async with small("night", journal) as operator:
+        operator.app.post_message(HistoryRequested(at=operator.main.cluster.taken_at - 3 * 3600))
+        await operator.until_sees("THE PAST")
+        await operator.press("4")
+        await operator.until_sees("4 Events")
+        then = operator.app.screen.controller.session_events
+        await operator.until(lambda: then.recorded and operator.sees("web1 was"), "listed")
+        began, ended = (
+            next(e.at for e in then.recorded if words in e.text)
+            for words in ("told to run", "timed out")
+        )
+        assert ended - began >= 119
