@@ -14,8 +14,8 @@ from backends.backend import Backend
 from backends.clusters.simulated import SimulatedBackend
 from backends.workflows.journal import Journal
 from tui.app import VmferryApp
-from tui.build_actions_and_views import Controller
 from tui.main_screen import MainScreen
+from tui.session_controller import Controller
 from waiting import PATIENCE_S
 from widgets.board import Board
 

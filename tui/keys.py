@@ -7,7 +7,7 @@ from textual.screen import Screen
 
 from backends.model.cluster import Cluster
 from tui.actions.registry import ACTIONS, SPECS
-from tui.build_actions_and_views import Controller
+from tui.session_controller import Controller
 from tui.views.registry import VIEWS
 from widgets.key_bar import Key
 from widgets.what_is_selected import Selection

@@ -24,11 +24,11 @@ from backends.workflows.journal import Journal
 from tui import messages
 from tui.actions.menu import ActionMenu
 from tui.actions.registry import SPECS
-from tui.build_actions_and_views import Controller
 from tui.dialogs.help import HelpScreen, own_bindings
 from tui.keys import KEYS, offered
 from tui.session import doctor
 from tui.session.logs import LogSubject
+from tui.session_controller import Controller
 from tui.ui import ScreenInterface
 from tui.view_switcher import ViewSwitcher
 from tui.views.board import BOARD

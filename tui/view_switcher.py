@@ -10,8 +10,8 @@ from textual.dom import DOMNode
 from textual.widgets import ContentSwitcher
 
 from tui.actions.move import PICK_UP
-from tui.build_actions_and_views import Controller
 from tui.session.logs import LogSubject
+from tui.session_controller import Controller
 from tui.views.board import BOARD
 from tui.views.doctor import DOCTOR
 from tui.views.logs import LOGS

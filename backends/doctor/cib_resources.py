@@ -7,14 +7,14 @@ from dataclasses import dataclass, field
 
 from lxml import etree
 
-from backends.model.vm_rescue_settings import Options
+from backends.model.vm_settings import Options
 from backends.pacemaker.dates import Clock
 from backends.pacemaker.locations import members_of, permanent_bans
 from backends.pacemaker.options_as_applied import allows_migration
+from backends.pacemaker.parse_vm_settings import own_operation
 from backends.pacemaker.release_differences import Release
 from backends.pacemaker.resolved_config import ResolvedConfig
 from backends.pacemaker.vm_agents import KNOWN, Agents
-from backends.pacemaker.vm_rescue_settings import own_operation
 from backends.pacemaker.xml import parse
 
 
@@ -25,8 +25,7 @@ class ConfiguredOperation:
     attributes: Mapping[str, str] = field(default_factory=dict)
     """The attributes of its element, without those of its attribute sets and of op_defaults."""
     own: Options | None = ()
-    """The result of `pacemaker.vm_settings.own_operation`: how an operation of the resource's own
-    begins."""
+    """The first attributes of the resource's own operation: see `own_operation()`."""
 
 
 @dataclass(frozen=True, slots=True)

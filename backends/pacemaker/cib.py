@@ -17,7 +17,7 @@ from backends.model.cib_version import CibVersion
 from backends.model.cluster import Constraint, ConstraintKind, Operation
 from backends.model.errors import BadAnswer, NotPermitted
 from backends.model.other_resources import Resource
-from backends.model.vm_rescue_settings import VMSettings
+from backends.model.vm_settings import VMSettings
 from backends.pacemaker import operation_histories
 from backends.pacemaker.dates import Clock
 from backends.pacemaker.locations import is_cli_constraint, members_of, node_of, unprobed
@@ -40,10 +40,10 @@ from backends.pacemaker.options_as_applied import (
     timeout_s,
 )
 from backends.pacemaker.other_resources import configured_resources
+from backends.pacemaker.parse_vm_settings import settings
 from backends.pacemaker.placement_obstacles import Obstacles, obstacles
 from backends.pacemaker.resolved_config import ResolvedConfig
 from backends.pacemaker.vm_agents import KNOWN, Agents
-from backends.pacemaker.vm_rescue_settings import settings
 from backends.pacemaker.xml import cib_version, decoded, number, parse_strictly, truth
 
 MiB = 1 << 20

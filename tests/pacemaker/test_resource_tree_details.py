@@ -8,8 +8,8 @@ import pytest
 from lxml import etree
 
 from backends.pacemaker.cluster_options import SET_BY_TOOLS, changed_options, default_of
+from backends.pacemaker.parse_resource_settings import parse_resource_settings
 from backends.pacemaker.release_differences import Release
-from backends.pacemaker.resource_tree_details import parse_resource_settings
 
 METADATA = Path(__file__).parents[1] / "options/metadata"
 OLDEST = Release(2, 1, 5)

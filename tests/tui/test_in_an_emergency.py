@@ -10,8 +10,8 @@ import pytest
 from app_operator import STRIDE_S, at_the_app
 from app_scene import at_the_doctor, confirm
 from backends.clusters.simulated import SimulatedBackend
-from tui.build_actions_and_views import Controller
 from tui.messages import HistoryRequested
+from tui.session_controller import Controller
 
 
 def small(scenario, journal):

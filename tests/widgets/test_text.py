@@ -32,7 +32,7 @@ from backends.model.quantities import (
 from sample_clusters import node, vm
 from widgets.board.build_scene import Card, Column
 from widgets.board.cards import paint_card
-from widgets.board.heads import Frame, paint_header
+from widgets.board.column_headers import Frame, paint_header
 from widgets.drop_targets import DropVerdict
 from widgets.fixed_width_lines import Background, plain_look, text_of
 from widgets.text import cut, escape_control, fit, gauge_parts, sparkline, wrap

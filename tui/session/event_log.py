@@ -15,7 +15,7 @@ from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.timeline import Entry, Severity
 from backends.workflows.journal import Journal, constraint_times
-from backends.workflows.planned_events import is_planned
+from backends.workflows.recognize_planned_events import is_planned
 from backends.workflows.shared_steps import Progress, Stage
 
 KEPT = 1000

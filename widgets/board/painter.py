@@ -11,7 +11,7 @@ from textual.strip import Strip
 
 from widgets.board.build_scene import Card, CardKey, Scene
 from widgets.board.cards import paint_card
-from widgets.board.heads import Frame, frame_of, paint_header
+from widgets.board.column_headers import Frame, frame_of, paint_header
 from widgets.board.navigation import Position
 from widgets.board.node_strip import paint_overview
 from widgets.board.overlays import label_region, paint_foot, paint_label

@@ -38,7 +38,7 @@ from backends.model.cluster import (
 )
 from backends.model.other_resources import FailCount
 from backends.model.plan import ActionKind
-from backends.model.vm_rescue_settings import VMSettings
+from backends.model.vm_settings import VMSettings
 from backends.pacemaker.options_as_applied import shutdown_limit_s
 
 _OVERHEAD_BYTES = 3 * GiB

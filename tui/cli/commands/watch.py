@@ -15,7 +15,7 @@ from backends.model.cluster import Cluster
 from backends.model.quantities import clock_text
 from backends.model.timeline import Severity
 from backends.workflows.journal import Journal
-from backends.workflows.planned_events import is_planned
+from backends.workflows.recognize_planned_events import is_planned
 from tui.cli.command_context import Session, run, takes_hosts
 from tui.cli.commands.status import headline, staleness
 from tui.cli.hooks import Hooks

@@ -52,6 +52,6 @@ def _edition(cluster: Cluster) -> object:
 
 def _load() -> ModuleType:
     """Imported late: the first board does not wait for it."""
-    from backends.pacemaker import resource_tree_details
+    from backends.pacemaker import parse_resource_settings
 
-    return resource_tree_details
+    return parse_resource_settings

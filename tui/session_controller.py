@@ -1,4 +1,4 @@
-"""Builds actions, views and the services that they share."""
+"""Builds actions, views and the services that they share, and gives them each new state."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from tui.session.logs import LogService, LogSubject
 from tui.session.migration_warnings import MigrationWarnings
 from tui.session.node_losses import AuditService
 from tui.session.queue import QueueService
-from tui.session.resource_tree_details import ResourceSettingsService
+from tui.session.resource_settings import ResourceSettingsService
 from tui.ui import UserInterface
 from tui.views.registry import VIEWS
 from widgets.board import Board
