@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from backends.clusters.ssh import Host
+from backends.clusters.ssh import Host, dial
 from backends.clusters.ssh.given_login_and_address import Address
 from backends.model.errors import BadConfiguration, HostKeyUnknown, TimedOut, Unreachable
 from ssh.conftest import Connect, Serve
@@ -331,3 +331,24 @@ async def test_a_host_that_was_closed_is_waited_for_no_longer(
     await fleet.close()
     with pytest.raises(Unreachable, match="was closed"):
         await host.wait_connected()
+
+
+@pytest.mark.parametrize("still_waits", [False, True])
+async def test_a_login_that_succeeds_while_the_host_is_closed_is_ended(
+    alpha, connect, monkeypatch, still_waits
+):
+    logged_in, opened = asyncio.Event(), []
+
+    async def login_ended(_client):
+        logged_in.set()
+        if still_waits:  # for the agent's socket
+            await asyncio.Event().wait()
+
+    monkeypatch.setattr(dial.Client, "login_ended", login_ended)
+    monkeypatch.setattr(dial, "_acknowledge_soon", opened.append)
+    host = connect("alpha").host("alpha")
+    connecting = asyncio.create_task(host.connection())
+    await logged_in.wait()
+    await host.close()
+    await asyncio.wait([connecting])
+    assert [each.is_closed() for each in opened] == [True]

@@ -47,6 +47,7 @@ async def dial(
     """
     client = Client(way, await asyncio.to_thread(way.known_hosts.read))
     jump, tunnel = through or (None, None)
+    connection = None
     try:
         connection = await _connect(login, way, client, tunnel)
         connection.set_extra_info(**{PROXY: client.proxy})
@@ -77,7 +78,12 @@ async def dial(
             f"the SSH configuration or a key cannot be used: {error}", where=way.address.host
         ) from None
     finally:
-        await client.login_ended()
+        try:
+            await client.login_ended()
+        except asyncio.CancelledError:
+            if connection is not None:
+                await close_connection(connection, within_s=1.0)
+            raise
 
 
 async def _connect(

@@ -113,7 +113,8 @@ class SshHost(Host):
         if self._attempt is not None:
             self._attempt.cancel()
             with suppress(asyncio.CancelledError, VmferryError):
-                await self._attempt
+                # It may have succeeded just now, before `_settle()` was called.
+                self._connection = await self._attempt
         if self._background:
             # Commands whose context was just left may end by themselves, or have to be killed.
             await asyncio.wait(self._background, timeout=2 * _GRACE_S)
