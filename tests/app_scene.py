@@ -79,6 +79,7 @@ async def confirm(operator: Operator) -> None:
     plan is read and confirmed."""
     app, dialog = operator.app, operator.app.screen
     await operator.until(lambda: bool(dialog.query("#confirm:focus, #word:focus")), "asked")
+    await operator.until_sees("Cancel")
     await operator.press("enter")
     changed = "The cluster has changed"
     await operator.until(

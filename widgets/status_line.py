@@ -118,11 +118,11 @@ class StatusLine(Widget):
         yield _quorum(cluster)
         yield from self._worst(longest)
         if self.is_auditing and not past:
-            yield Content.styled("… checking node losses", MUTED)
+            yield Content.styled("… checking failover", MUTED)
         elif self.audit is not None and not past:
             yield self._may_fail(self.audit, longest_loss)
         elif self.audit_failure is not None and not past:
-            yield Content.styled("? node losses not known", MUTED)
+            yield Content.styled("? failover unknown", MUTED)
         if self.unread:
             yield Content.styled(f"• {_count(self.unread, 'unread event')}", "bold $primary")
         yield from _lost(cluster, self.health.worst)
@@ -206,7 +206,7 @@ class StatusLine(Widget):
         age = max(0, round(self._clock() - stale.since))
         since = moment_text(stale.since, self._clock())
         return Content.assemble(
-            (f"⚠ {escape_control(stale.source)}{where}: not reachable, since {since}", "$warning"),
+            (f"⚠ {escape_control(stale.source)}{where}: unreachable since {since}", "$warning"),
             (
                 f" ({f'{age} s' if age < 100 else duration_text(age)})"
                 f"  {escape_control(stale.reason)}",

@@ -151,6 +151,8 @@ class Assessment:
     """VMs whose moves wait in the queue, and where they will go."""
     emptied: frozenset[str] = frozenset()
     """Nodes that vmferry is evacuating."""
+    last_restarts: Mapping[str, float] = field(default_factory=dict)
+    """Like `restarted`, but with those that the operator has seen."""
 
     def mobility_of(self, vm: VM) -> Mobility:
         """How the VM can leave its node: the verdict if there is one, else what its configuration

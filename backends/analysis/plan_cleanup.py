@@ -65,7 +65,7 @@ def _of_resource(
 def _of_vm(cluster: Cluster, kind: ChangeKind, vm: VM, nodes: Sequence[str]) -> Change | str:
     name = vm.id
     if failed_migration(vm) is not None:
-        return f"a migration of {name} has failed: `vmferry abort {name}` recovers it"
+        return f"a migration of {name} has failed: `vmferry abort {name}` recovers it (key a)"
     if (unmet := unprotected(cluster, vm)) is not None:
         return str(unmet)
     probes = tuple(Step(build_commands.reprobe(name, node), Outcome.PROBED, node) for node in nodes)

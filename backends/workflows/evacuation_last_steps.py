@@ -346,5 +346,6 @@ async def finish_partial(
             "",
             Stage.DONE,
             (f"{node} is {state} not in standby. {len(gone)} moved live; {stays}{known}"),
+            partial=True,
         )
     )

@@ -44,6 +44,8 @@ class Progress:
     stage: Stage
     text: str
     migration: Migration | None = None
+    partial: bool = False
+    """Whether it has ended as confirmed, but has left work undone."""
 
 
 ProgressCallback = Callable[[Progress], None]

@@ -85,7 +85,7 @@ async def test_a_vm_is_dragged_to_another_node_with_the_mouse(
         # What stands above the board while libvirt is slow to answer would move it meanwhile.
         await until(lambda: not backend.cluster.stale, "all answer")
         await until(
-            lambda: screen_text.place(app, "not reachable") is None, "and nothing else is said"
+            lambda: screen_text.place(app, "unreachable") is None, "and nothing else is said"
         )
         calm = 0
         while calm < 16:  # a libvirt that has just been started may fall silent once more

@@ -81,7 +81,7 @@ async def test_no_verdict_outlives_a_lost_node(
         assert operator.controller.audits.audit is None
         await operator.until(asked.is_set, "asked again")
         assert operator.controller.audits.audit is None
-        await operator.until_sees("checking node losses")
+        await operator.until_sees("checking failover")
         assert not operator.sees("can lose any node")
         answer.set()
         await operator.until_sees("cannot lose any node: without")
@@ -124,7 +124,7 @@ async def test_an_audit_that_fails_is_shown_and_tried_again(
     monkeypatch.setattr(node_losses, "RETRY_S", 0)
     monkeypatch.setattr(backend, "simulate_losses", silent)
     async with at_the_app(backend, journal, size=(160, 40)) as operator:
-        await operator.until_sees("? node losses not known")
+        await operator.until_sees("? failover unknown")
         await operator.press("8")
         await operator.until_sees("crm_simulate gave no answer")
         monkeypatch.delattr(backend, "simulate_losses")

@@ -224,7 +224,7 @@ async def test_read_only_shows_the_fix_and_says_why_it_is_not_offered(journal: J
         await propose(operator, "resource: allow-migrate", "Fix legacy-erp: allow-migrate")
         assert operator.sees(ALLOW)
         assert operator.sees("read-only: vmferry was started with")
-        assert not operator.sees("Do it")
+        assert not operator.sees("Apply")
         await operator.press("enter")
         await operator.until(lambda: operator.app.screen is operator.main, "closed")
         assert not writes(operator)
@@ -240,7 +240,7 @@ async def test_nothing_is_fixed_while_a_guest_is_being_migrated(
         await choose(operator, "resource: allow-migrate")
         await operator.press("c")
         await operator.until_sees("a migration is running")
-        assert not operator.sees("Do it")
+        assert not operator.sees("Apply")
 
 
 async def test_the_selected_vm_has_its_checklist(unfit: SimulatedBackend, journal: Journal) -> None:

@@ -6,6 +6,7 @@ import asyncio
 import re
 
 import pytest
+from textual.events import Key
 
 from app_operator import STRIDE_S, at_the_app
 from app_scene import at_the_doctor, confirm
@@ -204,3 +205,41 @@ async def test_a_moment_of_the_past_has_events_and_a_timeout_the_time_of_its_end
             for words in ("told to run", "timed out")
         )
         assert ended - began >= 119
+
+
+async def test_an_enter_from_before_the_plan_was_drawn_confirms_nothing(journal):
+    async with small("calm", journal) as operator:
+        early = Key("enter", "\r")
+        await operator.press("e")
+        await operator.until_sees("Move the others")
+        operator.app.post_message(early)
+        await operator.press("down")
+        assert operator.sees("Move the others") and not operator.controller.runner.under_way
+        await confirm(operator)
+        await operator.until_sees("⚠ alpha is NOT empty", step_s=STRIDE_S)
+
+
+async def test_the_list_and_the_filter_find_the_guests_that_were_rebooted(journal):
+    async with small("night", journal) as operator:
+        await operator.until_sees("REBOOTED")
+        rebooted = set(operator.controller.health_monitor.assessment.restarted)
+        listing = operator.controller.views["list"].widget
+        await operator.press("2", "exclamation_mark")
+        await operator.until_sees("↻ rebooted")
+        assert set(listing.shown) >= rebooted
+        operator.controller.session_events.read()
+        await operator.press("escape", "slash", *"rebooted", "enter")
+        await operator.until(lambda: set(listing.shown) == rebooted, "found after they were read")
+
+
+async def test_marks_stay_until_their_move_is_confirmed(journal):
+    async with small("calm", journal) as operator:
+        operator.board.select("web1")
+        await operator.press("x", "m", "right", "enter")
+        await operator.until_sees("Cancel")
+        await operator.press("escape")
+        assert operator.board.marked == {"web1"}
+        await operator.press("m", "right", "enter")
+        await operator.until_sees("Cancel")
+        await confirm(operator)
+        await operator.until(lambda: not operator.board.marked, "unmarked")

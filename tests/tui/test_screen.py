@@ -108,7 +108,7 @@ async def test_the_timeline_tells_what_happened_while_another_view_was_open(
     async with at_the_app(backend, journal) as operator:
         await operator.press("6")
         backend.world.execute(("crm_resource", "--move", "--resource", "web1", "--node", "bravo"))
-        await operator.until_sees("web1 migrates")
+        await operator.until_sees("web1 is migrating")
         await operator.press("4")
         await operator.until_sees("constraint cli-prefer-web1 was set")
 
@@ -196,9 +196,9 @@ async def test_what_is_stale_is_said_with_its_reason(
 ) -> None:
     async with at_the_app(backend, journal) as operator:
         backend.world.stop_libvirt("bravo")
-        await operator.until_sees("libvirt on bravo: not reachable, since")
+        await operator.until_sees("libvirt on bravo: unreachable since")
         backend.world.stop_pacemaker_answers("connection lost")
-        await operator.until_sees("pacemaker: not reachable, since")
+        await operator.until_sees("pacemaker: unreachable since")
         assert operator.sees("✖ Pacemaker does not answer on any node")
         operator.board.select("web1")
         await operator.press("w")
@@ -234,7 +234,7 @@ async def test_every_theme_draws_every_view(
 async def test_strange_names_are_shown_literally_in_every_view(journal: Journal) -> None:
     backend = SimulatedBackend(3, 16, 1, 0, "names")
     async with at_the_app(backend, journal, size=(180, 60)) as operator:
-        await operator.until_sees("migrates")
+        await operator.until_sees("is migrating")
         operator.main.details_open = True
         for vm in [vm.id for vm in backend.cluster.vms]:
             operator.board.select(vm)

@@ -150,7 +150,7 @@ async def test_libvirt_down_is_said_and_its_numbers_are_not_shown() -> None:
     cluster = with_node(make_cluster(at=1_700_000_060.0), node("node02", hypervisor=down))
     async with on_board(cluster, size=(120, 30)) as hands:
         head = " ".join(hands.head("node02").replace("│", " ").split())
-        assert f"libvirt: not reachable, since {clock_text(1_700_000_000.0)}" in head
+        assert f"libvirt: unreachable since {clock_text(1_700_000_000.0)}" in head
         assert "42%" not in head
         assert "◌ db01" in hands.screen_text()
         assert "running?" in hands.screen_text()
@@ -170,7 +170,7 @@ async def test_without_pacemaker_only_guests_that_libvirt_reports_are_known_to_r
     cluster = with_vm(make_cluster(), vm("web01", "node01", cpu_percent=None))
     async with on_board(replace(cluster, stale=(stale,))) as hands:
         assert "online?" in hands.head("node01")
-        assert "pacemaker: not reachable" in hands.head("node01")
+        assert "pacemaker: unreachable" in hands.head("node01")
         assert "◌ web01" in hands.screen_text()
         assert "● ldap01" in hands.screen_text()
 

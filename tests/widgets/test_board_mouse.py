@@ -116,7 +116,6 @@ async def test_ctrl_click_marks_and_a_drag_takes_all_marked() -> None:
         [dropped] = hands.said(Board.Dropped)
         assert isinstance(dropped, Board.Dropped)
         assert set(dropped.vms) == {"web01", "build01"}
-        assert not hands.board.marked
 
 
 async def test_what_is_migrating_cannot_be_picked_up_and_says_why() -> None:

@@ -174,7 +174,6 @@ def test_a_drop_says_what_is_wanted_and_unmarks() -> None:
     ]
     assert isinstance(dropped := said[-1], messages.Dropped)
     assert (dropped.vms, dropped.node) == (("web01",), "node03")
-    assert not grip.selection.marked
     assert grip.session.resting
 
 

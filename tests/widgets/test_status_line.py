@@ -63,7 +63,7 @@ async def test_what_was_known_before_pacemaker_fell_silent_does_not_look_fresh()
 async def test_sources_that_have_no_line_of_their_own_are_counted() -> None:
     many = tuple(StaleSource("libvirt", f"node{n}", NOW - 5, "refused") for n in range(5))
     text = await shown(replace(make_cluster(vm()), stale=many))
-    assert "libvirt on node2: not reachable" in text and "(5 s)" in text
+    assert "libvirt on node2: unreachable" in text and "(5 s)" in text
     assert "node3" not in text and "and 2 more do not answer" in text
 
 

@@ -80,7 +80,7 @@ async def test_who_goes_home_by_itself_goes_to_a_node_that_has_forgotten_it(
     predicted = await predict_end_of_standby(backend, "charlie")
     stays = list(earlier_stays(backend.cluster, predicted))
     assert stays == [("build-7", "charlie")]
-    proposal = end_standby_dialog(backend.cluster, "charlie", predicted, lambda _: None)
+    proposal = end_standby_dialog(backend.cluster, "charlie", predicted, lambda _: None, ())
     await carry_out(end_standby, backend, "charlie", journal)
     forgets = [str(build_commands.clear_node_history(*stay)) for stay in stays]
     assert written(backend) == [*forgets, ENDED]

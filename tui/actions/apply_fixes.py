@@ -69,7 +69,7 @@ def fix_dialog(
         dict.fromkeys(vm for each in fixes for vm in guests_stopped(cluster, each, predicted))
     )
     one = len(fixes) == 1
-    label = "Now, with a reboot" if stopped else "Do it"
+    label = "Now, with a reboot" if stopped else "Apply"
     now = Answer(label, lambda: then(When.NOW, bool(stopped)))
     later = Answer(
         "At its next stop" if one else "At their next stops", lambda: then(When.AT_NEXT_STOP, False)

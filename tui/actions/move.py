@@ -332,5 +332,7 @@ class MoveAction:
         self._runner.propose(f"Move {names(vms)} to {node}", make)
 
     def _move(self, plan: Plan, way: MoveOptions) -> None:
+        for vm in self._board.marked.intersection(plan.vms):
+            self._board.toggle(vm)
         moves = confirmed(plan.verdict)
         self._queue.enqueue([replace(m, protect=way.protect, keep=way.keep) for m in moves])

@@ -147,7 +147,7 @@ def downtime_dialog(
     return Confirmation(
         lines=(*lines, *_choice(steps, shown), *commands_lines([command])),
         enter=Answer(f"Allow {_seconds(chosen_ms)}", lambda: then(command)),
-        option=_seconds(steps[(shown + 1) % len(steps)]) if len(steps) > 1 else None,
+        option="another limit" if len(steps) > 1 else None,
         variants=len(steps),
         bad=long,
     )
@@ -186,7 +186,7 @@ def speed_dialog(
             *known,
             *commands_lines([command]),
         ),
-        enter=Answer("Do it", lambda: then(command)),
+        enter=Answer("Apply", lambda: then(command)),
     )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from typing import ClassVar
@@ -12,7 +13,9 @@ from textual.binding import Binding, BindingType
 from textual.containers import Horizontal, Vertical, VerticalScroll
 from textual.content import Content
 from textual.events import Key
+from textual.geometry import Region
 from textual.message import Message
+from textual.strip import Strip
 from textual.style import Style
 from textual.widget import Widget
 from textual.widgets import Button, Input, Static
@@ -43,6 +46,16 @@ _MOST_CHANGES = 3
 _READ_ONLY = (
     f"read-only: {READ_ONLY}. Run these commands yourself, or start vmferry without --read-only."
 )
+
+
+class _ConfirmButton(Button):
+    drawn_at: float | None = None
+    """When it was first drawn for the current proposal, in monotonic seconds."""
+
+    def render_lines(self, crop: Region) -> list[Strip]:
+        if self.drawn_at is None:
+            self.drawn_at = time.monotonic()
+        return super().render_lines(crop)
 
 
 class ConfirmDialog(Modal[Then]):
@@ -104,7 +117,7 @@ class ConfirmDialog(Modal[Then]):
                 yield Input(id="word", compact=True, select_on_focus=False)
                 with Horizontal(id="buttons"):
                     yield Button("", id="option")
-                    yield Button("", id="confirm", variant="primary")
+                    yield _ConfirmButton("", id="confirm", variant="primary")
                     yield Button("Cancel", id="cancel")
 
     def on_mount(self) -> None:
@@ -158,7 +171,8 @@ class ConfirmDialog(Modal[Then]):
         """Show the buttons and the input line that this proposal needs."""
         can = not self._read_only
         typed, enter = can and proposal.typed is not None, can and proposal.enter is not None
-        word, confirm = self.query_one("#word", Input), self.query_one("#confirm", Button)
+        word, confirm = self.query_one("#word", Input), self.query_one(_ConfirmButton)
+        confirm.drawn_at = None
         option = self.query_one("#option", Button)
         hint = self.query_one("#hint", Static)
         hint.display = word.display = typed
@@ -214,6 +228,13 @@ class ConfirmDialog(Modal[Then]):
 
     def _switches(self) -> tuple[Switch, ...]:
         return () if self._proposal is None or self._read_only else self._proposal.switches
+
+    def take_key(self, key: Key) -> bool:
+        """Ignore an Enter that was pressed before the proposal was on the screen."""
+        confirm = self.query_one_optional(_ConfirmButton)
+        if key.key != "enter" or confirm is None or self.focused is not confirm:
+            return False
+        return confirm.drawn_at is None or key.time < confirm.drawn_at
 
     def on_key(self, event: Key) -> None:
         """If a word has to be typed, letters go to the input line, wherever the focus is."""

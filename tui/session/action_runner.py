@@ -135,13 +135,13 @@ class ActionRunner:
 
     async def _run(self, action: RunningAction, workflow: RunWorkflow) -> bool:
         """Run it to its end; returns whether it has ended well."""
-        result = ""
+        result: Progress | None = None
         error: VmferryError | None = None
 
         def report(progress: Progress) -> None:
             nonlocal result
             if progress.stage is Stage.DONE and (not progress.vm or action.vms == (progress.vm,)):
-                result = progress.text
+                result = progress
             self._session_events.reported(progress)
             self.ui.redraw()
 
@@ -155,7 +155,9 @@ class ActionRunner:
         self._end(action, result, error)
         return error is None
 
-    def _end(self, action: RunningAction, result: str, error: VmferryError | None) -> None:
+    def _end(
+        self, action: RunningAction, result: Progress | None, error: VmferryError | None
+    ) -> None:
         """Remove an action that has ended, and show its result, or why it failed."""
         self._session_events.ended(action.vms, error, wanted=self.is_superseded(action))
         self._on_ended()
@@ -164,9 +166,11 @@ class ActionRunner:
             self.under_way.remove(each)
         silent = action in self._superseded and not joined
         self._superseded -= {action, *joined}
-        if error is None:
+        if error is None and result is not None and result.partial:
+            self.ui.notify(result.text, "Partly done", severity="warning")
+        elif error is None:
             whats = "; ".join(each.what for each in (action, *joined))
-            said = whats if joined else result or whats
+            said = whats if joined or result is None else result.text
             self.ui.notify(said, "Done" if joined else action.ended)
         elif not silent:
             vms = tuple(vm for each in (action, *joined) for vm in each.vms)

@@ -75,6 +75,8 @@ class SessionEvents:
         """What happened before vmferry was started, as the cluster recorded it."""
         self.unread: tuple[Incident, ...] = ()
         """What went wrong and was not looked at yet, oldest first."""
+        self.read_restarts: dict[str, float] = {}
+        """When each guest was last rebooted, of the incidents that were looked at."""
         self.last_viewed: float | None = None
         """When the cluster was last viewed before this run, epoch seconds; `None` if never."""
         self.on_incidents: Callable[[Sequence[Event]], None] = lambda _events: None
@@ -157,6 +159,9 @@ class SessionEvents:
 
     def read(self, incident: Incident | None = None) -> None:
         """Mark one incident as read, or all."""
+        for each in self.unread if incident is None else (incident,):
+            for vm, at in each.restarts.items():
+                self.read_restarts[vm] = max(at, self.read_restarts.get(vm, at))
         left = () if incident is None else self.unread
         self.unread = tuple(each for each in left if incident and each.key != incident.key)
 
@@ -169,6 +174,7 @@ class SessionEvents:
         if report.stage not in _TOLD_BY_PICTURES:
             done = report.stage is Stage.DONE
             severity = Severity.GOOD if done else Severity.NEUTRAL
+            severity = Severity.WARNING if report.partial else severity
             self._note("report", severity, report.text, report.vm)
             if done and report.vm in self._ours:
                 self._ours.discard(report.vm)

@@ -64,14 +64,17 @@ class HealthMonitor:
             self._queue.state,
         )
         health = self._judge.judge(cluster, known)
+        unread = self._session_events.unread
+        restarted = {vm: at for each in unread for vm, at in each.restarts.items()}
         assessment = Assessment(
             health,
             known.mobilities,
             known.forecasts,
             known.report,
-            {vm: at for each in self._session_events.unread for vm, at in each.restarts.items()},
+            restarted,
             _queued_moves(known.queue),
             frozenset(action.node for action in self._runner.under_way if action.node is not None),
+            {**self._session_events.read_restarts, **restarted},
         )
         if assessment != self.assessment:  # the same to views, too: they draw what is another
             self.assessment = assessment

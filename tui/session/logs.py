@@ -154,7 +154,7 @@ class LogService:
         words = ["now" if at is None else f"around {moment_text(at, self._clock())}"]
         words.append({Level.WARNING: "warnings and errors", Level.INFO: "everything"}.get(
             self.level, "notices and worse"))  # fmt: skip
-        words.append(f"{kept} lines")
+        words.append(f"{kept} line{'s' * (kept != 1)}")
         dropped = portion.dropped if portion is not None else 0
         if dropped:
             words.append(f"{dropped} came too fast and were left out")

@@ -93,7 +93,7 @@ def build_cards(
         vm = vms[place]
         home = vm.node if vm.node in cards_on else None
         totals[home] += 1
-        if parts and not _matches(vm, parts):
+        if parts and not _matches(vm, parts, rebooted=vm.id in assessment.last_restarts):
             continue
         cards_on[home].append(vm)
         migration = migrations.get(vm.id) if migrations else None
@@ -174,8 +174,9 @@ def _card(
     return Card(vm, migration, arriving, stale, forecast, mobility, grade, restarted_at, queued_for)
 
 
-def _matches(vm: VM, parts: Iterable[str]) -> bool:
+def _matches(vm: VM, parts: Iterable[str], *, rebooted: bool) -> bool:
     text = f"{vm.id}\n{vm.domain or ''}\n{vm.node or ''}\n{vm.state.value}".casefold()
+    text += "\nrebooted restarted" if rebooted else ""
     return all(part in text for part in parts)
 
 
@@ -259,13 +260,9 @@ def make_scene(
         numbers_known = entry is None and not node.hypervisor.is_silent
         trouble = None
         if not numbers_known:
-            trouble = (
-                f"libvirt: not reachable, since {moment_text(libvirt_since, cluster.taken_at)}"
-            )
+            trouble = f"libvirt: unreachable since {moment_text(libvirt_since, cluster.taken_at)}"
         elif stale:
-            trouble = (
-                f"pacemaker: not reachable, since {moment_text(stale.since, cluster.taken_at)}"
-            )
+            trouble = f"pacemaker: unreachable since {moment_text(stale.since, cluster.taken_at)}"
         grade = health.of_node(node.name)
         columns.append(
             Column(

@@ -125,8 +125,6 @@ class BoardController:
         if self.session.vms and not self.session.dragged:
             self.session = self.session.seen_in(self._model.cluster)
         for intent in intents:
-            if isinstance(intent, drag.Drop):
-                self.selection = self.selection.unmarked()
             self._say(messages.to_message(intent))
 
     def sources(self, vms: Iterable[str], *, complain: bool = False) -> dict[str, str]:

@@ -193,8 +193,9 @@ def _single(findings: Sequence[Finding], prefix: str, *, inner: bool) -> Iterato
         yield Entry(key, (each,), inner=inner)
 
 
-def row(entry: Entry, found: Examination, *, checklist: bool) -> Row:
-    """The cells: state, key that applies a fix, what, where, what was seen."""
+def row(entry: Entry, found: Examination, *, checklist: bool, narrow: bool = False) -> Row:
+    """The cells: state, key that applies a fix, what, where, what was seen. `narrow`: leave more
+    room for the last."""
     if entry.waiting is not None:
         what = Cell("for its next stop", Tone.STRONG)
         return (_state(WAITS), Cell(""), what, _cut(entry.waiting.vm), Cell(entry.waiting.what))
@@ -202,19 +203,25 @@ def row(entry: Entry, found: Examination, *, checklist: bool) -> Row:
     if not trouble and not checklist:
         count = Cell(f"{len(entry.findings)} check{'s' if len(entry.findings) > 1 else ''}")
         return (_state(MARKS[entry.state]), Cell(""), count, Cell(""), _topics(entry))
-    state, what = _state(MARKS[entry.state]), _check(entry.findings[0])
+    state, what = _state(MARKS[entry.state]), _check(entry.findings[0], narrow=narrow)
     if entry.inner:
         state = what = Cell("")
-    return (state, _fix(entry, found), what, _cut(_where(entry)), Cell(_seen(entry)))
+    return (
+        state,
+        _fix(entry, found),
+        what,
+        _cut(_where(entry), WHERE // 2 if narrow else WHERE),
+        Cell(_seen(entry)),
+    )
 
 
-def _check(finding: Finding) -> Cell:
+def _check(finding: Finding, *, narrow: bool) -> Cell:
     tone = Tone.STRONG if finding.state in TROUBLE else Tone.MUTED
-    return Cell(f"{finding.topic}: {finding.check}", tone)
+    return Cell(finding.check if narrow else f"{finding.topic}: {finding.check}", tone)
 
 
-def _cut(where: str) -> Cell:
-    return Cell(cut(escape_control(where), WHERE))
+def _cut(where: str, width: int = WHERE) -> Cell:
+    return Cell(cut(escape_control(where), width))
 
 
 def _state(mark: Mark) -> Cell:

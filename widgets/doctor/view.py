@@ -24,6 +24,8 @@ from widgets.doctor.header import DoctorHead
 from widgets.doctor.rows import Entry, Examination, PendingFix, entries, row
 from widgets.table import KeyedTable
 
+_WIDE = 100
+
 
 class _Findings(KeyedTable):
     """Copies what fixes a finding. Without a fix, it copies the row."""
@@ -189,7 +191,9 @@ class DoctorView(Vertical):
         checklist = self.vm is not None
         self._table.show(
             {
-                key: row(entry, self._found, checklist=checklist)
+                key: row(
+                    entry, self._found, checklist=checklist, narrow=self.app.size.width < _WIDE
+                )
                 for key, entry in self._entries.items()
             }
         )

@@ -16,6 +16,7 @@ from widgets.state_marks import (
     GRADE_MARKS,
     MOBILITY_MARKS,
     NODE_MARKS,
+    REBOOTED,
     VM_MARKS,
     Mark,
     Tone,
@@ -38,6 +39,9 @@ class Entry:
     count: int = 0
     stale: bool = False
     """Whether its state may be old."""
+    rebooted: str = ""
+    """When its guest was last rebooted, as text."""
+    reboot_unread: bool = False
 
     @property
     def key(self) -> str:
@@ -53,6 +57,7 @@ class Entry:
         parts = [self.key, *(problem.text for problem in self.problems)]
         if self.vm is not None:
             parts += [self.vm.domain or "", self.vm.node or "", self.vm.state.value]
+            parts += ["rebooted restarted"] if self.rebooted else []
         elif self.node is not None:
             parts.append(self.node.state.value)
         return "\n".join(parts).casefold()
@@ -116,6 +121,16 @@ def _place(entry: Entry) -> Span:
 
 
 def _problem(entry: Entry) -> Span:
+    text, tone = _present_problem(entry)
+    if not entry.rebooted:
+        return text, tone
+    reboot = f"{REBOOTED.glyph} rebooted {entry.rebooted}"
+    if entry.grade.rank < Grade.NOTE.rank:
+        return f"{text}  {reboot}", tone
+    return f"{reboot}  {text}".rstrip(), REBOOTED.tone if entry.reboot_unread else Tone.MUTED
+
+
+def _present_problem(entry: Entry) -> Span:
     if not entry.problems:
         return "", Tone.TEXT
     first, more = entry.problems[0], len(entry.problems) - 1
@@ -128,6 +143,8 @@ def _problem(entry: Entry) -> Span:
 def _sickness(entry: Entry) -> SortKey:
     first = entry.problems[0] if entry.problems else None
     return (
+        float(min(entry.grade.rank, Grade.NOTE.rank)),
+        float(not entry.reboot_unread),
         float(entry.grade.rank),
         float(first.kind.rank) if first else 0.0,
         -float(len(entry.problems)),
@@ -201,7 +218,7 @@ NODE_COLUMNS = (
            lambda e: (float(not (e.node and e.node.is_dc)),), 2, weight=3),
     Column("VMs", lambda e: (str(e.count), Tone.TEXT), lambda e: _number(e.count),
            4, right=True, weight=7),
-    _LOAD,
+    replace(_LOAD, weight=6),
     Column("cores", lambda e: _value(_cpus(e), f"{_cpus(e)}"), lambda e: _number(_cpus(e)),
            5, right=True, weight=1),
     Column("used", lambda e: _value(_memory(e), bytes_text(_memory(e))),

@@ -10,6 +10,7 @@ from enum import StrEnum
 from backends.analysis.health_types import Assessment, Grade
 from backends.analysis.stale_vms import is_stale, silent_nodes
 from backends.model.cluster import Cluster
+from backends.model.quantities import moment_text
 from widgets.listing.columns import NODE_COLUMNS, VM_COLUMNS, Column, Entry
 
 
@@ -61,7 +62,17 @@ def entries(cluster: Cluster, assessment: Assessment, *, nodes: bool) -> Iterato
         problems = assessment.health.vms.get(vm.id, ())
         stale = is_stale(vm, node_silent=vm.node in silent, pacemaker_silent=pacemaker_silent)
         mobility, migration = assessment.mobility_of(vm), migrations.get(vm.id)
-        yield Entry(vm, None, problems, mobility, migration, stale=stale)
+        at = assessment.last_restarts.get(vm.id)
+        yield Entry(
+            vm,
+            None,
+            problems,
+            mobility,
+            migration,
+            stale=stale,
+            rebooted="" if at is None else moment_text(at, cluster.taken_at),
+            reboot_unread=vm.id in assessment.restarted,
+        )
 
 
 def ordered(found: Sequence[Entry], order: Order, marked: Collection[str]) -> tuple[Entry, ...]:
@@ -81,7 +92,7 @@ def ordered(found: Sequence[Entry], order: Order, marked: Collection[str]) -> tu
 def _is_meant(entry: Entry, only: QuickFilter, marked: Collection[str]) -> bool:
     match only:
         case QuickFilter.SICK:
-            return entry.grade.rank < Grade.NOTE.rank
+            return entry.grade.rank < Grade.NOTE.rank or entry.reboot_unread
         case QuickFilter.MIGRATING:
             return entry.migration is not None
         case QuickFilter.MARKED:
