@@ -49,6 +49,7 @@ from widgets.content_styles import styled
 from widgets.context_menu_request import ContextMenuRequested
 from widgets.status_line import StatusLine
 from widgets.text import escape_control
+from widgets.what_is_selected import Selection
 
 _MOUSE_MODES = (1000, 1003, 1015, 1006)
 """The terminal modes that Textual's drivers switch on: buttons, motion, urxvt and SGR
@@ -281,7 +282,10 @@ class VmferryApp(App[None]):
         await self.backend.close()
 
     def action_travel(self, towards: int) -> None:
-        self._travelling.go(HistoryRequested(towards))
+        screen, chosen = self.screen, Selection()
+        if isinstance(screen, MainScreen) and screen.cluster.history_position is None:
+            chosen = screen.selection
+        self._travelling.go(HistoryRequested(towards, chosen=chosen))
 
     def action_help(self) -> None:
         if isinstance(self.screen, MainScreen):

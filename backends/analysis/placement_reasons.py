@@ -55,6 +55,8 @@ def of_node(cluster: Cluster, node: Node) -> PlacementReasons:
     reasons = [f"{closed}: nothing is started there"] if closed is not None else []
     if (down := why_no_libvirt(cluster, node.name)) is not None:
         reasons.append(f"{down}: VMs cannot be started there")
+        reasons.append("running guests do not need libvirt, but cannot be migrated or stopped")
+        reasons.append(f"on {node.name}, check `systemctl status libvirtd virtqemud`")
     if node.health is not None:
         reasons.append(f"its health is {node.health}")
     reasons += [

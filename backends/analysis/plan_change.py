@@ -249,7 +249,7 @@ def plan_change(
     if (reason := why_unsupported(cluster)) is not None:
         return reason
     if cluster.stale_pacemaker() is not None:
-        return "no node of the cluster answers"
+        return "Pacemaker does not answer on any node"
     if kind is ChangeKind.CLEANUP and cluster.migration(name) is None:
         return plan_cleanup(cluster, name)
     if kind is ChangeKind.REFRESH and cluster.migration(name) is None:

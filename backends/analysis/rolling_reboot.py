@@ -104,7 +104,7 @@ def why_not_now(cluster: Cluster, name: str, mark: str) -> str | None:
     if (reason := why_unsupported(cluster)) is not None:
         return reason
     if (stale := cluster.stale_pacemaker()) is not None:
-        return f"no node of the cluster answers: {stale.reason}"
+        return f"Pacemaker does not answer on any node: {stale.reason}"
     if cluster.maintenance:
         return "the cluster is in maintenance mode"
     if (lost := without_quorum(cluster)) is not None:

@@ -137,7 +137,7 @@ class ClusterHistory(ABC):
     async def decide(self, like: TransitionInput, cib: bytes) -> tuple[Action, ...]:
         """What the scheduler decides on a changed copy of a recorded input. Raises `Unknown` if it
         can only be asked about what was recorded, and what `predict` raises."""
-        raise Unknown("only recorded decisions can be simulated")
+        raise Unknown("this needs the scheduler of a real cluster")
 
     async def decided(self, each: TransitionInput) -> tuple[Action, ...]:
         """What the scheduler decided on a recorded input. Raises what `predict` raises."""

@@ -97,7 +97,7 @@ def _gravest(own: Sequence[CausalChain], asked: Sequence[CausalChain], subject: 
     )
     if newest is None or (newest.wanted and len(asked) == len(own)):
         return max(
-            asked,
+            _without_ends_of_moves(asked),
             key=lambda way: (
                 *(way[-1].vm == subject, _harm(way[-1]), way[-1].at),
                 len(way),
@@ -111,6 +111,18 @@ def _gravest(own: Sequence[CausalChain], asked: Sequence[CausalChain], subject: 
             *(_harm(way[-1]), len(way), -way[-1].at),
         ),
     )
+
+
+def _without_ends_of_moves(ways: Sequence[CausalChain]) -> Iterator[CausalChain]:
+    """The removal of a constraint right after a move is part of it: the move is what happened."""
+    moves = [way[-1] for way in ways if way[-1].kind in ("migrated", "moved")]
+    for way in ways:
+        last = way[-1]
+        if last.kind != "cleared" or not any(
+            move.vm == last.vm and 0 <= last.at - move.at <= (move.took_s or 0) + _MINUTE_S
+            for move in moves
+        ):
+            yield way
 
 
 def _harm(entry: Entry) -> int:

@@ -173,7 +173,13 @@ def _found(first: TransitionInput) -> Iterator[Entry]:
     been lost itself."""
     for name, state in first.nodes.items():
         if state is NodeState.UNCLEAN:
-            text = lost_text(name, first, first).replace(" was lost: ", " was already lost: ", 1)
+            failed_stop = any(
+                (op.task, op.node) == ("stop", name) and not (op.pending or op.succeeded)
+                for history in first.cib.history.values()
+                for op in history
+            )
+            how = " was unclean after a failed stop: " if failed_stop else " was already lost: "
+            text = lost_text(name, first, first).replace(" was lost: ", how, 1)
             yield Entry(first.at, LOST, Severity.BAD, text, node=name)
 
 

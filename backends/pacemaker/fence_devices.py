@@ -31,9 +31,11 @@ def _devices(configured: ResolvedConfig) -> Iterator[FenceDevice]:
         yield FenceDevice(WATCHDOG, None, nodes)
     barred = permanent_bans(configured, members_of(configured.root))
     for primitive in configured.primitives():
+        if not primitive.agent.startswith("stonith:"):
+            continue
         users = nodes - barred.get(primitive.id, frozenset())
         disabled = primitive.meta().get("target-role", "").lower() == "stopped"
-        if primitive.agent.startswith("stonith:") and users and not disabled:
+        if users and not disabled:
             yield FenceDevice(primitive.id, targets_of(primitive.parameters()), users)
 
 

@@ -59,7 +59,7 @@ def objection(backend: Backend, vm: VM, way: RescueMode) -> str | None:
     if (reason := why_unsupported(cluster)) is not None:
         return reason
     if cluster.stale_pacemaker() is not None:
-        return "no node of the cluster answers"
+        return "Pacemaker does not answer on any node"
     if way is RescueMode.RECOVER:
         failed = vm.state in (VMState.BLOCKED, VMState.FAILED) and failed_migration(vm)
         return _unmet(cluster, vm, way) if failed else f"{vm.id} {state_text(vm)}"

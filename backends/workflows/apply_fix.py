@@ -176,7 +176,7 @@ async def _confirmed(
     that is missing, if a migration is running, or if the prediction has changed."""
     cluster = backend.cluster
     if silent := cluster.stale_pacemaker():
-        raise Refused(f"no node of the cluster answers: {silent.reason}")
+        raise Refused(f"Pacemaker does not answer on any node: {silent.reason}")
     if cluster.migrations:
         migrating = ", ".join(migration.vm for migration in cluster.migrations)
         raise Refused(

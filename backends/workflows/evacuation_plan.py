@@ -83,7 +83,7 @@ def objection(cluster: Cluster, name: str) -> str | None:
     if (reason := why_unsupported(cluster)) is not None:
         return reason
     if cluster.stale_pacemaker() is not None:
-        return "no node of the cluster answers"
+        return "Pacemaker does not answer on any node"
     if (lost := why_no_move(cluster, on_node(cluster, name))) is not None:
         return lost
     if cluster.maintenance:

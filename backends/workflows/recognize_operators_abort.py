@@ -1,4 +1,4 @@
-"""Tells of a migration that the operator has aborted with vmferry.
+"""Tells of a migration that the operator has aborted, guarded or recovered with vmferry.
 
 The cluster records that the migration failed, or what the abort has changed, but not the abort. The
 journal of this user has it.
@@ -6,7 +6,9 @@ journal of this user has it.
 
 from __future__ import annotations
 
-from backends.model.cluster import Cluster
+from dataclasses import replace
+
+from backends.model.cluster import Cluster, VMState
 from backends.model.explanation import Explanation
 from backends.model.timeline import Entry, Severity
 from backends.workflows.abort_or_recover_steps import RescueMode
@@ -14,6 +16,10 @@ from backends.workflows.journal import Intent, Journal, Note
 
 KIND = "migration-aborted"
 _ABORTS = (RescueMode.ABORT, RescueMode.CUT)
+_RESCUED: dict[str, str] = {
+    RescueMode.RECOVER: "You recovered it: its guest was not restarted",
+    RescueMode.GUARD: "You had guarded it: its guest was not restarted",
+}
 _TRACES = frozenset({"vm-maintenance", "prefer", "cleared", "ban", "migration-open"})
 _FAILED = ("migrate_to-", "migrate_from-")
 _LASTS_S = 300.0
@@ -30,7 +36,18 @@ def with_own_abort(found: Explanation, journal: Journal, cluster: Cluster) -> Ex
         if changed and intent.vm == found.subject and intent.kind in _ABORTS:
             near = event is None or abs(event.at - intent.at) <= _LASTS_S
             return _of_abort(found, intent) if near else found
+        if changed and intent.vm == found.subject and intent.kind in _RESCUED:
+            if event is None or not event.kind.startswith(_FAILED) or not _runs(cluster, intent.vm):
+                return found
+            earliest = event.at - (_LASTS_S if intent.kind == RescueMode.GUARD else 0.0)
+            told = replace(found, summary=f"{found.summary}. {_RESCUED[intent.kind]}")
+            return told if intent.at >= earliest else found
     return found
+
+
+def _runs(cluster: Cluster, name: str) -> bool:
+    vm = cluster.vm(name)
+    return vm is not None and vm.state is VMState.RUNNING
 
 
 def _is_trace(event: Entry, vm: str) -> bool:

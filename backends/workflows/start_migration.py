@@ -150,7 +150,7 @@ async def _require_no_worse(backend: Backend, plans: Sequence[Plan]) -> None:
     """Plan again if the cluster has changed. Raises `Refused` if a verdict has become worse."""
     cluster = await backend.wait_for_answer()
     if silence := cluster.stale_pacemaker():
-        raise Refused(f"no node of the cluster answers: {silence.reason}", fix="try again")
+        raise Refused(f"Pacemaker does not answer on any node: {silence.reason}", fix="try again")
     if all(plan.verdict.version == cluster.version for plan in plans):
         return
     for plan in plans:

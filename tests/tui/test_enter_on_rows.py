@@ -120,8 +120,8 @@ async def test_an_event_leads_to_its_vm_and_what_happened_around_it(journal: Jou
             "it migrates",
         )
         table = await go(operator, "timeline", 0)
-        await operator.until_sees("web1 migrates")
-        row = next(key for key in table.rows if "web1 migrates" in str(table.get_row(key)))
+        await operator.until_sees("web1 is migrating")
+        row = next(key for key in table.rows if "web1 is migrating" in str(table.get_row(key)))
         table.select(str(row.value))
         await operator.press("enter")
         await operator.until_sees("What happened then")

@@ -9,7 +9,7 @@ import pytest
 from textual.events import Key
 
 from app_operator import STRIDE_S, at_the_app
-from app_scene import at_the_doctor, confirm
+from app_scene import at_the_doctor, confirm, written
 from backends.clusters.simulated import SimulatedBackend
 from tui.messages import HistoryRequested
 from tui.session_controller import Controller
@@ -181,11 +181,9 @@ async def test_the_audit_begins_with_a_line_for_each_node_the_worst_first(journa
         assert nodes == ["bravo", "alpha", "charlie", "delta"]
 
 
-async def test_why_leads_from_a_blocked_vm_to_its_recovery_and_events_say_who_moved_it(journal):
+async def test_why_leads_from_a_blocked_vm_to_its_recovery(journal):
     async with small("failed", journal) as operator:
         await operator.until_sees("web1 is blocked")
-        events = operator.controller.session_events.log.events
-        assert any("cli-prefer-web1 was set (by root" in event.text for event in events)
         await operator.press("n", "w")
         await operator.until_sees("a recover it")
         await operator.press("a")
@@ -243,3 +241,36 @@ async def test_marks_stay_until_their_move_is_confirmed(journal):
         await operator.until_sees("Cancel")
         await confirm(operator)
         await operator.until(lambda: not operator.board.marked, "unmarked")
+
+
+async def move(operator, vm):
+    await operator.pick_up(vm)
+    await operator.press("right", "enter")
+    await operator.until_sees("crm_resource", step_s=0)
+    await operator.press("enter")
+
+
+async def test_a_move_is_aborted_right_after_it_was_confirmed_and_a_queued_one_removed(journal):
+    async with small("calm", journal) as operator:
+        await move(operator, "web1")
+        await move(operator, "web2")
+        await operator.press("a")
+        await operator.until_sees("Remove from the queue", step_s=0)
+        await operator.press("enter")
+        operator.board.select("web1")
+        await operator.press("a")
+        await operator.until_sees("Abort migration", step_s=0.2)
+        await confirm(operator)
+        await operator.until(lambda: not operator.controller.runner.under_way, "ended")
+        assert operator.main.cluster.vm("web1").node == "alpha"
+        assert not any("web2" in each for each in written(operator.backend))
+
+
+async def test_why_tells_of_a_move_and_not_of_the_removal_of_its_constraint(journal):
+    async with small("calm", journal) as operator:
+        await move(operator, "web1")
+        await operator.until_sees("web1 is on bravo")
+        await operator.press("w")
+        await operator.until_sees("What happened")
+        _, y = operator.at("What happened")
+        assert re.search(r"web1 .*migrated.*alpha → bravo", "\n".join(operator.lines()[:y]))

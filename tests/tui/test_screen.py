@@ -110,7 +110,7 @@ async def test_the_timeline_tells_what_happened_while_another_view_was_open(
         backend.world.execute(("crm_resource", "--move", "--resource", "web1", "--node", "bravo"))
         await operator.until_sees("web1 is migrating")
         await operator.press("4")
-        await operator.until_sees("constraint cli-prefer-web1 was set")
+        await operator.until_sees("constraint cli-prefer-web1 was set (by root")
 
 
 async def test_a_vm_chosen_in_the_table_is_selected_on_the_board(

@@ -41,7 +41,7 @@ async def test_where_nobody_speaks_for_long_it_is_refused(journal: Journal) -> N
         way = EvacuationWay.VM_BY_VM
         run = carry_out(evacuate, backend, plan, way, journal, allow_reboot=True)
         error = await failure_of(run)
-        assert isinstance(error, Refused) and "no node of the cluster answers" in str(error)
+        assert isinstance(error, Refused) and "Pacemaker does not answer on any node" in str(error)
         assert written(backend) == []
 
 

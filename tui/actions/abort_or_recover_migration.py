@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Sequence
+from contextlib import aclosing, suppress
 
 from backends.analysis.move_outcome import endangered
+from backends.analysis.move_queue import ItemState
 from backends.analysis.shutdown_limits_text import limits_of
 from backends.analysis.vm_operation_history import runs_on_after_failure
 from backends.backend import Backend
@@ -18,7 +21,7 @@ from backends.workflows.abort_or_recover_migration import (
     steps,
 )
 from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.shared_steps import ProgressCallback
+from backends.workflows.shared_steps import ProgressCallback, ticking
 from tui.action import ActionSpec, Scope
 from tui.actions.tune_migration import with_countdown
 from tui.dialogs.dialog_content import (
@@ -97,6 +100,8 @@ _ORDER = {
     ),
 }
 WORD = "REBOOT"
+_BEGINS_S = 30.0
+"""How long the dialog waits for the copy of a move that has just been confirmed."""
 _ENDANGERED = (
     "{0} is migrating to a node where it ran before: Pacemaker may restart its guest if the "
     "configuration changes before it has arrived. If you can, wait until then."
@@ -209,6 +214,8 @@ class RescueAction:
         vm = cluster.vm(chosen.vm) if chosen.vm is not None else None
         if vm is None:
             return False
+        if self._queue.has(vm.id, ItemState.RUNNING) or self._can_be_removed(vm):
+            return True
         failed = vm.state in (VMState.BLOCKED, VMState.FAILED)
         return cluster.migration(vm.id) is not None or (
             failed and self._way(vm) is RescueMode.RECOVER
@@ -216,6 +223,8 @@ class RescueAction:
 
     def objection(self, chosen: Selection) -> str | None:
         vm = self._runner.selected_vm(chosen)
+        if vm is not None and (self._can_be_removed(vm) or self._is_about_to_copy(vm.id)):
+            return None
         return (
             NO_VM if vm is None else why_not(self._runner.backend, vm, self._now(vm, self._way(vm)))
         )
@@ -227,6 +236,14 @@ class RescueAction:
         vm, way = selected, self._way(selected)
 
         async def make(_variant: int) -> Confirmation:
+            if self._can_be_removed(vm):
+                return Confirmation(
+                    lines=(plain(f"The move of {vm.id} is queued, and has not started."),),
+                    enter=Answer("Remove from the queue", lambda: self._remove(vm)),
+                )
+            await self._until_it_copies(vm.id)
+            if self._is_about_to_copy(vm.id):
+                return refused(f"the copy of {vm.id} has not started yet: try again once it has")
             backend = self._runner.backend
             now = backend.cluster.vm(vm.id) or vm
             mode = self._now(now, way)
@@ -237,6 +254,36 @@ class RescueAction:
             return with_countdown(dialog, backend, vm.id)
 
         self._runner.propose(TITLES[way].format(vm.id), make)
+
+    def _can_be_removed(self, vm: VM) -> bool:
+        moves = self._runner.backend.cluster.migration(vm.id) is not None
+        aborts = self._way(vm) is RescueMode.ABORT
+        return aborts and not moves and self._queue.has(vm.id, ItemState.QUEUED)
+
+    def _remove(self, vm: VM) -> None:
+        if self._can_be_removed(vm):
+            self._queue.remove(vm.id)
+        else:
+            self._runner.warn(f"The move of {vm.id} has started meanwhile. Press a to abort it.")
+
+    def _is_about_to_copy(self, vm: str) -> bool:
+        migration = self._runner.backend.cluster.migration(vm)
+        if migration is None:
+            return self._queue.has(vm, ItemState.RUNNING)
+        return migration.phase in (Phase.REQUESTED, Phase.WAITING)
+
+    async def _until_it_copies(self, vm: str) -> None:
+        """Only a running copy can be aborted or guarded."""
+        if not self._is_about_to_copy(vm):
+            return
+        with suppress(TimeoutError):
+            async with (
+                asyncio.timeout(_BEGINS_S),
+                aclosing(ticking(self._runner.backend)) as states,
+            ):
+                async for _ in states:
+                    if not self._is_about_to_copy(vm):
+                        return
 
     def _now(self, vm: VM, way: RescueMode) -> RescueMode:
         return effective_mode(self._runner.journal, self._runner.backend.cluster, vm, way)

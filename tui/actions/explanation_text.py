@@ -113,14 +113,15 @@ def _reasons(now: PlacementReasons) -> Iterator[Content]:
         yield styled(f"  {reason}", Tone.TEXT)
     if now.places:
         yield from heading("Scores")
+    width = max((len(place.node) for place in now.places), default=0)
     for place in now.places:
-        yield _place(place)
+        yield _place(place, width)
 
 
-def _place(place: Place) -> Content:
+def _place(place: Place, width: int) -> Content:
     reasons = "; ".join(place.reasons)
     return Content.assemble(
-        styled(f"  {place.node}  ", Tone.TEXT),
+        styled(f"  {place.node:{width}}  ", Tone.TEXT),
         styled(in_words(place.score), Tone.STRONG),
         styled(f"  {reasons}" if reasons else "", Tone.MUTED),
     )

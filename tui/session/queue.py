@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from backends.analysis.move_queue import Move, QueueState
+from backends.analysis.move_queue import ItemState, Move, QueueState
 from backends.model.errors import VmferryError
 from backends.model.plan import Verdict
 from backends.workflows.queue import MoveQueue
@@ -26,6 +26,10 @@ class QueueService:
     def state(self) -> QueueState | None:
         """The queue as it is, or as it ended."""
         return self._queue.state if self._queue is not None else None
+
+    def has(self, vm: str, *states: ItemState) -> bool:
+        """Whether the move of this VM is in one of these states."""
+        return self.state is not None and any(each.vm == vm for each in self.state.having(*states))
 
     def objection(self, *, alone: bool = False) -> str | None:
         """Why moves cannot be added now; `alone`: why nothing else may start."""

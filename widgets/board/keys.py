@@ -18,7 +18,7 @@ KEYS: list[BindingType] = [
         "Left",
         show=False,
         id="board.left",
-        tooltip="The column to the left; during a drag, the target",
+        tooltip="The column to the left; in a drag ← aims, letters name a node",
     ),
     Binding(
         "right,l",
@@ -26,7 +26,7 @@ KEYS: list[BindingType] = [
         "Right",
         show=False,
         id="board.right",
-        tooltip="The column to the right; during a drag, the target",
+        tooltip="The column to the right; in a drag → aims",
     ),
     Binding(
         "pageup",

@@ -21,13 +21,15 @@ _MONITORED_EVERY_MS = 10_000
 def status(root: etree._Element, state: State) -> None:
     """Add the status section to the CIB."""
     section = etree.SubElement(root, "status")
-    guests = [guest for guest in tuple(state.guests.values()) if is_valid_in_xml(guest.id)]
+    sections = {}
     for host in state.hosts.values():
         node = etree.SubElement(section, "node_state", _node(host))
         lrm = etree.SubElement(node, "lrm", {"id": host.id})
-        resources = etree.SubElement(lrm, "lrm_resources")
-        for guest in guests:
-            _done(resources, guest, host.name)
+        sections[host.name] = etree.SubElement(lrm, "lrm_resources")
+    for guest in tuple(state.guests.values()):
+        if is_valid_in_xml(guest.id):
+            for name in {where for where, _ in tuple(guest.history)} & sections.keys():
+                _done(sections[name], guest, name)
 
 
 def _node(host: Host) -> dict[str, str]:

@@ -44,6 +44,9 @@ def operation_ended(state: State, guest: Guest, operation: Operation) -> None:
     else:
         result = "Timed Out" if operation.status == _TIMED_OUT else "error"
         result += f" ({operation.exit_reason})" if operation.exit_reason else ""
+        if task == "migrate_to" and operation.status != _TIMED_OUT:
+            text = f"operation failed: migration of domain '{guest.domain}': Broken pipe"
+            state.logs.write(state.now, node, "libvirtd", text, Level.ERROR, Source.LIBVIRT)
     kind = "probe" if task == "monitor" else task
     _pacemaker(state, node, f"Result of {kind} operation for {guest.id} on {node}: {result}")
 
