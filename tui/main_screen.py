@@ -29,6 +29,7 @@ from tui.keys import KEYS, offered
 from tui.session import doctor
 from tui.session.logs import LogSubject
 from tui.session_controller import Controller
+from tui.terminal.redraw_limit import numbers_only
 from tui.ui import ScreenInterface
 from tui.view_switcher import ViewSwitcher
 from tui.views.board import BOARD
@@ -124,15 +125,17 @@ class MainScreen(Screen[None]):
     def show_cluster(self, cluster: Cluster) -> None:
         """Take a new state of the cluster, and draw."""
         self.controller.update(cluster)
-        self._draw()
+        self._draw(only_numbers=self._shown is not None and numbers_only(self._shown, cluster))
 
     def show_commands(self) -> None:
         """Draw the list of commands, if it is the current view."""
         if self.switcher.in_sight == COMMANDS.name:
             self._draw()
 
-    @on(messages.Redraw)
-    def _draw(self) -> None:
+    def on_redraw(self) -> None:
+        self._draw()
+
+    def _draw(self, *, only_numbers: bool = False) -> None:
         """Update everything visible; nothing before the first layout and while closing."""
         newest = self.controller.session_events.newest
         if self.paused or newest is None or not self.switcher.size.area or not self.app.is_running:
@@ -140,15 +143,18 @@ class MainScreen(Screen[None]):
         self._shown = newest
         self.set_class(newest.history_position is not None, "-past")
         self.controller.health_monitor.judge(newest)
-        self.query_one(StatusLine).cluster = newest
-        self._draw_situation()
+        if only_numbers:
+            self.query_one(StatusLine).update_clock()
+        else:
+            self.query_one(StatusLine).cluster = newest
+        self._draw_situation(keys=not only_numbers)
         self.query_one(EventStrip).if_empty = self.controller.session_history.why_no_events
         self.query_one(EventStrip).show(self.controller.session_events.recent, newest.taken_at)
         self.switcher.view.draw(newest)
         self._draw_whole_event()
         self._draw_details()
 
-    def _draw_situation(self) -> None:
+    def _draw_situation(self, *, keys: bool = True) -> None:
         """Update what is visible in every view."""
         status = self.query_one(StatusLine)
         status.health = self.controller.health_monitor.assessment.health
@@ -160,7 +166,8 @@ class MainScreen(Screen[None]):
         status.filters = self.switcher.filters
         status.found_nothing = self.switcher.found_nothing
         self.query_one(TabBar).show(self.switcher.tabs(), self.switcher.in_sight)
-        self._draw_keys()
+        if keys:
+            self._draw_keys()
 
     def _draw_whole_event(self) -> None:
         """In the list of events, the strip below it has the whole text of the selected one."""

@@ -71,9 +71,15 @@ class StatusLine(Widget):
         super().__init__()
         self._title = title
         self._clock = clock
+        self._drawn_second: int | None = None
 
     def on_mount(self) -> None:
-        self.set_interval(1, self.refresh)
+        self.set_interval(1, self.update_clock)
+
+    def update_clock(self) -> None:
+        """Draw the time, unless this second is already shown."""
+        if int(self._clock()) != self._drawn_second:
+            self.refresh()
 
     def watch_cluster(self, before: Cluster | None, now: Cluster | None) -> None:
         """Lay the screen out again only if the number of lines may change."""
@@ -81,6 +87,7 @@ class StatusLine(Widget):
             self.refresh(layout=True)
 
     def render(self) -> Content:
+        self._drawn_second = int(self._clock())
         return Content("\n").join([self._first_line(), *self._more_lines()])
 
     def _first_line(self) -> Content:
