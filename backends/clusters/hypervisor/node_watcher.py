@@ -49,6 +49,8 @@ CALM_EVERY_S = 4.5
 After 5 s without traffic, SSH here and libvirt there would send keepalives, which cost more."""
 LATE_AFTER_S = 2.0
 """An answer that takes longer is late: the numbers of the last sample are no longer shown."""
+VERSIONS_LATE_AFTER_S = 15.0
+"""A libvirtd that has just started first runs each QEMU to learn its capabilities."""
 RATES_AFTER_S = SHORTEST_NS / 1e9 + 0.002
 """Percentages need two samples. The second follows as soon as they are more than noise."""
 MEMORY_EVERY_S = 60.0
@@ -189,7 +191,7 @@ class Watcher:
                 up = LibvirtStatus(HypervisorState.UP, None, time.time())
             self._show(up, sample)
             if up.libvirt is None:  # late: a libvirtd that has just started is slow
-                versions = await self._answer(client.versions())
+                versions = await self._answer(client.versions(), VERSIONS_LATE_AFTER_S)
                 up = LibvirtStatus(HypervisorState.UP, None, up.since, *versions)
                 self._show(up, sample)
             elif not listening:  # late: one-off queries have ended by now
@@ -218,11 +220,11 @@ class Watcher:
                 async with asyncio.timeout(MEMORY_EVERY_S):
                     await self._guests_changed.wait()
 
-    async def _answer(self, call: Awaitable[T]) -> T:
+    async def _answer(self, call: Awaitable[T], within_s: float | None = None) -> T:
         """Return libvirt's answer, however long it takes. If it is late, report that meanwhile."""
         asked = asyncio.ensure_future(call)
         try:
-            await asyncio.wait({asked}, timeout=LATE_AFTER_S)
+            await asyncio.wait({asked}, timeout=within_s or LATE_AFTER_S)
             if not asked.done():
                 self._is_late = True
                 late = asyncio.create_task(self._report_late())
