@@ -181,6 +181,10 @@ class Backend(ABC):
     async def configuration(self) -> bytes:
         """The CIB, as `cibadmin --query` prints it. Raises what `predict` raises."""
 
+    async def general_configuration(self) -> bytes:
+        """Like `configuration`, but VMs and their plain constraints may be left out."""
+        return await self.configuration()
+
     @abstractmethod
     async def collect(self, node: str, probes: Sequence[Probe]) -> Facts:
         """Run all these probes on one node in one command. If the node does not answer, the result

@@ -28,12 +28,18 @@ def most_needed(cluster: Cluster, audit: Audit) -> Counter[str]:
 def memory_state(cluster: Cluster, needed: Counter[str]) -> object:
     """Equal as long as `with_memory` would say the same. Free memory beyond what is `needed` makes
     no difference."""
-    free = ((node.name, free_memory_bytes(node)) for node in cluster.nodes)
+    free = [(node.name, free_memory_bytes(node)) for node in cluster.nodes]
+    may_be_short = any((size or 0) < needed[name] for name, size in free) or any(
+        vm.on_huge_pages for vm in cluster.vms
+    )
     return (
         [size and min(size, needed[name]) for name, size in free],
         [node.free_huge_pages_bytes for node in cluster.nodes],
         [(vm.memory_bytes, vm.on_huge_pages) for vm in cluster.vms],
-        [(each.vm, each.target, each.percent) for each in cluster.migrations],
+        [
+            (each.vm, each.target, may_be_short and (each.percent or 0) // 10)
+            for each in cluster.migrations
+        ],
     )
 
 

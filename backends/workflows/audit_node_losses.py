@@ -52,7 +52,7 @@ async def ask_scheduler(
     if not losses:
         return cluster, Audit((), (*doubts, "what a failure would do: fewer than two nodes are up"))
     responses = await backend.simulate_losses(losses, planned)
-    cib = await backend.configuration()
+    cib = await (backend.general_configuration() if planned is None else backend.configuration())
     first = responses.get(NO_LOSS, ())
     anyway: Sequence[Action] = ()
     if planned is not None:
@@ -69,6 +69,7 @@ async def ask_scheduler(
             report = without_fencing(report, unfenced)
         elif needs_explanation(report):  # otherwise the CIB need not be read as a whole
             if configured is None:
+                cib = await backend.configuration() if planned is None else cib
                 configured = await run_in_thread(read_configured, cib, backend.agents, first)
             report = configured.explained(cluster, report, responses[loss])
         reports.append(report)

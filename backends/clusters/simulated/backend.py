@@ -12,6 +12,7 @@ from contextlib import (
     contextmanager,
     suppress,
 )
+from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING
 
@@ -169,6 +170,9 @@ class SimulatedBackend(Backend):
         """Built in a thread, because the CIB of a large cluster takes long to write."""
         with self._standing_still():
             return await run_in_thread(cib.cib, self.world.state)
+
+    async def general_configuration(self) -> bytes:
+        return cib.cib(replace(self.world.state, guests={}, constraints=[]))
 
     async def collect(self, node: str, probes: Sequence[Probe]) -> Facts:
         """What the node would answer, in the format of the real tools."""

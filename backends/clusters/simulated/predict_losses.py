@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from backends.clusters.simulated import commands, node_faults, operations, scheduler
 from backends.clusters.simulated.scheduler import Placement
 from backends.clusters.simulated.state import State
@@ -11,11 +13,18 @@ from backends.model.plan import Action
 
 def response(state: State, loss: Loss) -> tuple[Action, ...]:
     """The actions once these nodes have failed and, with quorum, have been fenced."""
-    state = state.kept()
+    everybody = state.guests
+    affected = {
+        name: guest
+        for name, guest in everybody.items()
+        if guest.host in loss.nodes or guest.half_on or guest.activity
+    }
+    state = replace(state, guests=affected).kept()  # the others are only read
     for node in loss.nodes:
         node_faults.kill(state, node)
     if loss.quorum:
         node_faults.fence(state, loss.nodes)
+    state.guests = everybody | state.guests
     return tuple(scheduler.decide(state, scheduler.present(state)))
 
 
