@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
 
+from backends.clusters.hypervisor.client import LibvirtClient
+from backends.clusters.hypervisor.node_watcher import LATE_AFTER_S
 from backends.clusters.live.backend import LiveBackend
 from backends.model.cluster import HypervisorState
 from backends.model.findings import Probe
@@ -82,3 +85,21 @@ async def test_a_halted_libvirtd_is_not_shown_as_up(settled_lab: Lab, connect: C
             node = backend.cluster.node("bravo")
             assert node is not None and node.cpu_percent is None
         await until(lambda: libvirt_on_bravo(backend) is HypervisorState.UP, "libvirt up again")
+
+
+async def test_a_libvirtd_that_is_slow_to_tell_its_versions_is_not_down(
+    settled_lab, connect, monkeypatch
+):
+    """One that has just started runs each QEMU first."""
+    versions, seen = LibvirtClient.versions, []
+
+    async def slowly(client):
+        await asyncio.sleep(2 * LATE_AFTER_S)
+        seen.append(libvirt_on_bravo(backend))
+        return await versions(client)
+
+    monkeypatch.setattr(LibvirtClient, "versions", slowly)
+    backend = connect("alpha")
+    async with backend:
+        await until(lambda: seen, "asked")
+    assert seen[0] is not HypervisorState.DOWN
