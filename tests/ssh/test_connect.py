@@ -11,7 +11,13 @@ import pytest
 
 from backends.clusters.ssh import Host, dial
 from backends.clusters.ssh.given_login_and_address import Address
-from backends.model.errors import BadConfiguration, HostKeyUnknown, TimedOut, Unreachable
+from backends.model.errors import (
+    BadConfiguration,
+    ClusterStopped,
+    HostKeyUnknown,
+    TimedOut,
+    Unreachable,
+)
 from ssh.conftest import Connect, Serve
 from ssh.site import Site
 from ssh.sshd import Server
@@ -352,3 +358,20 @@ async def test_a_login_that_succeeds_while_the_host_is_closed_is_ended(
     await host.close()
     await asyncio.wait([connecting])
     assert [each.is_closed() for each in opened] == [True]
+
+
+async def test_a_host_without_pacemaker_gives_way_to_the_next(serve, connect):
+    await serve("alpha")
+    await serve("bravo")
+    stopped = {"alpha"}
+
+    async def start(host):
+        if host.name in stopped:
+            raise ClusterStopped("Pacemaker is not running there", where=host.name)
+
+    pool = connect("alpha", "bravo")
+    await pool.start_with(start)
+    assert (await pool.first_reachable()).name == "bravo"
+    stopped.add("bravo")
+    with pytest.raises(ClusterStopped):
+        await pool.start_with(start)

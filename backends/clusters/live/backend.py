@@ -101,7 +101,7 @@ class LiveBackend(Backend):
     async def open(self) -> None:
         self._tasks.append(asyncio.create_task(asyncio.to_thread(_load)))
         try:
-            await self._pacemaker_watcher.open(await self._host_pool.first_reachable())
+            await self._host_pool.start_with(self._pacemaker_watcher.open)
         except BaseException:
             await self._let_go()
             self._connect()  # so that the next attempt starts afresh

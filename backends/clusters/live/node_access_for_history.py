@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from backends.backend import CommandResult
 from backends.clusters.live.fetch_pacemaker_state import fetch_state
 from backends.clusters.live.pacemaker_watcher import CRM_NODE
-from backends.clusters.ssh import HostPool
+from backends.clusters.ssh import Host, HostPool
 from backends.history.remote_history import HistorySource, NodeHistory
 from backends.model.cluster import NodeKind
 from backends.pacemaker.vm_agents import Agents
@@ -26,12 +26,13 @@ class SshHistorySource(HistorySource):
         return self._nodes
 
     async def open(self) -> None:
-        host_pool = self._host_pool()
-        host = await host_pool.first_reachable()
+        await self._host_pool().start_with(self._list_nodes)
+
+    async def _list_nodes(self, host: Host) -> None:
         answer = await host.run(CRM_NODE)
         name = answer.stdout.decode(errors="replace").strip()
         if answer.exit_status == 0 and name:
-            host_pool.register(name, host)
+            self._host_pool().register(name, host)
         status = (await fetch_state(host)).status
         self._nodes = tuple(n.name for n in status.nodes if n.kind is NodeKind.MEMBER)
 

@@ -13,7 +13,7 @@ from backends.clusters.ssh.host import Host
 from backends.clusters.ssh.local import LocalHost
 from backends.clusters.ssh.unreachable_host import UnreachableHost
 from backends.command_log import CommandLog
-from backends.model.errors import BadConfiguration, Unreachable
+from backends.model.errors import BadConfiguration, ClusterStopped, Unreachable
 
 if TYPE_CHECKING:
     from backends.clusters.ssh.remote import SshHost
@@ -50,6 +50,22 @@ class HostPool:
             if entry.connected:
                 return entry
         return await _first_connected(entries)
+
+    async def start_with(self, start: Callable[[Host], Awaitable[None]]) -> None:
+        """Call `start` with the first given host that answers and on which Pacemaker runs. That
+        host comes first from now on. Raises what `first_reachable` and `start` raise."""
+        host, left = await self.first_reachable(), self._given
+        while True:
+            try:
+                await start(host)
+                break
+            except ClusterStopped as stopped:
+                left = [each for each in left if self._entry(each) is not host]
+                try:
+                    host = await _first_connected([self._entry(each) for each in left])
+                except Unreachable:
+                    raise stopped from None
+        self._given.sort(key=lambda each: self._entry(each) is not host)
 
     def host(self, node: str) -> Host:
         """Return the host of a cluster node.
