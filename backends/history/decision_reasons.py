@@ -121,7 +121,15 @@ class _Reasons:
             return tuple(f"{each.name} keeps it apart from {each.other}" for each in apart)
         if obstacles.needs.get(self.vm):
             return ("other resources needed its capacity",)
-        return tuple(_beside_roles(self.vm, self.then))
+        return tuple(_beside_roles(self.vm, self.then)) or tuple(self._what_it_lacks())
+
+    def _what_it_lacks(self) -> Iterator[str]:
+        own = next((each for each in self.then.cib.vms if each.id == self.vm), None)
+        for member in own.after if own is not None else ():
+            if not active_on(self.then, member):
+                yield f"it comes after {member} in its group, which did not run"
+        if any(e.resource == self.action.source and e.kind in ENDS_GUEST for e in self.decision):
+            yield f"the connection to its node {self.action.source} is stopped"
 
 
 def _beside_roles(vm: str, then: TransitionInput) -> Iterator[str]:

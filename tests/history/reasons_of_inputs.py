@@ -51,7 +51,7 @@ def test_each_action_has_a_reason_in_words(path: Path) -> None:
     argv, stdin = simulate_moves.commands_request(data, ())
     done = subprocess.run(argv, input=stdin, capture_output=True, check=True)
     if b"#vmferry 78" in done.stdout:
-        return  # written for a newer release than this one
+        pytest.xfail("written for a newer release than this one")
     decision = simulate_moves.parse_single(done.stdout, done.stderr, 0)
     parts = ("class", "provider", "type")
     names = {
@@ -60,6 +60,7 @@ def test_each_action_has_a_reason_in_words(path: Path) -> None:
     agents = Agents(map(Agent, names))
     then = read_input(data, PeFile("alpha", path.name, 0.0, len(data)), agents=agents)
     for action in actions_on(root, decision):
+        print("judged:", action)
         reason = reason_of(action, decision, then)
         assert reason not in (None, "it was removed from the configuration"), action
         assert "no node can run it" not in reason, action
