@@ -34,6 +34,10 @@ class RecordingBoard:
         self.vms: tuple[str, ...] = ()
         self.verdicts: Mapping[str, Verdict] = {}
         self.best: str | None = None
+        self.marked: frozenset[str] = frozenset()
+
+    def toggle(self, vm: str) -> None:
+        self.marked ^= {vm}
 
     def pick_up(self, vm: str) -> None:
         self.vms = (vm,)

@@ -179,7 +179,7 @@ def _running_since(vm: VM, now: float) -> str | None:
     last = max(began, key=lambda op: op.at or 0.0, default=None)
     if vm.node is None or last is None or last.at is None or last.node != vm.node:
         return None
-    what = "since its start" if last.task == "start" else "since it arrived here"
+    what = "since it started" if last.task == "start" else "since it arrived here"
     return f"{duration_text(now - last.at)}, {what}"
 
 

@@ -295,7 +295,8 @@ def _of_report(report: Report | None, faulty: frozenset[str]) -> Iterator[Proble
         if finding.state is State.WRONG and not finding.involves(faulty):
             where = f" on {finding.node}" if finding.node else ""
             whose = f"{finding.vm}: " if finding.vm else ""
-            text = f"{whose}{finding.check}{where}: {finding.seen}"
+            what = f"{finding.check}{where}"
+            text = whose + ("" if finding.seen.startswith(what) else f"{what}: ") + finding.seen
             fault = f"{finding.topic}: {finding.check}: {finding.why}"
             for vm in finding.concerns or (finding.vm,):
                 node = None if vm else finding.node

@@ -119,7 +119,8 @@ def remarks(verdict: Verdict, report: Report) -> tuple[str, ...]:
 
 def in_words(finding: Finding) -> str:
     """The check, its node and what was seen."""
-    return f"{_subject(finding)}: {finding.seen}"
+    subject = _subject(finding)
+    return finding.seen if finding.seen.startswith(subject) else f"{subject}: {finding.seen}"
 
 
 def _subject(finding: Finding) -> str:

@@ -227,7 +227,8 @@ class _Configurations:
         around = {e.get("id") for e in new.iter(*_OWNERS) if _ids(e) & vms.keys()}
         for (owner, kind, name), was, now in _different(_settings(old), _settings(new)):
             if not self._is_told_otherwise(kind, name, of_vm=owner in around):
-                phrases.setdefault(owner, []).append(f"its {kind} {name} was {_set(was, now)}")
+                what = name if kind == "option" and " of " in name else f"{kind} {name}"
+                phrases.setdefault(owner, []).append(f"its {what} was {_set(was, now)}")
         for owner, said in phrases.items():
             vm = owner if owner in vms else None
             text = f"the configuration of {owner} was changed: {_join_phrases(said)}"

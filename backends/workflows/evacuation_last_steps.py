@@ -286,7 +286,7 @@ def close_and_report(
     if wrong:
         raise WorkflowFailed(f"{place}, but {'; '.join(wrong)}", where=node)
     results = [f"{len(moved)} moved live"] if moved or not restarted else []
-    results += [f"restarted as confirmed: {_names(restarted)}"] if restarted else []
+    results += [f"{_names(restarted)} restarted, as confirmed"] if restarted else []
     text = f"{place} and empty: {'; '.join(results)}"
     report(Progress("", Stage.DONE, text))
 

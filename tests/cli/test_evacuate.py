@@ -111,7 +111,7 @@ def test_allow_reboot_takes_them_along(vmferry: Vmferry) -> None:
     backend = calm()
     ended = vmferry("evacuate", "bravo", "--yes", "--allow-reboot", on=backend)
     assert ended.code == 0, ended.err
-    assert "bravo is in standby and empty: 2 moved live; restarted as confirmed: mail" in ended.err
+    assert "bravo is in standby and empty: 2 moved live; mail restarted, as confirmed" in ended.err
     assert on(backend, "bravo") == set()
 
 
@@ -141,7 +141,7 @@ def test_a_node_that_is_empty_in_standby_is_just_what_was_wanted(vmferry: Vmferr
 
 @pytest.mark.parametrize(
     ("typed", "code", "says"),
-    [("bravo\n", 0, "restarted as confirmed: mail"), ("\n", 1, "mail stays on bravo")],
+    [("bravo\n", 0, "mail restarted, as confirmed"), ("\n", 1, "mail stays on bravo")],
 )
 def test_a_reboot_is_confirmed_on_its_own_by_the_name_of_the_node(
     home: Path, typed: str, code: int, says: str

@@ -79,7 +79,7 @@ def copies(scene: Scene) -> bool:
 
 def cleared(scene: Scene, what: str) -> None:
     with copy_of_web2(scene, what):
-        if "left alone" not in what:
+        if "kept until" not in what:
             scene.lab.run("bravo", "crm_resource", "--clear", "--resource", "web2")
     scene.until(lambda: not copies(scene), "its copy has ended")
 

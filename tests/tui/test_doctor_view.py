@@ -52,7 +52,7 @@ async def until_fixed(operator: Operator, check: str) -> None:
     """No row shows it any more as a trouble; among what is ok it may be."""
 
     def troubled() -> bool:
-        marks = ("✖ wrong", "⚠ warning", "? unknown")
+        marks = ("✖ error", "⚠ warning", "? unknown")
         return any(check in line and any(m in line for m in marks) for line in operator.lines())
 
     await operator.until(
@@ -69,7 +69,7 @@ async def test_the_cluster_is_examined_by_itself_and_4_shows_what_was_found(
         await operator.until_sees("6 errors, 5 warnings")
         for check in ("names: node names", "config file", "timeout of migrate_to", "on-fail"):
             assert operator.sees(check), check
-        assert operator.at("✖ wrong")[1] < operator.at("⚠ warning")[1] < operator.at("✔ ok")[1]
+        assert operator.at("✖ error")[1] < operator.at("⚠ warning")[1] < operator.at("✔ ok")[1]
         assert operator.sees("alpha: charlie resolves to 127.0.1.1")
         assert operator.sees("why: a migration from alpha to charlie goes to alpha itself")
         assert operator.sees("→ on alpha: in /etc/hosts: 10.0.0.13 charlie")
@@ -95,7 +95,7 @@ async def test_a_fix_is_shown_before_it_is_sent_and_afterwards_the_finding_is_go
         await until_fixed(operator, "resource: allow-migrate")
         assert writes(operator) == [f"{ALLOW} --parameter-value true"]
         assert vm_of(operator, "legacy-erp").live_migration.possible
-        assert operator.sees(": 1 new, 1 gone"), "it migrates now, and lacks on-fail=block"
+        assert operator.sees(": 1 new, 1 resolved"), "it migrates now, and lacks on-fail=block"
         assert boots(operator) == before
 
 
@@ -301,7 +301,7 @@ async def test_findings_fixes_and_keys_are_in_sight_on_any_terminal(
 ) -> None:
     async with at_the_app(unfit, journal, size=size) as operator:
         await at_the_doctor(operator)
-        assert operator.sees("✖ wrong")
+        assert operator.sees("✖ error")
         assert operator.sees("why: a migration from alpha to charlie")
         assert operator.sees("c Fix")
         await operator.press("down", "down", "c")

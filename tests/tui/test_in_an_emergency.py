@@ -75,9 +75,9 @@ async def test_a_checklist_begins_with_what_is_wrong(journal):
     async with small("unfit", journal) as operator:
         operator.board.select("web1")
         await operator.press("v")
-        await operator.until_sees("✖ wrong")
+        await operator.until_sees("✖ error")
         _, y = operator.at("state ")
-        assert all("✖ wrong" in line for line in operator.lines()[y + 1 : y + 3])
+        assert all("✖ error" in line for line in operator.lines()[y + 1 : y + 3])
 
 
 async def test_long_lines_of_a_dialog_go_on_below_their_words(journal):
@@ -129,7 +129,7 @@ async def test_a_second_evacuation_does_not_count_the_moves_of_the_first(journal
         await operator.press(*"REBOOT", "enter")
         await operator.until_sees("in standby and empty")
         assert (
-            "empty: restarted as confirmed: mail"
+            "empty: mail restarted, as confirmed"
             in operator.controller.session_events.log.events[-1].text
         )
 

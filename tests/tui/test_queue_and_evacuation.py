@@ -196,7 +196,7 @@ async def test_a_node_is_emptied_taken_back_and_its_vms_come_home(
         assert operator.app.screen is operator.main, "no dialog opens by itself"
         operator.board.select("web1")
         await operator.press("b")
-        await operator.until_sees("Move the VMs of charlie back")
+        await operator.until_sees("Move VMs back to charlie")
         await operator.until_sees("if the migration of")
         await operator.until_sees("crm_resource --move")
         await confirm(operator)
@@ -261,7 +261,7 @@ async def test_without_the_word_the_others_move_and_that_is_a_good_end(
         assert not any("crm_standby" in command for command in writes(operator))
         operator.board.select(None, home)
         await operator.press("b")
-        await operator.until_sees(f"Move the VMs of {home} back")
+        await operator.until_sees(f"Move VMs back to {home}")
 
 
 async def test_evacuate_and_take_back_say_why_they_cannot(

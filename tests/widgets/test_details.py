@@ -108,7 +108,7 @@ async def test_a_vm_tells_its_disks_its_networks_since_when_it_runs_and_its_load
     for pattern in (
         r"vda +vms/web1",
         r"network +br0  52:54:00:",
-        r"uptime +\S+, since its start",
+        r"uptime +\S+, since it started",
         r"100% ",
         r"  0% 0:00 ago +now",
     ):

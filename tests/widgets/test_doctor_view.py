@@ -114,7 +114,7 @@ async def reading(found: Examination, size: tuple[int, int] = (100, 40)) -> Asyn
 async def test_the_worst_is_first_and_what_is_alike_is_told_together() -> None:
     async with reading(Examination(REPORT, NOON - 65)) as reader:
         states = [" ".join(row.split()[:2]) for row in reader.rows()]
-        assert states == ["✖ wrong", "? unknown", "⚠ warning", "✔ ok", "· not"]
+        assert states == ["✖ error", "? unknown", "⚠ warning", "✔ ok", "· not"]
         assert "1 error, 1 unknown, 1 warning" in reader.line("Doctor")
         assert "1:05 ago" in reader.line("Doctor")
         assert "▸ 2 VMs" in reader.line("on-fail")
@@ -236,8 +236,8 @@ async def test_new_and_gone_are_counted_and_the_new_one_marked() -> None:
     new, gone = new_and_gone(before, now)
     found = Examination(now, NOON, before=NOON - 60, new=new, gone=gone)
     async with reading(found) as reader:
-        assert reader.line(": 1 new, 1 gone")
-        assert "new since" in reader.line("✖ wrong  libvirt: listens")
+        assert reader.line(": 1 new, 1 resolved")
+        assert "new since" in reader.line("✖ error  libvirt: listens")
 
 
 async def test_names_and_words_are_shown_literally() -> None:

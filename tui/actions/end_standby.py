@@ -224,7 +224,7 @@ class EndStandbyAction:
             others = [vm for vm in self._away(node) if all(vm != move.vm for move in moves)]
             return bring_back_dialog(cluster, node, moves, others, self._move_back)
 
-        self._runner.propose(f"Move the VMs of {node} back", make)
+        self._runner.propose(f"Move VMs back to {node}", make)
 
     def _move_back(self, moves: Sequence[Move]) -> None:
         for node in {move.node for move in moves}:

@@ -200,6 +200,12 @@ _GROUP = "preview"
 class DragBoard(Protocol):
     """What the board offers for a drag."""
 
+    @property
+    def marked(self) -> frozenset[str]: ...
+
+    def toggle(self, vm: str) -> None:
+        """Mark a VM, or remove its mark."""
+
     def pick_up(self, vm: str) -> None: ...
 
     def in_sight(self) -> Iterable[str]:

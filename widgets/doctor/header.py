@@ -101,7 +101,7 @@ class DoctorHead(Widget):
             text = f"⚠ the configuration changed at {since}: press r to examine again"
             yield styled(text, Tone.WARN)
         if found.before is not None and (found.new or found.gone):
-            counts = {"new": len(found.new), "gone": found.gone}
+            counts = {"new": len(found.new), "resolved": found.gone}
             told = ", ".join(f"{count} {word}" for word, count in counts.items() if count)
             yield styled(f"since {moment_text(found.before, self._clock())}: {told}", Tone.ACCENT)
 

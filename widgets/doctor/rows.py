@@ -14,7 +14,7 @@ from widgets.table import Cell, Row
 from widgets.text import cut, escape_control
 
 MARKS = {
-    State.WRONG: Mark("✖", "wrong", Tone.BAD),
+    State.WRONG: Mark("✖", "error", Tone.BAD),
     State.UNKNOWN: Mark("?", "unknown", Tone.WARN),
     State.WARNING: Mark("⚠", "warning", Tone.WARN),
     State.OK: Mark("✔", "ok", Tone.OK),

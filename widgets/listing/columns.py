@@ -136,7 +136,9 @@ def _present_problem(entry: Entry) -> Span:
     first, more = entry.problems[0], len(entry.problems) - 1
     mark = GRADE_MARKS[first.grade]
     also = f"  (+{more})" if more else ""
-    text = first.text.removeprefix(f"{entry.key} is ").removeprefix(f"{entry.key} ")
+    text = first.text
+    for after_name in (" is ", " ", ": "):
+        text = text.removeprefix(entry.key + after_name)
     return f"{mark.glyph} {text}{also}", mark.tone
 
 

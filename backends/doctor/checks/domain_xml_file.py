@@ -97,7 +97,7 @@ def _bad(vm: str, node: str, file: str, missing: bool, source: str | None) -> Fi
             Topic.RESOURCE,
             _CHECK,
             State.WRONG,
-            f"{file} is not there",
+            f"{file} is missing",
             f"{vm} can neither be migrated to {node} nor started there, and an attempt to migrate "
             "it may stop its guest",
             node,
