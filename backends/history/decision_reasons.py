@@ -76,6 +76,16 @@ class _Reasons:
             yield failure_text(self.vm, max(failed, key=lambda each: each.at or 0.0))
         elif self._ran_twice():
             yield _SEVERAL
+        elif self._has_another_agent():
+            yield "its resource agent was changed"
+
+    def _has_another_agent(self) -> bool:
+        """Whether its history has another agent than its configuration."""
+        named = parse(self.then.text, "a recorded input").iter("primitive", "lrm_resource")
+        own = [each for each in named if each.get("id") == self.vm and each.get("type")]
+        return (
+            len({(each.get("class"), each.get("provider"), each.get("type")) for each in own}) > 1
+        )
 
     def _ran_twice(self) -> bool:
         """Instances of a clone always run on several nodes."""

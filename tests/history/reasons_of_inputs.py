@@ -2,6 +2,9 @@
 Pacemaker's sources. Each resource is treated as a VM, apart from fence devices and the
 connections of remote nodes.
 
+Take the sources of a release whose option names the installed scheduler knows. One that does not
+know `fencing-enabled` plans nothing for most inputs that use it.
+
 `make test-moves INPUTS=DIRECTORY` runs this file. It is no part of the other tests.
 """
 
@@ -60,7 +63,6 @@ def test_each_action_has_a_reason_in_words(path: Path) -> None:
     agents = Agents(map(Agent, names))
     then = read_input(data, PeFile("alpha", path.name, 0.0, len(data)), agents=agents)
     for action in actions_on(root, decision):
-        print("judged:", action)
         reason = reason_of(action, decision, then)
         assert reason not in (None, "it was removed from the configuration"), action
         assert "no node can run it" not in reason, action

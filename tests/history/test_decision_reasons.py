@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from lxml import etree
 
 from backends.history.decision_reasons import reason_of
 from backends.history.transition_input import TransitionInput
@@ -76,3 +77,11 @@ def test_what_changed_counts_where_the_input_says_nothing() -> None:
         "the rule night has another result"
     )
     assert reason_of(MOVE, [MOVE], then) == "bravo has a higher score for it"
+
+
+def test_a_restart_for_another_agent() -> None:
+    root = etree.fromstring(cib(1000, RUNS))
+    root.find(".//lrm_resource[@id='web']").set("type", "Xen")
+    restart = Action(ActionKind.RESTART, "web", "alpha")
+    told = reason_of(restart, [restart], taken(etree.tostring(root), 1000))
+    assert told == "its resource agent was changed"

@@ -134,6 +134,7 @@ async def test_an_abort_of_one_move_does_not_stop_the_others(
         await confirm(operator)
         await operator.until(lambda: bool(backend.cluster.migrations), "under way", step_s=0.5)
         (flying,) = backend.cluster.migrations
+        operator.board.select(flying.vm)
         await operator.press("a")
         await operator.until_sees("This aborts the migration", step_s=0.1)
         await confirm(operator)
