@@ -9,7 +9,7 @@ STAMP  := $(VENV)/.installed
 PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' \
             2>/dev/null && echo /usr/bin/)python3
 ROOT   := $(filter 0,$(shell id -u))
-JOBS   ?= 4
+JOBS   ?= 6
 LAB    := PYTHONPATH=tests $(BIN)/python -m lab $(if $(RELEASE),--release $(RELEASE))
 
 # The first Python of a version that runs: pyenv has commands for those that are not switched on, too.

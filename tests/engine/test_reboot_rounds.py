@@ -142,7 +142,9 @@ def test_a_round_stops_at_a_node_that_stays_up_one_that_stays_down_and_short_mem
                 ],
                 code=FAILED,
             )
-        assert f"has stopped at {third}" in stopped.said and "not fit" in stopped.said
+        assert f"has stopped at {third}" in stopped.said
+        # By the plan if the memory was read again since, or else by the check before the move.
+        assert "not fit" in stopped.said or "has 0.0 GiB free" in stopped.said
         assert stopped.sent[-1] == str(build_commands.unmark_for_reboot(second))
         vmferry.run(*CONTINUE)
 

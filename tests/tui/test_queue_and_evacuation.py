@@ -255,7 +255,7 @@ async def test_without_the_word_the_others_move_and_that_is_a_good_end(
         await operator.until_sees("legacy-erp could move live, but is not allowed to")
         await confirm(operator)
         await operator.until_sees("legacy-erp stays on", step_s=STRIDE_S)
-        await operator.until_sees("Done")
+        await operator.until_sees("Partly done")
         assert operator.app.screen is operator.main, "no dialog that speaks of a failure"
         assert [vm.id for vm in backend.cluster.vms if vm.node == home] == ["legacy-erp"]
         assert boots(operator) == before
