@@ -9,9 +9,9 @@ from lxml import etree
 
 from backends.model.vm_settings import Options
 from backends.pacemaker.dates import Clock
+from backends.pacemaker.effective_resource_and_cluster_options import allows_migration
+from backends.pacemaker.how_vm_settings_can_change import own_operation
 from backends.pacemaker.locations import members_of, permanent_bans
-from backends.pacemaker.options_as_applied import allows_migration
-from backends.pacemaker.parse_vm_settings import own_operation
 from backends.pacemaker.release_differences import Release
 from backends.pacemaker.resolved_config import ResolvedConfig
 from backends.pacemaker.vm_agents import KNOWN, Agents

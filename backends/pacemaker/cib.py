@@ -20,16 +20,7 @@ from backends.model.other_resources import Resource
 from backends.model.vm_settings import VMSettings
 from backends.pacemaker import operation_histories
 from backends.pacemaker.dates import Clock
-from backends.pacemaker.locations import is_cli_constraint, members_of, node_of, unprobed
-from backends.pacemaker.member_order_and_stickiness import members_before, stickiness_of
-from backends.pacemaker.node_attributes import (
-    names_of_nodes,
-    rolling_reboots,
-    standby_in_the_way,
-    standby_until_reboot,
-)
-from backends.pacemaker.nvpairs import Values
-from backends.pacemaker.options_as_applied import (
+from backends.pacemaker.effective_resource_and_cluster_options import (
     STARTS_UNFENCED,
     allows_migration,
     no_quorum_policy,
@@ -39,8 +30,17 @@ from backends.pacemaker.options_as_applied import (
     stop_on_fail,
     timeout_s,
 )
+from backends.pacemaker.how_vm_settings_can_change import settings
+from backends.pacemaker.locations import is_cli_constraint, members_of, node_of, unprobed
+from backends.pacemaker.member_order_and_stickiness import members_before, stickiness_of
+from backends.pacemaker.node_attributes import (
+    names_of_nodes,
+    rolling_reboots,
+    standby_in_the_way,
+    standby_until_reboot,
+)
+from backends.pacemaker.nvpairs import Values
 from backends.pacemaker.other_resources import configured_resources
-from backends.pacemaker.parse_vm_settings import settings
 from backends.pacemaker.placement_obstacles import Obstacles, obstacles
 from backends.pacemaker.resolved_config import ResolvedConfig
 from backends.pacemaker.vm_agents import KNOWN, Agents

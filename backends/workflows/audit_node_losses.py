@@ -7,10 +7,10 @@ from dataclasses import replace
 from itertools import combinations
 
 from backends.aio.run_in_thread import run_in_thread
+from backends.analysis.add_memory_to_audit import with_memory
 from backends.analysis.can_be_fenced import why_unfenced
 from backends.analysis.cluster_after_moves import cluster_after
 from backends.analysis.judge_node_loss import judge_loss, members, without_fencing
-from backends.analysis.memory_in_audit import with_memory
 from backends.backend import Backend
 from backends.history.constraint_authors import find_origin
 from backends.history.has_history import HasHistory

@@ -230,7 +230,7 @@ def test_status_loads_no_screen_and_no_ssh() -> None:
 def test_status_of_a_live_cluster_loads_what_reads_answers_while_it_waits_for_them() -> None:
     later = {
         "libvirt",
-        "backends.history.remote_history",
+        "backends.history.read_history_from_nodes",
         "backends.pacemaker.build_cluster",
         "textual",
     }

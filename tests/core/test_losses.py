@@ -7,9 +7,9 @@ from dataclasses import replace
 
 import pytest
 
+from backends.analysis.add_memory_to_audit import with_memory
 from backends.analysis.can_be_fenced import why_unfenced
 from backends.analysis.judge_node_loss import judge_loss, without_fencing
-from backends.analysis.memory_in_audit import with_memory
 from backends.analysis.node_loss_text import day_text, reasons, summary
 from backends.model.cluster import Failure, Fencing, HypervisorState, LibvirtStatus, NodeState
 from backends.model.node_loss import (

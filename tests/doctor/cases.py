@@ -9,7 +9,7 @@ from backends.doctor.context import CheckContext
 from backends.model.cluster import VM, Cluster, Node, NodeState, VMState
 from backends.model.findings import Facts, Finding, ProbeResult, State
 from backends.model.plan import Prediction
-from backends.pacemaker.options_as_applied import fences
+from backends.pacemaker.effective_resource_and_cluster_options import fences
 from backends.pacemaker.release_differences import Release
 
 GiB = 1 << 30

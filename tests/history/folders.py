@@ -10,7 +10,7 @@ from pathlib import Path
 
 from backends.backend import CommandResult
 from backends.history import pe_files
-from backends.history.remote_history import HistorySource
+from backends.history.read_history_from_nodes import HistorySource
 from backends.model.errors import Unreachable
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from backends.history.explain import explain
-from backends.history.remote_history import NodeHistory
+from backends.history.read_history_from_nodes import NodeHistory
 from backends.model.explanation import Explanation
 from history.cibs import cib, operation
 from history.folders import Folders

@@ -15,7 +15,7 @@ from backends.clusters.live.node_access_for_history import SshHistorySource
 from backends.clusters.ssh import HostPool, Login
 from backends.command_log import CommandLog
 from backends.history.cluster_history import Moment
-from backends.history.remote_history import NodeHistory
+from backends.history.read_history_from_nodes import NodeHistory
 from backends.history.transition_input import read_input
 from backends.model.errors import Unknown
 from backends.pacemaker.build_cluster import build_cluster

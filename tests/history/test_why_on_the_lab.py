@@ -10,7 +10,7 @@ from backends.clusters.live.node_access_for_history import SshHistorySource
 from backends.clusters.ssh import HostPool, Login
 from backends.command_log import CommandLog
 from backends.history.explain import explain
-from backends.history.remote_history import NodeHistory
+from backends.history.read_history_from_nodes import NodeHistory
 from backends.model.explanation import Explanation
 from backends.model.plan import ActionKind
 from lab.lab import Lab

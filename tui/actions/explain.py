@@ -31,8 +31,8 @@ from widgets.state_marks import Tone
 from widgets.what_is_selected import Selection
 
 if TYPE_CHECKING:
+    from backends.history.choose_event_to_explain import EventRef
     from backends.history.cluster_history import ClusterHistory
-    from backends.history.event_choice import EventRef
     from backends.history.transition_input import TransitionInput
 
 WHY = ActionSpec(
@@ -101,7 +101,7 @@ class ExplainAction:
             self._runner.warn(_NOTHING)
             return
         # Imported late, here and below: the board is shown before the history is loaded.
-        from backends.history.event_choice import EventRef
+        from backends.history.choose_event_to_explain import EventRef
 
         meant = EventRef(*chosen.happening) if chosen.happening is not None else None
         question = _Question(subject, meant)

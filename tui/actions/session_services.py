@@ -15,7 +15,7 @@ from tui.session.logs import LogService, LogSubject
 from tui.session.migration_warnings import MigrationWarnings
 from tui.session.node_losses import AuditService
 from tui.session.queue import QueueService
-from tui.session.resource_settings import ResourceSettingsService
+from tui.session.resources_view_data import ResourceSettingsService
 from widgets.board import Board
 
 

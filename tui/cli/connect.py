@@ -33,7 +33,7 @@ def connect_past(target: Target) -> ClusterHistory:
     from backends.clusters.live.node_access_for_history import SshHistorySource
     from backends.clusters.ssh import HostPool
     from backends.command_log import CommandLog
-    from backends.history.remote_history import NodeHistory
+    from backends.history.read_history_from_nodes import NodeHistory
     from backends.pacemaker.vm_agents import Agents
 
     host_pool = HostPool(target.hosts, _login(target), CommandLog())

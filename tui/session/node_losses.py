@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from functools import partial
 from importlib import import_module
 
-from backends.analysis.memory_in_audit import memory_state, most_needed, with_memory
+from backends.analysis.add_memory_to_audit import memory_state, most_needed, with_memory
 from backends.analysis.prediction_cache_key import deciding_for_losses
 from backends.model.cib_version import CibVersion
 from backends.model.cluster import Cluster

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from backends.model.cluster import Cluster
-from tui.session.resource_settings import ResourceSettingsService
+from tui.session.resources_view_data import ResourceSettingsService
 from tui.views.view import Opened, Tab, TableView
 from widgets.resource_table import ResourceTable
 from widgets.what_is_selected import Selection

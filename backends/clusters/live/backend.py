@@ -31,7 +31,7 @@ from backends.pacemaker.vm_agents import KNOWN, Agents
 if TYPE_CHECKING:
     from backends.clusters.live.parse_pacemaker_state import PacemakerState
     from backends.clusters.live.simulations_and_probes import Queries
-    from backends.history.remote_history import NodeHistory
+    from backends.history.read_history_from_nodes import NodeHistory
     from backends.logs.log_line import LogRequest
     from backends.model.findings import Facts, Probe
 

@@ -8,7 +8,7 @@ from backends.backend import CommandResult
 from backends.clusters.live.fetch_pacemaker_state import fetch_state
 from backends.clusters.live.pacemaker_watcher import CRM_NODE
 from backends.clusters.ssh import Host, HostPool
-from backends.history.remote_history import HistorySource, NodeHistory
+from backends.history.read_history_from_nodes import HistorySource, NodeHistory
 from backends.model.cluster import NodeKind
 from backends.pacemaker.vm_agents import Agents
 

@@ -14,8 +14,8 @@ from typing import ClassVar
 from backends.backend import CommandResult
 from backends.clusters.ssh import running_command, sudo
 from backends.clusters.ssh.command_answer_timeout import IdleTimeout
-from backends.clusters.ssh.command_time_limit import Lifetime
 from backends.clusters.ssh.running_command import Process, Reader, Tail, as_line, lines_of
+from backends.clusters.ssh.time_limit_on_node import Lifetime
 from backends.command_log import CommandLog
 from backends.model.errors import (
     BadAnswer,

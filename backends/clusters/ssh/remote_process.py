@@ -8,8 +8,8 @@ from contextlib import suppress
 
 import asyncssh
 
-from backends.clusters.ssh.command_time_limit import Lifetime
 from backends.clusters.ssh.running_command import Reader, drain
+from backends.clusters.ssh.time_limit_on_node import Lifetime
 from backends.model.errors import NotPermitted
 
 _ANNOUNCEMENT = re.compile(rb"vmferry runs as (\d+)\n")

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from backends.backend import CommandResult
-from backends.clusters.ssh.command_time_limit import Lifetime
 from backends.clusters.ssh.running_command import as_line
+from backends.clusters.ssh.time_limit_on_node import Lifetime
 from backends.model.errors import NotPermitted
 
 _NO_SUDO = 3

@@ -5,9 +5,9 @@ from __future__ import annotations
 from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 
-from backends.clusters.ssh.command_time_limit import Lifetime
 from backends.clusters.ssh.host import Host
 from backends.clusters.ssh.running_command import Process
+from backends.clusters.ssh.time_limit_on_node import Lifetime
 from backends.command_log import CommandLog
 from backends.model.errors import Unreachable
 

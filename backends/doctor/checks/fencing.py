@@ -12,8 +12,8 @@ from backends.doctor.context import CheckContext
 from backends.model import build_commands
 from backends.model.cluster import NodeKind
 from backends.model.findings import Finding, Fix, State, Topic
+from backends.pacemaker.effective_resource_and_cluster_options import STARTS_UNFENCED
 from backends.pacemaker.fence_devices import by_watchdog, targets_of
-from backends.pacemaker.options_as_applied import STARTS_UNFENCED
 from backends.pacemaker.xml import truth
 
 _CHECK = "fencing"

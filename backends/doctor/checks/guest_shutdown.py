@@ -16,7 +16,7 @@ from backends.doctor.cib_resources import Resource
 from backends.doctor.context import CheckContext
 from backends.model import build_commands
 from backends.model.findings import Finding, Fix, State, Topic
-from backends.pacemaker.options_as_applied import shutdown_limit_s, timeout_s
+from backends.pacemaker.effective_resource_and_cluster_options import shutdown_limit_s, timeout_s
 from backends.pacemaker.vm_agents import ALTEEVE_SERVER, KNOWN
 from backends.pacemaker.xml import truth
 

@@ -21,7 +21,7 @@ from backends.doctor.migration_uris import routes, suffix_of, target_name, with_
 from backends.model.cluster import VM
 from backends.model.findings import Effect, Finding, MigrationPath, Probe, State, Topic
 from backends.pacemaker.dates import parse_duration
-from backends.pacemaker.options_as_applied import timeout_s
+from backends.pacemaker.effective_resource_and_cluster_options import timeout_s
 from backends.pacemaker.xml import number
 
 MiB = 1 << 20

@@ -17,7 +17,7 @@ from backends.doctor.context import CheckContext
 from backends.model import build_commands
 from backends.model.findings import Finding, Fix, State, Topic
 from backends.pacemaker.dates import parse_interval
-from backends.pacemaker.options_as_applied import on_fail
+from backends.pacemaker.effective_resource_and_cluster_options import on_fail
 
 _CHECK = "on-fail"
 _BLOCK = "block"

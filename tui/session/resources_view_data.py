@@ -36,7 +36,7 @@ class ResourceSettingsService:
         try:
             parser = await asyncio.to_thread(_load)
             text = await backend.configuration()
-            self.settings = await run_in_thread(parser.parse_resource_settings, text)
+            self.settings = await run_in_thread(parser.parse_dependencies_fencing_options, text)
         except VmferryError:
             self.settings = ResourceSettings()  # the states are shown without it
         finally:
@@ -52,6 +52,6 @@ def _edition(cluster: Cluster) -> object:
 
 def _load() -> ModuleType:
     """Imported late: the first board does not wait for it."""
-    from backends.pacemaker import parse_resource_settings
+    from backends.pacemaker import parse_dependencies_fencing_options
 
-    return parse_resource_settings
+    return parse_dependencies_fencing_options
