@@ -91,4 +91,4 @@ def _short(fate: VMFate, vm: VM, left_bytes: int) -> VMFate:
         f"it needs {bytes_text(vm.memory_bytes)}{pages}, but {fate.target} would have only "
         f"{bytes_text(max(0, left_bytes))} left for it, and no utilization tells Pacemaker so"
     )
-    return replace(fate, fate=Fate.NO_ROOM, reason=why)
+    return VMFate(fate.vm, fate.node, Fate.NO_ROOM, fate.target, why, fate.barriers)

@@ -83,14 +83,13 @@ class HealthAssessor:
         faults = {node.name: _fault_of(node, cluster.stale) for node in cluster.nodes}
         before, self._vms = self._vms, {}
         for vm in cluster.vms:
-            now = _Judged(
-                vm,
-                known.mobilities.get(vm.id),
-                failures.pop(vm.id, ()),
-                faults.get(vm.node, "") if vm.node is not None else "",
-            )
-            self._vms[vm.id] = _judged(now, before.get(vm.id))
-            yield self._vms[vm.id][1]
+            mobility, fault = known.mobilities.get(vm.id), faults.get(vm.node or "", "")
+            facts, last = (vm, mobility, failures.pop(vm.id, ()), fault), before.get(vm.id)
+            if last is None or last[0].vm is not vm or last[0] != facts:
+                now = _Judged(*facts)
+                last = now, (*_of_vm(now), *_of_prospect(now))
+            self._vms[vm.id] = last
+            yield last[1]
         yield tuple(_of_other_failures(failures))
         yield tuple(_of_bans(cluster))
         yield tuple(_of_copies(cluster, known.forecasts))
@@ -100,16 +99,6 @@ class HealthAssessor:
             self._faulty = faulty
         yield self._report[1]
         yield tuple(_of_queue(known.queue))
-
-
-def _judged(now: _Judged, last: tuple[_Judged, _Problems] | None) -> tuple[_Judged, _Problems]:
-    """The problems of a VM; those from before if nothing else is known of it."""
-    if last is not None:
-        before = last[0]
-        same = before.vm is now.vm and before.mobility is now.mobility
-        if same and before.failures == now.failures and before.fault == now.fault:
-            return last
-    return now, (*_of_vm(now), *_of_prospect(now))
 
 
 def _by_resource(failures: Iterable[Failure]) -> dict[str, tuple[Failure, ...]]:

@@ -55,6 +55,8 @@ class RestartWatch:
                 if seen is not None:
                     self._seen[vm.id] = _down(seen, vm, cluster)
                 continue
+            if seen and known and known.state in UP and known.history == vm.history:
+                continue
             if seen is not None and (started := _new_start(seen, vm)) and not seen.meant:
                 yield _event(seen, vm, started, cluster.taken_at)
             self._seen[vm.id] = _Seen(frozenset(vm.history))

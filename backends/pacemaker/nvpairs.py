@@ -71,7 +71,7 @@ class PossibleValues:
         after: frozenset[str | None]
         if value.lower() == "#default":
             after = _UNSET
-        elif overwrite:
+        elif overwrite or before is _UNSET:
             after = frozenset({value})
         else:
             after = frozenset(value if each is None else each for each in before)
@@ -143,7 +143,7 @@ def unpack(
 ) -> None:
     """Adds the sets with this tag below an element. `first`: the id of a set that wins whatever its
     score."""
-    if parent is None:
+    if parent is None or not len(parent):
         return
     sets = list(source.sets(parent, tag, situation))
     sets.reverse()

@@ -73,7 +73,7 @@ class ResolvedConfig:
 
     @cached_property
     def ids(self) -> frozenset[str]:
-        return frozenset(str(each) for each in self.root.xpath("configuration//@id"))  # type: ignore[union-attr]
+        return frozenset(self.root.xpath("configuration//@id", smart_strings=False))  # type: ignore[arg-type]
 
     @cached_property
     def fences(self) -> bool | None:
@@ -248,6 +248,8 @@ class Primitive:
         """The options of an operation. If several recurring operations have this name, the first
         one counts."""
         into, op = PossibleValues(), self.entry(name)
+        if op is None and self.configured.op_defaults is None:
+            return into.values
         recurs = parse_duration(op.get("interval")) if op is not None else None
         situation = self.configured.situation(self._kind, Task(name, recurs or 0.0))
         tag, defaults = "meta_attributes", self.configured.op_defaults

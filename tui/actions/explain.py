@@ -20,7 +20,6 @@ from backends.model.explanation import Explanation, PlacementReasons
 from backends.workflows.explain_placement import explain_placement
 from backends.workflows.recognize_operators_abort import with_own_abort
 from tui.action import ActionSpec, Scope
-from tui.actions.explanation_text import explanation_text, keys_that_help
 from tui.dialogs.question_or_notice import Shown
 from tui.session.action_runner import ActionRunner
 from tui.session.earlier_events import SessionHistory
@@ -118,6 +117,8 @@ class ExplainAction:
 
     def _current(self, question: _Question) -> Shown:
         """What is said of it by now: while it is read, a timeout comes nearer, or passes."""
+        from tui.actions.explanation_text import explanation_text, keys_that_help
+
         cluster = self._runner.backend.cluster
         subject, now, past = question.subject, question.now, question.past
         state = _state(cluster, subject)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from functools import cache, lru_cache, partial
 
 from textual.content import Content
 from textual.geometry import Size
@@ -68,6 +69,12 @@ def lines(chapters: Sequence[Chapter], width: int) -> Iterator[Content]:
             yield from (Content(f"{'':{KEY_COLUMN + 2}}{more}") for more in words[1:])
 
 
+@lru_cache(maxsize=8)
+def _laid_out(chapters: tuple[Chapter, ...], search: str, width: int) -> tuple[Content, ...]:
+    shown = tuple(lines(matching_chapters(chapters, search), width))
+    return shown or (styled("Nothing matches.", Tone.MUTED),)
+
+
 class HelpText(Widget):
     """Its height follows from the lines that match the search."""
 
@@ -79,19 +86,10 @@ class HelpText(Widget):
 
     def __init__(self, chapters: Sequence[Chapter]) -> None:
         super().__init__()
-        self._chapters = tuple(chapters)
-        self._laid: tuple[tuple[str, int], list[Content]] | None = None
-        """The last result of `_lines`, and the search and width that it is for."""
+        self._laid_out = cache(partial(_laid_out, tuple(chapters)))  # hashes the chapters once
 
-    def _lines(self, width: int) -> list[Content]:
-        wanted = (self.search, width)
-        if self._laid is None or self._laid[0] != wanted:
-            self._laid = wanted, self._lay(width)
-        return self._laid[1]
-
-    def _lay(self, width: int) -> list[Content]:
-        shown = list(lines(matching_chapters(self._chapters, self.search), width))
-        return shown or [styled("Nothing matches.", Tone.MUTED)]
+    def _lines(self, width: int) -> tuple[Content, ...]:
+        return self._laid_out(self.search, width)
 
     def get_content_height(self, container: Size, viewport: Size, width: int) -> int:
         return len(self._lines(width))

@@ -154,9 +154,9 @@ class SimulatedBackend(Backend):
             state = self.world.state.kept()
             if planned is not None:
                 found[NO_LOSS] = predict_losses.carry_out(state, planned)
-            for loss in losses:
+            for loss, actions in predict_losses.responses(state, losses):
                 await self.pause(_SIMULATE_S / len(losses))
-                found[loss] = predict_losses.response(state, loss)
+                found[loss] = actions
             recorder.exit_status = 0
         return found
 

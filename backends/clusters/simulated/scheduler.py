@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
@@ -24,6 +24,8 @@ class Placement:
 
     places: Mapping[str, str | None]
     constraints: Sequence[Location]
+    others: Sequence[tuple[str, int, int]] = ()
+    """VMs that stay, and are left out of the state: a node, how many it has, and their bytes."""
 
 
 def present(state: State) -> Placement:
@@ -96,7 +98,7 @@ def place(state: State, wishes: Placement) -> dict[str, str | None]:
     scores = _scores(state, wishes.constraints)
     able = {host.name for host in state.hosts.values() if host.can_host}
     targets = dict(wishes.places)
-    crowd = _Crowd(state, wishes.places)
+    crowd = _Crowd(state, wishes)
     leaders = {guest.colocated_with for guest in state.guests.values()}
     anchored = []
     for guest in state.guests.values():
@@ -128,12 +130,12 @@ def is_free(state: State, guest: Guest, here: str | None) -> bool:
 class _Crowd:
     """How many VMs each node has, and how much memory they take."""
 
-    def __init__(self, state: State, places: Mapping[str, str | None]) -> None:
+    def __init__(self, state: State, wishes: Placement) -> None:
         self._state = state
-        self.count: Counter[str] = Counter()
-        self.memory: Counter[str] = Counter()
+        self.count = defaultdict(int, {node: count for node, count, _ in wishes.others})
+        self.memory = defaultdict(int, {node: size for node, _, size in wishes.others})
         for guest in state.guests.values():
-            node = places[guest.id]
+            node = wishes.places[guest.id]
             if node is not None:
                 self.count[node] += 1
                 self.memory[node] += guest.memory_bytes

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import cache
 
 from backends.analysis.assess_move import DEFAULT_TIMEOUT_S
 from backends.clusters.simulated import other_resources
@@ -51,6 +52,8 @@ _PHASES = {
     Stage.MIGRATE_FROM: Phase.SWITCHING,
     Stage.STOP_SOURCE: Phase.STOPPING,
 }
+_LIVE = LiveMigration(True)
+_NOT_LIVE = LiveMigration(False, "allow-migrate is not set on it")
 
 
 class SnapshotBuilder:
@@ -107,8 +110,7 @@ class SnapshotBuilder:
         return replace(last, stale=seen, taken_at=state.now)
 
     def _paint_nodes(self, state: State) -> tuple[Node, ...]:
-        memory: Counter[str] = Counter()
-        work: Counter[str] = Counter()
+        memory, work = dict.fromkeys(state.hosts, 0), dict.fromkeys(state.hosts, 0)
         for guest in state.guests.values():
             if guest.host is not None:
                 memory[guest.host] += guest.memory_bytes
@@ -199,9 +201,7 @@ def vm_of(state: State, guest: Guest) -> VM:
         node=node,
         nodes=_nodes(guest, node),
         agent="ocf:heartbeat:VirtualDomain",
-        live_migration=LiveMigration(
-            guest.allow_migrate, None if guest.allow_migrate else "allow-migrate is not set on it"
-        ),
+        live_migration=_LIVE if guest.allow_migrate else _NOT_LIVE,
         managed=guest.managed,
         failed=guest.failed,
         maintenance=guest.maintenance,
@@ -225,13 +225,15 @@ def vm_of(state: State, guest: Guest) -> VM:
             guest.parameters,
         ),
         migration_speed_bytes_per_s=guest.migration_speed_bytes_per_s,
-        settings=VMSettings(
-            migrate_to=(("id", guest.operation_id("migrate_to")),),
-            migrate_from=(("id", guest.operation_id("migrate_from")),),
-        ),
+        settings=_settings(guest.operation_id("migrate_to"), guest.operation_id("migrate_from")),
         history=tuple(guest.history.values()),
         obstacles=tuple(_obstacles(state, guest)),
     )
+
+
+@cache
+def _settings(migrate_to: str, migrate_from: str) -> VMSettings:
+    return VMSettings(migrate_to=(("id", migrate_to),), migrate_from=(("id", migrate_from),))
 
 
 def _obstacles(state: State, guest: Guest) -> Iterator[Obstacle]:

@@ -18,7 +18,7 @@ from cryptography.exceptions import InvalidSignature
 
 from backends.doctor.checks.libvirt_listener import daemon_of, used_transports
 from backends.doctor.common_probes import unanswered
-from backends.doctor.context import CheckContext
+from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.migration_uris import TLS, host_of, remote_uri, routes, transport_of
 from backends.model.findings import Finding, Fix, Probe, ProbeResult, State, Topic
 
@@ -92,6 +92,7 @@ def probes(context: CheckContext, node: str) -> Iterator[Probe]:
     yield from _used(context)
 
 
+@cached_per_context
 def _used(context: CheckContext) -> dict[Probe, tuple[str, ...]]:
     """The certificates that migrations use, by probe, with the VMs concerned."""
     over_tls = used_transports(context).get(TLS, ())

@@ -93,7 +93,7 @@ def judge_room(context: CheckContext) -> Iterator[Finding]:
         if vm.node is not None:
             kind, size = _pages(context)[vm.id], memory_bytes(context, vm)
             may_go = {
-                n: (free[n].of(kind) or 0) - taken[n, kind]
+                n: (free[n].of(kind) or 0) - taken.get((n, kind), 0)
                 for n in context.targets(vm.id)
                 if n in free
             }

@@ -116,12 +116,14 @@ def _running(context: CheckContext) -> tuple[tuple[str, str, Needs], ...]:
 
 
 def judge(context: CheckContext) -> Iterator[Finding]:
+    met: set[tuple[Needs, tuple[str, ...]]] = set()  # most VMs need the same
     for vm, home, needs in _running(context):
+        asked = needs, tuple(context.targets(vm))
+        missing = () if asked in met else tuple(_missing(context, vm, needs))
+        if not missing:
+            met.add(asked)
         good = True
-        for finding in (
-            *_judge_passed_through(context, vm, home, needs),
-            *_missing(context, vm, needs),
-        ):
+        for finding in (*_judge_passed_through(context, vm, home, needs), *missing):
             good = False
             yield finding
         if good:
