@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-from types import ModuleType
-
 from backends.aio.run_in_thread import run_in_thread
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
@@ -34,9 +31,8 @@ class ResourceSettingsService:
         backend = self._runner.backend
         self._read = _edition(backend.cluster)
         try:
-            parser = await asyncio.to_thread(_load)
             text = await backend.configuration()
-            self.settings = await run_in_thread(parser.parse_dependencies_fencing_options, text)
+            self.settings = await run_in_thread(_parse_cib, text)
         except VmferryError:
             self.settings = ResourceSettings()  # the states are shown without it
         finally:
@@ -50,8 +46,8 @@ def _edition(cluster: Cluster) -> object:
     return version and (version.admin_epoch, version.epoch), cluster.history_position
 
 
-def _load() -> ModuleType:
-    """Imported late: the first board does not wait for it."""
-    from backends.pacemaker import parse_dependencies_fencing_options
+def _parse_cib(text: bytes) -> ResourceSettings:
+    # Imported late: the first board does not wait for it.
+    from backends.pacemaker.parse_dependencies_fencing_options import parse_resource_settings
 
-    return parse_dependencies_fencing_options
+    return parse_resource_settings(text)
