@@ -79,10 +79,9 @@ def without_numbers(cluster: Cluster) -> Cluster:
         )
         for node in cluster.nodes
     )
-    vms = tuple(
-        replace(vm, domain=None, vcpus=None, memory_bytes=None, cpu_percent=None, history=())
-        for vm in cluster.vms
-    )
+    # These are read after the first state, from libvirt and from the domains' XML files.
+    later = dict.fromkeys(("domain", "vcpus", "memory_bytes", "cpu_percent", "on_huge_pages"))
+    vms = tuple(replace(vm, history=(), **later) for vm in cluster.vms)
     return replace(cluster, nodes=nodes, vms=vms)
 
 

@@ -163,7 +163,7 @@ async def test_who_was_away_is_told_what_went_wrong_meanwhile(journal: Journal) 
         for _ in operator.controller.health_monitor.assessment.health.urgent:
             await operator.press("n")
         for left, said, name in (
-            ("2 more", "web1 was rebooted: it was down for 6 s", "web1"),
+            ("2 more", "web1 was rebooted: it was down for 5 s", "web1"),
             ("1 more", "bravo was lost; 8 guests REBOOTED", "bravo"),
             ("", "web1 went down with bravo: it was down for 4 min", "web1"),
         ):

@@ -85,7 +85,8 @@ DEFAULT = "busy"
 def build(scenario: str, nodes: int, vms: int, seed: int, now: float) -> World:
     """The world of a scenario, with its script. Raises `KeyError` for an unknown scenario."""
     chosen = _SCENARIOS[scenario]
-    world = World(generate(nodes, vms, seed, now - chosen.began_s, chosen.names))
+    # From a whole second on: times are printed in seconds, and each run is to print the same spans.
+    world = World(generate(nodes, vms, seed, float(int(now)) - chosen.began_s, chosen.names))
     world.live_through(chosen.before(world))
     world.state.now = now
     world.play(chosen.script(world))
