@@ -48,6 +48,7 @@ class Terminal:
             env=self._environment,
             preexec_fn=_take_terminal,
         )
+        self._device = os.ttyname(theirs)
         os.close(theirs)
         return self
 
@@ -105,7 +106,7 @@ class Terminal:
             pass
 
     def until(self, true: Callable[[str], bool], what: str, within_s: float = PATIENCE_S) -> None:
-        """Read until the screen is nothing to do."""
+        """Read until this is true of the screen."""
         end = time.monotonic() + within_s
         while not true(self.text):
             more = self.read(end - time.monotonic())
@@ -120,6 +121,12 @@ class Terminal:
         end = time.monotonic() + PATIENCE_S
         while text not in self.written:
             assert self.read(end - time.monotonic()), f"no {text!r} in {self.written!r}"
+
+    def stall(self) -> None:
+        """Take no more output, as a connection that hangs."""
+        theirs = os.open(self._device, os.O_WRONLY | os.O_NOCTTY)
+        termios.tcflow(theirs, termios.TCOOFF)
+        os.close(theirs)
 
     def hang_up(self) -> int:
         """Go away, as a lost connection does; the exit code of the program."""

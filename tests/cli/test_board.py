@@ -11,6 +11,7 @@ import pytest
 
 from cli.terminal import ROOT, on_terminal
 from terminal import Terminal
+from waiting import PATIENCE_S, until
 
 LEAVES_THE_SCREEN = "\x1b[?1049l"
 
@@ -73,6 +74,34 @@ def test_a_board_ends_by_itself_when_its_terminal_is_lost(home: Path) -> None:
         terminal.until_sees("quorum")
         assert terminal.hang_up() == 130
     assert "Traceback" not in log.read_text()
+
+
+def test_a_board_ends_without_a_signal_when_it_cannot_write_to_its_terminal(home: Path) -> None:
+    before = signal.signal(signal.SIGHUP, signal.SIG_IGN)
+    try:
+        with on_terminal(home, "some-host", speed=1) as terminal:
+            terminal.until_sees("quorum")
+            assert terminal.hang_up() != 0
+    finally:
+        signal.signal(signal.SIGHUP, before)
+
+
+async def test_a_move_is_finished_and_sigterm_heard_while_the_terminal_takes_nothing(
+    home: Path,
+) -> None:
+    """As when the operator's SSH connection hangs."""
+    journal = home / ".local/state/vmferry/acts"
+    with on_terminal(home, "some-host", speed=1) as terminal:
+        terminal.until_sees("web1")
+        terminal.type("/web1\rmbr\r")
+        terminal.until_sees("Commands to be run")
+        terminal.until_sees("Cancel")
+        terminal.type("\r")
+        await until(lambda: list(journal.glob("*.jsonl")), "the move is in the journal")
+        terminal.stall()
+        await until(lambda: not list(journal.glob("*.jsonl")), "the move is finished")
+        terminal.process.terminate()
+        assert terminal.process.wait(timeout=PATIENCE_S) == 130
 
 
 def test_a_command_ends_quietly_when_its_terminal_is_lost(home: Path) -> None:

@@ -7,8 +7,6 @@ import time
 from collections.abc import Callable
 from functools import partial
 
-import click
-
 from backends.backend import Backend
 from backends.workflows.journal import Journal
 from tui.app import VmferryApp
@@ -19,6 +17,7 @@ from tui.cli.hooks import Hooks
 from tui.cli.output import discard_if_terminal_lost
 from tui.cli.signals import on_termination
 from tui.terminal.desktop_notices_and_progress import NO_PROGRESS
+from tui.terminal.output_thread import textual_output
 
 
 def show_board(
@@ -43,11 +42,15 @@ def show_board(
     )
     app.on_incident = Hooks(target.hooks, target.title, app.report_hook_failure).run
     asyncio.run(_until_left(app))
-    if not discard_if_terminal_lost() and app.showed_progress:
-        click.echo(NO_PROGRESS, nl=False)
+    discard_if_terminal_lost()
     return app.return_code or 0
 
 
 async def _until_left(app: VmferryApp) -> None:
-    on_termination(partial(app.exit, return_code=ExitCode.INTERRUPTED))
-    await app.run_async()
+    interrupt = partial(app.exit, return_code=ExitCode.INTERRUPTED)
+    on_termination(interrupt)
+    loop = asyncio.get_running_loop()
+    with textual_output(on_lost=partial(loop.call_soon_threadsafe, interrupt)) as terminal:
+        await app.run_async()
+        if app.showed_progress:
+            terminal.write(NO_PROGRESS)
