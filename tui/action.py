@@ -61,23 +61,12 @@ class ActionSpec:
     """The command of the command line that does the same; empty if there is none."""
     changes: bool = True
     """Whether it may change the cluster. If so, it is not offered for a moment of the past."""
-    idle: str | None = None
-    """The text in the footer for a VM that is not migrating, or a node that is not in standby, if
-    it is not `label`."""
     by_state: Callable[[Cluster, Selection], str | None] | None = None
     """Returns the text for a selection, if it depends on the state; `None`: `label`."""
 
     def named(self, cluster: Cluster, chosen: Selection) -> str:
         """The text in the footer for this selection."""
-        if self.by_state is not None:
-            return self.by_state(cluster, chosen) or self.label
-        if self.idle is None:
-            return self.label
-        if self.about is Scope.NODE:
-            node = cluster.node(chosen.node) if chosen.node is not None else None
-            return self.label if node is None or node.standby else self.idle
-        moving = chosen.vm is not None and cluster.migration(chosen.vm) is not None
-        return self.label if moving else self.idle
+        return (self.by_state and self.by_state(cluster, chosen)) or self.label
 
     @property
     def other_words(self) -> tuple[str, ...]:

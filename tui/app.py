@@ -13,7 +13,6 @@ from textual import events, on, work
 from textual.app import App
 from textual.binding import Binding, BindingType
 from textual.command import CommandPalette, Provider
-from textual.content import Content
 from textual.dom import DOMNode
 from textual.filter import LineFilter
 from textual.reactive import var
@@ -38,6 +37,7 @@ from tui.messages import (
     HistoryRequested,
 )
 from tui.palette import ClusterCommands
+from tui.quit_dialog import GOES_ON, quit_dialog, reasons_to_stay
 from tui.terminal import desktop_notices_and_progress
 from tui.terminal.diff_output import DiffOutput
 from tui.terminal.key_queue import Acted, TypedAhead
@@ -45,7 +45,6 @@ from tui.terminal.redraw_limit import RedrawLimiter
 from tui.terminal.replace_missing_glyphs_and_colours import filters
 from tui.themes import DARK, LIGHT, OURS, SIXTEEN_COLOURS
 from tui.worker_errors import report_worker_error
-from widgets.content_styles import styled
 from widgets.context_menu_request import ContextMenuRequested
 from widgets.status_line import StatusLine
 from widgets.text import escape_control
@@ -59,10 +58,6 @@ REDRAW_S = 30.0
 """Seconds from one full update to the next. Other programs write to the terminal too (`wall`, the
 kernel), and their output may hide the state of a VM."""
 
-_GOES_ON = (
-    "Running migrations continue. Queued moves are not started. "
-    "vmferry cleans up at its next start."
-)
 NOT_REACHABLE = 3
 """The exit code if there never was a connection. Scripts rely on it."""
 
@@ -353,18 +348,13 @@ class VmferryApp(App[None]):
             await self.action_quit()
 
     async def action_quit(self) -> None:
-        under_way = [action.what for action in self._main.controller.runner.under_way]
-        if not under_way:
+        controller = self._main.controller
+        if not reasons_to_stay(controller):
             self.exit(return_code=0 if self._was_connected else NOT_REACHABLE)
         elif self._quit_dialog is not None and self.screen is self._quit_dialog:
             self._leave(True)
         else:
-            lines = [*(styled(f"➜ {text}") for text in under_way), Content(""), styled(_GOES_ON)]
-            lines.append(styled("Press q again to quit."))
-            body = Content("\n").join(lines)
-            self._quit_dialog = Dialog(
-                "Quit vmferry?", body, confirm="Quit", close="Stay", confirm_key="q"
-            )
+            self._quit_dialog = quit_dialog(controller)
             self.push_screen(self._quit_dialog, self._leave)
 
     def _leave(self, confirmed: bool | None) -> None:
@@ -372,4 +362,4 @@ class VmferryApp(App[None]):
             left = "; ".join(
                 escape_control(action.what) for action in self._main.controller.runner.under_way
             )
-            self.exit(message=Text(f"Still running: {left}. {_GOES_ON}") if left else None)
+            self.exit(message=Text(f"Still running: {left}. {GOES_ON}") if left else None)

@@ -24,7 +24,7 @@ KEYS: tuple[Binding, ...] = (
     Binding("N", "problem(-1)", "Problem", id="problem.before", show=False,
             tooltip="Go to the previous problem"),
     Binding("A", "acknowledge", "Seen", id="acknowledge", show=False,
-            tooltip="Mark all events as read"),
+            tooltip="Mark all events as read, and remove the REBOOTED marks"),
     Binding("full_stop", "menu", "Menu", key_display=".", id="menu", show=False,
             tooltip="Actions for the selection, and why others cannot be used"),
     Binding("left_square_bracket", "app.travel(-1)", "Earlier", key_display="[", id="past.earlier",

@@ -52,6 +52,7 @@ from widgets.too_small import HEIGHTS, WIDTHS, TooSmall
 from widgets.what_is_selected import Selection
 
 _NOT_YET = "No problem found so far. vmferry is still checking."
+_ONLY_MARKS = "Nothing is wrong now. Press A to remove the marks of rebooted guests."
 ERRORS = "Toast.-error"
 """Notices that stay long, and may cover cards."""
 
@@ -270,9 +271,9 @@ class MainScreen(Screen[None]):
         """Go to the next problem, or the one before."""
         found = self.controller.health_monitor.step(step)
         if found is None:
-            self.controller.runner.ui.notify(
-                _NOT_YET if self.controller.is_checking else "Nothing is wrong."
-            )
+            said = _NOT_YET if self.controller.is_checking else "Nothing is wrong."
+            marked = self.controller.session_events.marked_restarts
+            self.controller.runner.ui.notify(_ONLY_MARKS if marked else said)
             self._draw()  # what was read last is no longer marked
             return
         told, title = found

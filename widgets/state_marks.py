@@ -76,6 +76,7 @@ VERDICT_MARKS = {
     VerdictKind.SIDE_EFFECTS: Mark("◐", "LIVE, SIDE EFFECTS", Tone.WARN),
     VerdictKind.RETURNS: Mark("◐", "WILL RETURN", Tone.WARN),
     VerdictKind.NO_ROOM: Mark("◐", "LIVE, DOES NOT FIT", Tone.WARN),
+    VerdictKind.FAILS: Mark("✖", "WILL FAIL", Tone.BAD),
     VerdictKind.REBOOT: Mark("⊘", "REBOOT", Tone.BAD),
     VerdictKind.REFUSED: Mark("✖", "REFUSED", Tone.MUTED),
 }
@@ -116,7 +117,7 @@ WOULD_REBOOT = Badge("⊘", "a move would reboot it", Tone.WARN)
 MOVE_UNKNOWN = Badge("?", "not yet known whether it can migrate live", Tone.MUTED)
 CONSTRAINT_LEFT = Badge("⚑", "a move or ban has left a constraint", Tone.WARN)
 HAS_FAILED = Badge("✖", "Pacemaker has recorded a failure", Tone.BAD)
-REBOOTED = Badge("↻", "its guest was rebooted, and you have not seen that yet", Tone.BAD)
+REBOOTED = Badge("↻", "its guest was rebooted; A removes the mark", Tone.BAD)
 QUEUED = Badge("◷", "its move is queued", Tone.BUSY)
 UNMANAGED = Badge("‖", "Pacemaker does not manage it", Tone.WARN)
 MOBILITY_BADGES = {

@@ -55,6 +55,7 @@ _OF_VERDICT = {
     VerdictKind.SIDE_EFFECTS: MobilityKind.SIDE_EFFECTS,
     VerdictKind.RETURNS: MobilityKind.SIDE_EFFECTS,
     VerdictKind.NO_ROOM: MobilityKind.SIDE_EFFECTS,
+    VerdictKind.FAILS: MobilityKind.FAILS,
     VerdictKind.REBOOT: MobilityKind.REBOOT,
     VerdictKind.REFUSED: MobilityKind.STAYS,
 }

@@ -57,6 +57,8 @@ def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdic
     kind = verdict.kind
     if kind is VerdictKind.LIVE:
         kind = VerdictKind.SIDE_EFFECTS
+    if kind.rank < VerdictKind.NO_ROOM.rank and set(failing) & set(verdict.vms):
+        kind = VerdictKind.FAILS
     if set(stopped) & set(verdict.vms):
         kind = VerdictKind.REBOOT
     return replace(

@@ -155,6 +155,9 @@ class VerdictKind(StrEnum):
     NO_ROOM = "LIVE, DOES NOT FIT"
     """The target has too little memory for the guest. The scheduler does not take memory into
     account."""
+    FAILS = "WILL FAIL"
+    """The live migration is expected to fail. The guest keeps running, and Pacemaker blocks the VM
+    (`on-fail=block`)."""
     REBOOT = "REBOOT"
     REFUSED = "REFUSED"
 

@@ -161,6 +161,7 @@ class _Plan(Strict):
     commands: list[CommandSchema]
     deadline_s: float | None
     returns_to: str | None
+    expected_failures: list[str]
     shutdown_limits_s: dict[str, float | None]
     improvements: list[str]
 

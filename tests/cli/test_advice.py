@@ -43,7 +43,7 @@ def test_on_fail_block_turns_it_into_a_side_effect(vmferry: Vmferry) -> None:
     backend = Faulty()
     backend.world.state.guests["web1"].on_fail = "block"
     ended = vmferry("preview", "web1", "bravo", on=backend)
-    assert ended.out.startswith("web1 → bravo: LIVE WITH SIDE EFFECTS\n")
+    assert ended.out.startswith("web1 → bravo: WILL FAIL\n")
     assert "it would then be blocked, and web1 keeps running on alpha" in ended.out
 
 

@@ -96,7 +96,7 @@ def test_a_migration_that_would_fail_is_a_reboot_with_the_reason_first() -> None
 
 def test_on_fail_block_keeps_the_guest_running_where_it_is() -> None:
     verdict = advised(REFUSED_THERE, vms=(guarded("block"),))
-    assert (verdict.kind, verdict.reboots) == (SIDE_EFFECTS, ())
+    assert (verdict.kind, verdict.reboots) == (VerdictKind.FAILS, ())
     assert verdict.reasons[0].endswith(
         "; it would then be blocked, and web1 keeps running on alpha"
     )
@@ -166,8 +166,8 @@ def test_what_is_not_on_its_way_changes_no_verdict(finding: Finding) -> None:
     ("to", "arriving", "kind", "said"),
     [
         ("block", "restart", REBOOT, "stop web1 on both nodes"),
-        ("block", "block", SIDE_EFFECTS, "keeps running on bravo"),
-        ("restart", "block", SIDE_EFFECTS, "keeps running on bravo"),
+        ("block", "block", VerdictKind.FAILS, "keeps running on bravo"),
+        ("restart", "block", VerdictKind.FAILS, "keeps running on bravo"),
     ],
 )
 def test_a_guest_that_has_arrived_hangs_on_the_on_fail_of_migrate_from(

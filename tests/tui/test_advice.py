@@ -77,7 +77,7 @@ async def test_on_fail_block_takes_the_reboot_out_of_the_plan(
         await operator.drag("web1", "bravo")
         await operator.until_sees("set on-fail=block first")
         await operator.press("ctrl+o")
-        await operator.until_sees("LIVE WITH SIDE EFFECTS")
+        await operator.until_sees("WILL FAIL")
         assert operator.sees("it would then be blocked")
         before = boots(operator)
         await operator.press("enter")

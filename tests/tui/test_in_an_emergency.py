@@ -254,6 +254,7 @@ async def test_a_move_is_aborted_right_after_it_was_confirmed_and_a_queued_one_r
     async with small("calm", journal) as operator:
         await move(operator, "web1")
         await move(operator, "web2")
+        await operator.until(lambda: "a Abort" in operator.lines()[-1], "offered", step_s=0)
         await operator.press("a")
         await operator.until_sees("Remove from the queue", step_s=0)
         await operator.press("enter")
@@ -274,3 +275,38 @@ async def test_why_tells_of_a_move_and_not_of_the_removal_of_its_constraint(jour
         await operator.until_sees("What happened")
         _, y = operator.at("What happened")
         assert re.search(r"web1 .*migrated.*alpha → bravo", "\n".join(operator.lines()[:y]))
+
+
+@pytest.mark.parametrize("key", "gaD")
+async def test_a_dialog_that_outlasts_the_migration_says_what_happened(key, journal):
+    async with small("stubborn", journal) as operator:
+        await operator.until_sees("REBOOT in")
+        await operator.press(key)
+        await operator.until_sees("Pacemaker reboots web1 in", step_s=0)
+        await operator.until_sees("ended while this dialog was open")
+        await operator.until_sees("web1 was REBOOTED")
+        assert not operator.sees("not restarted")
+        await operator.press("enter")
+        assert operator.app.screen is operator.main and not written(operator.backend)
+
+
+async def test_quitting_asks_while_a_colleagues_move_is_about_to_reboot_a_guest(journal):
+    async with small("stubborn", journal) as operator:
+        await operator.until_sees("REBOOT in")
+        await operator.press("q")
+        await operator.until_sees("Pacemaker reboots web1 in", step_s=0)
+        await operator.press("g")
+        await operator.until_sees("Guard the migration of web1", step_s=0)
+
+
+async def test_a_look_at_the_events_leaves_the_marks_of_rebooted_guests(journal):
+    async with small("night", journal) as operator:
+        await operator.until_sees("REBOOTED")
+        monitor = operator.controller.health_monitor
+        rebooted = set(monitor.assessment.restarted)
+        await operator.press("4")
+        await operator.until(lambda: not monitor.unread, "read")
+        await operator.press("1")
+        assert set(monitor.assessment.restarted) == rebooted and operator.sees("↻ REBOOTED")
+        await operator.press("A")
+        await operator.until(lambda: not operator.sees("↻ REBOOTED"), "acknowledged")

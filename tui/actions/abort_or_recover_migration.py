@@ -23,7 +23,7 @@ from backends.workflows.abort_or_recover_migration import (
 from backends.workflows.abort_or_recover_steps import RescueMode
 from backends.workflows.shared_steps import ProgressCallback, ticking
 from tui.action import ActionSpec, Scope
-from tui.actions.tune_migration import with_countdown
+from tui.actions.migration_countdown import following_migration
 from tui.dialogs.dialog_content import (
     Answer,
     Confirmation,
@@ -178,6 +178,11 @@ def _other_ways(vm: VM, migration: Migration | None, reason: str) -> tuple[Line,
     return ()
 
 
+def _recover_label(cluster: Cluster, chosen: Selection) -> str | None:
+    vm = cluster.vm(chosen.vm) if chosen.vm is not None else None
+    return "Recover" if vm is not None and abort_or_recover(vm) is RescueMode.RECOVER else None
+
+
 ABORT = ActionSpec(
     "abort",
     "Abort",
@@ -187,7 +192,7 @@ ABORT = ActionSpec(
     show=True,
     urgent=True,
     command="abort",
-    idle="Recover",
+    by_state=_recover_label,
 )
 GUARD = ActionSpec(
     "guard",
@@ -251,7 +256,7 @@ class RescueAction:
             dialog = rescue_dialog(
                 backend, now, mode, lambda: self._rescue(vm.id, way, stopped), stopped
             )
-            return with_countdown(dialog, backend, vm.id)
+            return following_migration(dialog, self._runner, vm.id)
 
         self._runner.propose(TITLES[way].format(vm.id), make)
 

@@ -96,6 +96,11 @@ def bring_back_dialog(
 _NOT_LIVE = "{0} was on {1} too, and stays where it is: it cannot migrate back live"
 
 
+def _move_back_label(cluster: Cluster, chosen: Selection) -> str | None:
+    node = cluster.node(chosen.node) if chosen.node is not None else None
+    return None if node is None or node.standby else "Move VMs back"
+
+
 BRING_BACK = ActionSpec(
     "bring_back",
     "End standby",
@@ -104,7 +109,7 @@ BRING_BACK = ActionSpec(
     key="b",
     show=True,
     urgent=True,
-    idle="Move VMs back",
+    by_state=_move_back_label,
     listed="End the standby of node {0}",
     help="Then offer to move its VMs back",
     command="unstandby",

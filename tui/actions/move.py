@@ -89,7 +89,8 @@ def move_dialog(
         lines += _risks(plan, protected=protected)
         if not reboots:
             lines += offer
-    label = "Move with reboot" if reboots else "Move"
+    fails = plan.verdict.kind is VerdictKind.FAILS
+    label = "Move with reboot" if reboots else "Try anyway" if fails else "Move"
     answer = Answer(label, lambda: then(plan, way)) if can else None
     return Confirmation(
         lines=tuple(lines),
@@ -98,7 +99,7 @@ def move_dialog(
         words=(*plan.vms, WORD) if len(plan.vms) == 1 else (WORD,),
         option=", ".join(_named(way, offered)) or None,
         variants=len(offered),
-        bad=reboots or not can,
+        bad=reboots or fails or not can,
         version=plan.verdict.version,
     )
 
@@ -137,7 +138,7 @@ def _verdict(plan: Plan) -> Iterator[Line]:
     _, tone, meaning = MEANINGS[verdict.kind]
     if verdict.kind is VerdictKind.REBOOT and _tried_live(plan):
         meaning = _VAIN
-    elif verdict.kind.is_live and plan.reboots:
+    elif verdict.kind.rank < VerdictKind.FAILS.rank and plan.reboots:
         meaning = _BESIDE
     returns = f"to {verdict.returns_to}" if verdict.kind is VerdictKind.RETURNS else ""
     yield verdict_line(verdict.kind, returns)

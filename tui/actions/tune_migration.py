@@ -3,26 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import replace
 from functools import partial
-
-from textual.content import Content
 
 from backends.analysis.migration_forecast import (
     LONGEST_DOWNTIME_MS,
     CopyTrend,
     needed_downtime_ms,
     needed_rate_bytes_per_s,
-    reboots_in_s,
     suggestions,
 )
-from backends.backend import Backend
 from backends.model import build_commands
 from backends.model.cluster import VM, Cluster, Migration, Phase
 from backends.model.plan import Command
-from backends.model.quantities import duration_text, rate_text
+from backends.model.quantities import rate_text
 from backends.workflows.end_or_tune_libvirt_job import tune_migration
 from tui.action import ActionSpec, Scope
+from tui.actions.migration_countdown import following_migration
 from tui.dialogs.dialog_content import (
     Answer,
     Confirmation,
@@ -36,7 +32,6 @@ from tui.dialogs.dialog_content import (
 from tui.dialogs.dialog_content import warning as warning_line
 from tui.session.action_runner import NO_VM, ActionRunner, RunningAction
 from tui.session.migration_warnings import MigrationWarnings
-from widgets.content_styles import styled
 from widgets.state_marks import Tone
 from widgets.what_is_selected import Selection
 
@@ -94,7 +89,7 @@ class TuneAction:
             vm = cluster.vm(known.id) or known
             migration, course = cluster.migration(vm.id), self._copies.trend(vm.id)
             dialog = self._offer(vm, migration, course, variant, lambda c: self._help(vm.id, c))
-            return with_countdown(dialog, self._runner.backend, vm.id)
+            return following_migration(dialog, self._runner, vm.id)
 
         self._runner.propose(self._title.format(known.id), make)
 
@@ -207,26 +202,6 @@ def _speeds(vm: VM, migration: Migration) -> Iterator[Line]:
     if rate is None:
         unknown = f"the current speed, {unknown}"
     yield point(f"not known: {unknown}, and what the network can carry", Tone.MUTED, "?")
-
-
-def with_countdown(dialog: Confirmation, backend: Backend, name: str) -> Confirmation:
-    """The dialog below a line that counts down until the guest is rebooted, if it will be."""
-
-    def left_s() -> float | None:
-        vm, migration = backend.cluster.vm(name), backend.cluster.migration(name)
-        return reboots_in_s(vm, migration) if vm is not None and migration is not None else None
-
-    def current() -> Content:
-        if backend.cluster.migration(name) is None:
-            return styled(f"⚠ The migration of {name} has ended. Press Esc.", Tone.WARN)
-        if (left := left_s()) is None:
-            return Content("")
-        text = f"⚠ Pacemaker reboots {name} in {duration_text(left)} unless it has arrived by then."
-        return styled(text, Tone.BAD)
-
-    if left_s() is None:
-        return dialog
-    return replace(dialog, lines=(Line(Content(""), renew=current), *dialog.lines))
 
 
 def _forecast(course: CopyTrend) -> Line:

@@ -82,6 +82,7 @@ def plan_document(plan: Plan) -> Document:
         "actions": [action_document(action) for action in plan.verdict.actions],
         "reboots": list(plan.verdict.reboots),
         "shutdown_limits_s": {vm: _number(limit) for vm, limit in plan.shutdown_limits_s},
+        "expected_failures": list(plan.verdict.expected_failures),
         "steps": list(plan.steps),
         "warnings": list(plan.warnings),
         "improvements": list(plan.improvements),
@@ -91,9 +92,10 @@ def plan_document(plan: Plan) -> Document:
 
 
 def _verdict(kind: VerdictKind) -> str:
-    """Schema 1 has five verdicts. A VM that will return counts as moved with side effects; the
-    field `returns_to` says where it goes."""
-    return (VerdictKind.SIDE_EFFECTS if kind is VerdictKind.RETURNS else kind).value
+    """Schema 1 has five verdicts. The two others count as side effects, and have the fields
+    `returns_to` and `expected_failures`."""
+    newer = kind in (VerdictKind.RETURNS, VerdictKind.FAILS)
+    return (VerdictKind.SIDE_EFFECTS if newer else kind).value
 
 
 def cluster_document(cluster: Cluster) -> Document:

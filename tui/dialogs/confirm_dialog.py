@@ -35,7 +35,7 @@ from tui.dialogs.dialog_content import (
     point,
 )
 from tui.dialogs.modal import Modal
-from tui.dialogs.question_or_notice import error_content
+from tui.dialogs.question_or_notice import RENEWED_EVERY_S, error_content
 from tui.worker_errors import report_worker_error
 from widgets.content_styles import styled
 from widgets.state_marks import Tone
@@ -124,6 +124,16 @@ class ConfirmDialog(Modal[Then]):
         for name in ("#switches", "#hint", "#word", "#confirm", "#option"):
             self.query_one(name).display = False
         self._make()
+        self.set_interval(RENEWED_EVERY_S, self._replace_if_obsolete)
+
+    def _replace_if_obsolete(self) -> bool:
+        """Show the replacement of a proposal that no longer applies; returns whether it did."""
+        proposal = self._proposal
+        instead = proposal.replacement() if proposal and proposal.replacement else None
+        if instead is not None:
+            self._proposal = None
+            self.post_message(self.Made(instead))
+        return instead is not None
 
     @work(group="proposal", exclusive=True, exit_on_error=False)
     async def _make(self) -> None:
@@ -253,7 +263,7 @@ class ConfirmDialog(Modal[Then]):
     @on(Button.Pressed, "#confirm")
     def _confirm(self) -> None:
         proposal, answer = self._proposal, self._answer()
-        if proposal is None or self._is_outdated:
+        if proposal is None or self._is_outdated or self._replace_if_obsolete():
             return
         if answer is None:
             self.query_one("#hint").add_class("-wanted")

@@ -51,6 +51,7 @@ _MEANINGS = {
     VerdictKind.SIDE_EFFECTS: (Tone.WARN, "No guest stops, but there are side effects:"),
     VerdictKind.RETURNS: (Tone.WARN, "No guest stops, but it will not stay there:"),
     VerdictKind.NO_ROOM: (Tone.WARN, "No guest stops, but the node has too little memory:"),
+    VerdictKind.FAILS: (Tone.BAD, "The guest keeps running, but you would have to recover the VM:"),
     VerdictKind.REBOOT: (Tone.BAD, "This is not a live migration: a guest is shut down."),
     VerdictKind.REFUSED: (Tone.BAD, "This cannot be done now."),
 }
@@ -121,6 +122,8 @@ class Confirmation:
     bad: bool = False
     version: CibVersion | None = field(default=None, compare=False)
     """The cluster's CIB version when it was made; `None` if it does not depend on that."""
+    replacement: Callable[[], Confirmation | None] | None = field(default=None, compare=False)
+    """Returns what to show instead once this one no longer applies, and `None` until then."""
 
 
 Make = Callable[[int], Awaitable[Confirmation]]

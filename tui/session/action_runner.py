@@ -22,12 +22,14 @@ from tui.dialogs.question_or_notice import error_content
 from tui.session.event_log import SessionEvents
 from tui.ui import UserInterface
 from widgets.content_styles import heading, styled
+from widgets.event_line import event_line
 from widgets.lines_about_failures_and_constraints import constraint_text
 from widgets.what_is_selected import Selection
 
 GROUP = "acts"
 NO_VM = "Select a VM first."
 NO_NODE = "Select a node first."
+_LATEST = 4
 _BUG = "a bug in vmferry has interrupted this"
 _BUG_CURE = "it is in the journal: vmferry finishes it at its next start"
 
@@ -204,6 +206,12 @@ class ActionRunner:
             lines.append(styled(_state(vm)))
             lines += [styled(f"  ⚑ {c.id}: {constraint_text(c)}") for c in vm.constraints]
         return lines
+
+    def latest_events(self, vm: str) -> Content:
+        """The last few events of a VM, one on each line."""
+        events = [event for event in self._session_events.log.events if event.vm == vm]
+        now = self.backend.cluster.taken_at
+        return Content("\n").join(event_line(event, now) for event in events[-_LATEST:])
 
     def show_failure(self, title: str, error: VmferryError) -> None:
         """Show for a while why something failed."""

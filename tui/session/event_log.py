@@ -77,6 +77,8 @@ class SessionEvents:
         """What went wrong and was not looked at yet, oldest first."""
         self.read_restarts: dict[str, float] = {}
         """When each guest was last rebooted, of the incidents that were looked at."""
+        self._still_marked: dict[str, float] = {}
+        """Those of them that were only seen in the list of events."""
         self.last_viewed: float | None = None
         """When the cluster was last viewed before this run, epoch seconds; `None` if never."""
         self.on_incidents: Callable[[Sequence[Event]], None] = lambda _events: None
@@ -157,11 +159,26 @@ class SessionEvents:
             return (*self.recorded[-_RECENT:], *self.log.events)
         return [event for event in self.recorded if event.at <= then.at][-_RECENT:]
 
+    @property
+    def marked_restarts(self) -> dict[str, float]:
+        """The VMs whose cards say that their guest was rebooted, and when that was."""
+        unread = {vm: at for each in self.unread for vm, at in each.restarts.items()}
+        return {**self._still_marked, **unread}
+
+    def listed(self) -> None:
+        """The list of events is on the screen: all are read, but the cards keep their marks."""
+        marked = self.marked_restarts
+        self.read()
+        self._still_marked = marked
+
     def read(self, incident: Incident | None = None) -> None:
-        """Mark one incident as read, or all."""
+        """Mark one incident as read, or all. The cards of its guests lose their marks."""
+        if incident is None:
+            self._still_marked = {}
         for each in self.unread if incident is None else (incident,):
             for vm, at in each.restarts.items():
                 self.read_restarts[vm] = max(at, self.read_restarts.get(vm, at))
+                self._still_marked.pop(vm, None)
         left = () if incident is None else self.unread
         self.unread = tuple(each for each in left if incident and each.key != incident.key)
 

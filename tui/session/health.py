@@ -64,8 +64,7 @@ class HealthMonitor:
             self._queue.state,
         )
         health = self._judge.judge(cluster, known)
-        unread = self._session_events.unread
-        restarted = {vm: at for each in unread for vm, at in each.restarts.items()}
+        restarted = self._session_events.marked_restarts
         assessment = Assessment(
             health,
             known.mobilities,

@@ -27,7 +27,7 @@ class TimelineView(TableView[Timeline]):
         self.widget.show_events(
             self._session_events.recorded, log.dropped, log.events, cluster.taken_at
         )
-        self._session_events.read()
+        self._session_events.listed()
 
     @property
     def event(self) -> Event | None:

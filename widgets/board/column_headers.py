@@ -29,6 +29,7 @@ VERDICT_GROUNDS = {
     VerdictKind.SIDE_EFFECTS: Background.SIDE_EFFECTS,
     VerdictKind.RETURNS: Background.SIDE_EFFECTS,
     VerdictKind.NO_ROOM: Background.SIDE_EFFECTS,
+    VerdictKind.FAILS: Background.REBOOT,
     VerdictKind.REBOOT: Background.REBOOT,
     VerdictKind.REFUSED: Background.REFUSED,
 }

@@ -34,6 +34,7 @@ _TONE = {
     VerdictKind.SIDE_EFFECTS: Tone.WARNING,
     VerdictKind.RETURNS: Tone.WARNING,
     VerdictKind.NO_ROOM: Tone.WARNING,
+    VerdictKind.FAILS: Tone.BAD,
     VerdictKind.REBOOT: Tone.BAD,
     VerdictKind.REFUSED: Tone.BAD,
 }
