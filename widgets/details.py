@@ -241,7 +241,7 @@ def _forecast(
     `barred`: why the migration can be neither guarded nor aborted."""
     bad = forecast is not None and forecast.bad
     if guarded:
-        yield styled(f"{GUARDED.glyph} {GUARDED.word}: no timeout restarts the guest", GUARDED.tone)
+        yield styled(f"{GUARDED.glyph} {GUARDED.word}: a timeout will not reboot it", GUARDED.tone)
     if forecast is not None and bad:
         reboot = f"REBOOT in {duration_text(left_s)}: " if left_s is not None else ""
         yield styled(f"⚠ {reboot}{forecast.text}", FORECAST_MARKS[forecast.kind].tone)

@@ -89,6 +89,7 @@ def _short(fate: VMFate, vm: VM, left_bytes: int) -> VMFate:
     pages = " of huge pages" if vm.on_huge_pages else ""
     why = (
         f"it needs {bytes_text(vm.memory_bytes)}{pages}, but {fate.target} would have only "
-        f"{bytes_text(max(0, left_bytes))} left for it, and no utilization tells Pacemaker so"
+        f"{bytes_text(max(0, left_bytes))} left for it, and no utilization attribute "
+        "tells Pacemaker so"
     )
     return VMFate(fate.vm, fate.node, Fate.NO_ROOM, fate.target, why, fate.barriers)

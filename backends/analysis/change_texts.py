@@ -142,7 +142,7 @@ TEXTS: Mapping[ChangeKind, Texts] = {
     ),
     ChangeKind.LIFT_PREFERENCE: Texts(
         "Lift the preference",
-        "Lift the preference of {0} for a node",
+        "Lift the node preference of {0}",
         "lifting the preference of {0}",
         "{0} no longer prefers the node",
         no_undo=_EXPIRED,
@@ -189,6 +189,6 @@ def warning_of(cluster: Cluster, change: Change) -> str:
     if resource.is_fence_device:
         return f"While {name} is stopped, it fences no node: the VMs of a lost node may stay down."
     return (
-        f"This stops {name} on all nodes. Pacemaker first stops what depends on it by a constraint "
-        "or a group. Other guests that use it keep running, but lose access to it."
+        f"This stops {name} on all nodes. Pacemaker first stops whatever depends on it through a "
+        "constraint or a group. Other guests that use it keep running, but lose access to it."
     )

@@ -63,7 +63,7 @@ def _changes(before: TransitionInput, after: TransitionInput) -> Iterator[Change
         words = "the cluster has quorum again" if after.quorum else "the cluster lost quorum"
         yield Change(Entry(after.at, "quorum", severity, words), attribute=QUORUM)
     if before.dc != after.dc and before.dc and after.dc:
-        text = f"{after.dc} became the DC, after {before.dc}"
+        text = f"{after.dc} took over as DC from {before.dc}"
         yield Change(Entry(after.at, "dc", Severity.NEUTRAL, text, node=after.dc))
     yield from _cleaned(before, after)
     yield from _barred(before, after)

@@ -51,7 +51,7 @@ OPTIONS: Mapping[str, tuple[str, str]] = {
     "fence-reaction": ("stop", "What a node does when it is notified of its own fencing."),
     "fence-remote-without-quorum": (
         "false",
-        "Whether remote nodes are fenced without quorum, too.",
+        "Whether remote nodes are fenced even without quorum.",
     ),
     "concurrent-fencing": ("false", "Whether several nodes are fenced at the same time."),
     "startup-fencing": (
@@ -66,7 +66,7 @@ OPTIONS: Mapping[str, tuple[str, str]] = {
     "cluster-delay": ("60s", "How long a command may take to reach another node and return."),
     "batch-limit": (
         "0",
-        "How many operations run in the cluster at the same time; 0 is as the load allows.",
+        "How many operations run in the cluster at the same time; 0 means it depends on the load.",
     ),
     "migration-limit": (
         "-1",

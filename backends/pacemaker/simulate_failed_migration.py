@@ -49,5 +49,5 @@ def parse(
     """The scheduler's response to each failure. Raises `CommandFailed` or `BadAnswer`."""
     responses = parse_runs(answer, stderr)
     if len(responses) != len(failures):
-        raise BadAnswer("crm_simulate did not answer for each failure")
+        raise BadAnswer("crm_simulate did not return a result for every failure")
     return dict(zip(failures, responses, strict=True))

@@ -86,6 +86,6 @@ def parse(
     `CommandFailed` or `BadAnswer`."""
     responses = parse_runs(answer, stderr)
     if len(responses) != len(losses) + 2 * planned:
-        raise BadAnswer("crm_simulate did not answer for each loss")
+        raise BadAnswer("crm_simulate did not return a result for every node loss")
     first = {NO_LOSS: responses.pop(0) + responses.pop(0)} if planned else {}
     return first | dict(zip(losses, responses, strict=True))

@@ -67,7 +67,7 @@ def parse_status(data: bytes) -> Status:
     """
     root = parse(data, "crm_mon")
     if root.tag not in ("pacemaker-result", "crm_mon"):
-        raise BadAnswer(f"crm_mon answered <{root.tag}>, not its XML")
+        raise BadAnswer(f"crm_mon answered <{root.tag}>, not the expected XML")
     outcome = root.find("status")
     if outcome is not None and number(outcome.get("code")) == NOT_CONNECTED:
         raise ClusterStopped(

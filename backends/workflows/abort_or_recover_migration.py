@@ -39,8 +39,8 @@ from backends.workflows.abort_or_recover_steps import (
 )
 from backends.workflows.end_or_tune_libvirt_job import end_copy, require_job_control
 from backends.workflows.journal import Intent, Journal, JournalEntry
+from backends.workflows.locate_guest_in_maintenance import PROBED_WITHIN_S, probe_commands
 from backends.workflows.permissions import require_permission
-from backends.workflows.reprobe_guest import PROBED_WITHIN_S, probe_commands
 from backends.workflows.shared_steps import (
     Progress,
     ProgressCallback,

@@ -26,14 +26,14 @@ from backends.model.errors import ClusterStopped, TimedOut, Unreachable, Workflo
 from backends.model.plan import ActionKind, Command
 from backends.workflows.end_or_tune_libvirt_job import end_copy
 from backends.workflows.journal import JournalEntry, Note
-from backends.workflows.prove_guest_absent import fenced_nodes
-from backends.workflows.reprobe_guest import (
+from backends.workflows.locate_guest_in_maintenance import (
     ENDED_WITHIN_S,
     MaintenanceEnded,
     is_pending,
     locate_guest,
     require_maintenance,
 )
+from backends.workflows.prove_guest_absent import fenced_nodes
 from backends.workflows.shared_steps import (
     CLEARED_WITHIN_S,
     Progress,

@@ -114,7 +114,7 @@ async def finish_fix(
         try:
             await wait_until_safe(backend, entry, command, report, confirmed)
         except Refused as error:
-            entry.close("not carried out to its end")
+            entry.close("not completed")
             raise WorkflowFailed(
                 f"{told}: stopped before `{command}`: {error.what}; {_standing(backend, vm_id)}",
                 fix="check the doctor's findings again",

@@ -127,7 +127,7 @@ async def _carry_out(
         vm for vm in backend.cluster.vms if vm.id in concerned and vm.node != places.get(vm.id)
     ]
     trips = tuple((vm.id, places.get(vm.id), vm.node) for vm in moved)
-    entry.write(Note(time.time(), Stage.PROVING, "it has had its effect", trips=trips))
+    entry.write(Note(time.time(), Stage.PROVING, "it has taken effect", trips=trips))
     restarted = {
         vm.id for vm in backend.cluster.vms if vm.id in running and was_started(running[vm.id], vm)
     }

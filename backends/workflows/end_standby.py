@@ -120,7 +120,7 @@ async def finish_end_standby(
             raise WorkflowFailed(
                 f"it stays in standby: {error.what}",
                 where=node,
-                fix="end the standby again, and check what would happen",
+                fix="try again to end the standby, and review the new plan",
             ) from error
         report(Progress("", Stage.MOVING, command.purpose))
         await send(backend, entry, Stage.MOVING, command)
@@ -145,7 +145,7 @@ async def _ended(backend: Backend, node: str) -> None:
             last = now
             if left_s <= 0:
                 raise WorkflowFailed(
-                    f"it is still in standby {NOTICED_WITHIN_S:.0f} s after that should have ended",
+                    f"it is still in standby {NOTICED_WITHIN_S:.0f} s after the command to end it",
                     where=node,
                     fix=(
                         f"check what keeps it there: crm_standby --node {shlex.quote(node)} --query"

@@ -47,7 +47,7 @@ def failed_move(
             fix = "check who else is moving it"
         case MoveOutcome.FORGOTTEN | MoveOutcome.ENDANGERED:
             what = f"{end.value}: {now}, and was not restarted"
-            fix = "nothing is left to do; move it again"
+            fix = "nothing needs cleaning up; move it again"
         case MoveOutcome.CALLED_OFF:
             what = f"the move was called off: {now}"
             fix = "nothing is left to do"

@@ -107,7 +107,7 @@ async def prove_fencing(
     await require_empty(backend, node)
     before = await boot_id(backend, node)
     if before is None:
-        raise Refused("its boot id cannot be read: nothing could prove a loss of power", where=node)
+        raise Refused("its boot id cannot be read, so a power cut could not be proven", where=node)
     cluster = backend.cluster
     intent = Intent(KIND, cluster.name, "", node, None, False, time.time())
     entry = journal.create_entry(intent, cluster)

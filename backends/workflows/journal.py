@@ -56,7 +56,7 @@ class NotResumable:
 
     def __str__(self) -> str:
         return (
-            f"work of an earlier run is unfinished, and is not being finished now: {self.why} "
+            f"an earlier run left work unfinished, and this run does not resume it: {self.why} "
             f"({self.path})"
         )
 

@@ -100,8 +100,8 @@ def _why_too_short(change: Change, migrating: Sequence[VM]) -> str | None:
     if change.lifetime_s is None or change.lifetime_s > needed_s:
         return None
     return (
-        f"the migration may take up to {span_text(needed_s)}. If the constraint expired before its "
-        "end, the guest would be restarted: choose a longer lifetime"
+        f"the migration may take up to {span_text(needed_s)}. If the constraint expired before it "
+        "finished, the guest would be restarted: choose a longer lifetime"
     )
 
 

@@ -42,7 +42,7 @@ async def require_empty(backend: Backend, node: str) -> None:
         output = facts.outputs.get(PROCESSES.name, ProbeResult())
         if not output.ok or not output.lines:
             raise Refused(
-                f"not known whether a guest runs on {node}: it does not list its processes"
+                f"not known whether a guest runs on {node}: its processes could not be listed"
             )
         here = [found[1] for found in map(_GUEST.match, output.lines) if found is not None]
     if here:

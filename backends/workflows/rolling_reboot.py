@@ -331,7 +331,7 @@ class _Run:
         before = await boot_id(backend, node)
         if before is None:
             raise WorkflowFailed(
-                f"the boot id of {node} cannot be read: nothing could prove a reboot"
+                f"the boot id of {node} cannot be read, so a reboot could not be proven"
             )
         self._note(Mark.REBOOTING, node, before)
         command = build_commands.reboot(node, self._reboot.command)

@@ -101,7 +101,7 @@ def test_pairs_are_simulated_on_demand(vmferry: Vmferry) -> None:
     assert ended.code == 1
     lines = ended.out.splitlines()
     assert lines[0] == "the cluster can lose any node"
-    assert "without alpha and bravo: no quorum, 12 VMs do not run" in lines
+    assert "without alpha and bravo: no quorum, 12 VMs are down" in lines
 
 
 def test_json_is_as_it_is_written_down(vmferry: Vmferry) -> None:

@@ -120,7 +120,7 @@ def test_what_protect_sets_is_taken_back_by_commands_that_are_shown_before(
     words = ("rolling-reboot", "charlie", "--protect", "--pause", "after")
     ended = vmferry(*words, "--dry-run", on=backend)
     assert ended.code == 0 and written(backend) == []
-    _, last = ended.out.split("at the end, on-fail is as it was before")
+    _, last = ended.out.split("at the end, on-fail is restored")
     assert "cibadmin --replace" in last
     assert vmferry(*words, "--yes", on=again(backend)).code == 0
     assert on_fail(backend) != before

@@ -10,7 +10,8 @@ import pytest
 from backends.model.errors import BadConfiguration, Refused, VmferryError, WorkflowFailed
 from backends.workflows.shared_steps import Progress, ProgressCallback, RunWorkflow, Stage
 from tui.cli.print_progress import ProgressPrinter
-from tui.cli.run_workflow import Subject, run_workflow
+from tui.cli.run_workflow import run_workflow
+from tui.cli.state_after_workflow import Subject
 
 SUBJECT = Subject({"vm": "web1"}, lambda: {"state": "running", "node": "alpha"}, lambda: "it runs")
 

@@ -10,7 +10,7 @@ from backends.analysis.vm_operation_history import calls
 from backends.model import build_commands
 from backends.model.cluster import VMState
 from backends.model.errors import WorkflowFailed
-from backends.workflows import reprobe_guest
+from backends.workflows import locate_guest_in_maintenance
 from backends.workflows.journal import Journal
 from backends.workflows.journal_format import Intent
 from backends.workflows.resume import interrupted, resume
@@ -30,7 +30,7 @@ async def test_a_guest_that_pacemaker_finds_nowhere_is_not_started_a_second_time
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """An abort was interrupted after it had set maintenance, and is finished meanwhile."""
-    monkeypatch.setattr(reprobe_guest, "PROBED_WITHIN_S", 15.0)
+    monkeypatch.setattr(locate_guest_in_maintenance, "PROBED_WITHIN_S", 15.0)
     async with connect("charlie") as backend:
         vm = found(backend, "web1")
         home = vm.node or ""

@@ -50,7 +50,7 @@ async def test_each_option_is_turned_on_by_itself_and_the_plan_follows(
     assert "kernel 6.1.0-18 is installed" in text(proposal)
     for key, said in {
         "n": "--node charlie",
-        "b": "At the end, on-fail is as it was before",
+        "b": "At the end, on-fail is restored",
         "t": "vmferry pauses each time a node is back",
     }.items():
         [switch] = [each for each in proposal.switches if each.key == key]

@@ -45,7 +45,7 @@ _LATER = (
 )
 _NOW = "If you type the VM's name: apply the fix now. Pacemaker restarts the guest."
 _MOST = 3
-_ONE_BY_ONE = "To apply a fix now, with a restart, select its VM alone."
+_ONE_BY_ONE = "To apply a fix now, with a restart, select only its VM."
 
 
 def fix_dialog(

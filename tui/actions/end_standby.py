@@ -38,7 +38,7 @@ from widgets.what_is_selected import Selection
 
 WORD = "REBOOT"
 _THEN_BACK = "Afterwards, press b again to move its VMs back."
-_NONE_KNOWN = "vmferry has not seen VMs leave it; afterwards, B evens out the load."
+_NONE_KNOWN = "vmferry has not seen VMs leave it; afterwards, press B to balance the load."
 
 
 def end_standby_dialog(

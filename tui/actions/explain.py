@@ -24,7 +24,7 @@ from tui.dialogs.question_or_notice import Shown
 from tui.session.action_runner import ActionRunner
 from tui.session.earlier_events import SessionHistory
 from tui.session.event_log import SessionEvents
-from tui.session.health import HealthMonitor
+from tui.session.health_monitor import HealthMonitor
 from widgets.content_styles import styled
 from widgets.state_marks import Tone
 from widgets.what_is_selected import Selection

@@ -97,7 +97,7 @@ def _outcome(past: Explanation, at: float) -> Iterator[Content]:
         if each.key is not None:
             what = "remove its constraints" if each.constraints_of else "end the standby"
             yield keyed(each.key, f"{what} (shows a preview first)")
-    title, others = "Other outages (their causes are in 4 Events)", past.others
+    title, others = "Other outages (their causes are in the Events view, key 4)", past.others
     if past.event.vm != past.subject:
         title = "Guests that went down"
         others = tuple(dict.fromkeys((*others, *outages([past.event]))))

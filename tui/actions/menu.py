@@ -100,7 +100,7 @@ class ActionMenu(Modal[str]):
     def _label(self, spec: ActionSpec) -> str:
         """An action on the node is named with it where the menu is about one of its VMs."""
         if spec.about is Scope.NODE and self._chosen.vm is not None:
-            if spec.idle is not None:
+            if spec.by_state is not None:
                 return escape_control(
                     f"{spec.named(self._cluster, self._chosen)}: {self._chosen.node}"
                 )

@@ -62,8 +62,8 @@ _PAUSES = (
     "action again to continue."
 )
 _PROTECTED = (
-    "With on-fail=block, a failed migration does not restart its guest. At the end, on-fail is as "
-    "it was before."
+    "With on-fail=block, a failed migration does not restart its guest. At the end, on-fail is "
+    "restored."
 )
 _LEAVE_OUT, _RESTART, _SHUT_DOWN = range(3)
 _OPTIONS = {
@@ -122,7 +122,7 @@ def rolling_reboot_dialog(
 
 def _lines(plan: RollingRebootPlan, needing: Mapping[str, str]) -> Iterator[Line]:
     yield plain(
-        "One node at a time is emptied, rebooted, and gets its VMs back; the DC comes last."
+        "Each node in turn is emptied and rebooted, and gets its VMs back; the DC comes last."
     )
     if plan.reboot.pauses:
         yield plain(_PAUSES)

@@ -10,11 +10,12 @@ from typing import Any
 import click
 
 from backends.backend import Backend
+from backends.model.errors import Refused
 from tui.cli.command_context import Session, takes_hosts
+from tui.cli.configuration import Target
 from tui.cli.consent import consent
 from tui.cli.options import DRY_RUN
 from tui.cli.print_progress import ProgressPrinter
-from tui.cli.run_workflow import need_writing
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +34,7 @@ class ChangeOptions:
         """A backend that is not open yet. Raises `Refused` if the command may not write."""
         target = session.prepare()
         if not self.dry_run:
-            need_writing(target, command)
+            _require_writing(target, command)
         return session.connect(target), ProgressPrinter(as_json=self.as_json)
 
     async def consent(
@@ -75,3 +76,12 @@ def takes_change_options(
         return command
 
     return add
+
+
+def _require_writing(target: Target, command: str) -> None:
+    """Raises `Refused` if an option or the configuration says read-only."""
+    if target.read_only:
+        raise Refused(
+            f"read-only: {command} would change the cluster",
+            fix="leave out --read-only, here or in the configuration file",
+        )

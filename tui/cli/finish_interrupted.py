@@ -61,9 +61,7 @@ async def _granted(what: str, printer: ProgressPrinter, *, yes: bool) -> bool:
         printer.print_text(f"an earlier run was {what}: finishing that first")
         return True
     if not can_ask():
-        printer.print_text(
-            f"an earlier run was {what}, and was cut short; --yes finishes that first"
-        )
+        printer.print_text(f"an earlier run was cut short while {what}; --yes finishes that first")
         return False
     answer = await ask(f"An earlier run was cut short while {what}. Finish that first? [Y/n] ")
     return answer.lower() in ("", "y", "yes")

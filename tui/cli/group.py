@@ -85,7 +85,7 @@ class Group(Command, click.Group):
             return board.name, board, args
         if args[0] in NOT_YET:
             raise click.UsageError(
-                f"this version has no command {args[0]!r} (a host of that name: --host {args[0]})",
+                f"this version has no command {args[0]!r} (if it is a host: --host {args[0]})",
                 ctx,
             )
         words = list(takewhile(lambda word: not word.startswith("-"), args))
@@ -93,7 +93,7 @@ class Group(Command, click.Group):
             if word in COMMANDS:
                 raise click.UsageError(
                     f"{word!r} is a command and comes first: vmferry {word} … "
-                    f"(a host of that name: --host {word})",
+                    f"(if it is a host: --host {word})",
                     ctx,
                 )
             self._refuse_misspelt(ctx, word, [*args[:position], *args[position + 1 :]])
@@ -109,7 +109,7 @@ class Group(Command, click.Group):
         raise Unknown(
             f"there is no command {word!r}",
             fix=f"did you mean `{corrected(intended, others, COMMANDS)}`? "
-            f"A host of that name: --host {word}",
+            f"If it is a host: --host {word}",
         )
 
     def invoke(self, ctx: click.Context) -> Any:

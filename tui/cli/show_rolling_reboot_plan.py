@@ -43,7 +43,7 @@ def _show_turns(plan: RollingRebootPlan, *, err: bool) -> None:
             say(f"  warning: {warning}", Tone.WARNING, err=err)
         show_commands(turn.commands, err=err)
     if plan.last:
-        say("at the end, on-fail is as it was before", Tone.STRONG, err=err)
+        say("at the end, on-fail is restored", Tone.STRONG, err=err)
         show_commands(plan.last, err=err)
 
 

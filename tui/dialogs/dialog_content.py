@@ -49,7 +49,7 @@ class Renewed(Static):
 _MEANINGS = {
     VerdictKind.LIVE: (Tone.OK, "No guest stops, and nothing else moves."),
     VerdictKind.SIDE_EFFECTS: (Tone.WARN, "No guest stops, but there are side effects:"),
-    VerdictKind.RETURNS: (Tone.WARN, "No guest stops, but it will not stay there:"),
+    VerdictKind.RETURNS: (Tone.WARN, "No guest stops, but the VM will not stay there:"),
     VerdictKind.NO_ROOM: (Tone.WARN, "No guest stops, but the node has too little memory:"),
     VerdictKind.FAILS: (Tone.BAD, "The guest keeps running, but you would have to recover the VM:"),
     VerdictKind.REBOOT: (Tone.BAD, "This is not a live migration: a guest is shut down."),

@@ -59,7 +59,7 @@ class MigrationWarnings:
         if barred is not None:
             ways = f"It can be neither guarded nor aborted: {barred.option}."
         self._runner.ui.notify(
-            f"{end}. {ways} D allows a longer pause, S more speed.",
+            f"{end}. {ways} D allows a longer pause; S raises the speed limit.",
             f"The migration of {escape_control(vm)} is {forecast.kind.value}",
             severity="warning",
             timeout_s=20,

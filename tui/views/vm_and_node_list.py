@@ -8,7 +8,7 @@ from textual.geometry import Offset
 
 from backends.analysis.health_types import Grade
 from backends.model.cluster import Cluster
-from tui.session.health import HealthMonitor
+from tui.session.health_monitor import HealthMonitor
 from tui.views.view import Count, Tab, text_filter
 from widgets.board import Board
 from widgets.listing.order import QuickFilter

@@ -18,7 +18,7 @@ KEYS: list[BindingType] = [
         "Left",
         show=False,
         id="board.left",
-        tooltip="The column to the left; in a drag ← aims, letters name a node",
+        tooltip="The column to the left; during a drag, ← or a node's name picks the target",
     ),
     Binding(
         "right,l",
@@ -26,7 +26,7 @@ KEYS: list[BindingType] = [
         "Right",
         show=False,
         id="board.right",
-        tooltip="The column to the right; in a drag → aims",
+        tooltip="The column to the right; during a drag, → picks the target",
     ),
     Binding(
         "pageup",

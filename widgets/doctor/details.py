@@ -86,7 +86,7 @@ def _seen_lines(findings: Sequence[Finding], *, with_check: bool) -> Iterator[Co
     ]
     yield from islice(lines, MOST_SEEN)
     if len(lines) > MOST_SEEN:
-        more = f"and {len(lines) - MOST_SEEN} more: v shows those of one VM"
+        more = f"and {len(lines) - MOST_SEEN} more: v shows them for one VM"
         yield styled(more, Tone.MUTED)
 
 

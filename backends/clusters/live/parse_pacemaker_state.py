@@ -89,7 +89,7 @@ def _check(answer: CommandResult, where: str, tool: str) -> None:
             raise NotPermitted(
                 f"this login may not query Pacemaker: {said}",
                 where=where,
-                fix="log in as root, as a member of the group haclient, or use --sudo",
+                fix="log in as root or as a member of the group haclient, or use --sudo",
             )
         case _:
             raise BadAnswer(

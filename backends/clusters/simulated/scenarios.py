@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 
 from backends.clusters.simulated import probe_output
-from backends.clusters.simulated.inventory import generate
+from backends.clusters.simulated.generate_nodes_and_vms import generate
 from backends.clusters.simulated.scheduler import why_not_live
 from backends.clusters.simulated.state import GiB, Guest, MiB
 from backends.clusters.simulated.world import Script, World

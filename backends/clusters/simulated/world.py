@@ -13,7 +13,7 @@ from backends.clusters.simulated import (
     other_resources,
     scheduler,
 )
-from backends.clusters.simulated.inventory import generate
+from backends.clusters.simulated.generate_nodes_and_vms import generate
 from backends.clusters.simulated.scheduler import Placement
 from backends.clusters.simulated.snapshot import SnapshotBuilder
 from backends.clusters.simulated.state import Guest, State

@@ -72,7 +72,7 @@ class SshProcess:
             raise NotPermitted(
                 "its login shell did not run the command, and said:"
                 f" {' '.join(said.split()) or 'nothing'}",
-                fix="see the login's shell there, its start-up files, ForceCommand in sshd_config,"
+                fix="check the login shell there, its start-up files, ForceCommand in sshd_config,"
                 " and `command=` in authorized_keys",
             )
         return status

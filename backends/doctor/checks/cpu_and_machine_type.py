@@ -261,7 +261,7 @@ def _judge_machine(
 def _judge_passthrough(context: CheckContext, vm: str, home: str, target: str) -> Iterator[Finding]:
     ours, theirs = _host_cpu(context, home), _host_cpu(context, target)
     if ours is None or theirs is None:
-        seen = "it uses the CPU of its host, which is not known for both nodes"
+        seen = "it uses its host's CPU, and the CPU of at least one of the nodes is not known"
         yield Finding(Topic.CPU, "cpu", State.UNKNOWN, seen, node=target, vm=vm)
     elif ours != theirs:
         # Two releases of libvirt may name the same CPU differently, and its list of features
@@ -275,7 +275,7 @@ def _judge_passthrough(context: CheckContext, vm: str, home: str, target: str) -
             Topic.CPU,
             "cpu",
             State.WRONG if wrong else State.WARNING,
-            f"it has the CPU of its host ({ours[0]}); there it is {theirs[0]}{less}",
+            f"it uses its host's CPU ({ours[0]}); that node has {theirs[0]}{less}",
             "the guest may go on using instructions that the CPU there lacks, and crash",
             target,
             vm,

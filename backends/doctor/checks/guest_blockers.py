@@ -142,7 +142,7 @@ def _by_disks(xml: etree._Element) -> Iterator[MigrationBlocker]:
         if kind in _FORMATS:
             yield MigrationBlocker(
                 "disk format",
-                f"it has a disk of the format {kind}"
+                f"it has a disk in {kind} format"
                 f" ({'' if target is None else target.get('dev', '')})",
                 "QEMU refuses to migrate it",
                 f"qemu-img convert -f {kind} -O qcow2 OLD NEW, while the VM is stopped",
@@ -174,7 +174,7 @@ def _by_devices(xml: etree._Element) -> Iterator[MigrationBlocker]:
             yield MigrationBlocker(
                 "shared directory",
                 f"it shares a directory of its host (virtiofs {name})",
-                "libvirt refuses to migrate it, or virtiofsd has to support that (1.11 or newer)",
+                "it can be migrated only if libvirt and virtiofsd (1.11 or newer) support that",
                 "use a network file system inside the guest",
                 sure=False,
                 until_libvirt=_NO_VIRTIOFS,
@@ -205,7 +205,7 @@ def _by_devices(xml: etree._Element) -> Iterator[MigrationBlocker]:
         yield MigrationBlocker(
             "vdpa",
             "it uses a vDPA device of its host",
-            "libvirt refuses to migrate it, or QEMU and the device have to support that",
+            "it can be migrated only if libvirt, QEMU and the device support that",
             "<interface type='bridge'> with a virtio model",
             sure=False,
             until_libvirt=7,

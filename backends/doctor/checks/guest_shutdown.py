@@ -25,7 +25,7 @@ LEAST_S, ADVISED_S = 60.0, 90.0
 advises."""
 _MODES = ("acpi", "agent", "initctl", "signal", "paravirt")
 """What `virsh shutdown --mode` accepts. Several are joined by commas."""
-_LOST = "the agent then cuts its power, and the guest loses what it has not written"
+_LOST = "the agent then cuts its power, and the guest loses any data not yet written to disk"
 
 
 def judge(context: CheckContext) -> Iterator[Finding]:
@@ -44,7 +44,7 @@ def _judge_stop(resource: Resource) -> Iterator[Finding]:
             "force_stop",
             State.WARNING,
             "force_stop is set: every stop cuts its power",
-            "the guest cannot shut down, and loses what it has not written",
+            "the guest cannot shut down, and loses any data not yet written to disk",
             fixes=(_delete(resource, "force_stop"),),
         )
     elif resource.parameters.get("snapshot"):

@@ -258,7 +258,7 @@ def _judge_uuids(context: CheckContext) -> Iterator[Finding]:
                 Topic.NAMES,
                 "host UUID",
                 State.WRONG,
-                f"its host UUID {uuid} is also that of {', '.join(others)}",
+                f"its host UUID {uuid} is also used by {', '.join(others)}",
                 "libvirt considers them the same host and refuses to migrate between them",
                 node,
                 fixes=(

@@ -98,7 +98,7 @@ def _judge_node(
             "socket activation",
             State.WRONG,
             "libvirtd has the option --listen, but systemd manages its sockets",
-            "with both, libvirtd will not start the next time",
+            "with this combination, libvirtd will not start again once it is stopped",
             node,
             fixes=fixes_for_conflict(daemon, used),
         )

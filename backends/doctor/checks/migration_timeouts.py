@@ -113,7 +113,7 @@ def _judge_migrate_to(
         seen,
         "when the time is up, Pacemaker stops the guest and starts it again"
         if wrong
-        else "a guest that changes its memory meanwhile may not arrive, and is then rebooted",
+        else "a guest that keeps dirtying its memory may not arrive in time, and is then rebooted",
         vm=vm.id,
         fixes=set_operation(resource, "migrate_to", timeout=f"{better_s}s"),
         effect=Effect.SENDING_FAILS if wrong else None,

@@ -231,7 +231,7 @@ def _fixes(uri: str, target: str, output: ProbeResult) -> tuple[Fix, ...]:
                     )
                 ),
                 Fix(
-                    (f"if it accepts no password: add the key to {home}/.ssh/authorized_keys",),
+                    (f"if password login is off: add the key to {home}/.ssh/authorized_keys",),
                     node=target,
                 ),
             )
@@ -259,7 +259,7 @@ def _sasl(uri: str, target: str) -> tuple[Fix, ...]:
     if transport_of(uri) == TCP:
         return (
             Fix(("mech_list: gssapi",), server, node=target),
-            Fix(("kinit -k    # and a key of libvirt/HOST in the keytab of each node",)),
+            Fix(("kinit -k    # each node's keytab also needs a key for libvirt/HOST",)),
             Fix(("over plain TCP libvirt accepts only GSSAPI; to use a password, switch to TLS",)),
         )
     return (

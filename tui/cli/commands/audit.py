@@ -82,7 +82,7 @@ def _show(found: Audit, now: float) -> None:
 def _show_loss(report: LossReport, now: float) -> None:
     if not report.loss.quorum:
         count = len(report.down)
-        what = f"{count} VM{'s do' if count != 1 else ' does'} not run"
+        what = f"{count} VM{'s are' if count != 1 else ' is'} down"
         say(f"without {report.loss}: no quorum, {what}", Tone.BAD if count else Tone.GOOD)
         return
     tone = Tone.GOOD if report.is_survived else Tone.BAD

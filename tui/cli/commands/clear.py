@@ -25,12 +25,14 @@ from backends.workflows.shared_steps import Progress, ProgressCallback
 from tui.cli.change_options import ChangeOptions, takes_change_options
 from tui.cli.command_context import Session, run
 from tui.cli.completion import names_of
+from tui.cli.find_vm import named_vm
 from tui.cli.finish_interrupted import finish_interrupted
 from tui.cli.json_cluster_and_plan import action_document, constraint_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, say
 from tui.cli.print_progress import ProgressPrinter
-from tui.cli.run_workflow import named_vm, run_workflow, state_of, vm_subject
+from tui.cli.run_workflow import run_workflow
+from tui.cli.state_after_workflow import state_of, vm_subject
 
 
 @click.command(

@@ -28,7 +28,7 @@ def completion(session: Session, shell: str) -> int:
     """Print the script that makes SHELL complete what you type after `vmferry`.
 
     The names of VMs and nodes come from the cluster if it answers within a second or so, otherwise
-    from the last time that it did.
+    from its last answer.
     """
     from tui.cli.entry import COMPLETE
     from tui.cli.group import vmferry

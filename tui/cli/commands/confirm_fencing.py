@@ -26,8 +26,8 @@ def confirm_fencing(session: Session, given: ChangeOptions, node: str, powered_o
     """Tell Pacemaker that NODE is powered off, after its fencing has failed.
 
     Pacemaker then starts the VMs of NODE elsewhere. If NODE still runs, each of them runs twice and
-    destroys its disks: look at the machine first. Shows what would be started, and asks for the
-    name.
+    destroys its disks: look at the machine first. Shows what would be started, and asks you to
+    type the node's name.
     """
     if given.yes and not powered_off:
         raise click.UsageError("first make sure that the machine is off, then add --powered-off")

@@ -23,10 +23,10 @@ from backends.workflows.assess_mobility import best_mobility
 from tui.cli.command_context import Session, run, takes_hosts
 from tui.cli.completion import names_of
 from tui.cli.exits import ExitCode
+from tui.cli.find_vm import named_vm
 from tui.cli.json_doctor import report_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, emit, say
-from tui.cli.run_workflow import named_vm
 
 _TONE = {
     State.WRONG: Tone.BAD,
@@ -44,7 +44,7 @@ _WIDEST = max(len(state.value) for state in State)
     short_help="Check whether VMs can migrate live.",
     examples={
         "vmferry doctor alpha": "The whole cluster",
-        "vmferry doctor --vm web1": "Every check of one VM",
+        "vmferry doctor --vm web1": "All checks for one VM",
     },
 )
 @click.option(

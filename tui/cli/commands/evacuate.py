@@ -36,7 +36,8 @@ from tui.cli.json_cluster_and_plan import action_document, command_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, say
 from tui.cli.print_progress import ProgressPrinter
-from tui.cli.run_workflow import Subject, run_workflow
+from tui.cli.run_workflow import run_workflow
+from tui.cli.state_after_workflow import Subject
 
 _TONE = {
     Outcome.LIVE: Tone.GOOD,

@@ -19,10 +19,10 @@ from backends.workflows.read_logs import LogPortion, read_logs, readable_nodes
 from tui.cli.command_context import Session, run, takes_session
 from tui.cli.completion import names_of
 from tui.cli.configuration import Target
+from tui.cli.find_vm import named_vm
 from tui.cli.json_cluster_and_plan import SCHEMA
 from tui.cli.options import TimedCommand
 from tui.cli.output import Tone, emit, say
-from tui.cli.run_workflow import named_vm
 from tui.cli.time_argument import parse_time
 
 DEFAULT = "-1h"
@@ -34,7 +34,7 @@ _LEVELS = [level.word for level in Level]
 
 @click.command(
     cls=TimedCommand,
-    short_help="Show the logs of all nodes as one.",
+    short_help="Show the merged logs of all nodes.",
     examples={
         "vmferry logs --host alpha --follow": "Follow the logs of all nodes in alpha's cluster",
         "vmferry logs bravo --vm web1 --since 02:10 --until 02:20": "What bravo logged about a VM",
@@ -51,7 +51,7 @@ _LEVELS = [level.word for level in Level]
     help="Start at TIME, such as 02:13 or -3h. The default is -1h.",
 )
 @click.option("--until", "ended", metavar="TIME", help="End at TIME.")
-@click.option("-f", "--follow", is_flag=True, help="Continue with new lines until Ctrl-C.")
+@click.option("-f", "--follow", is_flag=True, help="Keep printing new lines until Ctrl-C.")
 @click.option(
     "--source",
     type=click.Choice([each.value for each in Source]),

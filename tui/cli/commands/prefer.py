@@ -19,7 +19,7 @@ from tui.cli.time_argument import duration_s
     short_help="Keep a VM on a node, for a while.",
     examples={
         "vmferry prefer web1 bravo --for 2h": "web1 runs on bravo for two hours, if it can",
-        "vmferry prefer web1 bravo --lift": "Pacemaker chooses the node of web1 again",
+        "vmferry prefer web1 bravo --lift": "Let Pacemaker place web1 freely again",
     },
 )
 @click.argument("vm", shell_complete=names_of("vms"))

@@ -37,13 +37,14 @@ from tui.cli.finish_interrupted import finish_interrupted
 from tui.cli.options import DRY_RUN, Command
 from tui.cli.output import Tone, say
 from tui.cli.print_progress import ProgressPrinter
-from tui.cli.run_workflow import Subject, run_workflow
+from tui.cli.run_workflow import run_workflow
 from tui.cli.show_rolling_reboot_plan import (
     plan_document,
     show_commands,
     show_plan,
     show_rest,
 )
+from tui.cli.state_after_workflow import Subject
 
 _PAUSES = {
     "before": (Pause.BEFORE,),

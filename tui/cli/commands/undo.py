@@ -24,7 +24,8 @@ from tui.cli.options import Command
 from tui.cli.output import Tone, emit, say
 from tui.cli.print_progress import ProgressPrinter
 from tui.cli.run_change import left_behind, show_and_change, takes_consent
-from tui.cli.run_workflow import Subject, run_workflow, state_words, vm_subject
+from tui.cli.run_workflow import run_workflow
+from tui.cli.state_after_workflow import Subject, state_words, vm_subject
 
 _NONE = "you have changed nothing on this cluster with vmferry yet"
 

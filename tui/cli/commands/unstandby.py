@@ -35,7 +35,8 @@ from tui.cli.json_cluster_and_plan import action_document, command_document
 from tui.cli.options import Command as CliCommand
 from tui.cli.output import Tone, say
 from tui.cli.print_progress import ProgressPrinter
-from tui.cli.run_workflow import Subject, node_state_words, run_workflow
+from tui.cli.run_workflow import run_workflow
+from tui.cli.state_after_workflow import Subject, node_state_words
 
 
 @click.command(
@@ -155,7 +156,7 @@ def _left_behind(node: str, last: Progress | None) -> str:
 
 
 def _show(cluster: Cluster, plan: _Plan, *, err: bool) -> None:
-    say(f"{plan.node}: end of its standby", Tone.STRONG, err=err)
+    say(f"{plan.node}: ending its standby", Tone.STRONG, err=err)
     for action in plan.actions:
         tone = Tone.BAD if action.resource in plan.reboots else None
         say(f"  Pacemaker will then {action}", tone, err=err)

@@ -64,7 +64,7 @@ def why(session: Session, subject: str, at: str | None, as_json: bool) -> int:
         return 0
     print_missing_records(record, then - BEFORE_S)
     if found.event is None:
-        say(f"nothing happened to {found.subject}, as far as is recorded")
+        say(f"nothing happened to {found.subject}, according to the records")
         return 0
     _tell_summary(found, found.event)
     _tell_causes(found, found.event)

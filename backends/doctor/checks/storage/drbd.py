@@ -188,7 +188,7 @@ def _of_view(node: str, view: View, *, opened: bool) -> Iterator[Finding]:
         add(State.WRONG, seen, why, Fix((f"drbdadm up {name}",)), effect=fails, paths=here)
     elif syncing:
         why = (
-            "a guest here reads the missing data over the network, and slowly; if the other "
+            "a guest here reads the missing data over the network, which is slow; if the other "
             "replica is lost before the resync is over, this one has no good data"
         )
         seen = f"its local replica is {', '.join(syncing)}, and another one is up to date"
@@ -210,7 +210,7 @@ def _of_view(node: str, view: View, *, opened: bool) -> Iterator[Finding]:
             there = (MigrationPath(target=peer.name),)
             add(State.WRONG, seen, why, fix, effect=fails, paths=there, passes=True)
         elif syncing:
-            why = "until the resync is over a guest there works over the network, and slowly"
+            why = "until the resync ends, disk I/O of a guest there uses the network, which is slow"
             seen = (
                 f"the replica on {peer.name} is {', '.join(syncing)}, and another one is up to date"
             )

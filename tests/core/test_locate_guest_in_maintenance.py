@@ -9,8 +9,8 @@ import pytest
 
 from backends.model import build_commands
 from backends.model.cluster import NodeState, Operation
-from backends.workflows import reprobe_guest
-from backends.workflows.reprobe_guest import probe_commands
+from backends.workflows import locate_guest_in_maintenance
+from backends.workflows.locate_guest_in_maintenance import probe_commands
 from core.clusters import NODES, make_cluster, vm
 
 STARTED = Operation("alpha", "start", 3, 0, 0, 1.0)
@@ -51,9 +51,9 @@ async def test_a_migration_that_ends_after_its_history_was_deleted_is_looked_at_
     async def in_maintenance(*_: object) -> None:
         pass
 
-    monkeypatch.setattr(reprobe_guest, "_look_anew", look_anew)
-    monkeypatch.setattr(reprobe_guest, "require_maintenance", in_maintenance)
+    monkeypatch.setattr(locate_guest_in_maintenance, "_look_anew", look_anew)
+    monkeypatch.setattr(locate_guest_in_maintenance, "require_maintenance", in_maintenance)
     backend = SimpleNamespace(cluster=make_cluster(running))
     entry = SimpleNamespace(intent=SimpleNamespace(vm="web1", source="alpha"))
-    await reprobe_guest.locate_guest(backend, entry, (), lambda _: None, ends=False)
+    await locate_guest_in_maintenance.locate_guest(backend, entry, (), lambda _: None, ends=False)
     assert not answers
