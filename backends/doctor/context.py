@@ -90,9 +90,11 @@ class CheckContext:
 
     def targets(self, vm: str) -> tuple[str, ...]:
         """The examined nodes to which a VM may be moved."""
-        known = self.cluster.vm(vm)
-        home = known.node if known is not None else None
-        return tuple(name for name in self.hosts(vm) if name != home)
+        known, hosts = self.cluster.vm(vm), self.hosts(vm)
+        if known is None or known.node not in hosts:
+            return hosts
+        home = hosts.index(known.node)
+        return hosts[:home] + hosts[home + 1 :]
 
     @cached_property
     def vms(self) -> tuple[tuple[VM, Resource], ...]:

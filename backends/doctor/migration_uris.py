@@ -189,5 +189,5 @@ def migrate_uri(resource: Resource) -> str | None:
     """The URI that the parameters set, if any. `%n` in it is the target, with its suffix if it has
     one."""
     options = resource.parameters.get("migrate_options", "")
-    option = re.search(r"--migrateuri=(\S*)", options)
+    option = re.search(r"--migrateuri=(\S*)", options) if options else None
     return resource.parameters.get("migrateuri") or (option[1] if option is not None else None)

@@ -10,6 +10,7 @@ import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, timedelta
+from functools import lru_cache
 
 HOUR_S = 3600
 
@@ -34,6 +35,7 @@ _UNITS_S = {"ms": 0.001, "us": 0.000_001, "s": 1.0, "m": 60.0, "h": 3600.0}
 """Matched by prefix, in this order: `min`, `minutes` and `M` are minutes, and `msec` is not."""
 
 
+@lru_cache(maxsize=256)  # thousands of operations share a few timeouts
 def parse_duration(text: str | None) -> float | None:
     """A timeout as Pacemaker reads it (`crm_get_msec`), in seconds. Seconds are the default unit.
 
@@ -53,6 +55,7 @@ _ISO = re.compile(
 )
 
 
+@lru_cache(maxsize=256)
 def parse_interval(text: str | None) -> float | None:
     """An interval as Pacemaker reads it (`crm_parse_interval_spec`), in seconds: a timeout, or an
     ISO 8601 duration. `None` for anything else, and for months and years."""

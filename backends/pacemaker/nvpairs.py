@@ -86,12 +86,14 @@ class PossibleValues:
 
     @property
     def values(self) -> Values:
-        found = self._possible.items()
-        known = {name: value for name, values in found for value in values if len(values) == 1}
-        return Values(
-            {name: value for name, value in known.items() if value is not None},
-            (name for name, values in found if len(values) > 1),
-        )
+        known: dict[str, str] = {}
+        unknown: list[str] = []
+        for name, (value, *others) in self._possible.items():
+            if others:
+                unknown.append(name)
+            elif value is not None:
+                known[name] = value
+        return Values(known, unknown)
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,7 +109,7 @@ class Source:
         self, parent: etree._Element, tag: str, situation: Situation
     ) -> Iterator[tuple[etree._Element, IdIndex]]:
         tree = self.cib if situation.release.looks_around_templates else self.own
-        for element in parent.iterfind(tag):
+        for element in parent.iterchildren(tag):
             resolved = tree.resolved(element)
             if resolved is not None:
                 yield resolved, self.own if resolved is element else tree
@@ -119,7 +121,7 @@ class Source:
             yield from self.upgrade.pairs(nvset, tree)
             return
         renamed = release.lets_references_be_renamed
-        for element in nvset.iterfind("nvpair"):
+        for element in nvset.iterchildren("nvpair"):
             resolved = tree.resolved(element)
             if resolved is None:
                 if not renamed:

@@ -10,6 +10,7 @@ import hashlib
 import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from itertools import filterfalse
 
 from lxml import etree
 
@@ -110,16 +111,15 @@ def judge(context: CheckContext) -> Iterator[Finding]:
     fits: dict[tuple[Machine, str | None], set[str]] = {}
     for vm, home, machine in _running(context):
         seen.add(vm)
-        good: list[str] = []
         # The source matters only if the guest has the CPU of its host.
         fit = fits.setdefault((machine, home if machine.passthrough else None), set())
-        for target in filter(context.answered, context.targets(vm)):
-            found = [] if target in fit else [*_judge_target(context, vm, machine, home, target)]
+        targets = context.targets(vm)
+        for target in filter(context.answered, filterfalse(fit.__contains__, targets)):
+            found = [*_judge_target(context, vm, machine, home, target)]
             yield from found
             if not found:
                 fit.add(target)
-                good.append(target)
-        if good:
+        if good := [target for target in targets if target in fit]:
             text = (
                 f"its CPU, {machine.type} and {machine.emulator} are available on {', '.join(good)}"
             )

@@ -10,6 +10,7 @@ from __future__ import annotations
 import shlex
 from collections import Counter
 from collections.abc import Iterator
+from functools import cache
 
 from backends.doctor.common_probes import unanswered
 from backends.doctor.context import CheckContext, cached_per_context
@@ -49,10 +50,11 @@ def sums(text: str) -> dict[str, str]:
 def judge(context: CheckContext) -> Iterator[Finding]:
     nodes = [node for node in context.nodes if context.answered(node)]
     known: dict[str, dict[str, str]] = {}
+    parse = cache(sums)  # usually all nodes give the same answer
     for node in nodes if _files(context) else ():
         output = context.output(node, "config files")
         if output.ok:
-            known[node] = sums(output.stdout)
+            known[node] = parse(output.stdout)
         else:
             yield unanswered(Topic.RESOURCE, _CHECK, node, "the VMs' config files", output)
     for vm, resource in context.vms:
@@ -63,15 +65,15 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         here = {node: known[node].get(file) for node in hosts}
         if not here:
             continue
-        reference = _reference(here, vm.node)
-        good = True
-        for node, checksum in here.items():
-            if checksum is None or checksum != reference:
-                good = False
-                yield _bad(vm.id, node, file, checksum is None, _from(here, reference))
-        if good:
+        different = set(here.values())
+        if len(different) == 1 and None not in different:
             seen = f"{file} is the same on {', '.join(here)}"
             yield Finding(Topic.RESOURCE, _CHECK, State.OK, seen, vm=vm.id)
+            continue
+        reference = _reference(here, vm.node)
+        for node, checksum in here.items():
+            if checksum is None or checksum != reference:
+                yield _bad(vm.id, node, file, checksum is None, _from(here, reference))
 
 
 def _reference(here: dict[str, str | None], home: str | None) -> str | None:

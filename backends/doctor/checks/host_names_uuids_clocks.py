@@ -11,6 +11,7 @@ import ipaddress
 import shlex
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
+from functools import lru_cache
 
 from backends.analysis.clock_offsets import CLOCK, ClockOffset, clock_offset
 from backends.doctor.checks.libvirt_listener import daemon_of, migration_hosts, restart_of
@@ -145,7 +146,7 @@ _UNLED = (
 def _judge_name(
     context: CheckContext, node: str, other: str, name: str, found: tuple[str, ...]
 ) -> Finding | None:
-    loops = [address for address in found if ipaddress.ip_address(address).is_loopback]
+    loops = [address for address in found if _is_loopback(address)]
     if found and not loops:
         return None
     users = _users(context, name, other)
@@ -195,7 +196,7 @@ def _address(context: CheckContext, name: str) -> str:
         address
         for node in context.nodes
         for address in resolved(context.output(node, "names")).get(name, ())
-        if not ipaddress.ip_address(address).is_loopback
+        if not _is_loopback(address)
     }
     return found.pop() if len(found) == 1 else "ADDRESS"
 
@@ -222,13 +223,18 @@ def resolved(output: ProbeResult) -> dict[str, tuple[str, ...]]:
             found[name] = []
         elif name:
             address = line.split()[0].partition("%")[0]
-            try:
-                ipaddress.ip_address(address)
-            except ValueError:
-                continue
-            if address not in found[name]:
+            if _is_loopback(address) is not None and address not in found[name]:
                 found[name].append(address)
     return {name: tuple(addresses) for name, addresses in found.items()}
+
+
+@lru_cache(maxsize=1024)  # every node lists the addresses of all nodes
+def _is_loopback(address: str) -> bool | None:
+    """`None` if it is no IP address."""
+    try:
+        return ipaddress.ip_address(address).is_loopback
+    except ValueError:
+        return None
 
 
 def host_uuid(context: CheckContext, node: str) -> str | None:

@@ -14,7 +14,7 @@ from itertools import chain
 from backends.analysis.nodes_that_cannot_run_vms import why_no_libvirt
 from backends.doctor.checks.libvirt_listener import SETTINGS, migration_hosts, settings_of
 from backends.doctor.common_probes import unanswered
-from backends.doctor.context import CheckContext
+from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.migration_uris import (
     SSH,
     TCP,
@@ -138,16 +138,25 @@ class _Memory:
 def _memory_hosts(context: CheckContext, source: str) -> dict[str, _Memory]:
     found: dict[str, _Memory] = {}
     for target in context.others(source):
+        for host, memory in _memory_by_target(context)[target]:
+            if (known := found.get(host)) is not None:
+                by_libvirt = memory.by_libvirt or known.by_libvirt
+                memory = _Memory(target, (*known.vms, *memory.vms), by_libvirt)
+            found[host] = memory
+    return found
+
+
+@cached_per_context
+def _memory_by_target(context: CheckContext) -> dict[str, list[tuple[str, _Memory]]]:
+    """The hosts to which the RAM goes for each target. They are the same for every source."""
+    found: dict[str, list[tuple[str, _Memory]]] = {target: [] for target in context.nodes}
+    for target, hosts in found.items():
         for route, vms in routes(context):
             host = memory_host(route, target)
             if target_decides(route):
                 host = migration_hosts(context).get(target, host)
             if host is not None and not names_port(route):
-                by_libvirt = not picks_port(route)
-                if (known := found.get(host)) is not None:
-                    vms = (*known.vms, *vms)
-                    by_libvirt = by_libvirt or known.by_libvirt
-                found[host] = _Memory(target, vms, by_libvirt)
+                hosts.append((host, _Memory(target, vms, not picks_port(route))))
     return found
 
 
