@@ -16,7 +16,7 @@ from backends.analysis.health_types import Assessment, ProblemKind
 from backends.analysis.migration_forecast import Forecast, reboots_in_s
 from backends.analysis.mobility import Mobility
 from backends.analysis.stale_vms import is_stale, silent_nodes
-from backends.analysis.vm_operation_history import in_words_where
+from backends.analysis.where_guest_ran import in_words_where
 from backends.analysis.workflow_preconditions import (
     Unmet,
     unprotected,

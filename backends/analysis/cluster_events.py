@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from backends.analysis.node_state_text import node_state_text
-from backends.analysis.vm_operation_history import last_operation
+from backends.analysis.where_guest_ran import last_operation
 from backends.model.cib_version import Author
 from backends.model.cluster import VM, Cluster, Migration, Node, NodeState, VMState
 from backends.model.timeline import Severity

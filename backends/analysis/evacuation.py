@@ -24,8 +24,8 @@ from backends.analysis.move_queue import Move
 from backends.analysis.nodes_that_cannot_run_vms import why_no_libvirt
 from backends.analysis.queue_time_left import OVERHEAD_S
 from backends.analysis.shutdown_limits_text import shutdown_warnings
-from backends.analysis.vm_operation_history import ran_on_before
 from backends.analysis.vm_state_text import state_text
+from backends.analysis.where_guest_ran import ran_on_before
 from backends.model import build_commands
 from backends.model.cib_version import CibVersion
 from backends.model.cluster import VM, Cluster

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from lxml import etree
 
-from backends.model.vm_probe_and_operation_settings import Options
+from backends.model.vm_rescue_settings import Options
 from backends.pacemaker.dates import Clock
 from backends.pacemaker.effective_resource_and_cluster_options import allows_migration
 from backends.pacemaker.how_vm_settings_can_change import own_operation

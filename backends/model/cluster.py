@@ -15,7 +15,7 @@ from functools import cached_property
 from backends.model.cib_version import CibVersion
 from backends.model.other_resources import FailCount, Resource
 from backends.model.timeline import HistoryPosition
-from backends.model.vm_probe_and_operation_settings import VMSettings
+from backends.model.vm_rescue_settings import VMSettings
 
 
 class NodeState(StrEnum):

@@ -17,7 +17,7 @@ from backends.model.cib_version import CibVersion
 from backends.model.cluster import Constraint, ConstraintKind, Operation
 from backends.model.errors import BadAnswer, NotPermitted
 from backends.model.other_resources import Resource
-from backends.model.vm_probe_and_operation_settings import VMSettings
+from backends.model.vm_rescue_settings import VMSettings
 from backends.pacemaker import operation_histories
 from backends.pacemaker.dates import Clock
 from backends.pacemaker.effective_resource_and_cluster_options import (

@@ -12,7 +12,7 @@ from lxml import etree
 
 from backends.model import build_commands
 from backends.model.plan import Command
-from backends.model.vm_probe_and_operation_settings import BlockedOperation, Options
+from backends.model.vm_rescue_settings import BlockedOperation, Options
 from backends.pacemaker.cib_after_command import apply_commands
 from backends.pacemaker.xml import parse
 

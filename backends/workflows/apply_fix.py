@@ -20,8 +20,8 @@ from backends.analysis.applicable_fixes import (
     in_short,
     is_fully_stopped,
 )
-from backends.analysis.vm_operation_history import Call, calls, was_started
 from backends.analysis.vm_state_text import standing_text
+from backends.analysis.where_guest_ran import Call, calls, was_started
 from backends.backend import Backend
 from backends.model.errors import CommandFailed, NotPermitted, Refused, VmferryError, WorkflowFailed
 from backends.model.plan import Action, Command

@@ -17,8 +17,8 @@ from backends.analysis.deliberate_constraints import clear_command, removed_by_m
 from backends.analysis.evacuation import EvacuatedVM, on_node
 from backends.analysis.guests_stopped_by_actions import stopped_guests
 from backends.analysis.move_outcome import MoveOutcome, outcome_so_far
-from backends.analysis.vm_operation_history import calls
 from backends.analysis.vm_state_text import standing_text, state_text
+from backends.analysis.where_guest_ran import calls
 from backends.analysis.workflow_preconditions import (
     unprotected,
 )
@@ -28,10 +28,6 @@ from backends.model.cluster import VM, Cluster, ConstraintKind, VMState
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.workflows.abort_or_recover_migration import guard_all
 from backends.workflows.check_before_sending import wait_until_safe
-from backends.workflows.detect_migrations_at_risk import (
-    EndangeredCopies,
-    UntrackedCopies,
-)
 from backends.workflows.journal import Evacuee, JournalEntry
 from backends.workflows.queue import STOPPED
 from backends.workflows.shared_steps import (
@@ -45,6 +41,10 @@ from backends.workflows.shared_steps import (
     ticking,
     wait_for,
     wait_until_no_migration,
+)
+from backends.workflows.untracked_or_blocked_migrations import (
+    EndangeredCopies,
+    UntrackedCopies,
 )
 
 IDLE_S = 60.0

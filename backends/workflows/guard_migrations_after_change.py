@@ -9,9 +9,9 @@ from backends.backend import Backend
 from backends.model.errors import Refused
 from backends.workflows.abort_or_recover_migration import rescue
 from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.detect_migrations_at_risk import EndangeredCopies, UntrackedCopies
 from backends.workflows.journal import Journal
 from backends.workflows.shared_steps import Progress, ProgressCallback, Stage
+from backends.workflows.untracked_or_blocked_migrations import EndangeredCopies, UntrackedCopies
 
 
 class MigrationGuard:

@@ -16,7 +16,7 @@ from backends.model.change import Step
 from backends.model.cluster import Constraint
 from backends.model.confirmed_rolling_reboot import RollingReboot
 from backends.model.plan import Command
-from backends.model.vm_probe_and_operation_settings import BlockedOperation
+from backends.model.vm_rescue_settings import BlockedOperation
 from backends.workflows.cluster_identity import Fingerprint, Recorded
 
 FORMAT = 2

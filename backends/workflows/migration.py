@@ -13,8 +13,8 @@ from contextlib import aclosing
 from backends.analysis.deliberate_constraints import clear_command, clearing_all, removed_by_move
 from backends.analysis.guests_stopped_by_actions import stopped_guests
 from backends.analysis.move_outcome import MoveOutcome, called_off, is_preferred_on, outcome_so_far
-from backends.analysis.vm_operation_history import calls
 from backends.analysis.vm_state_text import standing_text
+from backends.analysis.where_guest_ran import calls
 from backends.analysis.workflow_preconditions import (
     unprotected,
 )
@@ -25,10 +25,6 @@ from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Action, ActionKind, Plan
 from backends.workflows.abort_or_recover_steps import finish_rescue
 from backends.workflows.check_before_sending import predict_side_effects, wait_until_safe
-from backends.workflows.detect_migrations_at_risk import (
-    EndangeredCopies,
-    UntrackedCopies,
-)
 from backends.workflows.failed_move_text import failed_move
 from backends.workflows.journal import Intent, Journal, JournalEntry, Note
 from backends.workflows.shared_steps import (
@@ -44,6 +40,10 @@ from backends.workflows.shared_steps import (
     wait_for,
 )
 from backends.workflows.start_migration import open_entries, send_moves
+from backends.workflows.untracked_or_blocked_migrations import (
+    EndangeredCopies,
+    UntrackedCopies,
+)
 
 IDLE_S = 60.0
 """If the cluster does nothing at all about a move for this long, it will not do it."""

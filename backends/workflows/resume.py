@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from backends.analysis.applicable_fixes import in_short
 from backends.analysis.change_texts import TEXTS
-from backends.analysis.vm_operation_history import Call, calls
+from backends.analysis.where_guest_ran import Call, calls
 from backends.backend import Backend
 from backends.model.change import ChangeKind
 from backends.model.cluster import Cluster

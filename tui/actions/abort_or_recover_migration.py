@@ -9,7 +9,7 @@ from contextlib import aclosing, suppress
 from backends.analysis.move_outcome import endangered
 from backends.analysis.move_queue import ItemState
 from backends.analysis.shutdown_limits_text import limits_of
-from backends.analysis.vm_operation_history import runs_on_after_failure
+from backends.analysis.where_guest_ran import runs_on_after_failure
 from backends.backend import Backend
 from backends.model.cluster import VM, Cluster, Migration, Phase, VMState
 from backends.model.errors import VmferryError
@@ -23,7 +23,7 @@ from backends.workflows.abort_or_recover_migration import (
 from backends.workflows.abort_or_recover_steps import RescueMode
 from backends.workflows.shared_steps import ProgressCallback, ticking
 from tui.action import ActionSpec, Scope
-from tui.actions.migration_countdown import following_migration
+from tui.actions.refresh_migration_dialog import following_migration
 from tui.dialogs.dialog_content import (
     Answer,
     Confirmation,

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from textual.content import Content
 
 from backends.analysis import placement_reasons
-from backends.analysis.drop_harmful_advice import advisable
+from backends.analysis.constraints_safe_to_remove import advisable
 from backends.analysis.observed_restarts import UP
 from backends.analysis.resets_and_pauses import RESET, RESUMED
 from backends.model.cluster import Cluster

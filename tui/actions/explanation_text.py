@@ -10,7 +10,7 @@ from textual.content import Content
 from backends.analysis.cluster_events import Event
 from backends.analysis.health_types import Problem, one_for_each_fault
 from backends.analysis.placement_reasons import in_words
-from backends.analysis.vm_operation_history import runs_on_after_failure
+from backends.analysis.where_guest_ran import runs_on_after_failure
 from backends.history.event_sentence import author, outage_text
 from backends.history.group_by_cause import FENCED
 from backends.model.cluster import Cluster, VMState

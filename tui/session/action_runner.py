@@ -8,8 +8,8 @@ from functools import partial
 
 from textual.content import Content
 
-from backends.analysis.vm_operation_history import in_words_where
 from backends.analysis.vm_state_text import state_text
+from backends.analysis.where_guest_ran import in_words_where
 from backends.backend import Backend
 from backends.model.cib_version import CibVersion
 from backends.model.cluster import VM

@@ -39,7 +39,7 @@ from backends.model.cluster import (
 )
 from backends.model.other_resources import FailCount
 from backends.model.plan import ActionKind
-from backends.model.vm_probe_and_operation_settings import VMSettings
+from backends.model.vm_rescue_settings import VMSettings
 from backends.pacemaker.effective_resource_and_cluster_options import shutdown_limit_s
 
 _OVERHEAD_BYTES = 3 * GiB

@@ -7,7 +7,7 @@ import time
 import click
 
 from backends.analysis import placement_reasons
-from backends.analysis.drop_harmful_advice import advisable
+from backends.analysis.constraints_safe_to_remove import advisable
 from backends.analysis.placement_reasons import in_words
 from backends.backend import Backend
 from backends.history.cluster_history import ClusterHistory
