@@ -346,6 +346,8 @@ class MainScreen(Screen[None]):
     @on(Worker.StateChanged)
     def _worker_changed(self, event: Worker.StateChanged) -> None:
         report_worker_error(self.app, event)
+        if event.state is WorkerState.SUCCESS and self.app.is_running:
+            self._draw_keys()  # its result may make an action possible
         if event.worker.group == doctor.GROUP and event.state is WorkerState.ERROR:
             self.controller.doctor.ended_by_a_bug()
 
