@@ -143,7 +143,7 @@ class MainScreen(Screen[None]):
             return
         self._shown = newest
         self.set_class(newest.history_position is not None, "-past")
-        self.controller.health_monitor.judge(newest)
+        self.controller.health_monitor.judge(newest, only_numbers=only_numbers)
         if only_numbers:
             self.query_one(StatusLine).update_clock()
         else:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from operator import attrgetter
 
 from backends.analysis.node_state_text import node_state_text
 from backends.analysis.where_guest_ran import last_operation
@@ -86,6 +87,8 @@ def _with_author(kind: str, text: str, author: Author | None) -> str:
 
 
 _Change = tuple[str, Severity, str, str | None, str | None]
+_told = attrgetter("state", "node", "constraints")
+"""What `_of_vm` compares."""
 
 
 def _changes(before: Cluster, after: Cluster) -> Iterator[_Change]:
@@ -106,8 +109,9 @@ def _changes(before: Cluster, after: Cluster) -> Iterator[_Change]:
     moving = {m.vm: m for m in after.migrations}
     for vm in after.vms:
         known = vms.pop(vm.id, None)
-        yield from _of_migration(migrations.get(vm.id), moving.get(vm.id), vm)
-        if known is not vm:
+        if vm.id in migrations or vm.id in moving:
+            yield from _of_migration(migrations.get(vm.id), moving.get(vm.id), vm)
+        if known is not vm and (known is None or _told(known) != _told(vm)):
             yield from _of_vm(known, vm, migrations.get(vm.id))
     for name in vms:
         yield (

@@ -64,23 +64,27 @@ class HealthAssessor:
 
     def __init__(self) -> None:
         self._vms: dict[str, tuple[_Judged, _Problems]] = {}
+        self._of_resources: tuple[Mapping[str, Mobility] | None, _Problems] = (None, ())
         self._report: tuple[Report | None, _Problems] = (None, ())
         self._faulty: frozenset[str] = frozenset()
         self._found: list[_Problems] = []
         self._health = Health()
 
-    def judge(self, cluster: Cluster, known: HealthInputs) -> Health:
-        found = list(self._all(cluster, known))
+    def judge(self, cluster: Cluster, known: HealthInputs, *, only_numbers: bool = False) -> Health:
+        """`only_numbers`: only loads and the progress of copies differ from the last state."""
+        faults = {node.name: _fault_of(node, cluster.stale) for node in cluster.nodes}
+        if not only_numbers or known.mobilities is not self._of_resources[0]:
+            problems = chain.from_iterable(self._resources(cluster, known, faults))
+            self._of_resources = known.mobilities, (*problems, *_of_bans(cluster))
+        found = list(self._all(cluster, known, faults))
         if found != self._found:
             self._found, self._health = found, _sorted(found)
         return self._health
 
-    def _all(self, cluster: Cluster, known: HealthInputs) -> Iterator[_Problems]:
-        yield tuple(_of_cluster(cluster))
-        for node in cluster.nodes:
-            yield tuple(_of_node(node, cluster.stale))
+    def _resources(
+        self, cluster: Cluster, known: HealthInputs, faults: Mapping[str, str]
+    ) -> Iterator[_Problems]:
         failures = _by_resource(cluster.failures)
-        faults = {node.name: _fault_of(node, cluster.stale) for node in cluster.nodes}
         before, self._vms = self._vms, {}
         for vm in cluster.vms:
             mobility, fault = known.mobilities.get(vm.id), faults.get(vm.node or "", "")
@@ -91,7 +95,14 @@ class HealthAssessor:
             self._vms[vm.id] = last
             yield last[1]
         yield tuple(_of_other_failures(failures))
-        yield tuple(_of_bans(cluster))
+
+    def _all(
+        self, cluster: Cluster, known: HealthInputs, faults: Mapping[str, str]
+    ) -> Iterator[_Problems]:
+        yield tuple(_of_cluster(cluster))
+        for node in cluster.nodes:
+            yield tuple(_of_node(node, cluster.stale))
+        yield self._of_resources[1]
         yield tuple(_of_copies(cluster, known.forecasts))
         faulty = frozenset(name for name, fault in faults.items() if fault)
         if known.report is not self._report[0] or faulty != self._faulty:

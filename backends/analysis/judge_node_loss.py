@@ -38,7 +38,7 @@ def judge_loss(
 def _fates(
     cluster: Cluster, loss: Loss, planned: Mapping[str, Action], known: set[Action]
 ) -> Iterator[VMFate]:
-    for vm in cluster.vms:
+    for vm in [vm for vm in cluster.vms if vm.node in loss.nodes or vm.id in planned]:
         action = planned.get(vm.id)
         if vm.node is None:
             continue

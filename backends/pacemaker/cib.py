@@ -193,6 +193,14 @@ def parse_cib(
     )
 
 
+def parse_obstacles(data: bytes) -> Obstacles:
+    """Like `parse_cib(data).obstacles`, in a fraction of the time."""
+    taken = operation_histories.parse_with_histories(data, "cibadmin", {})
+    _check_whole(taken.root)
+    failures = operation_histories.all_final_failures(taken.told)
+    return obstacles(ResolvedConfig(taken.root), failures)
+
+
 _HEAD_ENDS = b"<configuration"
 _VERSION = re.compile(rb' (?:admin_epoch|epoch|num_updates|cib-last-written|update-\w+)="[^"]*"')
 _HEAD = re.compile(rb'\s*(?:<\?[^>]*\?>\s*)?(<cib(?:\s+[\w:.-]+="[^"<]*")*)\s*>')

@@ -9,11 +9,10 @@ from backends.analysis.node_state_text import why_no_vm_starts
 from backends.model.cluster import VM, Cluster, ConstraintKind, NodeKind
 from backends.model.node_loss import NO_LOSS, Barrier, FenceSetup, Loss, LossReport
 from backends.model.plan import Action, ActionKind
-from backends.pacemaker.cib import parse_cib
+from backends.pacemaker.cib import parse_obstacles
 from backends.pacemaker.fence_devices import fence_devices, fence_levels
 from backends.pacemaker.placement_obstacles import Obstacles
 from backends.pacemaker.resolved_config import ResolvedConfig
-from backends.pacemaker.vm_agents import Agents
 from backends.pacemaker.where_resources_are_active import activities
 from backends.pacemaker.xml import parse
 
@@ -60,12 +59,12 @@ class Configured:
             yield from (Barrier(node.name, reason) for reason in reasons)
 
 
-def read_configured(cib: bytes, agents: Agents, first: Sequence[Action] = ()) -> Configured:
+def read_configured(cib: bytes, first: Sequence[Action] = ()) -> Configured:
     """`first`: what the scheduler does before the loss. Raises `BadAnswer`."""
     root = parse(cib, "cibadmin")
     places = {name: tuple(sorted(each.nodes)) for name, each in activities(root).items()}
     return Configured(
-        parse_cib(cib, agents=agents).obstacles,
+        parse_obstacles(cib),
         _places_after(places, NO_LOSS, first),
         frozenset(each.get("id", "") for each in root.iterfind("configuration/constraints/*")),
     )

@@ -70,7 +70,7 @@ async def ask_scheduler(
         elif needs_explanation(report):  # otherwise the CIB need not be read as a whole
             if configured is None:
                 cib = await backend.configuration() if planned is None else cib
-                configured = await run_in_thread(read_configured, cib, backend.agents, first)
+                configured = await run_in_thread(read_configured, cib, first)
             report = configured.explained(cluster, report, responses[loss])
         reports.append(report)
     may_expire = votes.has_device or bool(doubts) or _has_dates(cluster, cib)

@@ -31,6 +31,7 @@ def test_no_worse_means_no_worse_kind_and_no_other_reboot(
         VerdictKind.SIDE_EFFECTS,
         VerdictKind.RETURNS,
         VerdictKind.NO_ROOM,
+        VerdictKind.FAILS,
         VerdictKind.REBOOT,
         VerdictKind.REFUSED,
     ]

@@ -54,8 +54,9 @@ class HealthMonitor:
         self._shown: Problem | Incident | None = None
         """What `step` has returned last."""
 
-    def judge(self, cluster: Cluster) -> None:
-        """Assess this state with everything known now."""
+    def judge(self, cluster: Cluster, *, only_numbers: bool = False) -> None:
+        """Assess this state with everything known now. `only_numbers`: nothing else differs from
+        the last one."""
         silent = cluster.stale_pacemaker() is not None
         known = HealthInputs(
             self._doctor.report,
@@ -63,7 +64,7 @@ class HealthMonitor:
             self._copies.forecasts,
             self._queue.state,
         )
-        health = self._judge.judge(cluster, known)
+        health = self._judge.judge(cluster, known, only_numbers=only_numbers)
         restarted = self._session_events.marked_restarts
         assessment = Assessment(
             health,

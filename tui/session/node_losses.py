@@ -25,6 +25,12 @@ LOOK_EVERY_S = 1.0
 """A change of the CIB that the board does not show, such as a utilization, brings no new state."""
 RETRY_S = 15.0
 """After an audit that failed, or that may expire."""
+MANY_VMS = 100
+COMPARE_EVERY_S = 3.0
+"""How often memory is compared in a cluster with more than `MANY_VMS`."""
+CLEARED_WITHIN_S = 2.5
+"""When a VM has arrived, the constraint of its move is usually removed next. One audit does for
+both changes."""
 
 
 @dataclass(slots=True)
@@ -44,7 +50,7 @@ class Budget:
 
 class AuditService:
     """Asks the scheduler at once if something has changed that is likely to change its answer, and
-    rarely otherwise. Memory is compared with each new state, without the scheduler."""
+    rarely otherwise. Memory is compared without the scheduler."""
 
     def __init__(
         self, runner: ActionRunner, monotonic: Callable[[], float] = time.monotonic
@@ -56,6 +62,10 @@ class AuditService:
         self._after_changes = Budget(share=0.1, credit_s=30.0)
         self._at_rest = Budget(share=0.002, credit_s=1.0)
         """A node runs at most two schedulers at a time: this is 0.4 % of a core there."""
+        self._compare_at = 0.0
+        self._migrating: set[str] = set()
+        self._awaited: tuple[set[str], float] = (set(), 0.0)
+        """VMs that have just arrived, and until when their constraints are waited for."""
         self._seen: Cluster | None = None
         self._deciding: object = None
         """What decides the answer in `_seen`."""
@@ -75,6 +85,10 @@ class AuditService:
         cluster = self._runner.backend.cluster
         if not isinstance(self._answer, Audit) or not self._can_ask() or self._is_outdated():
             return None
+        now = self._monotonic()
+        if self._with_memory is not None and now < self._compare_at:
+            return self._with_memory[1]
+        self._compare_at = now + (COMPARE_EVERY_S if len(cluster.vms) > MANY_VMS else 0.0)
         if self._with_memory is None or self._with_memory[0] != memory_state(cluster, self._needed):
             self._needed = most_needed(cluster, self._answer)
             memory = memory_state(cluster, self._needed)
@@ -101,8 +115,18 @@ class AuditService:
 
     def follow(self) -> None:
         """Notice a new state of the cluster."""
+        migrating = {each.vm for each in self._runner.backend.cluster.migrations}
+        arrived, now = self._migrating - migrating, self._monotonic()
+        if arrived and now >= self._awaited[1] + CLEARED_WITHIN_S:  # not again and again
+            self._awaited = arrived, now + CLEARED_WITHIN_S
+        self._migrating = migrating
         if self.is_checking:
             self._changed.set()
+
+    def _awaits_clearing(self) -> bool:
+        arrived, until = self._awaited
+        vms = filter(None, map(self._runner.backend.cluster.vm, arrived))
+        return self._monotonic() < until and any(vm.constraints for vm in vms)
 
     def _can_ask(self) -> bool:
         cluster = self._runner.backend.cluster
@@ -131,7 +155,7 @@ class AuditService:
 
     def _due(self) -> Budget | None:
         """The budget from which to ask now; `None` if there is no reason to ask."""
-        if not self._can_ask():
+        if not self._can_ask() or self._awaits_clearing():
             return None
         expired = self._monotonic() >= self._expires_at
         if self._is_outdated() or (expired and self.failure is not None):

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
 from itertools import chain, zip_longest
 from typing import TypeAlias
 
@@ -100,12 +100,15 @@ def build_cards(
         if migration is not None and migration.target != home and migration.target in cards_on:
             cards_on[migration.target].append((vm, migration))
     silent = silent_nodes(cluster)
-    alike = assessment == before.assessment and cluster.migrations == before.migrations
-    deck = _Deck(migrations, assessment, alike, cluster.stale_pacemaker() is not None)
+    alike = replace(assessment, forecasts={}) == replace(before.assessment, forecasts={})
+    moving = {each.vm for each in (*cluster.migrations, *before.migrations)}
+    moving.update(assessment.forecasts, before.assessment.forecasts)
+    their_nodes = {vm.node if vm.node in cards_on else None for vm in map(cluster.vm, moving) if vm}
+    deck = _Deck(migrations, assessment, alike, moving, cluster.stale_pacemaker() is not None)
     piles = {}
     for name, those in cards_on.items():
         pile, stale = before.piles.get(name, ColumnCards()), name in silent
-        if not alike or pile.stale != stale or pile.cards_on != those:
+        if not alike or name in their_nodes or pile.stale != stale or pile.cards_on != those:
             pile = _pile(pile, those, stale, deck)
         piles[name] = pile
     return BoardCards(piles, totals, assessment, cluster.migrations)
@@ -118,7 +121,8 @@ class _Deck:
     migrations: Mapping[str, Migration]
     assessment: Assessment
     alike: bool
-    """Whether all of it is as before."""
+    """Whether all of it is as before, except for the VMs in `moving`."""
+    moving: Collection[str]
     stale: bool
 
 
@@ -134,7 +138,7 @@ def _pile(before: ColumnCards, cards_on: list[Placed], stale: bool, deck: _Deck)
             card = known.get((vm.id, bool(migration)))
         if migration is not None:
             card = _card(card, vm, migration, True, deck.stale)
-        elif not alike or card is None or card.vm is not vm:
+        elif not alike or card is None or card.vm is not vm or vm.id in deck.moving:
             old = is_stale(vm, node_silent=stale, pacemaker_silent=deck.stale)
             card = _card(card, vm, deck.migrations.get(vm.id), False, old, *deck.assessment.of(vm))
         if card.grade is not Grade.FINE:

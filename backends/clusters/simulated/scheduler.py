@@ -213,22 +213,26 @@ def _best(
     # On equal scores, a migration under way goes on to its target.
     activity = guest.activity
     heading = activity.target if activity is not None and activity.in_flight else None
-    ranks = {
-        node: (
-            own.get(node, 0) + (state.stickiness if node == here else 0),
-            node == here,
-            node == heading,
-            -crowd.count[node],
+
+    def may_run(node: str) -> bool:
+        return (
+            node in able
+            and own.get(node, 0) > -INFINITY
+            and node not in guest.cannot_start_on
+            and (guest.colocated_with is None or targets.get(guest.colocated_with) == node)
+            and (guest.apart_from is None or targets.get(guest.apart_from) != node)
+            and (node == here or crowd.fits(guest, node))
         )
-        for node in state.hosts
-        if node in able
-        and own.get(node, 0) > -INFINITY
-        and node not in guest.cannot_start_on
-        and (guest.colocated_with is None or targets.get(guest.colocated_with) == node)
-        and (guest.apart_from is None or targets.get(guest.apart_from) != node)
-        and (node == here or crowd.fits(guest, node))
-    }
-    best = max(ranks, key=lambda node: ranks[node], default=None)
+
+    def score(node: str) -> tuple[int, bool, bool]:
+        stickiness = state.stickiness if node == here else 0
+        return own.get(node, 0) + stickiness, node == here, node == heading
+
+    # Of nodes with equal scores, the one with the fewest VMs comes first.
+    nodes = sorted(state.hosts, key=crowd.count.__getitem__)
+    if own or here in able or heading:
+        nodes.sort(key=score, reverse=True)
+    best = next(filter(may_run, nodes), None)
     crowd.move(guest, here, best)
     return best
 

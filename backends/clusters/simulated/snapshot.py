@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import replace
+from dataclasses import fields, replace
 from functools import cache
+from operator import attrgetter
 
 from backends.analysis.assess_move import DEFAULT_TIMEOUT_S
 from backends.clusters.simulated import other_resources
@@ -52,6 +53,8 @@ _PHASES = {
     Stage.MIGRATE_FROM: Phase.SWITCHING,
     Stage.STOP_SOURCE: Phase.STOPPING,
 }
+_FIELDS = [each.name for each in fields(VM)]
+_OF_A_VM = attrgetter(*_FIELDS)
 _LIVE = LiveMigration(True)
 _NOT_LIVE = LiveMigration(False, "allow-migrate is not set on it")
 
@@ -65,13 +68,17 @@ class SnapshotBuilder:
         self._last: Cluster | None = None
 
     def paint(self, state: State) -> Cluster:
-        """The current cluster state. Reads `State.touched` and empties it."""
+        """The current cluster state. Empties `State.touched` and `State.new_loads`."""
         if state.pacemaker_stale is not None and self._last is not None:
             return self._frozen(state, self._last)
-        apart = {g.id for g in state.guests.values() if g.apart_from in state.touched}
+        guests = state.guests.values() if state.touched else ()
+        apart = {guest.id for guest in guests if guest.apart_from in state.touched}
         for vm in state.touched | apart if self._vms else state.guests:
             self._vms[vm] = vm_of(state, state.guests[vm])
+        for vm in state.new_loads - state.touched:
+            self._vms[vm] = _with_load(self._vms[vm], state.guests[vm].cpu_percent)
         state.touched.clear()
+        state.new_loads.clear()
         up = [host.name for host in state.hosts.values() if host.online]
         cluster = Cluster(
             name=state.name,
@@ -229,6 +236,15 @@ def vm_of(state: State, guest: Guest) -> VM:
         history=tuple(guest.history.values()),
         obstacles=tuple(_obstacles(state, guest)),
     )
+
+
+def _with_load(vm: VM, percent: int) -> VM:
+    """Like `replace`, at twice its speed: thousands of loads change each second."""
+    if vm.cpu_percent is None:
+        return vm
+    values = list(_OF_A_VM(vm))
+    values[_FIELDS.index("cpu_percent")] = float(percent)
+    return VM(*values)
 
 
 @cache

@@ -284,6 +284,8 @@ class State:
     """The version of its Pacemaker."""
     pacemaker_stale: StaleSource | None = None
     version: CibVersion = field(default=CibVersion(0, 40, 0))
+    new_loads: set[str] = field(default_factory=set)
+    """The VMs whose CPU load has changed since the last snapshot."""
     touched: set[str] = field(default_factory=set)
     unsettled: bool = True
     busy: dict[str, None] = field(default_factory=dict)
@@ -316,6 +318,7 @@ class State:
             fencing=list(self.fencing),
             fenced=list(self.fenced),
             touched=set(),
+            new_loads=set(),
             busy=dict(self.busy),
             logs=NodeLogs(),
         )
