@@ -282,6 +282,10 @@ class VmferryApp(App[None]):
             chosen = screen.selection
         self._travelling.go(HistoryRequested(towards, chosen=chosen))
 
+    def action_incident(self, towards: int) -> None:
+        events = self._main.controller.session_events
+        self._travelling.go_to_incident((*events.recorded, *events.log.events), towards)
+
     def action_help(self) -> None:
         if isinstance(self.screen, MainScreen):
             self.screen.action_help()

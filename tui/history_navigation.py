@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import math
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from textual.app import App
 
+from backends.analysis.cluster_events import Event
+from backends.analysis.incidents import next_incident
 from backends.backend import Backend
 from backends.history.has_history import HasHistory
 from backends.model.errors import Refused, VmferryError
@@ -13,6 +17,7 @@ from backends.workflows.journal import Journal
 from tui.main_screen import MainScreen
 from tui.messages import HistoryRequested
 from widgets.text import escape_control
+from widgets.what_is_selected import Selection
 
 if TYPE_CHECKING:
     from backends.history.past_backend import PastBackend
@@ -42,6 +47,17 @@ class HistoryNavigator:
                 self._app.screen.go_to(wanted.chosen)
         else:
             self._app.run_worker(self._go(wanted), group=GROUP, exclusive=True, exit_on_error=False)
+
+    def go_to_incident(self, events: Iterable[Event], towards: int) -> None:
+        """Show the beginning of the previous (−1) or the next (1) incident among these events."""
+        shown = self._past.at if self._past is not None else math.inf
+        found = next_incident(events, shown, towards)
+        if found is None:
+            which = "earlier" if towards < 0 else "later"
+            self._app.notify(f"No {which} incident is known.", title="The past")
+        else:
+            chosen = Selection(vm=found.vm, node=found.node)
+            self.go(HistoryRequested(at=found.at, chosen=chosen))
 
     async def _go(self, wanted: HistoryRequested) -> None:
         try:

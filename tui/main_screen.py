@@ -273,7 +273,7 @@ class MainScreen(Screen[None]):
         if found is None:
             said = _NOT_YET if self.controller.is_checking else "Nothing is wrong."
             marked = self.controller.session_events.marked_restarts
-            self.controller.runner.ui.notify(_ONLY_MARKS if marked else said)
+            self.controller.runner.ui.notify(_ONLY_MARKS if marked else said, timeout_s=3)
             self._draw()  # what was read last is no longer marked
             return
         told, title = found

@@ -22,7 +22,7 @@ def constraint_text(constraint: Constraint) -> str:
     if constraint.kind is ConstraintKind.PREFER:
         text = f"it runs on {node} whenever possible"
     else:
-        text = f"it never runs on {node}, even if no other node is left"
+        text = f"it may not run on {node}, even as a last resort"
     return f"{text}; until {constraint.expires}" if constraint.expires else text
 
 

@@ -44,11 +44,11 @@ class LossTable(KeyedTable):
 
 
 def _of_loss(report: LossReport) -> Row:
-    tone, what = Tone.OK, "all would restart" if report.vms else "no VM is affected"
+    tone, what = Tone.OK, "all would fail over" if report.vms else "no VM is affected"
     if report.down:
         tone, what = Tone.BAD, f"would stay down: {some_of([each.vm for each in report.down])}"
     elif any(each.fails_first for each in report.vms):
-        tone, what = Tone.WARN, "all would restart, some after a failed start"
+        tone, what = Tone.WARN, "all would fail over, some after a failed start"
     return _row(
         str(report.loss), tone, f"{len(report.vms)} VM{'s' * (len(report.vms) != 1)}", what=what
     )

@@ -152,7 +152,7 @@ def summary(state: QueueState | None) -> Content:
         how = styled(f"about {duration_text(state.eta_s)} to go", Tone.BUSY)
     else:
         how = styled("➜ running", Tone.BUSY)
-    keys = styled("" if state.finished else "u up, x take out, +/- how many at once", Tone.MUTED)
+    keys = styled("" if state.finished else "u move up, x remove, +/- parallel moves", Tone.MUTED)
     return Content("  ").join([styled("Queue"), how, styled(counts), keys])
 
 

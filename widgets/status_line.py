@@ -11,7 +11,7 @@ from textual.reactive import reactive
 from textual.style import Style
 from textual.widget import Widget
 
-from backends.analysis.health_types import Health, Problem
+from backends.analysis.health_types import Grade, Health, Problem
 from backends.analysis.node_loss_text import summary
 from backends.model.cluster import LOST, Cluster, NodeState, StaleSource, VMState
 from backends.model.joined_names import all_of
@@ -29,6 +29,8 @@ _WIDE = (*((n, n) for n in range(92, 44, -8)), *((44, n) for n in range(44, 23, 
 """Cells for the worst problem, and for whether any node can be lost, beside all other facts."""
 _NARROW = ((44, 24), *((n, 18) for n in range(44, 23, -2)))
 """The same where other facts have to be left out."""
+_URGENT = ((44, 24), (44, 18), *((n, 0) for n in range(44, 23, -2)))
+"""The same for an error: it gets the room, and only a mark is left of the audit."""
 _ALWAYS = 2
 """The name of the cluster and its quorum."""
 
@@ -106,7 +108,8 @@ class StatusLine(Widget):
         for rooms in _WIDE:
             if _width(facts := list(self._facts(*rooms))) <= room:
                 return facts
-        for rooms in _NARROW:
+        worst = self.health.worst
+        for rooms in _URGENT if worst and worst.grade is Grade.ERROR else _NARROW:
             facts = list(self._facts(*rooms))
             if _width(facts[: _ALWAYS + 1 + (self.health.worst is not None)]) <= room:
                 break
@@ -172,7 +175,7 @@ class StatusLine(Widget):
         if audit.is_survived and audit.nodes_without_libvirt and len(text) > longest:
             # Cut off, the summary would say the opposite.
             text = f"failover at risk: libvirt is down on {all_of(audit.nodes_without_libvirt)}"
-        text = cut(escape_control(text), longest)
+        text = cut(escape_control(text), longest) if longest else "failover"
         well = audit.is_survived and not audit.nodes_without_libvirt
         if well and not audit.is_memory_known:
             return Content.styled(f"? {text}", MUTED)
@@ -234,7 +237,7 @@ def _where_in_the_past(then: HistoryPosition) -> Content:
     return Content.assemble(
         (f"◀ As it was {day} {clock_text(then.at)}", "bold $warning"),
         (f"  {after}{standing}", "$warning"),
-        ("  [ ] step  Esc: back to now", MUTED),
+        ("  [ ] step  { } incident  Esc: now", MUTED),
     )
 
 

@@ -311,7 +311,13 @@ def _steps(vm: VM, verdict: Verdict, *, keep: bool) -> Iterator[str]:
     if ran_on_before(vm, verdict.node):
         yield build_commands.clear_node_history(vm.id, verdict.node).purpose
     yield f"set a constraint: {vm.id} prefers {verdict.node}"
-    if vm.id in verdict.reboots:
+    if vm.id in verdict.expected_failures:
+        yield f"Pacemaker tries to migrate {vm.id} live to {verdict.node}; that is expected to fail"
+        if vm.id not in verdict.reboots:
+            yield f"{vm.id} keeps running, and is blocked until you recover it"
+            return
+        yield f"wait until Pacemaker has stopped {vm.id} and has dealt with the failure"
+    elif vm.id in verdict.reboots:
         yield f"Pacemaker shuts {vm.id} down on {vm.node} and starts it on {verdict.node}"
         yield f"wait until it runs on {verdict.node}"
     else:

@@ -21,7 +21,7 @@ from backends.analysis.guests_stopped_by_actions import (
 )
 from backends.analysis.migration_risks import automatic_protection, risks
 from backends.analysis.move_queue import Move
-from backends.analysis.nodes_that_cannot_run_vms import why_no_libvirt
+from backends.analysis.nodes_that_cannot_run_vms import why_no_libvirt, why_start_fails
 from backends.analysis.queue_time_left import OVERHEAD_S
 from backends.analysis.shutdown_limits_text import shutdown_warnings
 from backends.analysis.vm_state_text import state_text
@@ -113,10 +113,12 @@ class EvacuationPlan:
     at_once: int = 1
     protections: tuple[Command, ...] = ()
     """Sent first, so that no failed migration restarts a guest."""
+    failing_starts: tuple[str, ...] = ()
+    """Why the standby would keep guests down for longer."""
 
     def mind(self, way: EvacuationWay) -> tuple[str, ...]:
         """All warnings that apply to this way."""
-        return (*self.shutdown_limits(way), *self.risks(way))
+        return (*self.failing_starts, *self.shutdown_limits(way), *self.risks(way))
 
     def risks(self, way: EvacuationWay) -> tuple[str, ...]:
         """What may go wrong."""
@@ -213,6 +215,7 @@ def make_evacuation_plan(
         version=cluster.version,
         at_once=at_once(cluster),
         warnings=tuple(_what_a_stop_ends_in(cluster, node)) if vms else (),
+        failing_starts=tuple(filter(None, (why_start_fails(cluster, each) for each in standby))),
     )
     return with_risks(cluster, plan)
 

@@ -86,6 +86,8 @@ class HealthInputs:
     mobilities: Mapping[str, Mobility] = field(default_factory=dict)
     forecasts: Mapping[str, Forecast] = field(default_factory=dict)
     queue: QueueState | None = None
+    rescued: frozenset[str] = frozenset()
+    """The VMs that vmferry has in maintenance mode now, to abort, guard or recover them."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
-from itertools import filterfalse
+from itertools import filterfalse, pairwise
 
 from backends.analysis.cluster_events import Event
 from backends.analysis.observed_restarts import RESTARTED
@@ -16,6 +16,7 @@ _TELLING = (*_REBOOTS, "act-failed", "failure", "migration-failed")
 """Kinds of events of a VM, the one that says most first."""
 _MOST_NAMES = 3
 _REMEMBERED = 200
+_TOGETHER_S = 60.0
 ONE_FAULT_S = 900.0
 """Events of one VM or node with no more seconds between them belong to one fault."""
 
@@ -119,3 +120,12 @@ def with_event(known: Iterable[Incident], event: Event) -> tuple[Incident, ...]:
         return (*found, Incident(subject, (event,)))
     grown = replace(same, events=(*same.events, event))
     return tuple(grown if each is same else each for each in found)
+
+
+def next_incident(events: Iterable[Event], shown: float, towards: int) -> Event | None:
+    """The first bad event of the nearest incident before (−1) or after (1) the moment `shown`. Bad
+    events that follow each other closely are one incident, whatever they are about."""
+    bad = sorted(filter(_is_bad, events), key=lambda event: event.at)
+    firsts = bad[:1] + [now for last, now in pairwise(bad) if now.at - last.at > _TOGETHER_S]
+    beyond = [event for event in firsts if (event.at - shown) * towards > 0]
+    return min(beyond, key=lambda event: event.at * towards, default=None)

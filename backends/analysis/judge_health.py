@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import replace
 from itertools import chain
 from typing import NamedTuple
 
@@ -75,7 +76,10 @@ class HealthAssessor:
         faults = {node.name: _fault_of(node, cluster.stale) for node in cluster.nodes}
         if not only_numbers or known.mobilities is not self._of_resources[0]:
             problems = chain.from_iterable(self._resources(cluster, known, faults))
-            self._of_resources = known.mobilities, (*problems, *_of_bans(cluster))
+            self._of_resources = (
+                known.mobilities,
+                (*problems, *confined_by_bans(cluster, cluster.vms)),
+            )
         found = list(self._all(cluster, known, faults))
         if found != self._found:
             self._found, self._health = found, _sorted(found)
@@ -102,7 +106,12 @@ class HealthAssessor:
         yield tuple(_of_cluster(cluster))
         for node in cluster.nodes:
             yield tuple(_of_node(node, cluster.stale))
-        yield self._of_resources[1]
+        problems = self._of_resources[1]
+        yield (
+            tuple(_while_rescued(each, known.rescued) for each in problems)
+            if known.rescued
+            else problems
+        )
         yield tuple(_of_copies(cluster, known.forecasts))
         faulty = frozenset(name for name, fault in faults.items() if fault)
         if known.report is not self._report[0] or faulty != self._faulty:
@@ -110,6 +119,12 @@ class HealthAssessor:
             self._faulty = faulty
         yield self._report[1]
         yield tuple(_of_queue(known.queue))
+
+
+def _while_rescued(problem: Problem, rescued: Collection[str]) -> Problem:
+    """An abort makes the migration fail on purpose, and clears that failure itself."""
+    expected = problem.vm in rescued and problem.kind in (ProblemKind.STATE, ProblemKind.FAILURE)
+    return replace(problem, grade=Grade.NOTE) if expected else problem
 
 
 def _by_resource(failures: Iterable[Failure]) -> dict[str, tuple[Failure, ...]]:
@@ -136,10 +151,13 @@ def _sorted(found: Iterable[_Problems]) -> Health:
     )
 
 
+_IF_SILENT = "Run `systemctl status pacemaker corosync` on a node"
+
+
 def _of_cluster(cluster: Cluster) -> Iterator[Problem]:
     stale = cluster.stale_pacemaker()
     if stale is not None:
-        text = f"Pacemaker does not answer on any node: {stale.reason}"
+        text = f"Pacemaker does not answer on any node: {stale.reason}. {_IF_SILENT}"
         yield Problem(Grade.ERROR, ProblemKind.CLUSTER, text)
     elif cluster.quorum is False:
         yield Problem(Grade.ERROR, ProblemKind.CLUSTER, "no quorum")
@@ -160,7 +178,7 @@ def _fault_of(node: Node, stale: Iterable[StaleSource]) -> str:
 
 
 _NODE_PROBLEMS = {
-    NodeState.UNCLEAN: (Grade.ERROR, "is unclean: it is waiting to be fenced"),
+    NodeState.UNCLEAN: (Grade.ERROR, "is unclean, waiting to be fenced"),
     NodeState.OFFLINE: (Grade.ERROR, "is offline"),
     NodeState.PENDING: (Grade.WARNING, "is joining the cluster"),
     NodeState.MAINTENANCE: (Grade.NOTE, "is in maintenance mode"),
@@ -227,8 +245,8 @@ def _of_vm(known: _Judged) -> Iterator[Problem]:
 
 
 def _failed(failure: Failure) -> str:
-    reason = f": {failure.reason}" if failure.reason else ""
-    return f"{failure.task} of {failure.resource} failed on {failure.node}{reason}"
+    said = failure.reason.removeprefix(f"{failure.resource}: ")  # agents name it, too
+    return f"{failure.task} of {failure.resource} failed on {failure.node}{said and f': {said}'}"
 
 
 def _of_other_failures(failures: Mapping[str, tuple[Failure, ...]]) -> Iterator[Problem]:
@@ -237,11 +255,11 @@ def _of_other_failures(failures: Mapping[str, tuple[Failure, ...]]) -> Iterator[
         yield Problem(Grade.WARNING, ProblemKind.FAILURE, _failed(failure), node=failure.node)
 
 
-def _of_bans(cluster: Cluster) -> Iterator[Problem]:
+def confined_by_bans(cluster: Cluster, vms: Iterable[VM]) -> Iterator[Problem]:
     """VMs that bans have left with one node or none: the loss of a node would end them, whoever
     set the bans, and whatever for."""
     hosts = [node.name for node in cluster.nodes if node.kind is not NodeKind.GUEST]
-    for vm in cluster.vms:
+    for vm in vms:
         if not vm.constraints or vm.agent == SEAPATH:
             continue
         bans = {c.node for c in vm.constraints if c.kind is ConstraintKind.BAN and not c.node_left}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from backends.model.cluster import Cluster, HypervisorState, NodeKind
+from backends.model.plan import Action, ActionKind
 
 NOT_INSTALLED = 5
 """`OCF_ERR_INSTALLED`: the result of a probe if the agent itself is missing. If only virsh is
@@ -35,3 +36,13 @@ def why_no_libvirt(cluster: Cluster, name: str | None) -> str | None:
         return None
     reason = node.hypervisor.reason
     return f"libvirt is down on {name}{f' ({reason})' if reason else ''}"
+
+
+def why_start_fails(cluster: Cluster, action: Action) -> str | None:
+    """A message if the scheduler would start a VM on a node whose libvirt is down."""
+    starts = action.kind is not ActionKind.MIGRATE and cluster.vm(action.resource) is not None
+    down = why_no_libvirt(cluster, action.target) if starts else None
+    return down and (
+        f"the start of {action.resource} on {action.target} is expected to fail, so it stays down "
+        f"until Pacemaker has tried another node: {down}"
+    )

@@ -45,4 +45,4 @@ def as_recorded(event: Event, entries: Sequence[Entry]) -> Event:
         why = f": {event.cause} was fenced after {stop.vm or 'a resource'} failed to stop"
     elif not why and first.outage != outage:
         why = f", after {first.text}{f' (by {first.who})' if first.who else ''}"
-    return replace(event, text=f"{before}(down {span_text(outage.took_s)}){why}")
+    return replace(event, text=f"{before}(down {span_text(outage.printed_s)}){why}")

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
+from backends.analysis.assess_move import make_plan
 from backends.analysis.evacuation import EvacuatedVM, EvacuationPlan, Outcome, with_risks
 from backends.analysis.shutdown_limits_text import shutdown_warnings
 from backends.model.cluster import VM, Cluster
@@ -83,9 +84,18 @@ def adjust_plan(cluster: Cluster, plan: Plan, report: Report, now: float) -> Pla
     return replace(
         plan,
         verdict=verdict,
+        steps=_steps(cluster, plan, verdict),
         warnings=(*shutdown_warnings(also), *plan.warnings, *told),
         shutdown_limits_s=(*plan.shutdown_limits_s, *also),
     )
+
+
+def _steps(cluster: Cluster, plan: Plan, verdict: Verdict) -> tuple[str, ...]:
+    """The steps for the adjusted verdict. Those that a caller has put first stay."""
+    if not verdict.expected_failures:
+        return plan.steps
+    old, new = (make_plan(cluster, each, keep=plan.keep).steps for each in (plan.verdict, verdict))
+    return (*plan.steps[: max(0, len(plan.steps) - len(old))], *new)
 
 
 def age_in_words(report: Report, now: float) -> str | None:

@@ -105,10 +105,10 @@ def verdict(findings: Iterable[Finding], mobility: Mobility) -> str:
 
 
 def total(findings: Iterable[Finding]) -> str:
-    """Such as `nothing wrong, 3 warnings`. The same problem in several places counts once."""
+    """Such as `no errors, 3 warnings`. The same problem in several places counts once."""
     states = [alike[0].state for alike in group_findings(findings)]
     wrong, unknown, warnings = map(states.count, TROUBLE)
-    words = [f"{wrong} error{'s' * (wrong > 1)}" if wrong else "nothing wrong"]
+    words = [f"{wrong} error{'s' * (wrong > 1)}" if wrong else "no errors"]
     if unknown:
         words.append(f"{unknown} unknown")
     if warnings:

@@ -121,8 +121,7 @@ def outage_text(outage: Outage, now: float | None = None) -> str:
     if outage.ended is None:
         return f"{outage.vm} {what} at {began}, and was not started again"
     ended = moment_text(outage.ended, outage.began)
-    took_s = int(outage.ended) - int(outage.began) or outage.took_s  # as the times are printed
-    span = f"it was down for {span_text(took_s)}, from {began} to {ended}"
+    span = f"it was down for {span_text(outage.printed_s)}, from {began} to {ended}"
     return f"{outage.vm} {what}{_AGAIN.get(outage.kind, '')}: {span}"
 
 

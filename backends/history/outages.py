@@ -65,7 +65,7 @@ def _part_of(entry: Entry, outage: Outage, end: GuestEnd | None, *, restarts: bo
         entry = replace(entry, text=f"{entry.text}; {earlier}", reason=earlier)
     if entry.kind != "started" or outage.wanted:
         return replace(entry, outage=outage)
-    text, down = entry.text, f"its guest was down for {span_text(outage.took_s)}"
+    text, down = entry.text, f"its guest was down for {span_text(outage.printed_s)}"
     reason = None
     if restarts:
         text = text.replace(f"{entry.vm} was started on", f"{entry.vm} was restarted on", 1)

@@ -53,6 +53,11 @@ class Outage:
     def took_s(self) -> float | None:
         return None if self.ended is None else self.ended - self.began
 
+    @property
+    def printed_s(self) -> float | None:
+        """The difference of its times in whole seconds, which is how they are printed."""
+        return self.ended and (int(self.ended) - int(self.began) or self.took_s)
+
 
 @dataclass(frozen=True, slots=True)
 class Entry:

@@ -48,6 +48,7 @@ from backends.workflows.shared_steps import (
     require_vm,
     require_writer,
     send,
+    sending,
     wait_for,
 )
 
@@ -278,7 +279,7 @@ async def guard_all(
     try:
         for each in guards:
             command = build_commands.set_maintenance(each.intent.vm)
-            report(Progress(each.intent.vm, Stage.GUARDING, command.purpose))
+            report(sending(each.intent.vm, Stage.GUARDING, command))
             await send(backend, each, Stage.GUARDING, command)
         for each in guards:
             try:

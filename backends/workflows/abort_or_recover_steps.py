@@ -34,6 +34,7 @@ from backends.workflows.locate_guest_in_maintenance import (
     require_maintenance,
 )
 from backends.workflows.prove_guest_absent import fenced_nodes
+from backends.workflows.settling import settled
 from backends.workflows.shared_steps import (
     CLEARED_WITHIN_S,
     Progress,
@@ -42,6 +43,7 @@ from backends.workflows.shared_steps import (
     clear_constraints,
     require_vm,
     send,
+    sending,
     wait_for,
 )
 
@@ -61,7 +63,7 @@ async def clear_group(
 ) -> None:
     """Remove the constraints that moves of the whole group have left. Raises `WorkflowFailed`."""
     vm, command = entry.intent.vm, build_commands.clear(group)
-    report(Progress(vm, Stage.CLEARING, command.purpose))
+    report(sending(vm, Stage.CLEARING, command))
     await send(backend, entry, Stage.CLEARING, command)
     await wait_for(
         backend,
@@ -131,7 +133,7 @@ async def _carry_out(
             entry.close("an option stands in the way")
             raise WorkflowFailed(f"{vm_id} was left unchanged: {reason.reason}", fix=reason.fix)
         command = build_commands.set_maintenance(vm_id)
-        report(Progress(vm_id, Stage.GUARDING, command.purpose))
+        report(sending(vm_id, Stage.GUARDING, command))
         await send(backend, entry, Stage.GUARDING, command)
         vm = await wait_for(
             backend, vm_id, lambda vm: vm.maintenance, "maintenance", within_s=NOTICED_WITHIN_S
@@ -217,8 +219,9 @@ async def _release(backend: Backend, entry: JournalEntry, report: ProgressCallba
         await clear_group(backend, entry, found.group or "", report)
         planned = []
     live = all(action.kind is ActionKind.MIGRATE for action in planned)
-    # Only an abort must keep the VM from moving. All others may migrate live from here.
-    goes_on = intent.kind != RescueMode.ABORT
+    # Only an abort that came in time must keep the VM from moving. All others may migrate live.
+    too_late = intent.kind == RescueMode.ABORT and place not in (None, intent.source)
+    goes_on = intent.kind != RescueMode.ABORT or too_late
     wished = live and (goes_on or _wanted_elsewhere(found, intent.target))
     # If the guest runs nowhere, a start is just what is wanted.
     if planned and place is not None and not wished:
@@ -242,9 +245,18 @@ async def _release(backend: Backend, entry: JournalEntry, report: ProgressCallba
             f"would immediately stop {names}, which was not confirmed",
             fix=f"once it is safe to stop {names}, run: {command}",
         )
-    report(Progress(vm, Stage.RELEASING, command.purpose))
+    report(sending(vm, Stage.RELEASING, command))
     known = calls(require_vm(backend.cluster, vm))
     await send(backend, entry, Stage.RELEASING, command)
+    if too_late and planned:
+        await wait_for(
+            backend,
+            vm,
+            lambda vm: vm.own_maintenance == before,
+            "maintenance to end",
+            within_s=RELEASED_WITHIN_S,
+        )
+        await settled(backend, [vm])
     now = await wait_for(
         backend,
         vm,
@@ -264,6 +276,8 @@ async def _release(backend: Backend, entry: JournalEntry, report: ProgressCallba
     entry.close(f"on {now.node}")
     if intent.kind == RescueMode.ABORT and now.node != intent.source:
         text = f"too late to abort: {vm} has moved live to {now.node}, and was not restarted"
+    elif too_late:
+        text = f"too late to abort: {vm} has moved live to {place} and back, and was not restarted"
     else:
         text = f"{vm} is on {now.node}; its guest was not restarted"
     report(Progress(vm, Stage.DONE, text))

@@ -37,6 +37,7 @@ from backends.workflows.shared_steps import (
     require_vm,
     require_writer,
     send,
+    sending,
     ticking,
 )
 
@@ -120,7 +121,7 @@ async def finish_fix(
                 fix="check the doctor's findings again",
             ) from error
         actions = await predict_side_effects(backend, [command])
-        report(Progress(vm_id, Stage.CURING, command.purpose))
+        report(sending(vm_id, Stage.CURING, command))
         try:
             await send(backend, entry, Stage.CURING, command)
         except (CommandFailed, NotPermitted):

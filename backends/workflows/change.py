@@ -30,6 +30,7 @@ from backends.workflows.shared_steps import (
     is_busy,
     require_writer,
     send,
+    sending,
     ticking,
 )
 
@@ -57,7 +58,7 @@ async def make_change(
     """
     require_writer(backend)
     if (other := journal.running_elsewhere(backend.cluster, change.vm)) and change.vm:
-        raise Refused(f"another vmferry is already working on it ({other.kind})", where=change.vm)
+        raise Refused(f"vmferry is still working on it ({other.kind})", where=change.vm)
     await require_permission(backend, change.vm, [each.command for each in change.steps], report)
     cluster = backend.cluster
     vm = cluster.vm(change.vm)
@@ -184,7 +185,7 @@ async def _send(
             if first:
                 raise
             raise _not_sent(backend.cluster, entry.intent, step, error.what) from error
-    report(Progress(vm, Stage.CHANGING, command.purpose))
+    report(sending(vm, Stage.CHANGING, command))
     try:
         await send(backend, entry, Stage.CHANGING, command)
     except (CommandFailed, NotPermitted) as error:

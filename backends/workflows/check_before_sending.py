@@ -23,6 +23,7 @@ from backends.workflows.shared_steps import (
     report_until_no_migration,
     require_vm,
     send,
+    sending,
     wait_for,
 )
 
@@ -153,7 +154,7 @@ async def clear_old_history(
                 + " and ".join(map(str, predicted))
             )
         judged = True
-    report(Progress(vm_id, Stage.PREPARING, command.purpose))
+    report(sending(vm_id, Stage.PREPARING, command))
     await send(backend, entry, Stage.PREPARING, command)
     what = f"Pacemaker to clear the history of {vm_id} on {node}"
     forgotten = partial(_is_forgotten, backend, node)

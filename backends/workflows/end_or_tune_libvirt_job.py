@@ -24,6 +24,7 @@ from backends.workflows.shared_steps import (
     Stage,
     require_vm,
     require_writer,
+    sending,
 )
 
 MIGRATION_OUT = "Outgoing migration"
@@ -107,7 +108,7 @@ async def end_job(
         report(Progress(vm.id, Stage.ABORTING, _waiting(vm, source, job)))
         return False
     command = build_commands.abort_job(vm.domain or vm.id, source)
-    report(Progress(vm.id, Stage.ABORTING, command.purpose))
+    report(sending(vm.id, Stage.ABORTING, command))
     try:
         await send(command)
     except CommandFailed as error:
@@ -138,6 +139,6 @@ async def tune_migration(
 ) -> None:
     """Change a limit of this VM's migration. Raises `Refused` and what `Writer.send` raises."""
     writer = require_writer(backend)
-    report(Progress(vm, Stage.PREPARING, command.purpose))
+    report(sending(vm, Stage.PREPARING, command))
     await writer.send(command)
     report(Progress(vm, Stage.DONE, f"done: {command.purpose}"))

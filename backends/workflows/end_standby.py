@@ -32,6 +32,7 @@ from backends.workflows.shared_steps import (
     require_node,
     require_writer,
     send,
+    sending,
     ticking,
     wait_until_no_migration,
 )
@@ -122,7 +123,7 @@ async def finish_end_standby(
                 where=node,
                 fix="try again to end the standby, and review the new plan",
             ) from error
-        report(Progress("", Stage.MOVING, command.purpose))
+        report(sending("", Stage.MOVING, command))
         await send(backend, entry, Stage.MOVING, command)
         await _ended(backend, node)
         await settled(backend, {action.resource for action in predicted[-1]})

@@ -38,6 +38,7 @@ from backends.workflows.shared_steps import (
     is_busy,
     require_vm,
     send,
+    sending,
     ticking,
     wait_for,
     wait_until_no_migration,
@@ -74,7 +75,7 @@ async def to_standby(
     except Refused as error:
         await give_up(backend, entry, error.what, None, report)
     if not _stands_by(backend, node):
-        report(Progress("", Stage.MOVING, command.purpose))
+        report(sending("", Stage.MOVING, command))
         await send(backend, entry, Stage.MOVING, command)
 
 
@@ -196,7 +197,7 @@ async def clear(backend: Backend, entry: JournalEntry, node: str, report: Progre
         kept = [vm for vm in kept if not await _removal_does_harm(backend, [vm], node, ends)]
     for vm in kept:
         command = clear_command(require_vm(backend.cluster, vm), ends[vm])
-        report(Progress(vm, Stage.CLEARING, command.purpose))
+        report(sending(vm, Stage.CLEARING, command))
         await send(backend, entry, Stage.CLEARING, command)
     for vm in kept:
         await wait_for(

@@ -41,6 +41,7 @@ from backends.workflows.shared_steps import (
     require_node,
     require_writer,
     send,
+    sending,
 )
 
 KIND = "fence test"
@@ -136,7 +137,7 @@ async def _fence(
     before: str,
     report: ProgressCallback,
 ) -> None:
-    report(Progress("", Stage.MOVING, command.purpose))
+    report(sending("", Stage.MOVING, command))
     try:
         await send(backend, entry, Stage.MOVING, command)
     except TimedOut:

@@ -26,6 +26,7 @@ from backends.workflows.shared_steps import (
     Stage,
     require_vm,
     send,
+    sending,
     wait_for,
 )
 
@@ -85,7 +86,7 @@ async def locate_guest(
         await require_maintenance(backend, vm)
         if reason := unprotected(backend.cluster, require_vm(backend.cluster, vm)):
             raise WorkflowFailed(f"{vm} stays in maintenance mode: {reason.reason}", fix=reason.fix)
-        report(Progress(vm, Stage.PROBING, build_commands.reprobe(vm).purpose))
+        report(sending(vm, Stage.PROBING, build_commands.reprobe(vm)))
         found = await _look_anew(backend, entry)
         # For a node where Pacemaker does not probe, the history shows the past, not the present.
         seen = {node.name for node in backend.cluster.nodes if can_be_probed(node)}

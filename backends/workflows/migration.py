@@ -36,6 +36,7 @@ from backends.workflows.shared_steps import (
     require_vm,
     require_writer,
     send,
+    sending,
     ticking,
     wait_for,
 )
@@ -230,7 +231,7 @@ async def _clear(
         return
     for command in sent:
         await wait_until_safe(backend, entry, command, report, confirmed, Stage.CLEARING)
-        report(Progress(vm.id, Stage.CLEARING, command.purpose))
+        report(sending(vm.id, Stage.CLEARING, command))
         await send(backend, entry, Stage.CLEARING, command)
     await wait_for(
         backend,

@@ -14,10 +14,10 @@ from backends.workflows.check_before_sending import predict_side_effects
 from backends.workflows.journal import JournalEntry, Note
 from backends.workflows.rolling_reboot_journal_entry import Mark, notes
 from backends.workflows.shared_steps import (
-    Progress,
     ProgressCallback,
     Stage,
     send,
+    sending,
     wait_until_no_migration,
 )
 
@@ -58,5 +58,5 @@ async def unprotect(backend: Backend, entry: JournalEntry, report: ProgressCallb
         )
     for command in commands:
         await wait_until_no_migration(backend)
-        report(Progress("", Stage.CLEARING, command.purpose))
+        report(sending("", Stage.CLEARING, command))
         await send(backend, entry, Stage.CLEARING, command)

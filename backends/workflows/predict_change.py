@@ -13,7 +13,7 @@ from backends.analysis.guests_stopped_by_actions import (
     why_migration_fails,
 )
 from backends.analysis.migration_risks import warnings
-from backends.analysis.nodes_that_cannot_run_vms import why_no_libvirt
+from backends.analysis.nodes_that_cannot_run_vms import why_no_libvirt, why_start_fails
 from backends.analysis.resource_members import with_members
 from backends.backend import Backend
 from backends.model.change import Change, Outcome
@@ -32,7 +32,7 @@ class PredictedChange:
     objection: str | None = None
     """Why the change would not have its effect, or would do harm."""
     risks: tuple[str, ...] = ()
-    """Of the live migrations that it causes."""
+    """Of the starts and live migrations that it causes."""
 
     def others(self, change: Change) -> tuple[str, ...]:
         """The VMs that are stopped besides the one that the change is about."""
@@ -68,7 +68,8 @@ async def predict_change(backend: Backend, change: Change) -> PredictedChange:
         for action in actions
         if (why := why_migration_fails(cluster, action)) is not None
     )
-    return PredictedChange(actions, stopped, objection, (*failing, *risks))
+    starts = filter(None, (why_start_fails(cluster, action) for action in actions))
+    return PredictedChange(actions, stopped, objection, (*starts, *failing, *risks))
 
 
 def _why_no_effect(cluster: Cluster, change: Change, actions: Sequence[Action]) -> str | None:

@@ -307,7 +307,7 @@ class MoveQueue:
         else:
             self._end(vm, ItemState.FAILED, str(error))
         self._error = self._error or error
-        self._halt(f"the move of {vm} failed")
+        self._halt(f"the move of {vm} {'was aborted' if vm in self._aborting else 'failed'}")
 
     def _halt(self, why: str) -> None:
         stopped = replace(self._state, stopped=self._state.stopped or why)

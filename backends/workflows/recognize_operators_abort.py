@@ -35,7 +35,7 @@ def with_own_abort(found: Explanation, journal: Journal, cluster: Cluster) -> Ex
         changed = any(isinstance(line, Note) and line.command for line in lines)
         if changed and intent.vm == found.subject and intent.kind in _ABORTS:
             near = event is None or abs(event.at - intent.at) <= _LASTS_S
-            return _of_abort(found, intent) if near else found
+            return _of_abort(found, intent, cluster) if near else found
         if changed and intent.vm == found.subject and intent.kind in _RESCUED:
             if event is None or not event.kind.startswith(_FAILED) or not _runs(cluster, intent.vm):
                 return found
@@ -54,10 +54,11 @@ def _is_trace(event: Entry, vm: str) -> bool:
     return event.vm == vm and (event.kind in _TRACES or event.kind.startswith(_FAILED))
 
 
-def _of_abort(found: Explanation, intent: Intent) -> Explanation:
-    text = (
-        f"you aborted the migration of {intent.vm} to {intent.target}: its guest was not restarted"
-    )
+def _of_abort(found: Explanation, intent: Intent, cluster: Cluster) -> Explanation:
+    vm, what = cluster.vm(intent.vm), f"the migration of {intent.vm} to {intent.target}"
+    text = f"you aborted {what}: its guest was not restarted"
+    if vm is not None and vm.node == intent.target:
+        text = f"you tried to abort {what}, but it had arrived: its guest was not restarted"
     told = Entry(
         intent.at, KIND, Severity.NEUTRAL, text, intent.vm, intent.source, target=intent.target
     )

@@ -90,6 +90,7 @@ from backends.workflows.shared_steps import (
     require_node,
     require_writer,
     send,
+    sending,
     wait_until_no_migration,
 )
 
@@ -335,7 +336,7 @@ class _Run:
             )
         self._note(Mark.REBOOTING, node, before)
         command = build_commands.reboot(node, self._reboot.command)
-        self._report(Progress("", Stage.MOVING, command.purpose))
+        self._report(sending("", Stage.MOVING, command))
         # The connection ends with the node. The boot id will say whether it was rebooted.
         with suppress(Unreachable, TimedOut):
             await send(backend, self._entry, Stage.MOVING, command)

@@ -14,11 +14,11 @@ from backends.model.cluster import VM, Cluster
 from backends.model.plan import Command
 from backends.model.vm_rescue_settings import Options
 from backends.workflows.shared_steps import (
-    Progress,
     ProgressCallback,
     Stage,
     require_vm,
     require_writer,
+    sending,
     wait_for,
 )
 
@@ -70,7 +70,7 @@ async def set_on_fail_block(backend: Backend, vms: Sequence[str], report: Progre
     for name in vms:
         for command in protections([require_vm(backend.cluster, name)]):
             writer = require_writer(backend)
-            report(Progress(name, Stage.PREPARING, command.purpose))
+            report(sending(name, Stage.PREPARING, command))
             await writer.send(command)
             await wait_for(
                 backend,

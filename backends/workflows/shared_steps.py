@@ -46,6 +46,13 @@ class Progress:
     migration: Migration | None = None
     partial: bool = False
     """Whether it has ended as confirmed, but has left work undone."""
+    is_command: bool = False
+    """Whether the text is the purpose of a command, which is in the imperative."""
+
+
+def sending(vm: str, stage: Stage, command: Command) -> Progress:
+    """The report of a command that is about to be sent."""
+    return Progress(vm, stage, command.purpose, is_command=True)
 
 
 ProgressCallback = Callable[[Progress], None]
@@ -165,7 +172,7 @@ async def clear_constraints(
     if not removed_by_move(known, target):
         return
     command = clear_command(known, target)
-    report(Progress(vm, Stage.CLEARING, command.purpose))
+    report(sending(vm, Stage.CLEARING, command))
     await send(backend, entry, Stage.CLEARING, command)
     await wait_for(
         backend,

@@ -31,6 +31,7 @@ from backends.workflows.shared_steps import (
     require_vm,
     require_writer,
     send_for,
+    sending,
 )
 
 
@@ -111,7 +112,7 @@ async def send_moves(
         {entry.intent.vm: entry.intent.target or "" for entry in entries}
     )
     for vm in vms:
-        report(Progress(vm, Stage.MOVING, command.purpose))
+        report(sending(vm, Stage.MOVING, command))
     await send_for(backend, entries, Stage.MOVING, command)
     # An older cluster state lacks the constraint, as if the move had been cancelled.
     with suppress(VmferryError):

@@ -78,7 +78,7 @@ def test_a_healthy_cluster_ends_with_zero_and_its_warnings(vmferry: Vmferry) -> 
     assert (ended.code, ended.err) == (0, "")
     assert "WARNING  resource: allow-migrate" in ended.out
     assert "crm_resource --resource legacy-erp --meta" in ended.out
-    assert ended.out.splitlines()[-1] == f"nothing wrong, {ended.out.count('WARNING  ')} warnings"
+    assert ended.out.splitlines()[-1] == f"no errors, {ended.out.count('WARNING  ')} warnings"
 
 
 def test_something_wrong_ends_with_one_and_comes_first(vmferry: Vmferry) -> None:

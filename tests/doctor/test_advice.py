@@ -295,7 +295,8 @@ def test_what_the_plan_says_or_what_is_not_about_the_move_is_no_remark(finding: 
 def test_a_plan_has_the_doctor_s_words_behind_its_own() -> None:
     plan = make_plan(cluster(), live())
     told = adjust_plan(cluster(), plan, Report((REFUSED_THERE, UNKNOWN), at=100.0), 101.0)
-    assert (told.verdict.kind, told.commands, told.steps) == (REBOOT, plan.commands, plan.steps)
+    assert (told.verdict.kind, told.commands) == (REBOOT, plan.commands)
+    assert told.steps[0] == plan.steps[0] and "expected to fail" in told.steps[1]
     assert told.warnings == (
         "it is not known how much time web1 has to shut down",
         *plan.warnings,

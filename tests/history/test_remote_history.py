@@ -109,7 +109,7 @@ async def test_what_a_newer_pacemaker_wrote_gives_a_clear_word_and_the_rest_goes
     site.put("alpha", "pe-input-3.bz2", cib(1200), 1200)
     async with PastBackend(NodeHistory(site), 1000) as past:
         assert [node.name for node in past.cluster.nodes] == ["alpha", "bravo", "charlie"]
-        with pytest.raises(Unknown, match=r"says pacemaker-9\.9") as error:
+        with pytest.raises(Unknown, match=r"declares pacemaker-9\.9") as error:
             await past.step(1)
         assert "pe-input-2.bz2 of alpha" in error.value.what
         assert "another release may have written it" in (error.value.fix or "")

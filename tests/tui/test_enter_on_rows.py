@@ -57,7 +57,7 @@ async def queue_some(operator: Operator) -> None:
     await operator.press("m")
     await operator.type("charlie")
     await operator.press("enter")
-    await operator.until_sees("They are put in a queue")
+    await operator.until_sees("The moves are queued")
     await confirm(operator)
 
 

@@ -310,3 +310,47 @@ async def test_a_look_at_the_events_leaves_the_marks_of_rebooted_guests(journal)
         assert set(monitor.assessment.restarted) == rebooted and operator.sees("↻ REBOOTED")
         await operator.press("A")
         await operator.until(lambda: not operator.sees("↻ REBOOTED"), "acknowledged")
+
+
+async def test_an_own_abort_raises_no_alarm_at_any_moment(journal):
+    async with small("stubborn", journal) as operator:
+        await operator.until_sees("REBOOT in")
+        operator.step_s = 0.25
+        await operator.press("a")
+        await confirm(operator)
+        headers = []
+
+        def ended():
+            headers.append(operator.lines()[0])
+            return not operator.controller.runner.under_way
+
+        await operator.until(ended, "aborted")
+        assert not any("has failed" in header for header in headers)
+
+
+async def test_an_evacuation_says_that_a_restart_would_fail_without_libvirt(journal):
+    async with at_the_app(SimulatedBackend(4, 24, 1, 0, "libvirt-down"), journal) as operator:
+        await operator.until_sees("libvirt on delta")
+        operator.board.select("legacy-erp")
+        await operator.press("e")
+        await operator.until_sees("the start of legacy-erp on delta is expected to fail", step_s=0)
+
+
+async def test_keys_lead_from_one_incident_of_the_night_to_the_next(journal):
+    async with small("night", journal) as operator:
+        await operator.until_sees("REBOOTED")
+        for key, header in (("{", "bravo is unclean"), ("{", "web1"), ("}", "bravo is unclean")):
+            await operator.press(key)
+            await operator.until(
+                lambda header=header: re.search(f"THE PAST.*{header}", operator.lines()[0]), header
+            )
+        await operator.press("}")
+        await operator.until_sees("No later incident")
+
+
+async def test_bans_that_leave_one_node_are_not_defended_with_a_wrong_reason(journal):
+    async with at_the_app(SimulatedBackend(4, 24, 1, 0, "night"), journal) as operator:
+        operator.board.select("web1")
+        await operator.press("c")
+        await operator.until_sees("web1 can run only on bravo: it is banned from alpha")
+        assert not operator.sees("ever ran")

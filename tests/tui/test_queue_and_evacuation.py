@@ -34,7 +34,7 @@ async def drop_together(operator: Operator, vms: tuple[str, ...], node: str) -> 
     await operator.press("m")
     await operator.type(node)
     await operator.press("enter")
-    await operator.until_sees("They are put in a queue")
+    await operator.until_sees("The moves are queued")
 
 
 def order(operator: Operator) -> list[str]:

@@ -219,7 +219,7 @@ async def test_a_finding_has_the_same_state_in_the_list_and_in_the_checklist() -
         reader.view.vm = "web1"
         await reader.pilot.pause()
         assert "⚠ warning" in reader.line("on-fail")
-        assert "nothing wrong, 1 warning" in reader.line("web1")
+        assert "no errors, 1 warning" in reader.line("web1")
 
 
 async def test_what_to_run_oneself_is_in_the_notice_that_covers_it() -> None:

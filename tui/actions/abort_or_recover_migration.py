@@ -295,7 +295,7 @@ class RescueAction:
 
     def _rescue(self, vm: str, way: RescueMode, confirmed: Sequence[str]) -> None:
         what = TITLES[way].format(vm)
-        action = RunningAction((vm,), _DOING[way].format(vm), f"{what}: not done")
+        action = RunningAction((vm,), _DOING[way].format(vm), f"{what}: not done", is_rescue=True)
         self._runner.supersede(vm)
         backend, journal = self._runner.backend, self._runner.journal
         others_wait = way is RescueMode.ABORT and self._queue.expect_abort(vm)

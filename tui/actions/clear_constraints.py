@@ -8,6 +8,7 @@ from functools import partial
 from backends.analysis.batches import with_history_cleared
 from backends.analysis.deliberate_constraints import clearing_all, why_on_purpose
 from backends.analysis.guests_stopped_by_actions import stopped_guests
+from backends.analysis.judge_health import confined_by_bans
 from backends.analysis.shutdown_limits_text import limits_of
 from backends.doctor.protective_bans import why_bans_protect
 from backends.model import build_commands
@@ -45,6 +46,7 @@ def clear_dialog(
     """`predicted`: what the scheduler would do without the constraints."""
     protects = tuple(why_bans_protect(vm, report.findings if report is not None else ()))
     left = (*(point(why, Tone.BAD, "✖") for why in protects), *_constraint_lines(vm))
+    left += tuple(point(each.text, Tone.BAD, "✖") for each in confined_by_bans(cluster, [vm]))
     if migrating := ", ".join(migration.vm for migration in cluster.migrations):
         running = f"a migration is running ({migrating})"
         return refused(f"{running}: removing a constraint now could reboot its guest", *left)
@@ -74,8 +76,7 @@ def _constraint_lines(vm: VM) -> Iterator[Line]:
         if (why := why_on_purpose(vm, constraint)) is not None:
             deliberate.setdefault(why, []).append(constraint.id)
     for why, ids in deliberate.items():
-        seem = "seem" if len(ids) > 1 else "seems"
-        yield warning(f"{all_of(ids)} {seem} to have been set on purpose: {why}")
+        yield warning(f"{all_of(ids)} may have been set on purpose: {why}")
 
 
 def predicted_lines(

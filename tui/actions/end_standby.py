@@ -86,7 +86,7 @@ def bring_back_dialog(
             *(point(f"{move.vm} → {move.node}", Tone.OK, "✔") for move in moves),
             *(point(_NOT_LIVE.format(vm, node), Tone.WARN, WOULD_REBOOT.glyph) for vm in others),
             plain(""),
-            plain("They are put in a queue.", Tone.MUTED),
+            plain("The moves are queued.", Tone.MUTED),
             *risks_and_commands(cluster, moves),
         ),
         enter=Answer("Move them back", lambda: then(moves)),

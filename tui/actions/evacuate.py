@@ -102,14 +102,18 @@ def _lines(plan: EvacuationPlan, way: EvacuationWay, curable: Collection[str]) -
     yield plain(_meaning(plan, way))
     count = f"{len(plan.vms)} VM{'s' * (len(plan.vms) > 1)}"
     yield heading(f"{count} on {plan.node}" if plan.vms else f"No VM runs on {plan.node}")
-    for leaving in plan.vms:
-        yield _leaving(leaving, way)
-    for action in plan.also:
-        yield point(f"also, because of the standby: {action}", Tone.MUTED)
     stopped = plan.interrupted(way)
+    optional = bool(stopped and way is EvacuationWay.VM_BY_VM and plan.moves)
+    only_if = f"only with {WORD}: " if optional else ""
+    for leaving in plan.vms:
+        yield _leaving(leaving, way, only_if if leaving.vm in stopped else "")
+    for action in plan.also:
+        yield point(f"{only_if or 'also, because of the standby: '}{action}", Tone.MUTED)
+    for text in plan.failing_starts:
+        yield point(text, Tone.BAD, "✖")
     if stopped:
         yield plain("")
-        yield warning(_interrupted(stopped, way is EvacuationWay.VM_BY_VM and bool(plan.moves)))
+        yield warning(_interrupted(stopped, optional))
         for limit in plan.shutdown_limits(way):
             yield warning(limit)
         if could := [vm for vm in stopped if vm in curable]:
@@ -164,13 +168,13 @@ def _meaning(plan: EvacuationPlan, way: EvacuationWay) -> str:
     return f"Live moves, {how}{then}."
 
 
-def _leaving(leaving: EvacuatedVM, way: EvacuationWay) -> Line:
+def _leaving(leaving: EvacuatedVM, way: EvacuationWay, only_if: str) -> Line:
     fate, target = leaving.fate(way), leaving.goes_to(way)
     glyph, tone = _FATES[fate]
     where = f" → {target}" if target else ""
     size = f" ({bytes_text(leaving.memory_bytes)})" if leaving.memory_bytes else ""
     why = f": {leaving.why}" if leaving.why and fate is not Outcome.LIVE else ""
-    return point(f"{leaving.vm}{size} {fate.value}{where}{why}", tone, glyph)
+    return point(f"{only_if}{leaving.vm}{size} {fate.value}{where}{why}", tone, glyph)
 
 
 def _interrupted(stopped: tuple[str, ...], others_can_move: bool) -> str:
@@ -207,7 +211,8 @@ def _steps(plan: EvacuationPlan, way: EvacuationWay, *, standby: bool) -> Iterat
         yield (
             f"put {plan.node} into standby, unless that would stop a guest that you did not confirm"
         )
-    yield "remove the constraints of the moves"
+    kept = "" if standby else f", except those that keep a VM from returning to {plan.node}"
+    yield f"remove the constraints of the moves{kept}"
 
 
 EVACUATE = ActionSpec(

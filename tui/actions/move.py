@@ -109,7 +109,7 @@ def _named(way: MoveOptions, offered: Sequence[MoveOptions]) -> Iterator[str]:
     if any(each.protect for each in offered):
         yield f"on-fail=block: {'on' if way.protect else 'off'}"
     if any(each.keep for each in offered):
-        yield f"keep the constraint: {'on' if way.keep else 'off'}"
+        yield f"keep constraint: {'on' if way.keep else 'off'}"
 
 
 _OFFER = (
@@ -122,7 +122,7 @@ _BLOCKED = (
 )
 
 
-_VAIN = "Pacemaker would try to migrate live, but that is expected to fail: a guest is shut down."
+_VAIN = "Pacemaker would try a live migration, but that is expected to fail and stop a guest."
 
 
 _BESIDE = "The migration itself is live, but its side effects shut a guest down:"
@@ -177,7 +177,7 @@ def _in_turn(plan: Plan) -> Iterator[str]:
 
 
 _QUEUED = (
-    "They are put in a queue. For each VM, vmferry sets a constraint, and waits until the VM is "
+    "The moves are queued. For each VM, vmferry sets a constraint, and waits until the VM is "
     "confirmed on its target. The constraint is then {}. Only VMs that would survive a failed "
     "migration move in parallel. The queue stops at the first failure."
 )

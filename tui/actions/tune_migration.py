@@ -94,7 +94,9 @@ class TuneAction:
         self._runner.propose(self._title.format(known.id), make)
 
     def _help(self, vm: str, command: Command) -> None:
-        action = RunningAction((vm,), command.purpose, f"{vm}: its migration was not changed")
+        action = RunningAction(
+            (vm,), f"tuning the migration of {vm}", f"{vm}: its migration was not changed"
+        )
         self._runner.carry_out(action, partial(tune_migration, self._runner.backend, vm, command))
 
 

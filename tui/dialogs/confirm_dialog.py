@@ -42,6 +42,7 @@ from widgets.state_marks import Tone
 from widgets.text import escape_control
 
 _CHANGED = "⚠ The cluster has changed, and so has the plan. Please read it again."
+_TOO_EARLY = "⚠ Enter was pressed before the plan was shown. Nothing was sent yet."
 _MOST_CHANGES = 3
 _READ_ONLY = (
     f"read-only: {READ_ONLY}. Run these commands yourself, or start vmferry without --read-only."
@@ -113,6 +114,7 @@ class ConfirmDialog(Modal[Then]):
                 yield Vertical(id="answered")
             with Vertical(id="foot"):
                 yield Static(id="switches")
+                yield Static(styled(_TOO_EARLY, Tone.WARN), id="early")
                 yield Static(id="hint")
                 yield Input(id="word", compact=True, select_on_focus=False)
                 with Horizontal(id="buttons"):
@@ -121,7 +123,7 @@ class ConfirmDialog(Modal[Then]):
                     yield Button("Cancel", id="cancel")
 
     def on_mount(self) -> None:
-        for name in ("#switches", "#hint", "#word", "#confirm", "#option"):
+        for name in ("#switches", "#early", "#hint", "#word", "#confirm", "#option"):
             self.query_one(name).display = False
         self._make()
         self.set_interval(RENEWED_EVERY_S, self._replace_if_obsolete)
@@ -242,9 +244,14 @@ class ConfirmDialog(Modal[Then]):
     def take_key(self, key: Key) -> bool:
         """Ignore an Enter that was pressed before the proposal was on the screen."""
         confirm = self.query_one_optional(_ConfirmButton)
-        if key.key != "enter" or confirm is None or self.focused is not confirm:
+        if key.key != "enter" or confirm is None:
             return False
-        return confirm.drawn_at is None or key.time < confirm.drawn_at
+        is_new = self.focused is confirm and (
+            confirm.drawn_at is None or key.time < confirm.drawn_at
+        )
+        if is_early := is_new or (self.focused is None and self._proposal is None):
+            self.query_one("#early").display = True
+        return is_early
 
     def on_key(self, event: Key) -> None:
         """If a word has to be typed, letters go to the input line, wherever the focus is."""

@@ -49,6 +49,8 @@ class RunningAction:
     """The title of the message when it has ended well."""
     node: str | None = None
     """The node that it evacuates."""
+    is_rescue: bool = False
+    """Whether it aborts, guards or recovers a migration."""
 
 
 class ActionRunner:
@@ -172,7 +174,7 @@ class ActionRunner:
             self.ui.notify(result.text, "Partly done", severity="warning")
         elif error is None:
             whats = "; ".join(each.what for each in (action, *joined))
-            said = whats if joined or result is None else result.text
+            said = f"finished {whats}" if joined or result is None else result.text
             self.ui.notify(said, "Done" if joined else action.ended)
         elif not silent:
             vms = tuple(vm for each in (action, *joined) for vm in each.vms)

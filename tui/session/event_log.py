@@ -192,7 +192,8 @@ class SessionEvents:
             done = report.stage is Stage.DONE
             severity = Severity.GOOD if done else Severity.NEUTRAL
             severity = Severity.WARNING if report.partial else severity
-            self._note("report", severity, report.text, report.vm)
+            text = f"vmferry's next step: {report.text}" if report.is_command else report.text
+            self._note("report", severity, text, report.vm)
             if done and report.vm in self._ours:
                 self._ours.discard(report.vm)
                 if self._arrived.pop(report.vm, None) is None:

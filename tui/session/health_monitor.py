@@ -58,11 +58,13 @@ class HealthMonitor:
         """Assess this state with everything known now. `only_numbers`: nothing else differs from
         the last one."""
         silent = cluster.stale_pacemaker() is not None
+        rescues = (vm for each in self._runner.under_way if each.is_rescue for vm in each.vms)
         known = HealthInputs(
             self._doctor.report,
             {} if silent else self._mobilities,
             self._copies.forecasts,
             self._queue.state,
+            frozenset(vm.id for vm in map(cluster.vm, rescues) if vm and vm.maintenance),
         )
         health = self._judge.judge(cluster, known, only_numbers=only_numbers)
         restarted = self._session_events.marked_restarts

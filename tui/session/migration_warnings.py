@@ -55,7 +55,7 @@ class MigrationWarnings:
         if left_s is not None:
             end = f"Pacemaker will REBOOT its guest at {clock_text(cluster.taken_at + left_s)}"
         barred = unprotected(cluster, known)
-        ways = "Press g to guard it against that, or a to abort."
+        ways = "Press g to prevent that, or a to abort."
         if barred is not None:
             ways = f"It can be neither guarded nor aborted: {barred.option}."
         self._runner.ui.notify(

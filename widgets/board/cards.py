@@ -83,7 +83,9 @@ def _resting(card: Card, width: int, lines: int, marked: bool) -> list[_Spans]:
         if in_words:
             signs.insert(0, (f" {word}", tone))
         elif rebooted:
-            signs.append((f" {rebooted}", REBOOTED.tone))
+            taken = sum(cell_len(text) for text, _ in (*title, *signs))
+            fits = taken + 1 + cell_len(rebooted) <= width  # the name matters more than the word
+            signs.append((f" {rebooted if fits else REBOOTED.glyph}", REBOOTED.tone))
         else:
             signs.append((f" {gauge(percent)}", load_tone(percent)))
             signs.append((percent_text(percent), Tone.MUTED))

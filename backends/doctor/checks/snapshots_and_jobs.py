@@ -116,7 +116,7 @@ def _judge_vm(vm: VM, held: SnapshotsAndJobs) -> Iterator[Finding]:
     if held.job is not None:
         yield _refused(
             vm,
-            f"a job is under way: {held.job.lower()}",
+            f"a {held.job.lower()} job is running",
             "a migration waits 30 s for it to end, and then fails",
             f"wait until it has ended: virsh -c qemu:///system domjobinfo {name}",
         )

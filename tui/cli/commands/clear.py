@@ -122,7 +122,7 @@ def _show(
         age = f", set {span_text(cluster.taken_at - at)} ago" if at is not None else ""
         say(f"{_in_words(constraint)}{age}", err=err)
         if (why := why_on_purpose(vm, constraint)) is not None:
-            say(f"  warning: it seems to have been set on purpose: {why}", Tone.WARNING, err=err)
+            say(f"  warning: it may have been set on purpose: {why}", Tone.WARNING, err=err)
     for action in actions:
         say(f"  without the constraints: {action}", Tone.WARNING, err=err)
     for limit in limits_of(cluster, stopped_guests(cluster, actions)):
