@@ -62,7 +62,9 @@ define with_second_try
 	  $(BIN)/pytest --last-failed --last-failed-no-failures none --maxfail 1 -v $(1); }
 endef
 
+# Collected once beforehand: otherwise each worker would compile all tests, at the same time.
 test: $(STAMP)
+	@$(BIN)/pytest --collect-only -qq >/dev/null || true
 	$(call with_second_try,-m 'not variant and not upgrade and not incident and not profile and not install and not loss')
 
 # Fetches what tests need, and that of RELEASE, so that it need not be waited for later.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections import Counter
 from collections.abc import Generator, Iterator
+from pathlib import Path
 
 import pytest
 
@@ -15,6 +16,8 @@ from lab.system import LabError
 REASON = "needs root"
 FIXTURES = {"lab", "settled_lab"}
 NODES = 3
+RUNNING = pytest.StashKey[Lab]()
+LAB_FILES = pytest.StashKey[set[Path]]()
 REBUILT = "the lab was built anew"
 
 
@@ -35,7 +38,7 @@ def pytest_sessionstart(session: pytest.Session) -> None:
 
 
 @pytest.fixture(scope="session")
-def lab() -> Iterator[Lab]:
+def lab(pytestconfig: pytest.Config) -> Iterator[Lab]:
     """A cluster of three nodes, reachable from this process, gone when the run ends.
 
     While developing, `VMFERRY_TEST_LAB` names one that is up already, and stays.
@@ -47,7 +50,17 @@ def lab() -> Iterator[Lab]:
         return
     with Lab.up(NODES, base=f"test-{os.getpid()}", owner=os.getpid()) as lab:
         lab.enter_network()
+        pytestconfig.stash[RUNNING] = lab
         yield lab
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """Switch the lab off once the files that use it are done: even at rest it takes CPU time."""
+    stash = item.config.stash
+    if RUNNING in stash and item.path not in stash[LAB_FILES]:
+        for node in stash[RUNNING].nodes:
+            stash[RUNNING].kill(node)
+        del stash[RUNNING]
 
 
 @pytest.fixture
@@ -65,7 +78,7 @@ def settle(lab: Lab, item: pytest.Item) -> None:
 
 
 @pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Mark the tests that use the lab; leave out without root what needs it.
 
     Files with such tests come first, those with many before the others: they take longest, and one
@@ -80,6 +93,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             item.add_marker(pytest.mark.skip(reason=REASON))
     on_the_lab = Counter(item.path for item in items if item.get_closest_marker("lab"))
     items.sort(key=lambda item: -on_the_lab[item.path])
+    config.stash[LAB_FILES] = set(on_the_lab)
 
 
 @pytest.hookimpl(trylast=True)

@@ -1,6 +1,5 @@
 """An abort that comes after the switch-over leaves nothing behind."""
 
-
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
