@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from textual.content import Content
 
-from tui.actions.refresh_migration_dialog import countdown
+from tui.actions.update_running_migration_dialog import countdown
 from tui.dialogs.question_or_notice import Dialog, Shown
 from tui.session_controller import Controller
 from widgets.content_styles import styled

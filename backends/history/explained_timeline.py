@@ -8,8 +8,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from backends.history.cluster_history import ClusterHistory
+from backends.history.correct_outages_from_logs import NOTICED_S
 from backends.history.decisive_changes import Decisions
-from backends.history.outage_times import NOTICED_S
 from backends.history.timeline import ungrouped_timeline
 from backends.history.transition_input import TransitionInput
 from backends.model.timeline import Entry

@@ -10,9 +10,9 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
+from backends.history.correct_outages_from_logs import exact
 from backends.history.guest_ends import Ends, GuestEnd, end_of
 from backends.history.logged_times import LoggedTime
-from backends.history.outage_times import exact
 from backends.history.transition_input import TransitionInput
 from backends.history.vm_events import DID_NOT_RUN, POWER_CUT, active_on
 from backends.model.quantities import span_text

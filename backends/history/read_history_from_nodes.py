@@ -18,7 +18,7 @@ from backends.history import (
     guest_ends,
     logged_times,
     pe_files,
-    schema_for_crm_mon,
+    skip_crm_mon_validation,
     what_would_have_helped,
 )
 from backends.history.cluster_history import ClusterHistory, Moment
@@ -187,8 +187,8 @@ class NodeHistory(ClusterHistory):
         return self._shown[key]
 
     async def _ask_status(self, moment: Moment) -> Status:
-        shape, said = schema_for_crm_mon.shape(moment.cib), ""
-        for form in schema_for_crm_mon.forms(moment.cib, self._freed.get(shape)):
+        shape, said = skip_crm_mon_validation.shape(moment.cib), ""
+        for form in skip_crm_mon_validation.forms(moment.cib, self._freed.get(shape)):
             packed = gzip.compress(form.text, compresslevel=6)
             answer = await self._ask_in_turn(("sh", "-c", _SHOW, "vmferry"), packed)
             text = answer.stdout

@@ -29,6 +29,10 @@ from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.workflows.abort_or_recover_migration import guard_all
 from backends.workflows.check_before_sending import wait_until_safe
 from backends.workflows.journal import Evacuee, JournalEntry
+from backends.workflows.migrations_ending_in_restart import (
+    EndangeredCopies,
+    UntrackedCopies,
+)
 from backends.workflows.queue import STOPPED
 from backends.workflows.shared_steps import (
     CLEARED_WITHIN_S,
@@ -42,10 +46,6 @@ from backends.workflows.shared_steps import (
     ticking,
     wait_for,
     wait_until_no_migration,
-)
-from backends.workflows.untracked_or_blocked_migrations import (
-    EndangeredCopies,
-    UntrackedCopies,
 )
 
 IDLE_S = 60.0

@@ -10,8 +10,8 @@ from backends.model.errors import Refused
 from backends.workflows.abort_or_recover_migration import rescue
 from backends.workflows.abort_or_recover_steps import RescueMode
 from backends.workflows.journal import Journal
+from backends.workflows.migrations_ending_in_restart import EndangeredCopies, UntrackedCopies
 from backends.workflows.shared_steps import Progress, ProgressCallback, Stage
-from backends.workflows.untracked_or_blocked_migrations import EndangeredCopies, UntrackedCopies
 
 
 class MigrationGuard:

@@ -27,6 +27,10 @@ from backends.workflows.abort_or_recover_steps import finish_rescue
 from backends.workflows.check_before_sending import predict_side_effects, wait_until_safe
 from backends.workflows.failed_move_text import failed_move
 from backends.workflows.journal import Intent, Journal, JournalEntry, Note
+from backends.workflows.migrations_ending_in_restart import (
+    EndangeredCopies,
+    UntrackedCopies,
+)
 from backends.workflows.shared_steps import (
     CLEARED_WITHIN_S,
     Progress,
@@ -41,10 +45,6 @@ from backends.workflows.shared_steps import (
     wait_for,
 )
 from backends.workflows.start_migration import open_entries, send_moves
-from backends.workflows.untracked_or_blocked_migrations import (
-    EndangeredCopies,
-    UntrackedCopies,
-)
 
 IDLE_S = 60.0
 """If the cluster does nothing at all about a move for this long, it will not do it."""

@@ -20,8 +20,8 @@ import pytest
 from backends.analysis.applicable_fixes import When
 from backends.model.cluster import Cluster
 from backends.model.confirmed_rolling_reboot import RollingReboot
+from backends.model.editable_vm_settings import BlockedOperation
 from backends.model.errors import BadConfiguration
-from backends.model.vm_rescue_settings import BlockedOperation
 from backends.workflows import journal as module
 from backends.workflows.cluster_identity import Fingerprint
 from backends.workflows.journal import Closed, Evacuee, Intent, Journal, JournalEntry, Note

@@ -21,7 +21,7 @@ from backends.model.plan import Plan, VerdictKind
 from backends.workflows.change import make_change, predict_change
 from backends.workflows.journal import Journal
 from backends.workflows.past_actions import PastAction, past_actions
-from backends.workflows.plan_moves_back import plan_moves_back
+from backends.workflows.plan_undo_of_moves import plan_moves_back
 from backends.workflows.queue import MoveQueue
 from engine.acting import to_and_fro
 from engine.aftermath import Aftermath, configuration

@@ -12,10 +12,10 @@ from backends.model import build_commands
 from backends.workflows.evacuation import evacuate
 from backends.workflows.evacuation_plan import plan_evacuation
 from backends.workflows.journal import Journal
-from backends.workflows.shared_steps import Progress
-from backends.workflows.untracked_or_blocked_migrations import (
+from backends.workflows.migrations_ending_in_restart import (
     EndangeredCopies,
 )
+from backends.workflows.shared_steps import Progress
 from waiting import until
 from workflow_helpers import cut_short, found, unfinished, written
 

@@ -12,7 +12,7 @@ from backends.workflows.change import make_change, predict_change
 from backends.workflows.journal import Journal
 from backends.workflows.migration import migrate
 from backends.workflows.past_actions import past_actions
-from backends.workflows.plan_moves_back import plan_moves_back
+from backends.workflows.plan_undo_of_moves import plan_moves_back
 from backends.workflows.queue import MoveQueue
 from workflow_helpers import carry_out, found
 from workflows.scene import boots, calm, rebooted

@@ -23,7 +23,7 @@ from backends.workflows.abort_or_recover_migration import (
 from backends.workflows.abort_or_recover_steps import RescueMode
 from backends.workflows.shared_steps import ProgressCallback, ticking
 from tui.action import ActionSpec, Scope
-from tui.actions.refresh_migration_dialog import following_migration
+from tui.actions.update_running_migration_dialog import following_migration
 from tui.dialogs.dialog_content import (
     Answer,
     Confirmation,

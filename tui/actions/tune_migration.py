@@ -18,7 +18,7 @@ from backends.model.plan import Command
 from backends.model.quantities import rate_text
 from backends.workflows.end_or_tune_libvirt_job import tune_migration
 from tui.action import ActionSpec, Scope
-from tui.actions.refresh_migration_dialog import following_migration
+from tui.actions.update_running_migration_dialog import following_migration
 from tui.dialogs.dialog_content import (
     Answer,
     Confirmation,

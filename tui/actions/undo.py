@@ -10,7 +10,7 @@ from backends.model.cluster import Cluster
 from backends.model.quantities import moment_text
 from backends.workflows.change import predict_change
 from backends.workflows.past_actions import PastAction, past_actions
-from backends.workflows.plan_moves_back import MovesBack, plan_moves_back
+from backends.workflows.plan_undo_of_moves import MovesBack, plan_moves_back
 from tui.action import ActionSpec, Scope
 from tui.actions.change import carry_out_change, change_dialog
 from tui.actions.move import WORD

@@ -12,7 +12,7 @@ from backends.model.joined_names import all_of
 from backends.model.quantities import moment_text
 from backends.workflows.journal import Journal
 from backends.workflows.past_actions import MOST, PastAction, past_actions, rest_of_undo
-from backends.workflows.plan_moves_back import MovesBack, plan_moves_back
+from backends.workflows.plan_undo_of_moves import MovesBack, plan_moves_back
 from backends.workflows.queue import MoveQueue
 from backends.workflows.shared_steps import ProgressCallback
 from tui.cli.change_options import ChangeOptions
