@@ -59,6 +59,7 @@ def test_the_domain_of_a_vm_may_have_another_name(settled_lab: Lab) -> None:
     assert "app1-guest" in settled_lab.run("charlie", "virsh", "list", "--name").split()
 
 
+@pytest.mark.variant
 def test_a_killed_node_is_fenced_and_its_vms_come_back(settled_lab: Lab) -> None:
     lab = settled_lab
     before = lab.guest("app1")
@@ -102,6 +103,7 @@ def test_a_cut_line_is_silent_and_the_cluster_unaware(settled_lab: Lab) -> None:
     assert ssh(lab, "bravo", "true").returncode == 0
 
 
+@pytest.mark.variant
 def test_domains_outlive_a_stopped_libvirtd(settled_lab: Lab) -> None:
     lab = settled_lab
     before = lab.guest("web1")

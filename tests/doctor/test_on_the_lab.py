@@ -138,7 +138,10 @@ async def test_a_migration_that_would_fail_is_blocked_as_foretold(
     assert "web1 keeps running on alpha" in plan.verdict.reasons[0]
 
 
-@pytest.mark.parametrize("answer", ["icmp-port-unreachable", "icmp-host-prohibited"])
+@pytest.mark.parametrize(
+    "answer",
+    ["icmp-port-unreachable", pytest.param("icmp-host-prohibited", marks=pytest.mark.variant)],
+)
 async def test_a_firewall_that_rejects_looks_like_no_open_port(
     seeded_lab: Lab, doctor: Doctor, answer: str
 ) -> None:

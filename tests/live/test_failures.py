@@ -38,7 +38,11 @@ def assert_no_fresh_numbers(cluster: Cluster, lost: str) -> None:
             assert vm.cpu_percent is None, f"{vm.id} is shown with a CPU load on {lost}"
 
 
-@pytest.mark.parametrize("node", ["charlie", "alpha"], ids=["another node", "the voice"])
+@pytest.mark.parametrize(
+    "node",
+    [pytest.param("charlie", marks=pytest.mark.variant), "alpha"],
+    ids=["another node", "the queried node"],
+)
 async def test_a_killed_node_is_seen_before_it_is_fenced(
     settled_lab: Lab, connect: Connect, node: str
 ) -> None:

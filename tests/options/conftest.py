@@ -33,4 +33,6 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     """A test about generated clusters is one for each batch of them: they run side by side."""
     if "seeds" in metafunc.fixturenames:
         batches = [range(first, first + BATCH) for first in range(0, CLUSTERS, BATCH)]
-        metafunc.parametrize("seeds", batches, ids=[f"from {batch[0]}" for batch in batches])
+        later = [pytest.param(batch, marks=pytest.mark.variant) for batch in batches[1:]]
+        ids = [f"from {batch[0]}" for batch in batches]
+        metafunc.parametrize("seeds", [batches[0], *later], ids=ids)
