@@ -27,7 +27,7 @@ _MOST_STALE = 3
 _LONGEST_FILTER = 24
 _WIDE = (*((n, n) for n in range(92, 44, -8)), *((44, n) for n in range(44, 23, -4)))
 """Cells for the worst problem, and for whether any node can be lost, beside all other facts."""
-_NARROW = ((44, 24), *((n, 18) for n in range(44, 23, -2)))
+_NARROW = ((44, 24), *((n, 18) for n in range(44, 23, -2)), (24, 0))
 """The same where other facts have to be left out."""
 _URGENT = ((44, 24), (44, 18), *((n, 0) for n in range(44, 23, -2)))
 """The same for an error: it gets the room, and only a mark is left of the audit."""
@@ -237,7 +237,7 @@ def _where_in_the_past(then: HistoryPosition) -> Content:
     return Content.assemble(
         (f"◀ As it was {day} {clock_text(then.at)}", "bold $warning"),
         (f"  {after}{standing}", "$warning"),
-        ("  [ ] step  { } incident  Esc: now", MUTED),
+        ("  [ ] { } step  Esc: now", MUTED),
     )
 
 

@@ -36,7 +36,7 @@ def banned(operator: Operator) -> set[str | None]:
 async def proposed(operator: Operator) -> None:
     await operator.until(lambda: vm_of(operator, "web1").node == "bravo", "placed")
     await operator.drag("web1", "charlie")
-    await operator.until_sees("keep constraint: off")
+    await operator.until_sees("keep: off")
     assert operator.sees("cli-prefer-web1 seems to be intentional")
 
 
@@ -58,7 +58,7 @@ async def test_what_is_to_be_kept_names_the_new_node_and_stays(journal: Journal)
         await operator.press("o")
         await operator.until_sees("on-fail=block: on")
         await operator.press("o")
-        await operator.until_sees("keep constraint: on")
+        await operator.until_sees("keep: on")
         await operator.until_sees("cli-prefer-web1 will point to charlie")
         await operator.until(lambda: not operator.sees("--clear"), "no command to clear it")
         assert not writes(operator)
@@ -85,4 +85,4 @@ async def test_nothing_is_offered_to_be_kept_where_nothing_is_on_purpose(
     async with at_the_app(backend, journal) as operator:
         await operator.drag("web1", "bravo")
         await operator.until_sees("on-fail=block: off")
-        assert not operator.sees("keep constraint")
+        assert not operator.sees("keep:")

@@ -109,7 +109,7 @@ def _named(way: MoveOptions, offered: Sequence[MoveOptions]) -> Iterator[str]:
     if any(each.protect for each in offered):
         yield f"on-fail=block: {'on' if way.protect else 'off'}"
     if any(each.keep for each in offered):
-        yield f"keep constraint: {'on' if way.keep else 'off'}"
+        yield f"keep: {'on' if way.keep else 'off'}"
 
 
 _OFFER = (
