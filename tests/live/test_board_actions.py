@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -12,6 +13,7 @@ from textual.pilot import Pilot
 import screen_text
 from backends.clusters.live.backend import LiveBackend
 from backends.model.cluster import Phase
+from backends.model.timeline import Severity
 from backends.workflows.journal import Journal
 from engine.acting import modify
 from engine.aftermath import Aftermath
@@ -56,6 +58,7 @@ class Operator:
             await self.sees(pattern)
         dialog = self.app.screen
         await until(lambda: bool(dialog.query("#confirm:focus")), "a way to confirm")
+        await until(lambda: dialog.query_one("#confirm").drawn_at, "its button drawn")
         await self.press("enter")
         await until(lambda: self.app.screen is not dialog, "the dialog closed")
 
@@ -120,12 +123,20 @@ async def test_a_copy_is_aborted_another_guarded_and_a_leftover_cleared(
         await operator.sees("app1 has no leftover constraints")
 
         await operator.press("4")
+        # On a busy machine, late answers of libvirt would push these off the screen.
+        await operator.press("slash", *"web", "enter")
         await operator.sees("migrate_to of web1 failed on alpha")
+        log = operator.app.screen.controller.session_events.log
         for vm in BOTH:
-            await operator.sees(rf"· +the move was called off: {vm} is running on alpha")
-        assert not screen_text.place(operator.app, r"web\d (is stopped|runs is not known)"), (
-            "they ran throughout"
-        )
+            said = f"the move was called off: {vm} is running on alpha"
+            await until(
+                lambda said=said: any(
+                    said in each.text and each.severity is Severity.NEUTRAL for each in log.events
+                ),
+                said,
+            )
+        stopped = re.compile(r"web\d (is stopped|runs is not known)")
+        assert not any(stopped.search(each.text) for each in log.events), "they ran throughout"
     assert not list(journal.interrupted())
     aftermath.check()
 
