@@ -16,7 +16,7 @@ from backends.workflows.journal import Journal
 from tui.app import VmferryApp
 from tui.main_screen import MainScreen
 from tui.session_controller import Controller
-from waiting import PATIENCE_S, until
+from waiting import PATIENCE_S
 from widgets.board import Board
 
 BARS = 2
@@ -71,8 +71,6 @@ class Operator:
         raise AssertionError(f"no {text!r} on the screen:\n" + "\n".join(self.lines()))
 
     async def press(self, *keys: str) -> None:
-        if keys[:1] == ("enter",):  # a dialog ignores it until its button has been drawn
-            await until(lambda: getattr(self.app.focused, "drawn_at", 0) is not None, "drawn")
         with suppress(WaitForScreenTimeout):  # a busy machine: what comes of it is waited for
             await self.pilot.press(*keys)
 

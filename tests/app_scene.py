@@ -80,6 +80,9 @@ async def confirm(operator: Operator) -> None:
     app, dialog = operator.app, operator.app.screen
     await operator.until(lambda: bool(dialog.query("#confirm:focus, #word:focus")), "asked")
     await operator.until_sees("Cancel")
+    await operator.until(  # an Enter from before that is ignored
+        lambda: getattr(app.focused, "drawn_at", 0) is not None, "its button drawn", step_s=0
+    )
     await operator.press("enter")
     changed = "The cluster has changed"
     await operator.until(
