@@ -97,7 +97,9 @@ class Operator:
         started = time.monotonic()
         while not true():
             assert time.monotonic() - started < PATIENCE_S, f"not {what}:\n{self.screen_text()}"
-            if isinstance(self.backend, SimulatedBackend):
+            if not self.main.cluster.nodes:  # a refresh would open the backend behind the app
+                await asyncio.sleep(0.01)
+            elif isinstance(self.backend, SimulatedBackend):
                 self.backend.world.advance(step_s)
                 await self.backend.refresh()
             else:  # the cluster needs the processor more than these looks do

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import time
 from collections.abc import Callable, Sequence
@@ -57,6 +58,9 @@ coordinates."""
 REDRAW_S = 30.0
 """Seconds from one full update to the next. Other programs write to the terminal too (`wall`, the
 kernel), and their output may hide the state of a VM."""
+
+QUICK_S = 0.05
+"""If the cluster answers within this time, the connect screen is not shown."""
 
 NOT_REACHABLE = 3
 """The exit code if there never was a connection. Scripts rely on it."""
@@ -122,7 +126,7 @@ class VmferryApp(App[None]):
         self._first_at = at
         self._connect = ConnectScreen(self._cluster_title)
         self._quit_dialog: Dialog | None = None
-        self._was_connected = False
+        self._opened = asyncio.Event()
         self._poverty: Sequence[LineFilter] = ()
         self._wanted_theme = theme
         self._output = DiffOutput()
@@ -130,7 +134,7 @@ class VmferryApp(App[None]):
         self._typed = TypedAhead(self, self._pass_on, (CommandPalette, HelpScreen))
         self.register_theme(DARK)
         self.register_theme(LIGHT)
-        self.theme = DARK.name  # before the app runs: styles are read once, with these colours
+        self.set_reactive(App.theme, DARK.name)  # an assignment would parse all CSS once more
         self.stylesheet.set_variables(self.get_css_variables())
         if theme is not None and theme not in self.available_themes:
             known = ", ".join(sorted(self.available_themes))
@@ -168,15 +172,22 @@ class VmferryApp(App[None]):
     def get_default_screen(self) -> MainScreen:
         return self._main
 
-    def on_mount(self) -> None:
+    def on_load(self) -> None:
+        """Connect while Textual builds the screen."""
+        self._watch_commands()
+        self._watch_cluster()
+
+    async def on_mount(self) -> None:
         poor = not self.is_headless and self.console.color_system == "standard"
         self.theme_changed_signal.subscribe(self, lambda _theme: self._help_terminal())
         self.theme = self._wanted_theme or (SIXTEEN_COLOURS if poor else DARK.name)
         self._help_terminal()
         self.app_resume_signal.subscribe(self, lambda _app: self.action_redraw())
         self.set_interval(REDRAW_S, self.action_redraw)
-        self.push_screen(self._connect)
-        self.call_after_refresh(self._start)
+        try:
+            await asyncio.wait_for(self._opened.wait(), QUICK_S)
+        except TimeoutError:
+            await self.push_screen(self._connect)
 
     def _help_terminal(self) -> None:
         self._poverty = filters(os.environ, self.current_theme, self.get_css_variables())
@@ -186,14 +197,11 @@ class VmferryApp(App[None]):
         need the colours that Textual's own filters may remove."""
         return [*self._poverty, *super().get_line_filters()]
 
-    def _start(self) -> None:
-        self._watch_commands()
-        self._watch_cluster()
-
     @work(group="cluster", exclusive=True, exit_on_error=False)
     async def _watch_cluster(self) -> None:
         try:
             await self.backend.open()
+            self._opened.set()
             self.post_message(Connected())
             async for cluster in self.backend.states():
                 self.post_message(ClusterUpdated(cluster))
@@ -213,7 +221,6 @@ class VmferryApp(App[None]):
 
     @on(Connected)
     def _connected(self) -> None:
-        self._was_connected = True
         self._pace.take(self.backend.cluster)
         controller = self._main.controller
         controller.runner.finish_interrupted()
@@ -272,7 +279,7 @@ class VmferryApp(App[None]):
         report_worker_error(self, event)
 
     async def on_unmount(self) -> None:
-        if self._was_connected:
+        if self._opened.is_set():
             self._last_viewed.note(self._cluster_name, self._clock())
         await self.backend.close()
 
@@ -353,8 +360,10 @@ class VmferryApp(App[None]):
 
     async def action_quit(self) -> None:
         controller = self._main.controller
-        if not reasons_to_stay(controller):
-            self.exit(return_code=0 if self._was_connected else NOT_REACHABLE)
+        if not self._opened.is_set():
+            self.exit(return_code=NOT_REACHABLE)
+        elif not reasons_to_stay(controller):
+            self.exit()
         elif self._quit_dialog is not None and self.screen is self._quit_dialog:
             self._leave(True)
         else:

@@ -139,7 +139,7 @@ class MainScreen(Screen[None]):
     def _draw(self, *, only_numbers: bool = False) -> None:
         """Update everything visible; nothing before the first layout and while closing."""
         newest = self.controller.session_events.newest
-        if self.paused or newest is None or not self.switcher.size.area or not self.app.is_running:
+        if self.paused or newest is None or not self.board.is_mounted or not self.app.is_running:
             return
         self._shown = newest
         self.set_class(newest.history_position is not None, "-past")

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Protocol, runtime_checkable
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from backends.history.cluster_history import ClusterHistory
 
 
-@runtime_checkable
-class HasHistory(Protocol):
-    """A backend that can read the recorded history of its cluster."""
+class HasHistory:
+    """A backend that can read the recorded history of its cluster.
 
-    @property
-    def record(self) -> ClusterHistory: ...
+    This is a base class and no protocol: `isinstance` with a protocol would read `record`.
+    """
+
+    record: ClusterHistory

@@ -8,6 +8,7 @@ from dataclasses import replace
 from backends.backend import Backend
 from backends.history import pe_files
 from backends.history.cluster_history import ClusterHistory, Moment
+from backends.history.has_history import HasHistory
 from backends.model.cluster import StaleSource
 from backends.model.errors import Refused, Unknown
 from backends.model.findings import Facts, Probe
@@ -15,7 +16,7 @@ from backends.model.plan import Action, Command, FailedOperation, Prediction
 from backends.model.timeline import HistoryPosition
 
 
-class PastBackend(Backend):
+class PastBackend(Backend, HasHistory):
     """Shows one moment of the past until `go` selects another. `at`: in epoch seconds; `None` for
     the newest recorded decision. `present`: the open backend of the same cluster, if there is
     one."""

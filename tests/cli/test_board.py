@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import signal
 import sys
@@ -122,3 +123,27 @@ def test_who_starts_it_by_nohup_keeps_it(home: Path) -> None:
             terminal.until_sees("Help")
     finally:
         signal.signal(signal.SIGHUP, before)
+
+
+@pytest.mark.parametrize(
+    ("proxy", "shown"), [("false", "not connected to"), ("sleep 170", "connecting to")]
+)
+@pytest.mark.parametrize("key", ["q", "\x03", "\x11"], ids=["q", "ctrl+c", "ctrl+q"])
+def test_without_a_connection_no_key_crashes_and_the_board_can_be_left(
+    home: Path, proxy: str, shown: str, key: str
+) -> None:
+    (home / "ssh_config").write_text(f"ProxyCommand {proxy}\nConnectTimeout 170\n")
+    argv = [sys.executable, "-m", "tui.cli", "--ssh-config", home / "ssh_config", "some-host"]
+    environment = {"HOME": str(home), "PYTHONPATH": str(ROOT), "PATH": os.environ["PATH"]}
+    with Terminal(argv, environment, columns=80, lines=24) as terminal:
+        terminal.until_sees(shown)
+        if key == "q":
+            terminal.type("?M\x0c[]{}1nmw:")
+            terminal.until_sees("Search")
+            terminal.type("theme")
+            terminal.until_sees("Theme")
+            terminal.type("\x1b")
+            terminal.until(lambda text: "Theme" not in text, "the palette closed")
+        terminal.type(key)
+        assert terminal.end() == 3
+    assert "Traceback" not in terminal.written

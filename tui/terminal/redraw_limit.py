@@ -38,7 +38,8 @@ class RedrawLimiter:
     def take(self, cluster: Cluster) -> None:
         """Show a state, now or soon."""
         now = self._clock()
-        due = self._shown_at + (rest_s(self._shown, cluster) if self._shown else 0.0)
+        before = self._waiting or self._shown  # the newest has the most in common with it
+        due = min(self._due, self._shown_at + (rest_s(before, cluster) if before else 0.0))
         if due <= now:
             self._pass_on(cluster)
             return

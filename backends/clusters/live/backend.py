@@ -21,6 +21,7 @@ from backends.clusters.live.nodes_to_sample_after_change import affected_nodes
 from backends.clusters.live.pacemaker_watcher import PacemakerWatcher
 from backends.clusters.live.writer import LiveWriter
 from backends.clusters.ssh import HostPool, Login
+from backends.history.has_history import HasHistory
 from backends.model.cluster import Cluster, Migration, NodeKind, Phase, StaleSource
 from backends.model.errors import Refused, Unreachable, VmferryError
 from backends.model.node_loss import Loss, PlannedMoves
@@ -47,7 +48,7 @@ _GONE_S = 0.1
 """A one-off query closes the backend within this time after its answer."""
 
 
-class LiveBackend(Backend):
+class LiveBackend(Backend, HasHistory):
     """`hosts`: any nodes of the cluster, as ssh takes them; none means this machine."""
 
     def __init__(

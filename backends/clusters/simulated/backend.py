@@ -21,10 +21,12 @@ from backends.analysis.deliberate_constraints import ids_kept_by_moves
 from backends.backend import Backend, CommandResult, Console, Writer
 from backends.clusters.simulated import cib, predict_losses, probe_output, scenarios
 from backends.clusters.simulated.console import SimulatedConsole
+from backends.clusters.simulated.leave_out_settled_vms import SettledVMs
 from backends.clusters.simulated.node_logs import printed
-from backends.clusters.simulated.world import TICK_S
+from backends.clusters.simulated.world import TICK_S, World
 from backends.command_log import CommandLog
 from backends.doctor import probe_script as doctor_round
+from backends.history.has_history import HasHistory
 from backends.logs.log_line import LogRequest
 from backends.model.errors import BadConfiguration, CommandFailed, Unreachable
 from backends.model.findings import Facts, Probe
@@ -43,7 +45,7 @@ _SIMULATE_S = 0.06
 _EXAMINE_S = 0.8
 
 
-class SimulatedBackend(Backend):
+class SimulatedBackend(Backend, HasHistory):
     """A cluster in memory. `speed`: simulated seconds per second; 0: only `advance` moves time."""
 
     def __init__(
@@ -119,11 +121,11 @@ class SimulatedBackend(Backend):
         predictions: dict[str, Prediction] = {}
         command = "crm_simulate --simulate --xml-pipe --output-as=xml"
         with self.commands.record(self.queried_node(), command) as recorder:
+            world = World(SettledVMs(self.world.state, vms).state_without(), decided=False)
+            kept = ids_kept_by_moves(self.cluster, vms)
             for node in nodes:
                 await self.pause(_SIMULATE_S / len(nodes))
-                predictions[node] = self.world.predict(
-                    vms, node, ids_kept_by_moves(self.cluster, vms)
-                )
+                predictions[node] = world.predict(vms, node, kept)
             recorder.exit_status = 0
         return predictions
 

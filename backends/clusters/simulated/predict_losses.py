@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
 
 from backends.clusters.simulated import commands, node_faults, operations, scheduler
-from backends.clusters.simulated.other_resources import has_to_stop
+from backends.clusters.simulated.leave_out_settled_vms import SettledVMs
 from backends.clusters.simulated.scheduler import Placement
 from backends.clusters.simulated.state import State
 from backends.model.node_loss import Loss, PlannedMoves
@@ -16,33 +14,14 @@ from backends.model.plan import Action
 
 def responses(state: State, losses: Iterable[Loss]) -> Iterator[tuple[Loss, tuple[Action, ...]]]:
     """For each loss, the actions once its nodes have failed and, with quorum, have been fenced."""
-    settled: defaultdict[str, list[int]] = defaultdict(list)
-    homes = dict(_settled(state))
-    for name, node in homes.items():
-        settled[node].append(state.guests[name].memory_bytes)
+    settled = SettledVMs(state)
     for loss in losses:
-        remaining = settled.keys() - loss.nodes if loss.quorum else set()
-        guests = {name: g for name, g in state.guests.items() if homes.get(name) not in remaining}
-        after = replace(state, guests=guests).kept()
+        after = settled.state_without(except_on=loss.nodes if loss.quorum else state.hosts)
         for node in loss.nodes:
             node_faults.kill(after, node)
         if loss.quorum:
             node_faults.fence(after, loss.nodes)
-        others = [(node, len(settled[node]), sum(settled[node])) for node in remaining]
-        yield loss, tuple(scheduler.decide(after, replace(scheduler.present(after), others=others)))
-
-
-def _settled(state: State) -> Iterator[tuple[str, str]]:
-    """The VMs that stay where they are if another node fails, each with its node."""
-    related: set[str | None] = {each.vm for each in state.constraints}
-    for each in state.guests.values():
-        if each.colocated_with or each.apart_from or each.after or each.preferences:
-            related |= {each.id, each.colocated_with, each.apart_from, *each.after}
-    able = {host.name for host in state.hosts.values() if host.can_host}
-    for each in state.guests.values():
-        busy = each.activity or each.failed or each.changed or each.half_on or each.cannot_start_on
-        if each.host in able and not (busy or each.id in related or has_to_stop(state, each)):
-            yield each.id, each.host
+        yield loss, tuple(scheduler.decide(after, scheduler.present(after)))
 
 
 def carry_out(state: State, planned: PlannedMoves) -> tuple[Action, ...]:

@@ -24,8 +24,6 @@ class Placement:
 
     places: Mapping[str, str | None]
     constraints: Sequence[Location]
-    others: Sequence[tuple[str, int, int]] = ()
-    """VMs that stay, and are left out of the state: a node, how many it has, and their bytes."""
 
 
 def present(state: State) -> Placement:
@@ -132,8 +130,8 @@ class _Crowd:
 
     def __init__(self, state: State, wishes: Placement) -> None:
         self._state = state
-        self.count = defaultdict(int, {node: count for node, count, _ in wishes.others})
-        self.memory = defaultdict(int, {node: size for node, _, size in wishes.others})
+        self.count = defaultdict(int, {node: count for node, (count, _) in state.left_out.items()})
+        self.memory = defaultdict(int, {node: size for node, (_, size) in state.left_out.items()})
         for guest in state.guests.values():
             node = wishes.places[guest.id]
             if node is not None:

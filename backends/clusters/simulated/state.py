@@ -291,6 +291,8 @@ class State:
     busy: dict[str, None] = field(default_factory=dict)
     """The VMs that have an activity, in the order in which it began."""
     logs: NodeLogs = field(default_factory=NodeLogs)
+    left_out: dict[str, tuple[int, int]] = field(default_factory=dict)
+    """In a copy for predictions: how many more VMs each node has than `guests`, and their bytes."""
 
     @property
     def quorum(self) -> bool:
