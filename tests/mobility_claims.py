@@ -14,7 +14,7 @@ from backends.model.cluster import VM, Cluster
 from backends.model.findings import Report
 from backends.workflows.assess_mobility import assess_mobility, best_mobility
 from backends.workflows.evacuation_plan import objection, plan_evacuation
-from widgets.details import vm_lines
+from widgets.details_pane import vm_lines
 from widgets.listing.columns import VM_COLUMNS, Entry
 from widgets.state_marks import MOBILITY_BADGES, MOBILITY_MARKS, VM_MARKS, badges
 

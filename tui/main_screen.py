@@ -39,7 +39,7 @@ from tui.views.timeline import TimelineView
 from tui.views.view import Filtered, Opened, Opening
 from tui.worker_errors import report_worker_error
 from widgets.board import Board
-from widgets.details import Details
+from widgets.details_pane import Details
 from widgets.event_strip import EventStrip
 from widgets.filter_line import FilterLine
 from widgets.key_bar import KeyBar

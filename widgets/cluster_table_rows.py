@@ -12,7 +12,7 @@ from backends.analysis.stale_vms import is_stale, silent_nodes
 from backends.model.cluster import VM, Cluster, HypervisorState, LibvirtStatus, Node
 from backends.model.quantities import UNKNOWN, bytes_text, moment_text, percent_of, percent_text
 from widgets.content_styles import heading, styled
-from widgets.lines_about_failures_and_constraints import completed_text, constraint_text, field
+from widgets.shared_detail_lines import completed_text, constraint_text, field
 from widgets.state_marks import (
     CONSTRAINT_LEFT,
     HAS_FAILED,

@@ -9,7 +9,7 @@ from textual.content import Content
 from backends.model.plan import Excerpt, SentCommand
 from backends.model.quantities import bytes_text, moment_text
 from widgets.content_styles import heading, styled
-from widgets.lines_about_failures_and_constraints import field
+from widgets.shared_detail_lines import field
 from widgets.state_marks import Tone
 from widgets.table import Cell, KeyedTable, Row
 from widgets.text import escape_control

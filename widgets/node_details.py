@@ -13,7 +13,7 @@ from backends.model.findings import Report
 from backends.model.quantities import bytes_text, moment_text, percent_text
 from widgets.content_styles import heading, marked, styled
 from widgets.doctor.rows import MARKS
-from widgets.lines_about_failures_and_constraints import (
+from widgets.shared_detail_lines import (
     completed_text,
     failures_of,
     field,

@@ -11,7 +11,7 @@ from backends.analysis.resource_tree import ResourceState, TreeItem, resource_tr
 from backends.model.cluster import Cluster
 from backends.model.other_resources import ChangedOption, Dependency, ResourceSettings
 from widgets.content_styles import heading, styled
-from widgets.lines_about_failures_and_constraints import completed_text, field
+from widgets.shared_detail_lines import completed_text, field
 from widgets.state_marks import VM_MARKS, Mark, Tone, last_known
 from widgets.table import Cell, KeyedTable, Row
 from widgets.text import cut, escape_control

@@ -20,9 +20,9 @@ from backends.analysis.migration_risks import automatic_protection, risks, unkno
 from backends.analysis.node_state_text import node_state_text, why_no_vm_starts
 from backends.analysis.nodes_that_cannot_run_vms import why_cannot_host, why_no_libvirt
 from backends.analysis.pacemaker_too_old import why_unsupported
+from backends.analysis.query_operation_history import in_words_where, places, ran_on_before
 from backends.analysis.shutdown_limits_text import shutdown_warnings
 from backends.analysis.vm_state_text import state_text
-from backends.analysis.where_guest_ran import in_words_where, places, ran_on_before
 from backends.analysis.without_quorum import why_no_move
 from backends.model import build_commands
 from backends.model.cluster import (

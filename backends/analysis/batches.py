@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from backends.analysis.deliberate_constraints import clear_command, left_over
-from backends.analysis.where_guest_ran import ran_on_before
+from backends.analysis.query_operation_history import ran_on_before
 from backends.model import build_commands
 from backends.model.cluster import VM, Cluster
 from backends.model.plan import Action, ActionKind, Command

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
 
+from backends.analysis.query_operation_history import Call, operation_key
 from backends.analysis.resource_members import are_active, with_members
-from backends.analysis.where_guest_ran import Call, operation_key
 from backends.model.change import Outcome
 from backends.model.cluster import VM, Cluster, ConstraintKind, VMState
 from backends.model.other_resources import Resource

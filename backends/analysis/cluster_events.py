@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from operator import attrgetter
 
 from backends.analysis.node_state_text import node_state_text
-from backends.analysis.where_guest_ran import last_operation
+from backends.analysis.query_operation_history import last_operation
 from backends.model.cib_version import Author
 from backends.model.cluster import VM, Cluster, Migration, Node, NodeState, VMState
 from backends.model.timeline import Severity

@@ -22,10 +22,10 @@ from backends.analysis.guests_stopped_by_actions import (
 from backends.analysis.migration_risks import automatic_protection, risks
 from backends.analysis.move_queue import Move
 from backends.analysis.nodes_that_cannot_run_vms import why_no_libvirt, why_start_fails
+from backends.analysis.query_operation_history import ran_on_before
 from backends.analysis.queue_time_left import OVERHEAD_S
 from backends.analysis.shutdown_limits_text import shutdown_warnings
 from backends.analysis.vm_state_text import state_text
-from backends.analysis.where_guest_ran import ran_on_before
 from backends.model import build_commands
 from backends.model.cib_version import CibVersion
 from backends.model.cluster import VM, Cluster

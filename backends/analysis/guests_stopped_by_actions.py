@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from backends.analysis.nodes_that_cannot_run_vms import why_cannot_host, why_no_libvirt
-from backends.analysis.where_guest_ran import places
+from backends.analysis.query_operation_history import places
 from backends.model.cluster import Cluster
 from backends.model.plan import Action, ActionKind
 

@@ -20,8 +20,8 @@ from backends.analysis.health_types import (
 from backends.analysis.migration_forecast import Forecast, ForecastKind, reboots_in_s
 from backends.analysis.mobility import Mobility, MobilityKind
 from backends.analysis.move_queue import QueueState
+from backends.analysis.query_operation_history import places
 from backends.analysis.vm_state_text import state_text
-from backends.analysis.where_guest_ran import places
 from backends.model.cluster import (
     LOST,
     VM,

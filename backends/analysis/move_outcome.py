@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from enum import StrEnum
 
-from backends.analysis.where_guest_ran import Call, operation_key, ran_on_before
+from backends.analysis.query_operation_history import Call, operation_key, ran_on_before
 from backends.model.cluster import VM, Cluster, ConstraintKind, Phase, VMState
 
 

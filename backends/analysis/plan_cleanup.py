@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from backends.analysis.where_guest_ran import failed_migration
+from backends.analysis.query_operation_history import failed_migration
 from backends.analysis.workflow_preconditions import unprotected
 from backends.model import build_commands
 from backends.model.change import Change, ChangeKind, Outcome, Step

@@ -13,7 +13,7 @@ from backends.analysis.node_state_text import node_state_text
 from backends.analysis.order_by_memory import order_that_fits
 from backends.analysis.pacemaker_too_old import why_unsupported
 from backends.analysis.plan_change import VM_CHANGES
-from backends.analysis.where_guest_ran import failed_migration
+from backends.analysis.query_operation_history import failed_migration
 from backends.analysis.without_quorum import without_quorum
 from backends.model import build_commands
 from backends.model.change import Change, ChangeKind, Step

@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from backends.history.choose_event_to_explain import CausalChain, EventRef, chain_of, other_outages
 from backends.history.cluster_history import ClusterHistory, Moment
-from backends.history.constraint_authors import find_barriers, find_origins
+from backends.history.constraint_and_standby_origins import find_barriers, find_origins
 from backends.history.decision_reasons import reason_of
 from backends.history.event_sentence import doubts_about, outage_of, summary, waiting_text
 from backends.history.explained_timeline import ExplainedTimeline, explain_timeline

@@ -30,7 +30,7 @@ from backends.model.cluster import Cluster
 from backends.model.errors import BadAnswer, CommandFailed, Unknown, Unreachable, VmferryError
 from backends.model.plan import Action, Command, Prediction
 from backends.model.timeline import Entry
-from backends.pacemaker import domain_names_from_xml_files, placement_scores, simulate_moves
+from backends.pacemaker import placement_scores, read_domain_xml_files, simulate_moves
 from backends.pacemaker.build_cluster import build_cluster
 from backends.pacemaker.cib import VMResource, parse_cib
 from backends.pacemaker.dates import Clock
@@ -147,12 +147,8 @@ class NodeHistory(ClusterHistory):
         answer = b""
         if files:
             with suppress(VmferryError):
-                answer = (
-                    await self.site.ask(None, domain_names_from_xml_files.command(files))
-                ).stdout
-        return domain_names_from_xml_files.by_vm(
-            vms, domain_names_from_xml_files.parse(answer, files)
-        )
+                answer = (await self.site.ask(None, read_domain_xml_files.command(files))).stdout
+        return read_domain_xml_files.by_vm(vms, read_domain_xml_files.parse(answer, files))
 
     async def _ends_on(self, node: str) -> Ends:
         try:

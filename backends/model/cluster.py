@@ -13,9 +13,9 @@ from enum import StrEnum
 from functools import cached_property
 
 from backends.model.cib_version import CibVersion
-from backends.model.editable_vm_settings import VMSettings
 from backends.model.other_resources import FailCount, Resource
 from backends.model.timeline import HistoryPosition
+from backends.model.vm_operation_and_probe_settings import VMSettings
 
 
 class NodeState(StrEnum):

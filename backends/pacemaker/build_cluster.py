@@ -6,7 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from backends.analysis.where_guest_ran import only_possible_node, runs_on_after_failure
+from backends.analysis.query_operation_history import only_possible_node, runs_on_after_failure
 from backends.model import build_commands
 from backends.model.cluster import (
     LOST,

@@ -11,8 +11,8 @@ from collections.abc import Iterable, Iterator
 from lxml import etree
 
 from backends.model import build_commands
-from backends.model.editable_vm_settings import BlockedOperation, Options
 from backends.model.plan import Command
+from backends.model.vm_operation_and_probe_settings import BlockedOperation, Options
 from backends.pacemaker.cib_after_command import apply_commands
 from backends.pacemaker.xml import parse
 

@@ -18,8 +18,8 @@ from typing import NamedTuple
 from backends.analysis.deliberate_constraints import clear_command
 from backends.analysis.guests_stopped_by_actions import stopped_guests
 from backends.analysis.pacemaker_too_old import why_unsupported
+from backends.analysis.query_operation_history import calls, failed_migration
 from backends.analysis.vm_state_text import state_text
-from backends.analysis.where_guest_ran import calls, failed_migration
 from backends.analysis.workflow_preconditions import (
     NEEDED,
     Need,

@@ -15,7 +15,7 @@ from enum import StrEnum
 from functools import partial
 
 from backends.analysis.guests_stopped_by_actions import stopped_guests
-from backends.analysis.where_guest_ran import calls, was_started
+from backends.analysis.query_operation_history import calls, was_started
 from backends.analysis.workflow_preconditions import (
     unprotected,
 )

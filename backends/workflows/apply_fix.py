@@ -13,15 +13,15 @@ import time
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import aclosing, suppress
 
-from backends.analysis.applicable_fixes import (
+from backends.analysis.fixes_vmferry_can_apply import (
     VmFix,
     When,
     guests_stopped,
     in_short,
     is_fully_stopped,
 )
+from backends.analysis.query_operation_history import Call, calls, was_started
 from backends.analysis.vm_state_text import standing_text
-from backends.analysis.where_guest_ran import Call, calls, was_started
 from backends.backend import Backend
 from backends.model.errors import CommandFailed, NotPermitted, Refused, VmferryError, WorkflowFailed
 from backends.model.plan import Action, Command

@@ -12,7 +12,7 @@ from backends.analysis.can_be_fenced import why_unfenced
 from backends.analysis.cluster_after_moves import cluster_after
 from backends.analysis.judge_node_loss import judge_loss, members, without_fencing
 from backends.backend import Backend
-from backends.history.constraint_authors import find_origin
+from backends.history.constraint_and_standby_origins import find_origin
 from backends.history.has_history import HasHistory
 from backends.model.cluster import Cluster, NodeKind
 from backends.model.errors import Refused, VmferryError

@@ -10,8 +10,8 @@ from functools import partial
 from backends.analysis.change_texts import TEXTS
 from backends.analysis.change_took_effect import is_reached
 from backends.analysis.node_state_text import node_state_text
+from backends.analysis.query_operation_history import calls, was_started
 from backends.analysis.vm_state_text import standing_text
-from backends.analysis.where_guest_ran import calls, was_started
 from backends.backend import Backend
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import Cluster, VMState

@@ -7,7 +7,7 @@ from functools import partial
 
 from backends.analysis.batches import earlier_stays
 from backends.analysis.guests_stopped_by_actions import stopped_guests
-from backends.analysis.where_guest_ran import ran_on_before, was_only_probed
+from backends.analysis.query_operation_history import ran_on_before, was_only_probed
 from backends.backend import Backend
 from backends.model import build_commands
 from backends.model.build_commands import moves

@@ -12,7 +12,7 @@ from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from backends.analysis.applicable_fixes import When, in_short, is_fully_stopped
+from backends.analysis.fixes_vmferry_can_apply import When, in_short, is_fully_stopped
 from backends.backend import Backend
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError, WorkflowFailed

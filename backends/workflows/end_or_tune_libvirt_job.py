@@ -11,7 +11,7 @@ import re
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
-from backends.analysis.where_guest_ran import last_operation
+from backends.analysis.query_operation_history import last_operation
 from backends.backend import Backend
 from backends.model import build_commands
 from backends.model.cluster import VM

@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 
 from backends.analysis.evacuation import EvacuatedVM, EvacuationPlan, EvacuationWay
-from backends.analysis.where_guest_ran import calls
+from backends.analysis.query_operation_history import calls
 from backends.backend import Backend
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused, VmferryError

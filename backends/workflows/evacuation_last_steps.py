@@ -17,8 +17,8 @@ from backends.analysis.deliberate_constraints import clear_command, removed_by_m
 from backends.analysis.evacuation import EvacuatedVM, on_node
 from backends.analysis.guests_stopped_by_actions import stopped_guests
 from backends.analysis.move_outcome import MoveOutcome, outcome_so_far
+from backends.analysis.query_operation_history import calls
 from backends.analysis.vm_state_text import standing_text, state_text
-from backends.analysis.where_guest_ran import calls
 from backends.analysis.workflow_preconditions import (
     unprotected,
 )

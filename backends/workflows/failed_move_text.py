@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from backends.analysis.move_outcome import MoveOutcome
+from backends.analysis.query_operation_history import runs_on_after_failure
 from backends.analysis.vm_state_text import standing_text
-from backends.analysis.where_guest_ran import runs_on_after_failure
 from backends.model.cluster import Cluster
 from backends.model.errors import WorkflowFailed
 from backends.model.joined_names import some_of

@@ -25,7 +25,7 @@ from backends.model.errors import (
 )
 from backends.model.plan import Command
 from backends.pacemaker.cluster_options import RENAMED
-from backends.pacemaker.parse_dependencies_fencing_options import parse_resource_settings
+from backends.pacemaker.parse_dependencies_and_fencing_and_options import parse_resource_settings
 from backends.workflows.journal import Intent, Journal, JournalEntry, Note
 from backends.workflows.permissions import require_permission
 from backends.workflows.prove_reboot import (

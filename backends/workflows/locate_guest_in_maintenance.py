@@ -7,7 +7,7 @@ import time
 from collections.abc import Collection
 from functools import partial
 
-from backends.analysis.where_guest_ran import calls, operation_key
+from backends.analysis.query_operation_history import calls, operation_key
 from backends.analysis.workflow_preconditions import (
     unprotected,
 )

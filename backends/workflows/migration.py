@@ -13,8 +13,8 @@ from contextlib import aclosing
 from backends.analysis.deliberate_constraints import clear_command, clearing_all, removed_by_move
 from backends.analysis.guests_stopped_by_actions import stopped_guests
 from backends.analysis.move_outcome import MoveOutcome, called_off, is_preferred_on, outcome_so_far
+from backends.analysis.query_operation_history import calls
 from backends.analysis.vm_state_text import standing_text
-from backends.analysis.where_guest_ran import calls
 from backends.analysis.workflow_preconditions import (
     unprotected,
 )

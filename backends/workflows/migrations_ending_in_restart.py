@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass
 
-from backends.analysis.where_guest_ran import Call, operation_key
+from backends.analysis.query_operation_history import Call, operation_key
 from backends.backend import Backend
 from backends.model.cib_version import CibVersion
 from backends.model.cluster import LOST, VM, Cluster, Phase

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from backends.analysis.deliberate_constraints import clear_command
-from backends.analysis.where_guest_ran import ran_on_before
+from backends.analysis.query_operation_history import ran_on_before
 from backends.backend import Backend
 from backends.model import build_commands
 from backends.model.cluster import VM

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 
-from backends.analysis.applicable_fixes import in_short
 from backends.analysis.change_texts import TEXTS
-from backends.analysis.where_guest_ran import Call, calls
+from backends.analysis.fixes_vmferry_can_apply import in_short
+from backends.analysis.query_operation_history import Call, calls
 from backends.backend import Backend
 from backends.model.change import ChangeKind
 from backends.model.cluster import Cluster

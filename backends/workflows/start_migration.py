@@ -9,7 +9,7 @@ from functools import partial
 
 from backends.analysis.deliberate_constraints import removed_by_move
 from backends.analysis.move_queue import QueueItem
-from backends.analysis.where_guest_ran import calls
+from backends.analysis.query_operation_history import calls
 from backends.backend import Backend
 from backends.model import build_commands
 from backends.model.errors import Refused, VmferryError

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from backends.analysis.where_guest_ran import calls
+from backends.analysis.query_operation_history import calls
 from backends.clusters.simulated import SimulatedBackend
 from backends.model import build_commands
 from backends.workflows.journal import Intent, Journal, JournalEntry

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from backends.analysis.constraints_safe_to_remove import advisable
+from backends.analysis.drop_harmful_constraint_advice import advisable
 from backends.analysis.placement_reasons import of_vm
 from backends.model.cluster import Migration, Phase
 from backends.model.explanation import Explanation, Remainder

@@ -17,11 +17,11 @@ from tempfile import TemporaryDirectory
 import msgspec
 import pytest
 
-from backends.analysis.applicable_fixes import When
+from backends.analysis.fixes_vmferry_can_apply import When
 from backends.model.cluster import Cluster
 from backends.model.confirmed_rolling_reboot import RollingReboot
-from backends.model.editable_vm_settings import BlockedOperation
 from backends.model.errors import BadConfiguration
+from backends.model.vm_operation_and_probe_settings import BlockedOperation
 from backends.workflows import journal as module
 from backends.workflows.cluster_identity import Fingerprint
 from backends.workflows.journal import Closed, Evacuee, Intent, Journal, JournalEntry, Note

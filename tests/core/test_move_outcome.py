@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from backends.analysis.move_outcome import MoveOutcome, endangered, outcome_so_far
-from backends.analysis.where_guest_ran import (
+from backends.analysis.query_operation_history import (
     calls,
     in_words_where,
     only_possible_node,

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from backends.analysis.where_guest_ran import calls
+from backends.analysis.query_operation_history import calls
 from backends.model import build_commands
 from backends.model.cluster import VMState
 from backends.model.errors import WorkflowFailed

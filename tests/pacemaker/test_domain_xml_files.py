@@ -7,17 +7,15 @@ from pathlib import Path
 
 import pytest
 
-from backends.pacemaker import domain_names_from_xml_files
+from backends.pacemaker import read_domain_xml_files
 from backends.pacemaker.cib import parse_cib
 from pacemaker.cibs import cib, vm
 
 
 def ask(*files: Path) -> dict[str, str]:
     names = [str(file) for file in files]
-    done = subprocess.run(
-        domain_names_from_xml_files.command(names), capture_output=True, check=True
-    )
-    return domain_names_from_xml_files.parse(done.stdout, names)
+    done = subprocess.run(read_domain_xml_files.command(names), capture_output=True, check=True)
+    return read_domain_xml_files.parse(done.stdout, names)
 
 
 def write(path: Path, text: str) -> Path:
@@ -59,14 +57,12 @@ def test_a_file_tells_whether_its_domain_is_on_huge_pages(tmp_path: Path) -> Non
     plain = str(write(tmp_path / "plain.xml", DOMAIN.format("<name>plain</name>")))
     nameless = str(write(tmp_path / "nameless.xml", "<hugepages/>"))
     files = [huge, str(tmp_path / "missing.xml"), nameless, plain]
-    done = subprocess.run(
-        domain_names_from_xml_files.command(files), capture_output=True, check=True
-    )
-    assert domain_names_from_xml_files.on_huge_pages(done.stdout, files) == {
+    done = subprocess.run(read_domain_xml_files.command(files), capture_output=True, check=True)
+    assert read_domain_xml_files.on_huge_pages(done.stdout, files) == {
         huge: True,
         plain: False,
     }
-    assert domain_names_from_xml_files.parse(done.stdout, files) == {huge: "huge", plain: "plain"}
+    assert read_domain_xml_files.parse(done.stdout, files) == {huge: "huge", plain: "plain"}
 
 
 @pytest.mark.parametrize("name", ["with space.xml", "$(touch x).xml", "-n.xml", "it's.xml", "%s"])
@@ -85,5 +81,5 @@ def test_a_name_that_the_configuration_gives_outweighs_a_file() -> None:
             + vm("c", parameters={"config": "/c.xml"})
         )
     )
-    names = domain_names_from_xml_files.by_vm(found.vms, {"/a.xml": "guest-a"})
+    names = read_domain_xml_files.by_vm(found.vms, {"/a.xml": "guest-a"})
     assert names == {"a": "guest-a", "b": "srv-b"}

@@ -8,7 +8,7 @@ import pytest
 from lxml import etree
 
 from backends.pacemaker.cluster_options import SET_BY_TOOLS, changed_options, default_of
-from backends.pacemaker.parse_dependencies_fencing_options import parse_resource_settings
+from backends.pacemaker.parse_dependencies_and_fencing_and_options import parse_resource_settings
 from backends.pacemaker.release_differences import Release
 
 METADATA = Path(__file__).parents[1] / "options/metadata"

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from backends.analysis.applicable_fixes import VmFix, When, guests_stopped, vm_fixes
+from backends.analysis.fixes_vmferry_can_apply import VmFix, When, guests_stopped, vm_fixes
 from backends.doctor.examine import examine
 from backends.model import build_commands
 from backends.model.cluster import Cluster, VMState

@@ -9,7 +9,7 @@ import pytest
 from backends.analysis.plan_change import plan_change
 from backends.analysis.resource_tree import ResourceState, TreeItem, resource_tree
 from backends.model.change import Change, ChangeKind
-from backends.pacemaker.parse_dependencies_fencing_options import parse_resource_settings
+from backends.pacemaker.parse_dependencies_and_fencing_and_options import parse_resource_settings
 from backends.workflows.change import make_change, predict_change
 from backends.workflows.journal import Journal
 from suite.stage import Stage

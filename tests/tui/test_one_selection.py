@@ -16,7 +16,7 @@ from tui.actions.registry import ACTIONS
 from tui.dialogs.modal import Modal
 from tui.views.doctor import DOCTOR
 from tui.views.registry import VIEWS
-from widgets.details import Details
+from widgets.details_pane import Details
 from widgets.doctor.view import DoctorView
 
 KEYED = sorted(

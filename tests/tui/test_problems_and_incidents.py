@@ -7,7 +7,7 @@ import pytest
 from app_operator import at_the_app
 from backends.clusters.simulated import SimulatedBackend
 from backends.workflows.journal import Journal
-from widgets.details import Details
+from widgets.details_pane import Details
 
 
 def troubled(scenario: str) -> SimulatedBackend:

@@ -10,7 +10,7 @@ from backends.analysis.health_types import Assessment
 from backends.model.cluster import Migration
 from board_app import forecasts, on_board
 from sample_clusters import make_cluster, migrating
-from widgets.details import Details
+from widgets.details_pane import Details
 
 
 class DetailsApp(App[None]):

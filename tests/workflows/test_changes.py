@@ -6,7 +6,7 @@ import pytest
 
 from backends.analysis.change_took_effect import is_reached
 from backends.analysis.plan_change import plan_change
-from backends.analysis.where_guest_ran import calls
+from backends.analysis.query_operation_history import calls
 from backends.backend import Backend, CommandResult
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.operation_history import record_result

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from backends.analysis.evacuation import EvacuationWay, Outcome
-from backends.analysis.where_guest_ran import calls
+from backends.analysis.query_operation_history import calls
 from backends.backend import CommandResult, Writer
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import State

@@ -8,8 +8,8 @@ from contextlib import aclosing, suppress
 
 from backends.analysis.move_outcome import endangered
 from backends.analysis.move_queue import ItemState
+from backends.analysis.query_operation_history import runs_on_after_failure
 from backends.analysis.shutdown_limits_text import limits_of
-from backends.analysis.where_guest_ran import runs_on_after_failure
 from backends.backend import Backend
 from backends.model.cluster import VM, Cluster, Migration, Phase, VMState
 from backends.model.errors import VmferryError

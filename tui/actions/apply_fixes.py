@@ -9,7 +9,13 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
-from backends.analysis.applicable_fixes import VmFix, When, guests_stopped, in_short, vm_fixes
+from backends.analysis.fixes_vmferry_can_apply import (
+    VmFix,
+    When,
+    guests_stopped,
+    in_short,
+    vm_fixes,
+)
 from backends.analysis.guests_stopped_by_actions import stopped_guests
 from backends.analysis.shutdown_limits_text import limits_of
 from backends.model.cluster import Cluster

@@ -33,7 +33,7 @@ from tui.dialogs.dialog_content import (
 )
 from tui.session.action_runner import NO_VM, ActionRunner, RunningAction
 from tui.session.doctor import DoctorService
-from widgets.lines_about_failures_and_constraints import constraint_text
+from widgets.shared_detail_lines import constraint_text
 from widgets.state_marks import Tone
 from widgets.what_is_selected import Selection
 

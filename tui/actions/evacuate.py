@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Sequence
 
-from backends.analysis.applicable_fixes import vm_fixes
 from backends.analysis.evacuation import (
     EvacuatedVM,
     EvacuationPlan,
@@ -16,6 +15,7 @@ from backends.analysis.evacuation import (
     Outcome,
     on_node,
 )
+from backends.analysis.fixes_vmferry_can_apply import vm_fixes
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.joined_names import all_of

@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING
 from textual.content import Content
 
 from backends.analysis import placement_reasons
-from backends.analysis.constraints_safe_to_remove import advisable
+from backends.analysis.drop_harmful_constraint_advice import advisable
 from backends.analysis.observed_restarts import UP
 from backends.analysis.resets_and_pauses import RESET, RESUMED
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.explanation import Explanation, PlacementReasons
+from backends.workflows.explain_aborted_migration import with_own_abort
 from backends.workflows.explain_placement import explain_placement
-from backends.workflows.recognize_operators_abort import with_own_abort
 from tui.action import ActionSpec, Scope
 from tui.dialogs.question_or_notice import Shown
 from tui.session.action_runner import ActionRunner

@@ -10,7 +10,7 @@ from textual.content import Content
 from backends.analysis.cluster_events import Event
 from backends.analysis.health_types import Problem, one_for_each_fault
 from backends.analysis.placement_reasons import in_words
-from backends.analysis.where_guest_ran import runs_on_after_failure
+from backends.analysis.query_operation_history import runs_on_after_failure
 from backends.history.event_sentence import author, outage_text
 from backends.history.group_by_cause import FENCED
 from backends.model.cluster import Cluster, VMState
@@ -22,7 +22,7 @@ from tui.actions.open_logs import OPEN_LOGS
 from tui.actions.tune_migration import DOWNTIME
 from widgets.content_styles import heading, styled
 from widgets.event_line import MARKS
-from widgets.lines_about_failures_and_constraints import keyed
+from widgets.shared_detail_lines import keyed
 from widgets.state_marks import GRADE_MARKS, Tone
 
 _MOST_SEEN = 3

@@ -41,8 +41,8 @@ def corrected(intended: str, arguments: Sequence[str], commands: Collection[str]
 def is_known_host(word: str, ssh_config: Path | None, known_hosts: Path | None) -> bool:
     """Whether the SSH configuration has a host of this name, or its host key is known."""
     from backends.clusters.ssh import Login
-    from backends.clusters.ssh.given_login_and_address import Address
     from backends.clusters.ssh.known_hosts import trusted
+    from backends.clusters.ssh.login_options_and_address import Address
     from backends.clusters.ssh.route_to_host import route
     from backends.model.errors import VmferryError
     from tui.cli.ssh_config_hosts import configured_hosts

@@ -8,8 +8,8 @@ from functools import partial
 
 from textual.content import Content
 
+from backends.analysis.query_operation_history import in_words_where
 from backends.analysis.vm_state_text import state_text
-from backends.analysis.where_guest_ran import in_words_where
 from backends.backend import Backend
 from backends.model.cib_version import CibVersion
 from backends.model.cluster import VM
@@ -23,7 +23,7 @@ from tui.session.event_log import SessionEvents
 from tui.ui import UserInterface
 from widgets.content_styles import heading, styled
 from widgets.event_line import event_line
-from widgets.lines_about_failures_and_constraints import constraint_text
+from widgets.shared_detail_lines import constraint_text
 from widgets.what_is_selected import Selection
 
 GROUP = "acts"

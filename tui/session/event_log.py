@@ -8,9 +8,9 @@ from dataclasses import replace
 from functools import partial
 
 from backends.analysis.cluster_events import Event, changes
+from backends.analysis.correct_restart_event_from_history import as_recorded, is_estimated
 from backends.analysis.incidents import Incident, IncidentWatch, is_alarm, with_event
 from backends.analysis.observed_restarts import RestartWatch
-from backends.analysis.restart_outage_and_cause import as_recorded, is_estimated
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.timeline import Entry, Severity

@@ -48,6 +48,8 @@ def _edition(cluster: Cluster) -> object:
 
 def _parse_cib(text: bytes) -> ResourceSettings:
     # Imported late: the first board does not wait for it.
-    from backends.pacemaker.parse_dependencies_fencing_options import parse_resource_settings
+    from backends.pacemaker.parse_dependencies_and_fencing_and_options import (
+        parse_resource_settings,
+    )
 
     return parse_resource_settings(text)

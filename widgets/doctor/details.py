@@ -13,7 +13,7 @@ from backends.model.findings import Finding, Report
 from backends.model.quantities import moment_text
 from widgets.content_styles import heading, marked, styled
 from widgets.doctor.rows import MARKS, MEANINGS, WAITS, Entry, Examination, PendingFix
-from widgets.lines_about_failures_and_constraints import keyed
+from widgets.shared_detail_lines import keyed
 from widgets.state_marks import Tone
 
 MOST_SEEN = 60

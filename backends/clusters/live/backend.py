@@ -26,7 +26,7 @@ from backends.model.cluster import Cluster, Migration, NodeKind, Phase, StaleSou
 from backends.model.errors import Refused, Unreachable, VmferryError
 from backends.model.node_loss import Loss, PlannedMoves
 from backends.model.plan import Action, Command, FailedOperation, Prediction
-from backends.pacemaker import domain_names_from_xml_files
+from backends.pacemaker import read_domain_xml_files
 from backends.pacemaker.vm_agents import KNOWN, Agents
 
 if TYPE_CHECKING:
@@ -222,14 +222,14 @@ class LiveBackend(Backend, HasHistory):
     async def _ask_names(self, files: Sequence[str]) -> None:
         try:
             answer = await (await self._pacemaker_watcher.active_host()).run(
-                domain_names_from_xml_files.command(files)
+                read_domain_xml_files.command(files)
             )
         except VmferryError:
             for file in files:
                 self._names.pop(file, None)
             return
-        self._names.update(domain_names_from_xml_files.parse(answer.stdout, files))
-        self._on_huge_pages.update(domain_names_from_xml_files.on_huge_pages(answer.stdout, files))
+        self._names.update(read_domain_xml_files.parse(answer.stdout, files))
+        self._on_huge_pages.update(read_domain_xml_files.on_huge_pages(answer.stdout, files))
         self._publish()
 
     def _follow(self, cluster: Cluster) -> None:
@@ -256,9 +256,7 @@ class LiveBackend(Backend, HasHistory):
             await asyncio.sleep(max(0.0, asked + JOB_EVERY_S - time.monotonic()))
 
     def _domains(self) -> dict[str, str]:
-        return domain_names_from_xml_files.by_vm(
-            self._pacemaker_watcher.reading.cib.vms, self._names
-        )
+        return read_domain_xml_files.by_vm(self._pacemaker_watcher.reading.cib.vms, self._names)
 
     def _huge_pages(self) -> dict[str, bool]:
         files = self._on_huge_pages

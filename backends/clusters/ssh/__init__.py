@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import warnings
 
-from backends.clusters.ssh.given_login_and_address import Login
 from backends.clusters.ssh.host import Host
 from backends.clusters.ssh.host_pool import HostPool
 from backends.clusters.ssh.local import LocalHost
+from backends.clusters.ssh.login_options_and_address import Login
 
 __all__ = ["Host", "HostPool", "LocalHost", "Login"]
 

@@ -13,9 +13,9 @@ from contextlib import contextmanager, suppress
 import asyncssh
 
 from backends.clusters.ssh import connection_errors
-from backends.clusters.ssh.given_login_and_address import Login
 from backends.clusters.ssh.identities import Identities, Keys, collect
 from backends.clusters.ssh.known_hosts import Trusted, trusted
+from backends.clusters.ssh.login_options_and_address import Login
 from backends.clusters.ssh.proxy_command import ProxyCommand
 from backends.clusters.ssh.route_to_host import Route, route
 from backends.clusters.ssh.unnamed_file import unnamed_file

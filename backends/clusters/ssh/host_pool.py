@@ -8,9 +8,9 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from backends.clusters.ssh.given_login_and_address import Address, Login
 from backends.clusters.ssh.host import Host
 from backends.clusters.ssh.local import LocalHost
+from backends.clusters.ssh.login_options_and_address import Address, Login
 from backends.clusters.ssh.unreachable_host import UnreachableHost
 from backends.command_log import CommandLog
 from backends.model.errors import BadConfiguration, ClusterStopped, Unreachable

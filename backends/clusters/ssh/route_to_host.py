@@ -7,9 +7,9 @@ import shlex
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from backends.clusters.ssh.given_login_and_address import Address, Login
 from backends.clusters.ssh.identities import Identities
 from backends.clusters.ssh.known_hosts import KnownHosts
+from backends.clusters.ssh.login_options_and_address import Address, Login
 from backends.clusters.ssh.ssh_config import Settings, read_settings, split_paths
 from backends.model.errors import BadConfiguration
 

@@ -15,7 +15,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from backends.clusters.ssh.given_login_and_address import Address
+from backends.clusters.ssh.login_options_and_address import Address
 from backends.model.errors import BadConfiguration
 
 _TOKENS = "ChiLlnpru"

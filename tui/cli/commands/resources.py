@@ -9,7 +9,7 @@ from backends.backend import Backend
 from backends.model.cluster import Cluster
 from backends.model.other_resources import ResourceSettings
 from backends.model.quantities import moment_text
-from backends.pacemaker.parse_dependencies_fencing_options import parse_resource_settings
+from backends.pacemaker.parse_dependencies_and_fencing_and_options import parse_resource_settings
 from tui.cli.command_context import Session, run, takes_hosts
 from tui.cli.commands.status import headline
 from tui.cli.json_resources import resources_document

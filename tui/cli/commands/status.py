@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import click
 
-from backends.analysis.where_guest_ran import in_words_where
+from backends.analysis.query_operation_history import in_words_where
 from backends.backend import Backend
 from backends.model.cluster import VM, Cluster, Node, NodeState, VMState
 from backends.model.quantities import UNKNOWN, bytes_text, clock_text, percent_text

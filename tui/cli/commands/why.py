@@ -7,7 +7,7 @@ import time
 import click
 
 from backends.analysis import placement_reasons
-from backends.analysis.constraints_safe_to_remove import advisable
+from backends.analysis.drop_harmful_constraint_advice import advisable
 from backends.analysis.placement_reasons import in_words
 from backends.backend import Backend
 from backends.history.cluster_history import ClusterHistory
@@ -18,9 +18,9 @@ from backends.model.errors import Unknown
 from backends.model.explanation import Explanation, PlacementReasons
 from backends.model.quantities import clock_text
 from backends.model.timeline import Entry
+from backends.workflows.explain_aborted_migration import with_own_abort
 from backends.workflows.explain_placement import explain_placement
 from backends.workflows.journal import Journal
-from backends.workflows.recognize_operators_abort import with_own_abort
 from tui.cli.command_context import Session, run, takes_hosts
 from tui.cli.commands.since import TONE, print_missing_records
 from tui.cli.completion import names_of

@@ -13,7 +13,7 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.doctor.examine import examine
 from backends.model.cluster import Cluster, Constraint, ConstraintKind, Failure, VMState
 from sample_clusters import make_cluster, migrating, vm, with_vm
-from widgets.details import Details
+from widgets.details_pane import Details
 
 BAN = Constraint("cli-ban-web01-on-node02", "web01", "node02", ConstraintKind.BAN)
 

@@ -15,8 +15,8 @@ from textual.widgets import Static
 from backends.analysis.health_types import Assessment, ProblemKind
 from backends.analysis.migration_forecast import Forecast, reboots_in_s
 from backends.analysis.mobility import Mobility
+from backends.analysis.query_operation_history import in_words_where
 from backends.analysis.stale_vms import is_stale, silent_nodes
-from backends.analysis.where_guest_ran import in_words_where
 from backends.analysis.workflow_preconditions import (
     Unmet,
     unprotected,
@@ -31,15 +31,15 @@ from backends.model.quantities import (
     rate_text,
 )
 from widgets.content_styles import heading, marked, styled
-from widgets.lines_about_failures_and_constraints import (
+from widgets.load_chart import LoadSamples, chart
+from widgets.node_details import node_lines
+from widgets.shared_detail_lines import (
     constraint_text,
     failures_of,
     field,
     keyed,
     problems_of,
 )
-from widgets.load_chart import LoadSamples, chart
-from widgets.node_details import node_lines
 from widgets.state_marks import (
     CONSTRAINT_LEFT,
     FORECAST_MARKS,
