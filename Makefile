@@ -9,7 +9,7 @@ STAMP  := $(VENV)/.installed
 PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' \
             2>/dev/null && echo /usr/bin/)python3
 ROOT   := $(filter 0,$(shell id -u))
-JOBS   ?= 6
+JOBS   ?= 4
 LAB    := PYTHONPATH=tests $(BIN)/python -m lab $(if $(RELEASE),--release $(RELEASE))
 
 # The first Python of a version that runs: pyenv has commands for those that are not switched on, too.
@@ -19,12 +19,13 @@ python = $(shell for each in python$(1) $(HOME)/.pyenv/versions/$(1).*/bin/pytho
 # Compiled once, as where pip has installed it, and not at each start.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help demo test test-fast test-engine test-short test-releases test-incidents test-losses test-profiles test-options test-moves test-install prepare check format lab lab-down bench screenshots man pythons update clean
+.PHONY: help demo test test-long test-fast test-engine test-short test-releases test-incidents test-losses test-profiles test-options test-moves test-install prepare check format lab lab-down bench screenshots man pythons update clean
 
 help:
 	@echo 'make demo         the board on a simulated cluster'
-	@echo 'make test         all tests; as root with those on a real cluster made of namespaces'
-	@echo 'make test-engine  of these only those in which nodes die and migrations fail (root)'
+	@echo 'make test         the tests; as root with those on a real cluster made of namespaces'
+	@echo 'make test-long    the long scenarios on that cluster, which make test leaves out (root)'
+	@echo 'make test-engine  the tests in which nodes die and migrations fail (root)'
 	@echo 'make test-short   the shortest of them, with RELEASE=trixie on that Debian (root)'
 	@echo 'make test-releases  the tests of the lab on bookworm, trixie and sid, and in between (root)'
 	@echo 'make test-incidents  all kinds of incident, and why each happened (root); RELEASE=trixie,'
@@ -62,10 +63,15 @@ define with_second_try
 	  $(BIN)/pytest --last-failed --last-failed-no-failures none --maxfail 1 -v $(1); }
 endef
 
+USUAL := not variant and not upgrade and not incident and not profile and not install and not loss
+
 # Collected once beforehand: otherwise each worker would compile all tests, at the same time.
 test: $(STAMP)
 	@$(BIN)/pytest --collect-only -qq >/dev/null || true
-	$(call with_second_try,-m 'not variant and not upgrade and not incident and not profile and not install and not loss')
+	$(call with_second_try,-m '$(USUAL) and not long')
+
+test-long: $(STAMP)
+	$(call with_second_try,-m '$(USUAL) and long' $(ON_EACH) tests/history)
 
 # Fetches what tests need, and that of RELEASE, so that it need not be waited for later.
 prepare: $(STAMP)

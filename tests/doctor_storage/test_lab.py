@@ -132,6 +132,7 @@ async def test_another_lock_manager_without_its_daemon_is_found_and_keeps_the_vm
         restart_libvirtd(lab, "charlie")
 
 
+@pytest.mark.long
 async def test_sanlock_lets_a_guest_go_to_where_there_is_none_and_back(
     editable_lab: Lab,
 ) -> None:
@@ -162,6 +163,7 @@ async def test_sanlock_lets_a_guest_go_to_where_there_is_none_and_back(
         restart_libvirtd(lab, node)
 
 
+@pytest.mark.long
 async def test_sanlock_is_understood_as_it_really_runs(editable_lab: Lab) -> None:
     lab = editable_lab
     set_up_sanlock(lab, {node: number for number, node in enumerate(lab.nodes, 1)})

@@ -47,6 +47,7 @@ async def test_an_abort_is_finished_by_the_next_start(
     aftermath.check()
 
 
+@pytest.mark.long
 async def test_a_move_and_its_abort_are_both_finished_by_the_next_start(
     connect: Connect, aftermath: Aftermath, lab: Lab, tmp_path: Path
 ) -> None:

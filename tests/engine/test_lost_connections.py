@@ -80,6 +80,7 @@ async def take_care(backend: Backend, care: Care, aftermath: Aftermath) -> None:
     ],
     ids=str,
 )
+@pytest.mark.long
 async def test_libvirtd_is_restarted_on_the_source(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal, care: Care
 ) -> None:
@@ -150,6 +151,7 @@ async def test_a_node_dies(
     aftermath.check(failures=lost != "alpha" and "guest was restarted" in told)
 
 
+@pytest.mark.long
 async def test_the_dc_is_lost_and_its_successor_does_not_know_of_the_copy(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:

@@ -21,6 +21,7 @@ from waiting import until
 from workflow_helpers import carry_out, failure_of, found
 
 
+@pytest.mark.long
 async def test_a_second_operator_sends_it_elsewhere_during_the_copy(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:
@@ -78,6 +79,7 @@ async def test_a_plan_older_than_the_cluster_is_made_anew_before_it_is_sent(
     aftermath.check()
 
 
+@pytest.mark.long
 async def test_one_operator_guards_what_another_aborts_from_elsewhere(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal, tmp_path: Path
 ) -> None:

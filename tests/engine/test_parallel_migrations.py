@@ -97,6 +97,7 @@ async def test_two_go_side_by_side_though_the_configuration_changes_meanwhile(
     aftermath.check()
 
 
+@pytest.mark.long
 async def test_one_of_two_in_flight_is_aborted_and_the_other_arrives(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:
@@ -120,6 +121,7 @@ async def test_one_of_two_in_flight_is_aborted_and_the_other_arrives(
     aftermath.check()
 
 
+@pytest.mark.long
 async def test_nothing_is_written_while_a_colleague_migrates_another_guest(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:
@@ -142,6 +144,7 @@ async def test_nothing_is_written_while_a_colleague_migrates_another_guest(
     aftermath.check()
 
 
+@pytest.mark.long
 async def test_an_abort_of_a_guarded_migration_only_ends_its_copy(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:

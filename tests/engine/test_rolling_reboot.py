@@ -25,6 +25,7 @@ from workflow_helpers import carry_out, go_on, unfinished
 NODES = ("charlie", "alpha")
 
 
+@pytest.mark.long
 async def test_nodes_are_rebooted_one_by_one_also_by_a_vmferry_that_was_killed(
     connect: Connect, aftermath: Aftermath, lab: Lab, tmp_path: Path
 ) -> None:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 
+import pytest
+
 from backends.workflows.journal import Journal
 from engine.acting import copied, moving
 from engine.aftermath import Aftermath
@@ -13,6 +15,7 @@ from lab.pace import held
 from workflow_helpers import failure_of, found
 
 
+@pytest.mark.long
 async def test_pacemaker_is_stopped_on_the_target(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:

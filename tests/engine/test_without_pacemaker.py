@@ -22,6 +22,7 @@ from waiting import until
 from workflow_helpers import carry_out, found
 
 
+@pytest.mark.long
 async def test_a_guest_that_pacemaker_finds_nowhere_is_not_started_a_second_time(
     connect: Connect,
     aftermath: Aftermath,

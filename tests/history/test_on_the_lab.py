@@ -75,6 +75,7 @@ def moves(lab: Lab) -> Iterator[bool]:
     yield True
 
 
+@pytest.mark.long
 async def test_the_past_is_what_a_witness_saw(past: float, settled_lab: Lab) -> None:
     looks = await asyncio.to_thread(lambda: witnessed(settled_lab, moves(settled_lab)))
     assert sum(one.view != other.view for one, other in pairwise(looks)) >= 3
@@ -89,6 +90,7 @@ async def test_the_past_is_what_a_witness_saw(past: float, settled_lab: Lab) -> 
     assert len(wrong) <= len(compared) / 100, wrong
 
 
+@pytest.mark.long
 async def test_who_did_what_is_told_and_no_password(past: float, settled_lab: Lab) -> None:
     await asyncio.to_thread(lambda: witnessed(settled_lab, moves(settled_lab)))
     entries = await told(settled_lab, past)
