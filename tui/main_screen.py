@@ -186,8 +186,8 @@ class MainScreen(Screen[None]):
     @on(KeyedTable.RowHighlighted)
     @on(LogView.Highlighted)
     def _selection_changed(self) -> None:
-        self.refresh_bindings()
-        self._draw_situation()
+        self.refresh_bindings()  # draws the keys
+        self._draw_situation(keys=False)
         self._draw_whole_event()
         self._draw_details()
 

@@ -138,3 +138,36 @@ async def test_a_bug_in_an_examination_does_not_look_like_one_that_goes_on(
         await operator.until_sees("nobody thought of [this]")
         await operator.press("5")
         await operator.until_sees("✖ not examined: a bug in vmferry")
+
+
+async def test_a_libvirt_that_comes_and_goes_is_not_examined_each_time(
+    journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("tui.session.doctor.AFTER_RETURN_S", 3600.0)
+    backend = Slow()
+    backend.let.set()
+    backend.world.stop_libvirt("charlie")
+    async with at_the_app(backend, journal) as operator:
+        doctor = operator.controller.doctor
+
+        def rests() -> bool:
+            return doctor.report is not None and doctor.examination.running_since is None
+
+        async def shown(state: str) -> None:
+            await operator.until(
+                lambda: operator.main.cluster.node("charlie").hypervisor.state == state, state
+            )
+
+        await operator.until(rests, "examined")
+        backend.world.start_libvirt("charlie")
+        await operator.until(lambda: backend.begun == 2 and rests(), "examined at once")
+        backend.world.stop_libvirt("charlie")
+        await shown("down")
+        doctor.examine()
+        await operator.until(lambda: backend.begun == 3 and rests(), "examined on request")
+        backend.world.start_libvirt("charlie")
+        await shown("up")
+        await operator.press("5")
+        await operator.until_sees("examined")
+        assert any("will be examined again" in each.seen for each in doctor.report.findings)
+        assert backend.begun == 3

@@ -31,6 +31,10 @@ EXAMINE = ActionSpec(
 )
 GROUP = "examination"
 RESTING = "rest from an examination"
+RETURNED = "examination after a node's return"
+AFTER_RETURN_S = 60.0
+"""The least time between two examinations that are caused by nodes that answer again. An
+examination itself can make an overloaded libvirt answer late."""
 _BUG = "a bug in vmferry stopped it"
 
 
@@ -57,6 +61,7 @@ class DoctorService:
         """The nodes that were silent during an examination, and have not answered since."""
         self._returned: frozenset[str] = frozenset()
         """Those that have answered again since the last examination began."""
+        self._next_after_return = 0.0
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
         return True
@@ -145,6 +150,12 @@ class DoctorService:
             if self.report is not None:
                 self.report = _without(self.report, back)
                 self.set_examination(replace(self.examination, report=self.report))
+            self._runner.ui.run_in_background(RETURNED, self._examine_returned, exclusive=True)
+
+    async def _examine_returned(self) -> None:
+        await asyncio.sleep(self._next_after_return - time.monotonic())
+        if self._returned:
+            self._next_after_return = time.monotonic() + AFTER_RETURN_S
             self.examine()
 
     def follow_configuration(self, cluster: Cluster) -> None:
@@ -161,7 +172,7 @@ def _without(report: Report, nodes: frozenset[str]) -> Report:
     """The report, in which nothing is known of these nodes."""
     if not nodes:
         return report
-    seen = "it did not answer, and is being examined again"
+    seen = "it did not answer, and will be examined again"
     unknown = (Finding(Topic.NODE, "answers", State.UNKNOWN, seen, node=n) for n in sorted(nodes))
     kept = (each for each in report.findings if not each.involves(nodes))
     return replace(report, findings=tuple(sorted((*kept, *unknown), key=lambda f: f.state.rank)))
