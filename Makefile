@@ -9,7 +9,7 @@ STAMP  := $(VENV)/.installed
 PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' \
             2>/dev/null && echo /usr/bin/)python3
 ROOT   := $(filter 0,$(shell id -u))
-JOBS   ?= 4
+JOBS   ?= 5
 LAB    := PYTHONPATH=tests $(BIN)/python -m lab $(if $(RELEASE),--release $(RELEASE))
 
 # The first Python of a version that runs: pyenv has commands for those that are not switched on, too.
@@ -56,8 +56,10 @@ demo: $(STAMP)
 SIDE_BY_SIDE := -n $(JOBS) --dist loadfile --no-loadscope-reorder --durations=20 --durations-min=20
 
 # What failed has a second try, by itself: on a busy machine a whole cluster may be late once. The
-# output names it. There is none after any harm to a guest (exit code 11).
+# output names it. There is none after any harm to a guest (exit code 11). Each target remembers its
+# own failures, so two may run at the same time.
 define with_second_try
+	export PYTEST_ADDOPTS="$$PYTEST_ADDOPTS -o cache_dir=.pytest_cache/$@"; \
 	$(BIN)/pytest $(SIDE_BY_SIDE) $(1); status=$$?; [ $$status = 0 ] || { [ $$status = 1 ] && \
 	  echo 'SECOND TRY of what failed:' && \
 	  $(BIN)/pytest --last-failed --last-failed-no-failures none --maxfail 1 -v $(1); }
@@ -68,10 +70,10 @@ USUAL := not variant and not upgrade and not incident and not profile and not in
 # Collected once beforehand: otherwise each worker would compile all tests, at the same time.
 test: $(STAMP)
 	@$(BIN)/pytest --collect-only -qq >/dev/null || true
-	$(call with_second_try,-m '$(USUAL) and not long')
+	$(call with_second_try,-m '$(USUAL) and not (long and lab)')
 
 test-long: $(STAMP)
-	$(call with_second_try,-m '$(USUAL) and long' $(ON_EACH) tests/history)
+	$(call with_second_try,-m '$(USUAL) and long and lab' $(ON_EACH) tests/history)
 
 # Fetches what tests need, and that of RELEASE, so that it need not be waited for later.
 prepare: $(STAMP)

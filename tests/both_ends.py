@@ -11,7 +11,7 @@ from xdist.remote import Producer
 from xdist.scheduler import LoadFileScheduling
 from xdist.workermanage import WorkerController
 
-FROM_THE_END = 0.25
+FROM_THE_END = 0.6
 """Of the workers. They are through sooner, and then help with the lab's tests."""
 
 

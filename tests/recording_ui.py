@@ -19,7 +19,7 @@ from tui.dialogs.dialog_content import Confirmation, Make
 from tui.session.action_runner import ActionRunner
 from tui.session.doctor import DoctorService
 from tui.session.event_log import SessionEvents
-from tui.session.health_monitor import HealthMonitor
+from tui.session.health_and_mobility import HealthMonitor
 from tui.session.migration_warnings import MigrationWarnings
 from tui.session.node_losses import AuditService
 from tui.session.queue import QueueService

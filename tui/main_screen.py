@@ -48,7 +48,7 @@ from widgets.log_view import LogView
 from widgets.status_line import StatusLine
 from widgets.tab_bar import TabBar
 from widgets.table import KeyedTable
-from widgets.too_small import HEIGHTS, WIDTHS, TooSmall
+from widgets.too_small import HEIGHTS, WIDTHS, TooSmall, size_classes
 from widgets.what_is_selected import Selection
 
 _NOT_YET = "No problem found so far. vmferry is still checking."
@@ -103,6 +103,7 @@ class MainScreen(Screen[None]):
         return self.switcher.view.highlighted()
 
     def compose(self) -> ComposeResult:
+        self.add_class(*size_classes(self.app.size))  # Textual sets them after the first paint
         yield StatusLine(self._title_text, self.clock)
         yield TabBar()
         with Container(id="middle"):
@@ -137,7 +138,7 @@ class MainScreen(Screen[None]):
         self._draw()
 
     def _draw(self, *, only_numbers: bool = False) -> None:
-        """Update everything visible; nothing before the first layout and while closing."""
+        """Update everything visible; nothing before the screen is built, and while closing."""
         newest = self.controller.session_events.newest
         if self.paused or newest is None or not self.board.is_mounted or not self.app.is_running:
             return

@@ -19,7 +19,7 @@ from tui.session.action_runner import ActionRunner
 from tui.session.doctor import DoctorService
 from tui.session.earlier_events import SessionHistory
 from tui.session.event_log import SessionEvents
-from tui.session.health_monitor import HealthMonitor
+from tui.session.health_and_mobility import HealthMonitor
 from tui.session.logs import LogService, LogSubject
 from tui.session.migration_warnings import MigrationWarnings
 from tui.session.node_losses import AuditService

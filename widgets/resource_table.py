@@ -9,7 +9,7 @@ from textual.content import Content
 
 from backends.analysis.resource_tree import ResourceState, TreeItem, resource_tree
 from backends.model.cluster import Cluster
-from backends.model.other_resources import ChangedOption, Dependency, ResourceSettings
+from backends.model.resources_and_dependencies import ChangedOption, Dependency, ResourceSettings
 from widgets.content_styles import heading, styled
 from widgets.shared_detail_lines import completed_text, field
 from widgets.state_marks import VM_MARKS, Mark, Tone, last_known

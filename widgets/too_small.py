@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from textual.content import Content
+from textual.geometry import Size
 from textual.widget import Widget
 
 SMALLEST = (60, 16)
@@ -10,6 +11,14 @@ SMALLEST = (60, 16)
 
 WIDTHS = [(0, "-too-narrow"), (SMALLEST[0], "-narrow"), (110, "-wide")]
 HEIGHTS = [(0, "-too-short"), (SMALLEST[1], "-short"), (30, "-tall")]
+
+
+def size_classes(size: Size) -> list[str]:
+    """The CSS classes of a screen of this size."""
+    return [
+        max(each for each in steps if each[0] <= length)[1]
+        for steps, length in ((WIDTHS, size.width), (HEIGHTS, size.height))
+    ]
 
 
 class TooSmall(Widget):

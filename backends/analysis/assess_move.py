@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from backends.analysis.batches import move_commands
 from backends.analysis.deliberate_constraints import (
     deliberate_bans,
     describe,
@@ -17,6 +16,7 @@ from backends.analysis.guests_stopped_by_actions import (
     why_migration_fails,
 )
 from backends.analysis.migration_risks import automatic_protection, risks, unknown_libvirt
+from backends.analysis.move_batches_and_commands import move_commands
 from backends.analysis.node_state_text import node_state_text, why_no_vm_starts
 from backends.analysis.nodes_that_cannot_run_vms import why_cannot_host, why_no_libvirt
 from backends.analysis.pacemaker_too_old import why_unsupported

@@ -8,7 +8,7 @@ from backends.analysis.query_operation_history import Call, operation_key
 from backends.analysis.resource_members import are_active, with_members
 from backends.model.change import Outcome
 from backends.model.cluster import VM, Cluster, ConstraintKind, VMState
-from backends.model.other_resources import Resource
+from backends.model.resources_and_dependencies import Resource
 
 
 def is_reached(

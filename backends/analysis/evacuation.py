@@ -12,7 +12,6 @@ from backends.analysis.assess_move import (
     free_memory_bytes,
     ordinary_memory_bytes,
 )
-from backends.analysis.batches import at_once, batches, needs_own_batch
 from backends.analysis.deliberate_constraints import clear_command
 from backends.analysis.guests_stopped_by_actions import (
     INTERRUPTING,
@@ -20,6 +19,7 @@ from backends.analysis.guests_stopped_by_actions import (
     why_migration_fails,
 )
 from backends.analysis.migration_risks import automatic_protection, risks
+from backends.analysis.move_batches_and_commands import at_once, batches, needs_own_batch
 from backends.analysis.move_queue import Move
 from backends.analysis.nodes_that_cannot_run_vms import why_no_libvirt, why_start_fails
 from backends.analysis.query_operation_history import ran_on_before

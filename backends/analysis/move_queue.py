@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from itertools import pairwise
 
-from backends.analysis.batches import batches
+from backends.analysis.move_batches_and_commands import batches
 from backends.model.cluster import Migration
 from backends.model.plan import ActionKind, Verdict, VerdictKind
 

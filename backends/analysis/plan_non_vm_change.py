@@ -11,7 +11,7 @@ from backends.model import build_commands
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import Cluster
 from backends.model.joined_names import all_of
-from backends.model.other_resources import Resource, ResourceKind
+from backends.model.resources_and_dependencies import Resource, ResourceKind
 
 _MANAGED = "is-managed"
 _ROLE = "target-role"

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from statistics import fmean
 
-from backends.analysis.batches import batches
+from backends.analysis.move_batches_and_commands import batches
 from backends.analysis.move_queue import ItemState, QueueItem
 
 OVERHEAD_S = 5.0

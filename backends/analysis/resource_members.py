@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from backends.model.cluster import VM, Cluster
-from backends.model.other_resources import Resource, ResourceKind
+from backends.model.resources_and_dependencies import Resource, ResourceKind
 
 
 def members(cluster: Cluster, name: str) -> Iterator[Resource | VM]:

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from backends.model.cluster import VM, Cluster, Failure
-from backends.model.other_resources import Dependency, Resource, ResourceSettings
 from backends.model.quantities import moment_text
+from backends.model.resources_and_dependencies import Dependency, Resource, ResourceSettings
 
 INFINITY = 1_000_000
 _VM = "VM"

@@ -7,10 +7,10 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from types import MappingProxyType
 
-from backends.analysis.batches import move_commands
 from backends.analysis.evacuation import EvacuationPlan, EvacuationWay, Outcome
+from backends.analysis.move_batches_and_commands import move_commands
 from backends.analysis.node_state_text import node_state_text
-from backends.analysis.order_by_memory import order_that_fits
+from backends.analysis.order_moves_to_fit_memory import order_that_fits
 from backends.analysis.pacemaker_too_old import why_unsupported
 from backends.analysis.plan_change import VM_CHANGES
 from backends.analysis.query_operation_history import failed_migration

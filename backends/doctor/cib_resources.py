@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 
 from lxml import etree
 
-from backends.model.vm_operation_and_probe_settings import Options
+from backends.model.vm_resource_edit_info import Options
 from backends.pacemaker.dates import Clock
 from backends.pacemaker.effective_resource_and_cluster_options import allows_migration
+from backends.pacemaker.how_to_edit_vm_resource import own_operation
 from backends.pacemaker.locations import members_of, permanent_bans
-from backends.pacemaker.parse_vm_operation_settings import own_operation
 from backends.pacemaker.release_differences import Release
 from backends.pacemaker.resolved_config import ResolvedConfig
 from backends.pacemaker.vm_agents import KNOWN, Agents

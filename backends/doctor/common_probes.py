@@ -12,7 +12,7 @@ from backends.doctor.context import CheckContext, cached_per_context
 from backends.model.cluster import VM
 from backends.model.errors import BadAnswer
 from backends.model.findings import Finding, Probe, ProbeResult, State, Topic
-from backends.pacemaker import read_domain_xml_files as config_names
+from backends.pacemaker import read_domain_names_and_hugepages as config_names
 from backends.pacemaker.xml import number, parse
 
 OS_RELEASE = Probe.of("os-release", "cat", "/etc/os-release")

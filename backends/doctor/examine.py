@@ -13,7 +13,6 @@ from backends.analysis.node_state_text import node_state_text
 from backends.backend import Backend
 from backends.doctor import common_probes
 from backends.doctor.checks import (
-    agent_and_meta_attributes,
     agent_parameters,
     certificates,
     cluster,
@@ -33,14 +32,15 @@ from backends.doctor.checks import (
     restart_by_dependencies,
     snapshots_and_jobs,
     transport,
+    vm_resource_config,
 )
 from backends.doctor.checks.storage import locking, suite
 from backends.doctor.cib_resources import parse_configuration
 from backends.doctor.context import CheckContext
+from backends.doctor.cpu_meter import CpuMeter
 from backends.doctor.disks_and_interfaces import guest_devices
 from backends.doctor.drop_irrelevant_findings import relevant
 from backends.doctor.migration_uris import LOCAL_QEMU, hypervisor_of
-from backends.doctor.pause_between_examinations import CpuMeter
 from backends.doctor.protective_bans import keep_protective_bans
 from backends.model.errors import VmferryError
 from backends.model.findings import Finding, Probe, Report, State, Topic
@@ -83,7 +83,7 @@ TOPICS: tuple[Judges, ...] = (
     host_names_uuids_clocks.judge,
     cluster.judge,
     fencing.judge,
-    agent_and_meta_attributes.judge,
+    vm_resource_config.judge,
     leftover_constraints.judge,
     agent_parameters.judge,
     domain_xml_file.judge,

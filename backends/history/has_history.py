@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
 if TYPE_CHECKING:
     from backends.history.cluster_history import ClusterHistory
 
 
-class HasHistory:
-    """A backend that can read the recorded history of its cluster.
+@runtime_checkable
+class HasHistory(Protocol):
+    """A backend that can read the recorded history of its cluster."""
 
-    This is a base class and no protocol: `isinstance` with a protocol would read `record`.
-    """
-
-    record: ClusterHistory
+    @property
+    def record(self) -> ClusterHistory: ...

@@ -8,7 +8,6 @@ from dataclasses import replace
 from backends.backend import Backend
 from backends.history import pe_files
 from backends.history.cluster_history import ClusterHistory, Moment
-from backends.history.has_history import HasHistory
 from backends.model.cluster import StaleSource
 from backends.model.errors import Refused, Unknown
 from backends.model.findings import Facts, Probe
@@ -16,7 +15,7 @@ from backends.model.plan import Action, Command, FailedOperation, Prediction
 from backends.model.timeline import HistoryPosition
 
 
-class PastBackend(Backend, HasHistory):
+class PastBackend(Backend):
     """Shows one moment of the past until `go` selects another. `at`: in epoch seconds; `None` for
     the newest recorded decision. `present`: the open backend of the same cluster, if there is
     one."""

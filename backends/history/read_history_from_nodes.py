@@ -30,11 +30,11 @@ from backends.model.cluster import Cluster
 from backends.model.errors import BadAnswer, CommandFailed, Unknown, Unreachable, VmferryError
 from backends.model.plan import Action, Command, Prediction
 from backends.model.timeline import Entry
-from backends.pacemaker import placement_scores, read_domain_xml_files, simulate_moves
+from backends.pacemaker import placement_scores, read_domain_names_and_hugepages, simulate_moves
 from backends.pacemaker.build_cluster import build_cluster
 from backends.pacemaker.cib import VMResource, parse_cib
 from backends.pacemaker.dates import Clock
-from backends.pacemaker.simulate_all_targets import moves_together
+from backends.pacemaker.simulate_all_targets_in_one_run import moves_together
 from backends.pacemaker.status import Status, parse_status
 from backends.pacemaker.vm_agents import KNOWN, Agents
 from backends.pacemaker.xml import errors_of, parse
@@ -147,8 +147,12 @@ class NodeHistory(ClusterHistory):
         answer = b""
         if files:
             with suppress(VmferryError):
-                answer = (await self.site.ask(None, read_domain_xml_files.command(files))).stdout
-        return read_domain_xml_files.by_vm(vms, read_domain_xml_files.parse(answer, files))
+                answer = (
+                    await self.site.ask(None, read_domain_names_and_hugepages.command(files))
+                ).stdout
+        return read_domain_names_and_hugepages.by_vm(
+            vms, read_domain_names_and_hugepages.parse(answer, files)
+        )
 
     async def _ends_on(self, node: str) -> Ends:
         try:

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from backends.model.cluster import Constraint, ConstraintKind
 from backends.model.escape_xml import escaped
 from backends.model.plan import Command
-from backends.model.vm_operation_and_probe_settings import Options
+from backends.model.vm_resource_edit_info import Options
 
 MAINTENANCE = "maintenance"
 ROLLING_REBOOT = "vmferry-rolling-reboot"

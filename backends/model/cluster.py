@@ -13,9 +13,9 @@ from enum import StrEnum
 from functools import cached_property
 
 from backends.model.cib_version import CibVersion
-from backends.model.other_resources import FailCount, Resource
+from backends.model.resources_and_dependencies import FailCount, Resource
 from backends.model.timeline import HistoryPosition
-from backends.model.vm_operation_and_probe_settings import VMSettings
+from backends.model.vm_resource_edit_info import VMSettings
 
 
 class NodeState(StrEnum):

@@ -16,8 +16,8 @@ from lxml import etree
 from backends.model.cib_version import CibVersion
 from backends.model.cluster import Constraint, ConstraintKind, Operation
 from backends.model.errors import BadAnswer, NotPermitted
-from backends.model.other_resources import Resource
-from backends.model.vm_operation_and_probe_settings import VMSettings
+from backends.model.resources_and_dependencies import Resource
+from backends.model.vm_resource_edit_info import VMSettings
 from backends.pacemaker import operation_histories
 from backends.pacemaker.dates import Clock
 from backends.pacemaker.effective_resource_and_cluster_options import (
@@ -30,6 +30,7 @@ from backends.pacemaker.effective_resource_and_cluster_options import (
     stop_on_fail,
     timeout_s,
 )
+from backends.pacemaker.how_to_edit_vm_resource import settings
 from backends.pacemaker.locations import is_cli_constraint, members_of, node_of, unprobed
 from backends.pacemaker.member_order_and_stickiness import members_before, stickiness_of
 from backends.pacemaker.node_attributes import (
@@ -40,7 +41,6 @@ from backends.pacemaker.node_attributes import (
 )
 from backends.pacemaker.nvpairs import Values
 from backends.pacemaker.other_resources import configured_resources
-from backends.pacemaker.parse_vm_operation_settings import settings
 from backends.pacemaker.placement_obstacles import Obstacles, obstacles
 from backends.pacemaker.resolved_config import ResolvedConfig
 from backends.pacemaker.vm_agents import KNOWN, Agents

@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from backends.model.other_resources import Resource, ResourceKind
+from backends.model.resources_and_dependencies import Resource, ResourceKind
 from backends.pacemaker.resolved_config import ResolvedConfig
 from backends.pacemaker.status import Resource as Instance
 from backends.pacemaker.xml import truth

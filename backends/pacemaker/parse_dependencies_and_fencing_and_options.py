@@ -13,8 +13,8 @@ from itertools import pairwise
 
 from lxml import etree
 
-from backends.model.other_resources import Dependency, ResourceSettings
-from backends.pacemaker.cluster_options import changed_options
+from backends.model.resources_and_dependencies import Dependency, ResourceSettings
+from backends.pacemaker.cluster_option_defaults import changed_options
 from backends.pacemaker.fence_devices import targets_of
 from backends.pacemaker.nvpairs import INFINITY, score_of
 from backends.pacemaker.resolved_config import ResolvedConfig

@@ -12,7 +12,7 @@ from lxml import etree
 
 from backends.model import build_commands
 from backends.model.plan import Command
-from backends.model.vm_operation_and_probe_settings import BlockedOperation, Options
+from backends.model.vm_resource_edit_info import BlockedOperation, Options
 from backends.pacemaker.cib_after_command import apply_commands
 from backends.pacemaker.xml import parse
 

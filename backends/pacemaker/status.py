@@ -14,7 +14,7 @@ from lxml import etree
 
 from backends.model.cluster import Failure, Fencing, Node, NodeKind, NodeState
 from backends.model.errors import BadAnswer, ClusterStopped
-from backends.model.other_resources import FailCount
+from backends.model.resources_and_dependencies import FailCount
 from backends.pacemaker import xml_repair
 from backends.pacemaker.nvpairs import score_of
 from backends.pacemaker.xml import flag, number, parse, truth

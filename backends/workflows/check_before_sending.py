@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 
-from backends.analysis.batches import earlier_stays
 from backends.analysis.guests_stopped_by_actions import stopped_guests
+from backends.analysis.move_batches_and_commands import earlier_stays
 from backends.analysis.query_operation_history import ran_on_before, was_only_probed
 from backends.backend import Backend
 from backends.model import build_commands

@@ -7,8 +7,8 @@ import time
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import aclosing
 
-from backends.analysis.batches import with_history_cleared
 from backends.analysis.guests_stopped_by_actions import stopped_guests
+from backends.analysis.move_batches_and_commands import with_history_cleared
 from backends.analysis.move_queue import Move
 from backends.analysis.workflow_preconditions import (
     ending_standby,

@@ -8,6 +8,7 @@ from dataclasses import replace
 from types import MappingProxyType
 
 from backends.analysis.assess_move import refusal
+from backends.analysis.assign_targets_that_fit import targets_that_fit
 from backends.analysis.balance import best_target
 from backends.analysis.evacuation import (
     EvacuationPlan,
@@ -17,7 +18,6 @@ from backends.analysis.evacuation import (
 )
 from backends.analysis.nodes_that_cannot_run_vms import why_cannot_host, why_no_libvirt
 from backends.analysis.pacemaker_too_old import why_unsupported
-from backends.analysis.targets_by_memory import targets_that_fit
 from backends.analysis.without_quorum import why_no_move
 from backends.analysis.workflow_preconditions import (
     standby_unset,

@@ -24,7 +24,7 @@ from backends.model.errors import (
     WorkflowFailed,
 )
 from backends.model.plan import Command
-from backends.pacemaker.cluster_options import RENAMED
+from backends.pacemaker.cluster_option_defaults import RENAMED
 from backends.pacemaker.parse_dependencies_and_fencing_and_options import parse_resource_settings
 from backends.workflows.journal import Intent, Journal, JournalEntry, Note
 from backends.workflows.permissions import require_permission

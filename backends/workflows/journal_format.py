@@ -16,7 +16,7 @@ from backends.model.change import Step
 from backends.model.cluster import Constraint
 from backends.model.confirmed_rolling_reboot import RollingReboot
 from backends.model.plan import Command
-from backends.model.vm_operation_and_probe_settings import BlockedOperation
+from backends.model.vm_resource_edit_info import BlockedOperation
 from backends.workflows.cluster_identity import Fingerprint, Recorded
 
 FORMAT = 2

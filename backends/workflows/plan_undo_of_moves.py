@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from dataclasses import dataclass, replace
 
-from backends.analysis.batches import move_commands
+from backends.analysis.move_batches_and_commands import move_commands
 from backends.analysis.move_queue import Move, confirmed
 from backends.backend import Backend
 from backends.doctor.apply_findings_to_plan import adjust_plan

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from backends.aio.latest_value import Latest
 from backends.aio.race import cancel
-from backends.analysis.batches import at_once, needs_own_batch
+from backends.analysis.move_batches_and_commands import at_once, needs_own_batch
 from backends.analysis.move_queue import ItemState, Move, QueueItem, QueueState
 from backends.analysis.queue_time_left import eta_s
 from backends.backend import Backend

@@ -10,7 +10,7 @@ from itertools import takewhile
 
 from backends.aio.run_in_thread import run_in_thread
 from backends.analysis.move_queue import Move
-from backends.analysis.order_by_memory import Wave, order_that_fits
+from backends.analysis.order_moves_to_fit_memory import Wave, order_that_fits
 from backends.analysis.rolling_reboot import away_from
 from backends.backend import Backend
 from backends.doctor.apply_findings_to_plan import adjust_verdict

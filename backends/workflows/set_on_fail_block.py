@@ -12,7 +12,7 @@ from backends.backend import Backend
 from backends.model import build_commands
 from backends.model.cluster import VM, Cluster
 from backends.model.plan import Command
-from backends.model.vm_operation_and_probe_settings import Options
+from backends.model.vm_resource_edit_info import Options
 from backends.workflows.shared_steps import (
     ProgressCallback,
     Stage,

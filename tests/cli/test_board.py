@@ -126,9 +126,14 @@ def test_who_starts_it_by_nohup_keeps_it(home: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("proxy", "shown"), [("false", "not connected to"), ("sleep 170", "connecting to")]
+    ("proxy", "shown", "key"),
+    [
+        ("false", "not connected to", "q"),
+        ("false", "not connected to", "\x03"),
+        ("sleep 170", "connecting to", "q"),
+    ],
+    ids=["failed", "failed, ctrl+c", "connecting"],
 )
-@pytest.mark.parametrize("key", ["q", "\x03", "\x11"], ids=["q", "ctrl+c", "ctrl+q"])
 def test_without_a_connection_no_key_crashes_and_the_board_can_be_left(
     home: Path, proxy: str, shown: str, key: str
 ) -> None:

@@ -9,9 +9,9 @@ import pytest
 
 from backends.model.errors import BadConfiguration, Refused, VmferryError, WorkflowFailed
 from backends.workflows.shared_steps import Progress, ProgressCallback, RunWorkflow, Stage
+from tui.cli.format_final_state import Subject
 from tui.cli.print_progress import ProgressPrinter
 from tui.cli.run_workflow import run_workflow
-from tui.cli.state_after_workflow import Subject
 
 SUBJECT = Subject({"vm": "web1"}, lambda: {"state": "running", "node": "alpha"}, lambda: "it runs")
 

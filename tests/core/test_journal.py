@@ -21,7 +21,7 @@ from backends.analysis.fixes_vmferry_can_apply import When
 from backends.model.cluster import Cluster
 from backends.model.confirmed_rolling_reboot import RollingReboot
 from backends.model.errors import BadConfiguration
-from backends.model.vm_operation_and_probe_settings import BlockedOperation
+from backends.model.vm_resource_edit_info import BlockedOperation
 from backends.workflows import journal as module
 from backends.workflows.cluster_identity import Fingerprint
 from backends.workflows.journal import Closed, Evacuee, Intent, Journal, JournalEntry, Note

@@ -22,8 +22,8 @@ from backends.model.node_loss import (
     LossReport,
     VMFate,
 )
-from backends.model.other_resources import Resource
 from backends.model.plan import BLOCKED, Action, ActionKind
+from backends.model.resources_and_dependencies import Resource
 from core.clusters import NODES, GiB, make_cluster, vm
 
 ALPHA = Loss(("alpha",))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from backends.analysis.resource_tree import ResourceState, resource_tree
 from backends.model.cluster import VM, Cluster, Failure, VMState
-from backends.model.other_resources import (
+from backends.model.resources_and_dependencies import (
     Dependency,
     FailCount,
     Resource,

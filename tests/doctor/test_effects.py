@@ -8,13 +8,13 @@ import pytest
 
 from backends.analysis.mobility import Mobility, MobilityKind
 from backends.doctor.checks import (
-    agent_and_meta_attributes,
     domain_xml_file,
     host_names_uuids_clocks,
     libvirt_listener,
     migration_timeouts,
     restart_by_dependencies,
     transport,
+    vm_resource_config,
 )
 from backends.doctor.context import CheckContext
 from backends.doctor.report_text import verdict
@@ -135,14 +135,14 @@ EVERY = {(a, b) for a in NODES for b in NODES if a != b}
             WITH_BRAVO,
         ),
         (
-            agent_and_meta_attributes.judge,
+            vm_resource_config.judge,
             make(nodes=NODES, vms=[(vm(), own(parameters={"migration_transport": "udp"}))]),
             "migration_transport",
             SENDING,
             EVERY,
         ),
         (
-            agent_and_meta_attributes.judge,
+            vm_resource_config.judge,
             make(nodes=NODES, vms=[(vm(), own(meta={}))]),
             "allow-migrate",
             RESTARTS,

@@ -19,6 +19,7 @@ def migrate(lab: Lab, vm: str, source: str, target: str) -> None:
     lab.run(source, "virsh", *options, vm, f"qemu+tcp://{target}/system")
 
 
+@pytest.mark.long
 async def test_a_bridge_that_one_node_lacks(seeded_lab: Lab, doctor: Doctor) -> None:
     seeded_lab.run("bravo", "ip", "link", "set", BRIDGE, "down")
     seeded_lab.run("bravo", "ip", "link", "set", BRIDGE, "name", "br-other")
@@ -34,6 +35,7 @@ async def test_a_bridge_that_one_node_lacks(seeded_lab: Lab, doctor: Doctor) -> 
     assert ("bravo", "web1") in places(found, "devices")
 
 
+@pytest.mark.long
 async def test_a_definition_of_another_domain_in_its_place(seeded_lab: Lab, doctor: Doctor) -> None:
     other = (
         "<domain type='qemu'><name>web1</name><memory>1024</memory>"
@@ -51,6 +53,7 @@ async def test_a_definition_of_another_domain_in_its_place(seeded_lab: Lab, doct
     assert len(wrong(report)) == 1
 
 
+@pytest.mark.variant
 async def test_a_node_that_vms_are_kept_from_needs_no_libvirt(
     seeded_lab: Lab, doctor: Doctor
 ) -> None:

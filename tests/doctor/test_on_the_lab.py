@@ -45,6 +45,7 @@ async def test_a_healthy_cluster_has_nothing_wrong_and_only_true_warnings(
     assert not [each for each in plan.warnings if "doctor" in each]
 
 
+@pytest.mark.variant
 async def test_a_login_with_sudo_sees_what_root_sees(seeded_lab: Lab, doctor: Doctor) -> None:
     login = Login(user="ops", sudo=True, ssh_config=seeded_lab.ssh_config)
     async with LiveBackend(["alpha"], login, read_only=True) as backend:
@@ -54,6 +55,7 @@ async def test_a_login_with_sudo_sees_what_root_sees(seeded_lab: Lab, doctor: Do
     }
 
 
+@pytest.mark.long
 async def test_nothing_is_left_behind_on_a_node(seeded_lab: Lab, doctor: Doctor) -> None:
     def left() -> list[list[str]]:
         """Without the buffers of the cluster's own daemons, which come and go (libqb's)."""
@@ -79,6 +81,7 @@ async def test_nothing_is_left_behind_on_a_node(seeded_lab: Lab, doctor: Doctor)
     ],
     ids=["no TCP listener", "no --listen", "listening to itself only"],
 )
+@pytest.mark.long
 async def test_a_libvirtd_that_does_not_listen(
     seeded_lab: Lab,
     doctor: Doctor,
@@ -118,6 +121,7 @@ async def test_a_node_name_that_leads_to_loopback(seeded_lab: Lab, doctor: Docto
     assert "bravo resolves to 127.0.0.1" in found.seen
 
 
+@pytest.mark.long
 async def test_a_migration_that_would_fail_is_blocked_as_foretold(
     seeded_lab: Lab, preview: Preview
 ) -> None:
@@ -230,6 +234,7 @@ async def test_allow_migrate_off(seeded_lab: Lab, doctor: Doctor) -> None:
     ]
 
 
+@pytest.mark.variant
 async def test_a_transport_over_ssh_without_a_known_host_key(
     seeded_lab: Lab, doctor: Doctor
 ) -> None:
@@ -251,6 +256,7 @@ async def test_a_transport_over_ssh_without_a_known_host_key(
     assert works == {"bravo", "charlie"}
 
 
+@pytest.mark.variant
 async def test_tls_with_an_expired_certificate(seeded_lab: Lab, doctor: Doctor) -> None:
     authority = Authority()
     nodes = seeded_lab.nodes
@@ -272,6 +278,7 @@ async def test_tls_with_an_expired_certificate(seeded_lab: Lab, doctor: Doctor) 
     assert good == {"alpha", "charlie"}
 
 
+@pytest.mark.long
 async def test_a_probe_that_hangs_is_alone_unknown(seeded_lab: Lab) -> None:
     login = Login(ssh_config=seeded_lab.ssh_config)
     with covered(seeded_lab, "bravo", "/usr/bin/ss", "#!/bin/sh\nexec sleep 600\n", "755"):

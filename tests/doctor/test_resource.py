@@ -7,12 +7,12 @@ from dataclasses import replace
 import pytest
 
 from backends.doctor.checks import (
-    agent_and_meta_attributes,
     cluster,
     domain_xml_file,
     fencing,
     migration_timeouts,
     restart_by_dependencies,
+    vm_resource_config,
 )
 from backends.doctor.cib_resources import Resource, parse_configuration
 from backends.model.cluster import Cluster, Node, NodeState
@@ -28,14 +28,14 @@ LINKS = {"*": {"link speeds": "alpha 10000\nbravo 10000\n"}}
 
 class TestAllowMigrate:
     def test_allowed(self) -> None:
-        assert only(agent_and_meta_attributes.judge, make(), "allow-migrate").state is State.OK
+        assert only(vm_resource_config.judge, make(), "allow-migrate").state is State.OK
 
     @pytest.mark.parametrize(
         ("meta", "seen"), [({}, "is not set"), ({"allow-migrate": "no"}, "is no")]
     )
     def test_not_allowed_is_a_warning_with_a_command(self, meta: dict[str, str], seen: str) -> None:
         context = make(vms=[(vm(), configured(meta=meta))])
-        finding = only(agent_and_meta_attributes.judge, context, "allow-migrate")
+        finding = only(vm_resource_config.judge, context, "allow-migrate")
         assert finding.state is State.WARNING and seen in finding.seen
         assert finding.fixes[0].command is not None and not finding.fixes[0].restarts
 
@@ -44,23 +44,17 @@ class TestTransportParameter:
     @pytest.mark.parametrize("name", ["tcp", "ssh", "tls", "libssh2"])
     def test_known(self, name: str) -> None:
         own = configured(parameters={"migration_transport": name})
-        finding = only(
-            agent_and_meta_attributes.judge, make(vms=[(vm(), own)]), "migration_transport"
-        )
+        finding = only(vm_resource_config.judge, make(vms=[(vm(), own)]), "migration_transport")
         assert finding.state is State.OK
 
     def test_unset_means_tls(self) -> None:
         own = configured(parameters={})
-        finding = only(
-            agent_and_meta_attributes.judge, make(vms=[(vm(), own)]), "migration_transport"
-        )
+        finding = only(vm_resource_config.judge, make(vms=[(vm(), own)]), "migration_transport")
         assert finding.state is State.OK and "TLS" in finding.seen
 
     def test_a_misspelt_one_is_wrong_and_its_fix_says_that_it_restarts(self) -> None:
         own = configured(parameters={"migration_transport": "shh"})
-        finding = only(
-            agent_and_meta_attributes.judge, make(vms=[(vm(), own)]), "migration_transport"
-        )
+        finding = only(vm_resource_config.judge, make(vms=[(vm(), own)]), "migration_transport")
         assert finding.state is State.WRONG
         assert [fix.restarts for fix in finding.fixes] == [True]
 
@@ -73,41 +67,39 @@ def test_target_role(role: str, states: list[State]) -> None:
     own = configured(meta={"allow-migrate": "true", "target-role": role})
     context = make(vms=[(vm(), own)])
     assert [
-        state for state, _, _ in found(agent_and_meta_attributes.judge, context, "target-role")
+        state for state, _, _ in found(vm_resource_config.judge, context, "target-role")
     ] == states
 
 
 def test_what_is_not_recorded_while_it_goes_on_is_a_warning() -> None:
     told = {"migrate_to": {"record-pending": "false"}, "stop": {"record-pending": "true"}}
     context = make(vms=[(vm(), configured(operations=told))])
-    finding = only(agent_and_meta_attributes.judge, context, "record-pending")
+    finding = only(vm_resource_config.judge, context, "record-pending")
     assert finding.state is State.WARNING and finding.seen.endswith("false for migrate_to")
-    assert found(agent_and_meta_attributes.judge, make(), "record-pending") == []
+    assert found(vm_resource_config.judge, make(), "record-pending") == []
 
 
 def test_newer_releases_record_a_copy_whatever_they_are_told() -> None:
     told = {"migrate_to": {"record-pending": "false"}, "stop": {"record-pending": "false"}}
     context = make(vms=[(vm(), configured(operations=told))])
     newer = replace(context, configuration=replace(context.configuration, release=Release(2, 1, 8)))
-    assert only(agent_and_meta_attributes.judge, newer, "record-pending").seen.endswith(
-        "false for stop"
-    )
+    assert only(vm_resource_config.judge, newer, "record-pending").seen.endswith("false for stop")
 
 
 def test_an_agent_that_looks_like_a_vm_is_named() -> None:
     context = make(others=[Resource("dom", "ocf:heartbeat:Xen"), FENCING])
-    finding = only(agent_and_meta_attributes.judge, context, "agent")
+    finding = only(vm_resource_config.judge, context, "agent")
     assert finding.state is State.WARNING and "dom is run by ocf:heartbeat:Xen" in finding.seen
 
 
 def test_a_cluster_without_vms() -> None:
-    assert only(agent_and_meta_attributes.judge, make(vms=()), "agent").state is State.NOT_USED
+    assert only(vm_resource_config.judge, make(vms=()), "agent").state is State.NOT_USED
 
 
 def test_utilization_counts_only_where_pacemaker_looks_at_it() -> None:
-    assert only(agent_and_meta_attributes.judge, make(), "utilization").state is State.NOT_USED
+    assert only(vm_resource_config.judge, make(), "utilization").state is State.NOT_USED
     context = make(options={"placement-strategy": "balanced"})
-    assert found(agent_and_meta_attributes.judge, context, "utilization") == [
+    assert found(vm_resource_config.judge, context, "utilization") == [
         (State.WARNING, "alpha", None),
         (State.WARNING, "bravo", None),
         (State.WARNING, None, "web1"),

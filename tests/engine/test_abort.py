@@ -119,7 +119,7 @@ async def test_a_vm_in_a_group_is_aborted(
     aftermath.check()
 
 
-@pytest.mark.long
+@pytest.mark.variant
 async def test_a_vm_whose_whole_group_is_moved_is_aborted(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:
@@ -136,6 +136,7 @@ async def test_a_vm_whose_whole_group_is_moved_is_aborted(
     aftermath.check()
 
 
+@pytest.mark.long
 async def test_a_job_that_ends_just_before_it_would_be_aborted(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:

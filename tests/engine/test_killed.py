@@ -20,9 +20,9 @@ from workflow_helpers import carry_out, found
 @pytest.mark.parametrize(
     ("point", "node"),
     [
-        ("before --move", "alpha"),
+        pytest.param("before --move", "alpha", marks=pytest.mark.long),
         ("copying", "bravo"),
-        ("before --clear", "bravo"),
+        pytest.param("before --clear", "bravo", marks=pytest.mark.long),
     ],
     ids=["before it was sent", "while it copies", "after it arrived"],
 )
@@ -36,6 +36,7 @@ async def test_a_move_is_finished_by_the_next_start(
     aftermath.check()
 
 
+@pytest.mark.long
 async def test_an_abort_is_finished_by_the_next_start(
     connect: Connect, aftermath: Aftermath, lab: Lab, tmp_path: Path
 ) -> None:
@@ -47,7 +48,7 @@ async def test_an_abort_is_finished_by_the_next_start(
     aftermath.check()
 
 
-@pytest.mark.long
+@pytest.mark.variant
 async def test_a_move_and_its_abort_are_both_finished_by_the_next_start(
     connect: Connect, aftermath: Aftermath, lab: Lab, tmp_path: Path
 ) -> None:

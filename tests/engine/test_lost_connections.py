@@ -31,6 +31,7 @@ from workflow_helpers import carry_out, found
 CUT_S = 20
 
 
+@pytest.mark.long
 async def test_the_line_is_cut_for_twenty_seconds(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:
@@ -113,7 +114,7 @@ async def test_libvirtd_is_restarted_on_the_source(
     [
         pytest.param("charlie", Care.NONE, marks=pytest.mark.variant),
         pytest.param("bravo", Care.NONE, marks=pytest.mark.variant),
-        ("bravo", Care.BLOCK),
+        pytest.param("bravo", Care.BLOCK, marks=pytest.mark.long),
         ("alpha", Care.NONE),
     ],
     ids=["voice", "target", "target, on-fail=block", "source"],

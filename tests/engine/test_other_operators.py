@@ -61,6 +61,7 @@ async def test_a_second_operator_bans_it_from_its_target_during_the_copy(
     aftermath.check()
 
 
+@pytest.mark.long
 async def test_a_plan_older_than_the_cluster_is_made_anew_before_it_is_sent(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:
@@ -79,7 +80,7 @@ async def test_a_plan_older_than_the_cluster_is_made_anew_before_it_is_sent(
     aftermath.check()
 
 
-@pytest.mark.long
+@pytest.mark.variant
 async def test_one_operator_guards_what_another_aborts_from_elsewhere(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal, tmp_path: Path
 ) -> None:

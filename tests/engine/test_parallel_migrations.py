@@ -79,6 +79,7 @@ async def test_the_configuration_changes_during_a_copy_to_where_it_had_been(
     aftermath.check()
 
 
+@pytest.mark.long
 async def test_two_go_side_by_side_though_the_configuration_changes_meanwhile(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:
@@ -144,7 +145,7 @@ async def test_nothing_is_written_while_a_colleague_migrates_another_guest(
     aftermath.check()
 
 
-@pytest.mark.long
+@pytest.mark.variant
 async def test_an_abort_of_a_guarded_migration_only_ends_its_copy(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:

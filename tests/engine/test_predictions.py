@@ -137,7 +137,10 @@ SCENES = (
 )
 
 
-@pytest.fixture(params=SCENES, ids=str)
+@pytest.fixture(
+    params=[SCENES[0], *(pytest.param(each, marks=pytest.mark.long) for each in SCENES[1:])],
+    ids=str,
+)
 def scene(request: pytest.FixtureRequest, lab: Lab, aftermath: Aftermath) -> Iterator[Scene]:
     chosen: Scene = request.param
     try:

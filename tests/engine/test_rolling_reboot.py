@@ -40,6 +40,7 @@ async def test_nodes_are_rebooted_one_by_one_also_by_a_vmferry_that_was_killed(
     aftermath.check()
 
 
+@pytest.mark.long
 async def test_a_fence_device_is_believed_only_with_a_new_boot_id(
     connect: Connect,
     aftermath: Aftermath,

@@ -32,6 +32,7 @@ def hurried(lab: Lab, aftermath: Aftermath) -> Aftermath:
     return aftermath
 
 
+@pytest.mark.variant
 async def test_without_a_guard_the_guest_is_restarted_and_vmferry_says_so(
     connect: Connect, hurried: Aftermath, journal: Journal
 ) -> None:
@@ -69,6 +70,7 @@ async def test_with_a_guard_the_guest_is_not_restarted(
     aftermath.check()
 
 
+@pytest.mark.long
 async def test_what_on_fail_block_leaves_is_recovered_without_a_restart(
     connect: Connect, hurried: Aftermath, lab: Lab, journal: Journal
 ) -> None:

@@ -138,7 +138,7 @@ async def test_the_same_with_the_keyboard(
     assert "cli-" not in settled_lab.run("alpha", "cibadmin", "-Q", "-o", "constraints")
 
 
-@pytest.mark.long
+@pytest.mark.variant
 async def test_a_vm_that_would_reboot_says_so_and_a_plain_enter_does_not_move_it(
     settled_lab: Lab, connect: Connect, tmp_path: Path
 ) -> None:

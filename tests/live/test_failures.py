@@ -43,6 +43,7 @@ def assert_no_fresh_numbers(cluster: Cluster, lost: str) -> None:
     [pytest.param("charlie", marks=pytest.mark.variant), "alpha"],
     ids=["another node", "the queried node"],
 )
+@pytest.mark.long
 async def test_a_killed_node_is_seen_before_it_is_fenced(
     settled_lab: Lab, connect: Connect, node: str
 ) -> None:
@@ -103,14 +104,12 @@ async def test_without_libvirtd_the_pacemaker_half_lives_on(
 @pytest.mark.parametrize(
     "command",
     [
-        pytest.param(
-            ("crm_resource", "--move", "--resource", "web1", "--node", "charlie"),
-            marks=pytest.mark.variant,
-        ),
+        ("crm_resource", "--move", "--resource", "web1", "--node", "charlie"),
         ("crm_standby", "--node", "alpha", "--update", "on"),
     ],
     ids=["crm_resource --move", "crm_standby"],
 )
+@pytest.mark.variant
 async def test_somebody_elses_migration_shows_the_same_progress(
     settled_lab: Lab, connect: Connect, command: tuple[str, ...]
 ) -> None:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
+import pytest
+
 from backends.clusters.hypervisor.client import LibvirtClient
 from backends.clusters.hypervisor.node_watcher import LATE_AFTER_S
 from backends.clusters.live.backend import LiveBackend
@@ -43,6 +45,7 @@ async def test_one_blocked_domain_keeps_one_worker_busy_because_of_vmferry(
     await until(lambda: not clients(settled_lab, "bravo"), "no client left")
 
 
+@pytest.mark.long
 async def test_a_job_that_hangs_and_a_sample_share_one_worker(
     settled_lab: Lab, connect: Connect
 ) -> None:
@@ -58,6 +61,7 @@ async def test_a_job_that_hangs_and_a_sample_share_one_worker(
             assert clients(settled_lab, "bravo") == 2
 
 
+@pytest.mark.long
 async def test_the_last_half_of_the_workers_is_left_to_others(
     settled_lab: Lab, connect: Connect
 ) -> None:

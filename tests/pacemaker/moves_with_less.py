@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from backends.model.plan import Action, Prediction
 from backends.pacemaker import simulate_moves
-from backends.pacemaker.simulate_all_targets import moves_together
+from backends.pacemaker.simulate_all_targets_in_one_run import moves_together
 from pacemaker.generated_clusters import Cluster
 
 

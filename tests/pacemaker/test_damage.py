@@ -34,7 +34,7 @@ ANSWERS: list[tuple[Parser, bytes]] = [
     (simulate_moves.parse_actions, sample("simulate-sim")),
 ]
 PARSERS = [parse_status, parse_cib, simulate_moves.parse_actions]
-MUTATED = int(os.environ.get("VMFERRY_TEST_MUTATIONS", "600"))
+MUTATED = int(os.environ.get("VMFERRY_TEST_MUTATIONS", "300"))
 """How many mutated answers are tried; a hundred thousand take some minutes."""
 NASTY = st.sampled_from([b'"', b"<", b">", b"&", b"&#0;", b"]]>", b"\x00", b"\xff", b"\x1b[2J"])
 

@@ -7,15 +7,17 @@ from pathlib import Path
 
 import pytest
 
-from backends.pacemaker import read_domain_xml_files
+from backends.pacemaker import read_domain_names_and_hugepages
 from backends.pacemaker.cib import parse_cib
 from pacemaker.cibs import cib, vm
 
 
 def ask(*files: Path) -> dict[str, str]:
     names = [str(file) for file in files]
-    done = subprocess.run(read_domain_xml_files.command(names), capture_output=True, check=True)
-    return read_domain_xml_files.parse(done.stdout, names)
+    done = subprocess.run(
+        read_domain_names_and_hugepages.command(names), capture_output=True, check=True
+    )
+    return read_domain_names_and_hugepages.parse(done.stdout, names)
 
 
 def write(path: Path, text: str) -> Path:
@@ -57,12 +59,17 @@ def test_a_file_tells_whether_its_domain_is_on_huge_pages(tmp_path: Path) -> Non
     plain = str(write(tmp_path / "plain.xml", DOMAIN.format("<name>plain</name>")))
     nameless = str(write(tmp_path / "nameless.xml", "<hugepages/>"))
     files = [huge, str(tmp_path / "missing.xml"), nameless, plain]
-    done = subprocess.run(read_domain_xml_files.command(files), capture_output=True, check=True)
-    assert read_domain_xml_files.on_huge_pages(done.stdout, files) == {
+    done = subprocess.run(
+        read_domain_names_and_hugepages.command(files), capture_output=True, check=True
+    )
+    assert read_domain_names_and_hugepages.on_huge_pages(done.stdout, files) == {
         huge: True,
         plain: False,
     }
-    assert read_domain_xml_files.parse(done.stdout, files) == {huge: "huge", plain: "plain"}
+    assert read_domain_names_and_hugepages.parse(done.stdout, files) == {
+        huge: "huge",
+        plain: "plain",
+    }
 
 
 @pytest.mark.parametrize("name", ["with space.xml", "$(touch x).xml", "-n.xml", "it's.xml", "%s"])
@@ -81,5 +88,5 @@ def test_a_name_that_the_configuration_gives_outweighs_a_file() -> None:
             + vm("c", parameters={"config": "/c.xml"})
         )
     )
-    names = read_domain_xml_files.by_vm(found.vms, {"/a.xml": "guest-a"})
+    names = read_domain_names_and_hugepages.by_vm(found.vms, {"/a.xml": "guest-a"})
     assert names == {"a": "guest-a", "b": "srv-b"}

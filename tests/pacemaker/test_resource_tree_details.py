@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from backends.pacemaker.cluster_options import SET_BY_TOOLS, changed_options, default_of
+from backends.pacemaker.cluster_option_defaults import SET_BY_TOOLS, changed_options, default_of
 from backends.pacemaker.parse_dependencies_and_fencing_and_options import parse_resource_settings
 from backends.pacemaker.release_differences import Release
 

@@ -4,7 +4,7 @@ from itertools import combinations
 
 import pytest
 
-from backends.clusters.simulated import SimulatedBackend, predict_losses
+from backends.clusters.simulated import SimulatedBackend, leave_out_settled_vms, predict_losses
 from backends.clusters.simulated.scenarios import SCENARIOS
 from backends.model.node_loss import Loss
 
@@ -18,6 +18,6 @@ def test_the_actions_are_those_for_the_whole_cluster(scenario, monkeypatch):
         losses = [Loss(nodes, len(up) - n >= 3) for n in (1, 2) for nodes in combinations(up, n)]
         predicted = dict(predict_losses.responses(world.state, losses))
         with monkeypatch.context() as patch:
-            patch.setattr(predict_losses, "_settled", lambda _: ())
+            patch.setattr(leave_out_settled_vms, "_settled", lambda *_: {})
             assert predicted == dict(predict_losses.responses(world.state, losses))
         assert any(predicted.values())

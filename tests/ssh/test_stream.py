@@ -70,7 +70,7 @@ async def test_a_command_that_never_stops_talking_is_left_all_the_same(machine: 
 async def test_an_endless_answer_is_given_up(
     machine: Host, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("backends.clusters.ssh.running_command.MOST_BYTES", 1 << 20)
+    monkeypatch.setattr("backends.clusters.ssh.process_io.MOST_BYTES", 1 << 20)
     with pytest.raises(BadAnswer, match="longer than 1 MiB"):
         await machine.run(["yes"], timeout_s=60)
     with pytest.raises(BadAnswer, match="longer than 1 MiB"):

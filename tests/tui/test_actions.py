@@ -16,7 +16,7 @@ from tui.actions.balance import BalanceAction
 from tui.actions.clear_constraints import ClearAction
 from tui.actions.end_standby import EndStandbyAction
 from tui.actions.evacuate import EvacuateAction
-from tui.actions.open_doctors_checklist import ChecklistAction
+from tui.actions.show_migration_blockers import ChecklistAction
 from tui.actions.tune_migration import TuneAction, downtime_dialog
 from tui.dialogs.dialog_content import Confirmation
 from tui.session.migration_warnings import MigrationWarnings

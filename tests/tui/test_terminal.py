@@ -118,3 +118,13 @@ def test_without_colours_an_error_is_bold_and_reversed(start: Start) -> None:
     x, y = terminal.at("✖ web1 is blocked")
     cell = terminal.screen.buffer[y - 1][x - 1]
     assert cell.bold and cell.reverse
+
+
+@pytest.mark.parametrize("size", [(80, 24), (120, 40)], ids=str)
+def test_the_first_board_stays_where_it_is(tmp_path: Path, size: tuple[int, int]) -> None:
+    argv = [sys.executable, "-m", "tui.cli", *DEMO]
+    with Terminal(argv, {"HOME": str(tmp_path)}, columns=size[0], lines=size[1]) as terminal:
+        terminal.until_sees("● web1")
+        first = terminal.at("● web1")
+        terminal.until_sees("can lose any")
+        assert terminal.at("● web1") == first

@@ -6,8 +6,8 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from backends.analysis.batches import earlier_stays
 from backends.analysis.evacuation import EvacuationWay
+from backends.analysis.move_batches_and_commands import earlier_stays
 from backends.clusters.simulated import SimulatedBackend
 from backends.model import build_commands
 from backends.model.errors import WorkflowFailed

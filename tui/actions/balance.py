@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from backends.analysis.balance import cpu_percents_after, proposals
-from backends.analysis.batches import move_commands
+from backends.analysis.move_batches_and_commands import move_commands
 from backends.analysis.move_queue import Move
 from backends.model.cluster import Cluster
 from backends.model.node_loss import AuditChange, PlannedMoves

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from functools import partial
 
-from backends.analysis.batches import with_history_cleared
 from backends.analysis.deliberate_constraints import clearing_all, why_on_purpose
 from backends.analysis.guests_stopped_by_actions import stopped_guests
 from backends.analysis.judge_health import confined_by_bans
+from backends.analysis.move_batches_and_commands import with_history_cleared
 from backends.analysis.shutdown_limits_text import limits_of
 from backends.doctor.protective_bans import why_bans_protect
 from backends.model import build_commands

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
-from backends.analysis.batches import with_history_cleared
 from backends.analysis.guests_stopped_by_actions import stopped_guests
+from backends.analysis.move_batches_and_commands import with_history_cleared
 from backends.analysis.move_queue import Move
 from backends.analysis.node_state_text import node_state_text
 from backends.analysis.workflow_preconditions import (

@@ -17,14 +17,14 @@ from backends.analysis.resets_and_pauses import RESET, RESUMED
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.explanation import Explanation, PlacementReasons
-from backends.workflows.explain_aborted_migration import with_own_abort
+from backends.workflows.add_own_abort_to_explanation import with_own_abort
 from backends.workflows.explain_placement import explain_placement
 from tui.action import ActionSpec, Scope
 from tui.dialogs.question_or_notice import Shown
 from tui.session.action_runner import ActionRunner
 from tui.session.earlier_events import SessionHistory
 from tui.session.event_log import SessionEvents
-from tui.session.health_monitor import HealthMonitor
+from tui.session.health_and_mobility import HealthMonitor
 from widgets.content_styles import styled
 from widgets.state_marks import Tone
 from widgets.what_is_selected import Selection

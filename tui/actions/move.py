@@ -37,7 +37,7 @@ from tui.dialogs.dialog_content import (
 )
 from tui.session.action_runner import NO_VM, ActionRunner, names
 from tui.session.doctor import DoctorService
-from tui.session.health_monitor import HealthMonitor
+from tui.session.health_and_mobility import HealthMonitor
 from tui.session.node_losses import AuditService
 from tui.session.queue import QueueService
 from widgets.state_marks import Tone

@@ -18,10 +18,10 @@ from tui.actions.end_standby import BRING_BACK, EndStandbyAction
 from tui.actions.evacuate import EVACUATE, EvacuateAction
 from tui.actions.explain import WHY, ExplainAction
 from tui.actions.move import PICK_UP
-from tui.actions.open_doctors_checklist import CHECKLIST, ChecklistAction
 from tui.actions.open_logs import OPEN_LOGS, OpenLogsAction
 from tui.actions.rolling_reboot import ROLLING_REBOOT, RollingRebootAction
 from tui.actions.session_services import Services
+from tui.actions.show_migration_blockers import CHECKLIST, ChecklistAction
 from tui.actions.tune_migration import DOWNTIME, SPEED, TuneAction, downtime_dialog, speed_dialog
 from tui.actions.undo import UNDO, UndoAction
 from tui.session.doctor import EXAMINE

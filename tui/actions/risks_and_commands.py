@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from backends.analysis.batches import move_commands
 from backends.analysis.migration_risks import warnings
+from backends.analysis.move_batches_and_commands import move_commands
 from backends.analysis.move_queue import Move
 from backends.model.cluster import Cluster
 from tui.dialogs.dialog_content import Line, commands_lines, heading, warning

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from backends.analysis.resource_tree import FailedOn, TreeItem
 from backends.model.cluster import Cluster
-from backends.model.other_resources import ResourceSettings
+from backends.model.resources_and_dependencies import ResourceSettings
 from tui.cli.json_cluster_and_plan import SCHEMA, Document
 
 

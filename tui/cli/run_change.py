@@ -22,12 +22,12 @@ from tui.cli.change_options import ChangeOptions, takes_change_options
 from tui.cli.command_context import Session, run
 from tui.cli.completion import names_of
 from tui.cli.finish_interrupted import finish_interrupted
+from tui.cli.format_final_state import Subject, node_state_words, state_of, state_words
 from tui.cli.json_cluster_and_plan import action_document, command_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, say
 from tui.cli.print_progress import ProgressPrinter
 from tui.cli.run_workflow import run_workflow
-from tui.cli.state_after_workflow import Subject, node_state_words, state_of, state_words
 
 Choose = Callable[[Cluster], Change | str]
 """Returns the change, or why it is not possible now. Raises `Unknown`."""

@@ -7,8 +7,8 @@ from collections.abc import Callable
 
 from backends.model.errors import VmferryError, WorkflowFailed
 from backends.workflows.shared_steps import Progress, RunWorkflow
+from tui.cli.format_final_state import Subject
 from tui.cli.print_progress import ProgressPrinter
-from tui.cli.state_after_workflow import Subject
 
 
 async def run_workflow(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
+from inspect import getattr_static
 from typing import TYPE_CHECKING
 
 from backends.analysis.cluster_events import Event
@@ -40,7 +41,8 @@ class SessionHistory:
         self._clock = clock
         self.inputs: Sequence[TransitionInput] = ()
         self.entries: tuple[Entry, ...] = ()
-        self.is_reading = isinstance(runner.backend, HasHistory)
+        # In Python 3.11 `isinstance` would read the property, and load the history's modules.
+        self.is_reading = getattr_static(runner.backend, "record", None) is not None
         self._failure: str | None = None
         session_events.on_restart = partial(
             runner.ui.run_in_background, DOWNTIMES, self._correct_downtimes, exclusive=True

@@ -5,7 +5,7 @@ from __future__ import annotations
 from backends.aio.run_in_thread import run_in_thread
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
-from backends.model.other_resources import ResourceSettings
+from backends.model.resources_and_dependencies import ResourceSettings
 from tui.session.action_runner import ActionRunner
 
 GROUP = "resource settings"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from textual.geometry import Offset
 
 from backends.model.cluster import Cluster
-from tui.session.health_monitor import HealthMonitor
+from tui.session.health_and_mobility import HealthMonitor
 from tui.views.view import Count, Tab, text_filter
 from widgets.board import Board
 from widgets.what_is_selected import Selection

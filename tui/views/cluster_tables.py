@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from backends.model.cluster import Cluster
-from tui.session.health_monitor import HealthMonitor
+from tui.session.health_and_mobility import HealthMonitor
 from tui.views.view import Opened, Tab, TableView
 from widgets.cluster_tables import ClusterTables
 from widgets.what_is_selected import Selection

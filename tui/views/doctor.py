@@ -6,7 +6,7 @@ from backends.doctor.report_text import group_findings
 from backends.model.cluster import Cluster
 from backends.model.findings import Report, State
 from tui.session.doctor import DoctorService
-from tui.session.health_monitor import HealthMonitor
+from tui.session.health_and_mobility import HealthMonitor
 from tui.views.view import Count, Opened, Tab, TableView
 from widgets.doctor.rows import MARKS
 from widgets.doctor.view import DoctorView

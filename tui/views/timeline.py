@@ -5,7 +5,7 @@ from __future__ import annotations
 from backends.analysis.cluster_events import Event
 from backends.model.cluster import Cluster
 from tui.session.event_log import SessionEvents
-from tui.session.health_monitor import HealthMonitor
+from tui.session.health_and_mobility import HealthMonitor
 from tui.views.view import Count, Opened, Tab, TableView
 from widgets.state_marks import Tone
 from widgets.timeline import Timeline

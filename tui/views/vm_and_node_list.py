@@ -8,10 +8,10 @@ from textual.geometry import Offset
 
 from backends.analysis.health_types import Grade
 from backends.model.cluster import Cluster
-from tui.session.health_monitor import HealthMonitor
+from tui.session.health_and_mobility import HealthMonitor
 from tui.views.view import Count, Tab, text_filter
 from widgets.board import Board
-from widgets.listing.order import QuickFilter
+from widgets.listing.filter_and_sort import QuickFilter
 from widgets.listing.view import Listing
 from widgets.state_marks import GRADE_MARKS
 from widgets.what_is_selected import Selection

@@ -9,7 +9,7 @@ from typing import ClassVar, TypeAlias
 from textual import events
 from textual.binding import BindingType
 from textual.filter import ANSIToTruecolor, LineFilter
-from textual.geometry import Offset
+from textual.geometry import Offset, Region
 from textual.reactive import reactive
 from textual.scroll_view import ScrollView
 from textual.strip import Strip
@@ -156,6 +156,11 @@ class Board(ScrollView, can_focus=True):
         return self._controller.session.target
 
     # Painting
+
+    def render_lines(self, crop: Region) -> list[Strip]:
+        if not self._model.fits(self.size):  # Textual paints before it posts `Resize`
+            self.on_resize()
+        return super().render_lines(crop)
 
     def render_line(self, y: int) -> Strip:
         return self._painter.strip(self._shown, y, self.size.width)

@@ -16,7 +16,7 @@ from backends.model.cluster import Cluster
 from widgets.context_menu_request import MENU_BUTTON, ContextMenuRequested
 from widgets.fixed_width_lines import Background, Line, Span
 from widgets.listing.columns import Entry, aligned, fitting
-from widgets.listing.order import SICKEST, Order, QuickFilter, entries, ordered
+from widgets.listing.filter_and_sort import SICKEST, Order, QuickFilter, entries, ordered
 from widgets.painted_list import PaintedList
 from widgets.state_marks import Tone
 from widgets.text import cut, escape_control

@@ -21,12 +21,11 @@ from backends.clusters.live.nodes_to_sample_after_change import affected_nodes
 from backends.clusters.live.pacemaker_watcher import PacemakerWatcher
 from backends.clusters.live.writer import LiveWriter
 from backends.clusters.ssh import HostPool, Login
-from backends.history.has_history import HasHistory
 from backends.model.cluster import Cluster, Migration, NodeKind, Phase, StaleSource
 from backends.model.errors import Refused, Unreachable, VmferryError
 from backends.model.node_loss import Loss, PlannedMoves
 from backends.model.plan import Action, Command, FailedOperation, Prediction
-from backends.pacemaker import read_domain_xml_files
+from backends.pacemaker import read_domain_names_and_hugepages
 from backends.pacemaker.vm_agents import KNOWN, Agents
 
 if TYPE_CHECKING:
@@ -48,7 +47,7 @@ _GONE_S = 0.1
 """A one-off query closes the backend within this time after its answer."""
 
 
-class LiveBackend(Backend, HasHistory):
+class LiveBackend(Backend):
     """`hosts`: any nodes of the cluster, as ssh takes them; none means this machine."""
 
     def __init__(
@@ -222,14 +221,16 @@ class LiveBackend(Backend, HasHistory):
     async def _ask_names(self, files: Sequence[str]) -> None:
         try:
             answer = await (await self._pacemaker_watcher.active_host()).run(
-                read_domain_xml_files.command(files)
+                read_domain_names_and_hugepages.command(files)
             )
         except VmferryError:
             for file in files:
                 self._names.pop(file, None)
             return
-        self._names.update(read_domain_xml_files.parse(answer.stdout, files))
-        self._on_huge_pages.update(read_domain_xml_files.on_huge_pages(answer.stdout, files))
+        self._names.update(read_domain_names_and_hugepages.parse(answer.stdout, files))
+        self._on_huge_pages.update(
+            read_domain_names_and_hugepages.on_huge_pages(answer.stdout, files)
+        )
         self._publish()
 
     def _follow(self, cluster: Cluster) -> None:
@@ -256,7 +257,9 @@ class LiveBackend(Backend, HasHistory):
             await asyncio.sleep(max(0.0, asked + JOB_EVERY_S - time.monotonic()))
 
     def _domains(self) -> dict[str, str]:
-        return read_domain_xml_files.by_vm(self._pacemaker_watcher.reading.cib.vms, self._names)
+        return read_domain_names_and_hugepages.by_vm(
+            self._pacemaker_watcher.reading.cib.vms, self._names
+        )
 
     def _huge_pages(self) -> dict[str, bool]:
         files = self._on_huge_pages

@@ -25,7 +25,7 @@ from backends.pacemaker import (
     simulate_losses,
     simulate_moves,
 )
-from backends.pacemaker.simulate_all_targets import MovesTogether, moves_together
+from backends.pacemaker.simulate_all_targets_in_one_run import MovesTogether, moves_together
 
 SHARED_BY = 4
 """The number of nodes that share the simulations of one question. Each receives the whole CIB."""

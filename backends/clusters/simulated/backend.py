@@ -26,7 +26,6 @@ from backends.clusters.simulated.node_logs import printed
 from backends.clusters.simulated.world import TICK_S, World
 from backends.command_log import CommandLog
 from backends.doctor import probe_script as doctor_round
-from backends.history.has_history import HasHistory
 from backends.logs.log_line import LogRequest
 from backends.model.errors import BadConfiguration, CommandFailed, Unreachable
 from backends.model.findings import Facts, Probe
@@ -45,7 +44,7 @@ _SIMULATE_S = 0.06
 _EXAMINE_S = 0.8
 
 
-class SimulatedBackend(Backend, HasHistory):
+class SimulatedBackend(Backend):
     """A cluster in memory. `speed`: simulated seconds per second; 0: only `advance` moves time."""
 
     def __init__(

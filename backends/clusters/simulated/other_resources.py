@@ -6,8 +6,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from backends.clusters.simulated.state import Guest, State
-from backends.model.other_resources import Resource, ResourceKind
 from backends.model.plan import Action, ActionKind
+from backends.model.resources_and_dependencies import Resource, ResourceKind
 
 FENCING = "fencing"
 _SERVICE = "ocf:heartbeat:IPaddr2"

@@ -38,9 +38,9 @@ from backends.model.cluster import (
     StaleSource,
     VMState,
 )
-from backends.model.other_resources import FailCount
 from backends.model.plan import ActionKind
-from backends.model.vm_operation_and_probe_settings import VMSettings
+from backends.model.resources_and_dependencies import FailCount
+from backends.model.vm_resource_edit_info import VMSettings
 from backends.pacemaker.effective_resource_and_cluster_options import shutdown_limit_s
 
 _OVERHEAD_BYTES = 3 * GiB

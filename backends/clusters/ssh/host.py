@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import ClassVar
 
 from backends.backend import CommandResult
-from backends.clusters.ssh import running_command, sudo
+from backends.clusters.ssh import process_io, sudo
 from backends.clusters.ssh.command_answer_timeout import IdleTimeout
-from backends.clusters.ssh.running_command import Process, Reader, Tail, as_line, lines_of
+from backends.clusters.ssh.process_io import Process, Reader, Tail, as_line, lines_of
 from backends.clusters.ssh.time_limit_on_node import Lifetime
 from backends.command_log import CommandLog
 from backends.model.errors import (
@@ -251,14 +251,14 @@ class Host(ABC):
     async def _read_all(self, reader: Reader, patience: IdleTimeout) -> bytes:
         chunks: list[bytes] = []
         size = 0
-        while chunk := await reader.read(running_command.CHUNK_BYTES):
+        while chunk := await reader.read(process_io.CHUNK_BYTES):
             chunks.append(chunk)
             size += len(chunk)
             self.answered_bytes += len(chunk)
             patience.renew()
-            if size > running_command.MOST_BYTES:
+            if size > process_io.MOST_BYTES:
                 raise BadAnswer(
-                    f"an answer longer than {running_command.MOST_BYTES >> 20} MiB", where=self.name
+                    f"an answer longer than {process_io.MOST_BYTES >> 20} MiB", where=self.name
                 )
         return b"".join(chunks)
 
@@ -268,7 +268,7 @@ class Host(ABC):
 
         try:
             stdout = await asyncio.to_thread(
-                decompress, answer.stdout, most_bytes=running_command.MOST_BYTES
+                decompress, answer.stdout, most_bytes=process_io.MOST_BYTES
             )
         except BadAnswer as error:
             error.where = self.name

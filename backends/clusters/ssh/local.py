@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
 from backends.clusters.ssh.host import Host
-from backends.clusters.ssh.running_command import Reader, drain
+from backends.clusters.ssh.process_io import Reader, drain
 from backends.clusters.ssh.stream_as_local_socket import local_socket
 from backends.clusters.ssh.time_limit_on_node import Lifetime
 from backends.model.errors import Unreachable

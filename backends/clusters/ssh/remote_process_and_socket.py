@@ -8,7 +8,7 @@ from contextlib import suppress
 
 import asyncssh
 
-from backends.clusters.ssh.running_command import Reader, drain
+from backends.clusters.ssh.process_io import Reader, drain
 from backends.clusters.ssh.time_limit_on_node import Lifetime
 from backends.model.errors import NotPermitted
 

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Protocol
 
 from backends.aio.race import cancel
-from backends.clusters.ssh.running_command import Reader
+from backends.clusters.ssh.process_io import Reader
 
 LONGEST_PATH_BYTES = 107
 """`sun_path` of unix(7) has 108 bytes, including the closing NUL."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from backends.backend import CommandResult
-from backends.clusters.ssh.running_command import as_line
+from backends.clusters.ssh.process_io import as_line
 from backends.clusters.ssh.time_limit_on_node import Lifetime
 from backends.model.errors import NotPermitted
 

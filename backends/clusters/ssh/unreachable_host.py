@@ -6,7 +6,7 @@ from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 
 from backends.clusters.ssh.host import Host
-from backends.clusters.ssh.running_command import Process
+from backends.clusters.ssh.process_io import Process
 from backends.clusters.ssh.time_limit_on_node import Lifetime
 from backends.command_log import CommandLog
 from backends.model.errors import Unreachable

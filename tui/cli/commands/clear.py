@@ -7,9 +7,9 @@ from functools import partial
 
 import click
 
-from backends.analysis.batches import with_history_cleared
 from backends.analysis.deliberate_constraints import clearing_all, why_on_purpose
 from backends.analysis.guests_stopped_by_actions import stopped_guests
+from backends.analysis.move_batches_and_commands import with_history_cleared
 from backends.analysis.shutdown_limits_text import limits_of
 from backends.backend import Backend
 from backends.model import build_commands
@@ -27,12 +27,12 @@ from tui.cli.command_context import Session, run
 from tui.cli.completion import names_of
 from tui.cli.find_vm import named_vm
 from tui.cli.finish_interrupted import finish_interrupted
+from tui.cli.format_final_state import state_of, vm_subject
 from tui.cli.json_cluster_and_plan import action_document, constraint_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, say
 from tui.cli.print_progress import ProgressPrinter
 from tui.cli.run_workflow import run_workflow
-from tui.cli.state_after_workflow import state_of, vm_subject
 
 
 @click.command(

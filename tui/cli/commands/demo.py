@@ -17,7 +17,7 @@ import click
 from backends.clusters.simulated import SCENARIOS, SimulatedBackend
 from backends.workflows.journal import Journal
 from tui.cli.command_context import Session, takes_session
-from tui.cli.open_board import AT, moment_of, need_terminal
+from tui.cli.default_board_command import AT, moment_of, need_terminal
 from tui.cli.options import COMMON, Command
 
 _PREFIX = "vmferry-demo-"

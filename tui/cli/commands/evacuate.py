@@ -32,12 +32,12 @@ from tui.cli.commands.preview import no_report_warning, report_or_error
 from tui.cli.completion import names_of
 from tui.cli.consent import ask, can_ask
 from tui.cli.finish_interrupted import finish_interrupted
+from tui.cli.format_final_state import Subject
 from tui.cli.json_cluster_and_plan import action_document, command_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, say
 from tui.cli.print_progress import ProgressPrinter
 from tui.cli.run_workflow import run_workflow
-from tui.cli.state_after_workflow import Subject
 
 _TONE = {
     Outcome.LIVE: Tone.GOOD,

@@ -26,11 +26,11 @@ from tui.cli.completion import names_of
 from tui.cli.exits import ExitCode
 from tui.cli.find_vm import named_vm
 from tui.cli.finish_interrupted import finish_interrupted
+from tui.cli.format_final_state import vm_subject
 from tui.cli.json_cluster_and_plan import plan_document
 from tui.cli.options import Command
 from tui.cli.print_progress import ProgressPrinter
 from tui.cli.run_workflow import run_workflow
-from tui.cli.state_after_workflow import vm_subject
 
 
 @click.command(

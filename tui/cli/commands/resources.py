@@ -7,8 +7,8 @@ import click
 from backends.analysis.resource_tree import ResourceState, TreeItem, resource_tree
 from backends.backend import Backend
 from backends.model.cluster import Cluster
-from backends.model.other_resources import ResourceSettings
 from backends.model.quantities import moment_text
+from backends.model.resources_and_dependencies import ResourceSettings
 from backends.pacemaker.parse_dependencies_and_fencing_and_options import parse_resource_settings
 from tui.cli.command_context import Session, run, takes_hosts
 from tui.cli.commands.status import headline

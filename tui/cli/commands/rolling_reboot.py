@@ -34,6 +34,7 @@ from tui.cli.command_context import Session, run, takes_session
 from tui.cli.completion import names_of
 from tui.cli.consent import ask, can_ask
 from tui.cli.finish_interrupted import finish_interrupted
+from tui.cli.format_final_state import Subject
 from tui.cli.options import DRY_RUN, Command
 from tui.cli.output import Tone, say
 from tui.cli.print_progress import ProgressPrinter
@@ -44,7 +45,6 @@ from tui.cli.show_rolling_reboot_plan import (
     show_plan,
     show_rest,
 )
-from tui.cli.state_after_workflow import Subject
 
 _PAUSES = {
     "before": (Pause.BEFORE,),

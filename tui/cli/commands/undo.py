@@ -19,13 +19,13 @@ from tui.cli.change_options import ChangeOptions
 from tui.cli.command_context import Session, run
 from tui.cli.commands.preview import no_report_warning, report_or_error, show_plan
 from tui.cli.finish_interrupted import finish_interrupted
+from tui.cli.format_final_state import Subject, state_words, vm_subject
 from tui.cli.json_cluster_and_plan import SCHEMA, action_document, command_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, emit, say
 from tui.cli.print_progress import ProgressPrinter
 from tui.cli.run_change import left_behind, show_and_change, takes_consent
 from tui.cli.run_workflow import run_workflow
-from tui.cli.state_after_workflow import Subject, state_words, vm_subject
 
 _NONE = "you have changed nothing on this cluster with vmferry yet"
 

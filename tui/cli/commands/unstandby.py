@@ -8,8 +8,8 @@ from functools import partial
 
 import click
 
-from backends.analysis.batches import with_history_cleared
 from backends.analysis.guests_stopped_by_actions import stopped_guests
+from backends.analysis.move_batches_and_commands import with_history_cleared
 from backends.analysis.shutdown_limits_text import limits_of
 from backends.analysis.workflow_preconditions import (
     ending_standby,
@@ -31,12 +31,12 @@ from tui.cli.change_options import ChangeOptions, takes_change_options
 from tui.cli.command_context import Session, run
 from tui.cli.completion import names_of
 from tui.cli.finish_interrupted import finish_interrupted
+from tui.cli.format_final_state import Subject, node_state_words
 from tui.cli.json_cluster_and_plan import action_document, command_document
 from tui.cli.options import Command as CliCommand
 from tui.cli.output import Tone, say
 from tui.cli.print_progress import ProgressPrinter
 from tui.cli.run_workflow import run_workflow
-from tui.cli.state_after_workflow import Subject, node_state_words
 
 
 @click.command(

@@ -18,7 +18,7 @@ from backends.model.errors import Unknown
 from backends.model.explanation import Explanation, PlacementReasons
 from backends.model.quantities import clock_text
 from backends.model.timeline import Entry
-from backends.workflows.explain_aborted_migration import with_own_abort
+from backends.workflows.add_own_abort_to_explanation import with_own_abort
 from backends.workflows.explain_placement import explain_placement
 from backends.workflows.journal import Journal
 from tui.cli.command_context import Session, run, takes_hosts

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from backends.model.other_resources import ChangedOption
+from backends.model.resources_and_dependencies import ChangedOption
 from backends.pacemaker.dates import parse_duration
 from backends.pacemaker.release_differences import Release
 from backends.pacemaker.secrets import STRUCK, names_a_secret

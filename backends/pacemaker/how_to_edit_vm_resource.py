@@ -6,7 +6,7 @@ from itertools import count
 
 from lxml import etree
 
-from backends.model.vm_operation_and_probe_settings import Options, VMSettings
+from backends.model.vm_resource_edit_info import Options, VMSettings
 from backends.pacemaker.resolved_config import Primitive
 
 MAINTENANCE = "maintenance"

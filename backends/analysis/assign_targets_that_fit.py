@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence
 
-from backends.analysis.order_by_memory import free_memory, pool
+from backends.analysis.order_moves_to_fit_memory import free_memory, pool
 from backends.model.cluster import Cluster
 
 
