@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from backends.analysis.nodes_that_cannot_run_vms import why_no_libvirt
-from backends.model.cluster import LOST, VM, Cluster, NodeKind, VMState
+from backends.model.cluster import LOST, VM, Cluster, NodeKind, Phase, VMState
 from backends.model.node_loss import Fate, Loss, LossReport, VMFate
 from backends.model.plan import BLOCKED, Action, ActionKind
 
@@ -43,7 +43,7 @@ def _fates(
         if vm.node is None:
             continue
         if vm.node in loss.nodes:
-            if not _is_to_stop(vm):
+            if not (_is_to_stop(vm) or (action is None and _has_left(cluster, vm, loss))):
                 yield _of_the_lost(cluster, vm, vm.node, loss, action)
         elif action is not None and action.what not in known:
             yield from _of_the_others(vm, vm.node, action)
@@ -51,6 +51,14 @@ def _fates(
 
 def _is_to_stop(vm: VM) -> bool:
     return vm.orphan or (vm.target_role or "").casefold() == "stopped"
+
+
+def _has_left(cluster: Cluster, vm: VM, loss: Loss) -> bool:
+    """At the end of a migration the guest runs on the target, but its node is the source."""
+    move = cluster.migration(vm.id)
+    if move is None or move.target in loss.nodes or not loss.quorum:
+        return False
+    return move.phase in (Phase.SWITCHING, Phase.STOPPING)
 
 
 def _of_the_lost(cluster: Cluster, vm: VM, node: str, loss: Loss, action: Action | None) -> VMFate:

@@ -83,7 +83,7 @@ async def due_fixes(backend: Backend, journal: Journal) -> AsyncGenerator[Journa
 
 
 def _due(journal: Journal, cluster: Cluster) -> Iterator[DeferredFix]:
-    stopped = {vm.id for vm in cluster.vms if is_fully_stopped(cluster, vm)}
+    stopped = {vm.id for vm in cluster.vms if not vm.nodes and is_fully_stopped(cluster, vm)}
     if stopped:  # otherwise the journal need not be read
         yield from (each for each in waiting(journal, cluster) if each.vm in stopped)
 

@@ -1,4 +1,4 @@
-"""Leaving out the VMs that stay does not change what the simulated scheduler predicts."""
+"""What the simulated scheduler predicts for the loss of nodes."""
 
 from itertools import combinations
 
@@ -6,7 +6,10 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend, leave_out_settled_vms, predict_losses
 from backends.clusters.simulated.scenarios import SCENARIOS
+from backends.model import build_commands
+from backends.model.cluster import Phase
 from backends.model.node_loss import Loss
+from backends.workflows.audit_node_losses import audit
 
 
 @pytest.mark.parametrize("scenario", sorted(SCENARIOS))
@@ -21,3 +24,19 @@ def test_the_actions_are_those_for_the_whole_cluster(scenario, monkeypatch):
             patch.setattr(leave_out_settled_vms, "_settled", lambda *_: {})
             assert predicted == dict(predict_losses.responses(world.state, losses))
         assert any(predicted.values())
+
+
+async def test_no_moment_of_a_migration_looks_like_a_lost_guest():
+    async with SimulatedBackend(4, 8, 1, 0, "calm") as backend:
+        before = await audit(backend)
+        assert before.is_survived
+        target = next(
+            n.name for n in backend.cluster.nodes if n.name != backend.cluster.vm("web1").node
+        )
+        backend.world.execute(build_commands.move("web1", target).argv)
+        phases = set()
+        while backend.cluster.vm("web1").nodes != (target,) or backend.cluster.migrations:
+            await backend.advance(0.25)
+            phases |= {each.phase for each in backend.cluster.migrations}
+            assert (await audit(backend)).is_survived, backend.cluster.migrations
+        assert {Phase.COPYING, Phase.SWITCHING} <= phases
