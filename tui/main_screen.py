@@ -29,14 +29,13 @@ from tui.keys import KEYS, offered
 from tui.session import doctor
 from tui.session.logs import LogSubject
 from tui.session_controller import Controller
-from tui.terminal.redraw_limit import numbers_only
 from tui.ui import ScreenInterface
 from tui.view_switcher import ViewSwitcher
 from tui.views.board import BOARD
 from tui.views.commands import COMMANDS
 from tui.views.doctor import DOCTOR
 from tui.views.timeline import TimelineView
-from tui.views.view import Filtered, Opened, Opening
+from tui.views.view import Opened, Opening
 from tui.worker_errors import report_worker_error
 from widgets.board import Board
 from widgets.details_pane import Details
@@ -124,10 +123,12 @@ class MainScreen(Screen[None]):
 
     # What is shown
 
-    def show_cluster(self, cluster: Cluster) -> None:
-        """Take a new state of the cluster, and draw."""
-        self.controller.update(cluster)
-        self._draw(only_numbers=self._shown is not None and numbers_only(self._shown, cluster))
+    def show_cluster(self, cluster: Cluster, only_numbers: bool = False) -> None:
+        """Take a new state of the cluster, and draw. `only_numbers`: only loads and the progress of
+        migrations differ from the last one."""
+        is_shown = self._shown is self.controller.session_events.newest
+        self.controller.update(cluster, only_numbers=only_numbers)
+        self._draw(only_numbers=only_numbers and is_shown)
 
     def show_commands(self) -> None:
         """Draw the list of commands, if it is the current view."""
@@ -142,9 +143,9 @@ class MainScreen(Screen[None]):
         newest = self.controller.session_events.newest
         if self.paused or newest is None or not self.board.is_mounted or not self.app.is_running:
             return
-        self._shown = newest
+        is_judged, self._shown = only_numbers or newest is self._shown, newest
         self.set_class(newest.history_position is not None, "-past")
-        self.controller.health_monitor.judge(newest, only_numbers=only_numbers)
+        self.controller.health_monitor.judge(newest, only_numbers=is_judged)
         if only_numbers:
             self.query_one(StatusLine).update_clock()
         else:
@@ -315,7 +316,7 @@ class MainScreen(Screen[None]):
         self._draw_details()
 
     def action_filter(self) -> None:
-        if isinstance(self.switcher.view, Filtered):
+        if self.switcher.filtered:
             self.query_one(FilterLine).open(self.switcher.filter_text)
 
     @on(FilterLine.Changed)

@@ -121,9 +121,9 @@ class Controller:
             else None
         )
 
-    def update(self, cluster: Cluster) -> None:
+    def update(self, cluster: Cluster, *, only_numbers: bool = False) -> None:
         """Take a new state of the cluster."""
-        self.session_events.take(cluster)
+        self.session_events.take(cluster, only_numbers=only_numbers)
         self.session_events.note(self.migration_warnings.follow(cluster))
         self.doctor.follow_configuration(cluster)
         self.health_monitor.follow(cluster)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator
+from typing import cast
 
 from textual import on
 from textual.dom import DOMNode
@@ -50,29 +51,34 @@ class ViewSwitcher(ContentSwitcher):
         return self._controller.views[self.in_sight]
 
     @property
+    def filtered(self) -> Filtered | None:
+        """The current view, if it can be filtered. `isinstance` would count its rows."""
+        return cast(Filtered, self.view) if hasattr(self.view, "filter") else None
+
+    @property
     def filter_text(self) -> str:
         """The filter of the current view."""
-        return self.view.filter_text if isinstance(self.view, Filtered) else ""
+        return self.filtered.filter_text if self.filtered else ""
 
     @property
     def filters(self) -> tuple[str, ...]:
         """What hides something in the current view."""
-        return self.view.filters if isinstance(self.view, Filtered) else ()
+        return self.filtered.filters if self.filtered else ()
 
     @property
     def found_nothing(self) -> bool:
         """Whether filters hide everything."""
-        return bool(self.filters) and isinstance(self.view, Filtered) and not self.view.found
+        return bool(self.filters) and self.filtered is not None and not self.filtered.found
 
     def show_all(self) -> None:
         """Remove the filters of the current view."""
-        if isinstance(self.view, Filtered):
-            self.view.show_all()
+        if self.filtered:
+            self.filtered.show_all()
 
     def filter(self, text: str) -> None:
         """Filter the current view, if it can be filtered."""
-        if isinstance(self.view, Filtered):
-            self.view.filter(text)
+        if self.filtered:
+            self.filtered.filter(text)
 
     def tabs(self) -> list[Tab]:
         """Each view with its counts."""

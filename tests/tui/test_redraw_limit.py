@@ -20,7 +20,9 @@ class Screen:
         self.now = 100.0
         self.drawn: list[Cluster] = []
         self._alarms: list[tuple[float, Callable[[], None]]] = []
-        self.pace = RedrawLimiter(self.drawn.append, self._later, lambda: self.now)
+        self.pace = RedrawLimiter(
+            lambda new, _: self.drawn.append(new), self._later, lambda: self.now
+        )
 
     def _later(self, after_s: float, call: Callable[[], None]) -> None:
         self._alarms.append((self.now + after_s, call))

@@ -96,11 +96,14 @@ class SessionEvents:
         self._aborted: set[str | None] = set()
         """VMs whose migration one of our actions has aborted."""
 
-    def take(self, cluster: Cluster) -> None:
+    def take(self, cluster: Cluster, *, only_numbers: bool = False) -> None:
+        """`only_numbers`: only loads and the progress of migrations are new."""
         before, self.newest = self.newest, cluster
         restarts = tuple(self._restarts.take(before, cluster))
         if before is None:
             self.constraints_since = constraint_times(self._journal, cluster)
+        elif only_numbers and not restarts:
+            return
         elif cluster.history_position is None:  # who steps through the past makes nothing happen
             self.note(self._not_reported_by_actions((*changes(before, cluster), *restarts)))
             self._date_constraints(before, cluster)

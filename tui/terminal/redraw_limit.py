@@ -18,12 +18,13 @@ COPY_S = 0.5
 class RedrawLimiter:
     """Passes states on; of those that wait, only the newest.
 
-    `later` calls a function after so many seconds, like `App.set_timer`.
+    `show` also gets whether only numbers differ from the state that it got before. `later` calls a
+    function after so many seconds, like `App.set_timer`.
     """
 
     def __init__(
         self,
-        show: Callable[[Cluster], None],
+        show: Callable[[Cluster, bool], None],
         later: Callable[[float, Callable[[], None]], object],
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
@@ -39,9 +40,10 @@ class RedrawLimiter:
         """Show a state, now or soon."""
         now = self._clock()
         before = self._waiting or self._shown  # the newest has the most in common with it
-        due = min(self._due, self._shown_at + (rest_s(before, cluster) if before else 0.0))
+        rest = rest_s(before, cluster) if before else 0.0
+        due = min(self._due, self._shown_at + rest)
         if due <= now:
-            self._pass_on(cluster)
+            self._pass_on(cluster, only_numbers=rest > 0)
             return
         self._waiting = cluster
         if due < self._due:
@@ -50,12 +52,12 @@ class RedrawLimiter:
 
     def _overdue(self) -> None:
         if self._waiting is not None:
-            self._pass_on(self._waiting)
+            self._pass_on(self._waiting, only_numbers=True)
 
-    def _pass_on(self, cluster: Cluster) -> None:
+    def _pass_on(self, cluster: Cluster, *, only_numbers: bool) -> None:
         self._shown, self._shown_at = cluster, self._clock()
         self._waiting, self._due = None, float("inf")
-        self._show(cluster)
+        self._show(cluster, only_numbers)
 
 
 def rest_s(before: Cluster, now: Cluster) -> float:

@@ -81,7 +81,6 @@ class Opening(Protocol):
         """Where the row under the cursor leads."""
 
 
-@runtime_checkable
 class Filtered(Protocol):
     """A view that can be filtered."""
 

@@ -165,7 +165,7 @@ def _card(
     """
     if (
         before is not None
-        and (before.vm is vm or before.vm == vm)
+        and (before.vm is vm or (before.vm.cpu_percent == vm.cpu_percent and before.vm == vm))
         and before.stale == stale
         and before.grade is grade
         and (before.mobility is mobility or before.mobility == mobility)

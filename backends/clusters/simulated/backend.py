@@ -152,8 +152,9 @@ class SimulatedBackend(Backend):
     ) -> Mapping[Loss, tuple[Action, ...]]:
         found: dict[Loss, tuple[Action, ...]] = {}
         with self.commands.record(self.queried_node(), "crm_simulate --node-fail") as recorder:
-            state = self.world.state.kept()
+            state = self.world.state
             if planned is not None:
+                state = state.kept()
                 found[NO_LOSS] = predict_losses.carry_out(state, planned)
             for loss, actions in predict_losses.responses(state, losses):
                 await self.pause(_SIMULATE_S / len(losses))

@@ -13,10 +13,16 @@ from backends.model.plan import Action
 
 
 def responses(state: State, losses: Iterable[Loss]) -> Iterator[tuple[Loss, tuple[Action, ...]]]:
-    """For each loss, the actions once its nodes have failed and, with quorum, have been fenced."""
+    """For each loss, the actions once its nodes have failed and, with quorum, have been fenced.
+
+    The state may change after the first answer.
+    """
     settled = SettledVMs(state)
-    for loss in losses:
-        after = settled.state_without(except_on=loss.nodes if loss.quorum else state.hosts)
+    copies = [
+        (loss, settled.state_without(except_on=loss.nodes if loss.quorum else state.hosts))
+        for loss in losses
+    ]
+    for loss, after in copies:
         for node in loss.nodes:
             node_faults.kill(after, node)
         if loss.quorum:
