@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
 
-from backends.aio.run_in_thread import run_in_thread
+from backends.aio.run_in_thread_and_trim_memory import run_in_thread
 from backends.backend import Backend
 from backends.doctor.apply_findings_to_plan import migrations
 from backends.doctor.checks import guest_blockers, memory, snapshots_and_jobs, transport

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
-from backends.aio.run_in_thread import trim_memory
+from backends.aio.run_in_thread_and_trim_memory import trim_memory
 from backends.analysis.node_state_text import node_state_text
 from backends.backend import Backend
 from backends.doctor import common_probes

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from itertools import accumulate
 from typing import Self
 
-from backends.aio.run_in_thread import run_in_thread
+from backends.aio.run_in_thread_and_trim_memory import run_in_thread
 from backends.history import inputs_of_cut_off_nodes, pe_files
 from backends.history.cib_between_inputs import cib_at
 from backends.history.group_by_cause import FENCED

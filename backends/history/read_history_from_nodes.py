@@ -11,7 +11,7 @@ from collections import OrderedDict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
-from backends.aio.run_in_thread import run_in_thread
+from backends.aio.run_in_thread_and_trim_memory import run_in_thread
 from backends.backend import CommandResult
 from backends.history import (
     fencings,

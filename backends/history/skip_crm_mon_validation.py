@@ -13,7 +13,7 @@ import hashlib
 import re
 from dataclasses import dataclass
 
-from backends.pacemaker.nvpairs_kept_by_schema_upgrade import schema_major
+from backends.pacemaker.nvpairs_after_schema_upgrade import schema_major
 from backends.pacemaker.release_differences import release_of
 from backends.pacemaker.xml import parse
 

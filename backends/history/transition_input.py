@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 from lxml import etree
 
-from backends.history.node_states import NodeStates, node_states
+from backends.history.node_states_in_input import NodeStates, node_states
 from backends.history.pe_files import PeFile
 from backends.model.cib_version import Author
 from backends.model.cluster import NodeState

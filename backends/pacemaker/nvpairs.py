@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from lxml import etree
 
 from backends.pacemaker.id_refs import IdIndex
-from backends.pacemaker.nvpairs_kept_by_schema_upgrade import Upgrade
+from backends.pacemaker.nvpairs_after_schema_upgrade import Upgrade
 from backends.pacemaker.rules import Situation, Truth, holds
 from backends.pacemaker.xml import number
 

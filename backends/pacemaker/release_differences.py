@@ -62,7 +62,7 @@ class Release(NamedTuple):
     @property
     def upgrades_older_schemas(self) -> bool:
         """A CIB with an older schema is upgraded first, which changes its sets
-        (`nvpairs_kept_by_schema_upgrade.py`)."""
+        (`nvpairs_after_schema_upgrade.py`)."""
         return self >= Release(3, 0, 0)
 
     @property

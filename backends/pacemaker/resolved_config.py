@@ -22,7 +22,7 @@ from backends.pacemaker.id_refs import IdIndex
 from backends.pacemaker.node_attributes import current_attributes
 from backends.pacemaker.nvpair_set_order_after_schema_upgrade import in_order
 from backends.pacemaker.nvpairs import PossibleValues, Source, Values, unpack, unpack_over
-from backends.pacemaker.nvpairs_kept_by_schema_upgrade import Upgrade, is_older
+from backends.pacemaker.nvpairs_after_schema_upgrade import Upgrade, is_older
 from backends.pacemaker.release_differences import Release, release_of
 from backends.pacemaker.rules import Agent, Node, Situation, Task
 from backends.pacemaker.xml import primitives

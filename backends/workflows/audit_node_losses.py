@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import combinations
 
-from backends.aio.run_in_thread import run_in_thread
+from backends.aio.run_in_thread_and_trim_memory import run_in_thread
 from backends.analysis.add_memory_to_audit import with_memory
 from backends.analysis.can_be_fenced import why_unfenced
 from backends.analysis.cluster_after_moves import cluster_after

@@ -18,10 +18,10 @@ from backends.model.cluster import Cluster, VMState
 from backends.model.errors import CommandFailed, NotPermitted, Refused, WorkflowFailed
 from backends.model.plan import Action
 from backends.workflows.check_before_sending import wait_until_safe
+from backends.workflows.guard_migrations_caused_by_change import MigrationGuard
 from backends.workflows.journal import Intent, Journal, JournalEntry, Note
 from backends.workflows.permissions import require_permission
 from backends.workflows.predict_change import PredictedChange, predict_change
-from backends.workflows.prevent_restarts_after_change import MigrationGuard
 from backends.workflows.settling import settled
 from backends.workflows.shared_steps import (
     Progress,

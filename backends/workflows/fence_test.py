@@ -9,7 +9,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable
 
-from backends.aio.run_in_thread import run_in_thread
+from backends.aio.run_in_thread_and_trim_memory import run_in_thread
 from backends.analysis.evacuation import on_node
 from backends.analysis.rolling_reboot import why_not_now
 from backends.backend import Backend

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from itertools import count
 
 from backends.aio.race import cancel
-from backends.aio.run_in_thread import run_in_thread
+from backends.aio.run_in_thread_and_trim_memory import run_in_thread
 from backends.analysis.clock_offsets import CLOCK, ClockOffset, clock_offset, likely_offsets
 from backends.backend import Backend
 from backends.logs.log_line import Gap, LogLine, LogRequest

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import partial
 from itertools import takewhile
 
-from backends.aio.run_in_thread import run_in_thread
+from backends.aio.run_in_thread_and_trim_memory import run_in_thread
 from backends.analysis.move_queue import Move
 from backends.analysis.order_moves_to_fit_memory import Wave, order_that_fits
 from backends.analysis.rolling_reboot import away_from

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from backends.aio.run_in_thread import run_in_thread
+from backends.aio.run_in_thread_and_trim_memory import run_in_thread
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.resources_and_dependencies import ResourceSettings

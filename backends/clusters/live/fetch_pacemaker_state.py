@@ -15,7 +15,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from backends.aio.run_in_thread import run_in_thread
+from backends.aio.run_in_thread_and_trim_memory import run_in_thread
 from backends.backend import CommandResult
 from backends.clusters.ssh import Host
 from backends.model.errors import BadAnswer, VmferryError

@@ -10,7 +10,7 @@ from functools import partial
 from typing import TypeVar
 
 from backends.aio.race import cancel
-from backends.aio.run_in_thread import run_in_thread
+from backends.aio.run_in_thread_and_trim_memory import run_in_thread
 from backends.backend import CommandResult
 from backends.clusters.live.pacemaker_watcher import PacemakerWatcher
 from backends.clusters.ssh import Host, HostPool

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 
-from backends.aio.run_in_thread import run_in_thread
+from backends.aio.run_in_thread_and_trim_memory import run_in_thread
 from backends.backend import CommandResult, Writer
 from backends.clusters.live.pacemaker_watcher import PacemakerWatcher
 from backends.clusters.ssh import Host, HostPool

@@ -16,7 +16,7 @@ from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from backends.aio.run_in_thread import run_in_thread
+from backends.aio.run_in_thread_and_trim_memory import run_in_thread
 from backends.analysis.deliberate_constraints import ids_kept_by_moves
 from backends.backend import Backend, CommandResult, Console, Writer
 from backends.clusters.simulated import cib, predict_losses, probe_output, scenarios

@@ -6,7 +6,7 @@ import random
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from backends.aio.run_in_thread import run_in_thread
+from backends.aio.run_in_thread_and_trim_memory import run_in_thread
 from backends.clusters.simulated import cib
 from backends.clusters.simulated.snapshot import SnapshotBuilder
 from backends.clusters.simulated.state import State
