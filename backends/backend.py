@@ -16,7 +16,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
 from backends.aio.latest_value import Latest
-from backends.analysis.assess_move import assess_move, make_plan, refusal
+from backends.analysis.assess_and_plan_move import assess_move, make_plan, refusal
 from backends.analysis.others_stopped_if_migration_fails import also_stopped, possible_failures
 from backends.command_log import CommandLog
 from backends.model.build_commands import moves

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
 
-from backends.analysis.assess_move import free_memory_bytes
+from backends.analysis.assess_and_plan_move import free_memory_bytes
 from backends.model.cluster import VM, Cluster, Node
 from backends.model.joined_names import all_of
 from backends.model.node_loss import Audit, Fate, LossReport, VMFate

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from backends.analysis.assess_move import free_memory_bytes, ordinary_memory_bytes
+from backends.analysis.assess_and_plan_move import free_memory_bytes, ordinary_memory_bytes
 from backends.analysis.move_queue import Move
 from backends.model.cluster import VM, Cluster, Node, VMState
 from backends.model.plan import Verdict, VerdictKind

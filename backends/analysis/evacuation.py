@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from statistics import median
 
-from backends.analysis.assess_move import (
+from backends.analysis.assess_and_plan_move import (
     free_memory_bytes,
     ordinary_memory_bytes,
 )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from backends.analysis.assess_move import free_memory_bytes
+from backends.analysis.assess_and_plan_move import free_memory_bytes
 from backends.model.cluster import Cluster, Node
 
 

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from itertools import count
 from types import MappingProxyType
 
-from backends.analysis.assess_move import free_memory_bytes
+from backends.analysis.assess_and_plan_move import free_memory_bytes
 from backends.model.cluster import VM, Cluster
 
 _EFFORT = 1_000_000

@@ -12,7 +12,7 @@ from backends.analysis.move_batches_and_commands import move_commands
 from backends.analysis.node_state_text import node_state_text
 from backends.analysis.order_moves_to_fit_memory import order_that_fits
 from backends.analysis.pacemaker_too_old import why_unsupported
-from backends.analysis.plan_change import VM_CHANGES
+from backends.analysis.plan_vm_node_or_cluster_change import VM_CHANGES
 from backends.analysis.query_operation_history import failed_migration
 from backends.analysis.without_quorum import without_quorum
 from backends.model import build_commands

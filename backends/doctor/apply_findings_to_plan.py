@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from backends.analysis.assess_move import make_plan
+from backends.analysis.assess_and_plan_move import make_plan
 from backends.analysis.evacuation import EvacuatedVM, EvacuationPlan, Outcome, with_risks
 from backends.analysis.shutdown_limits_text import shutdown_warnings
 from backends.model.cluster import VM, Cluster

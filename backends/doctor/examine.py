@@ -40,8 +40,8 @@ from backends.doctor.context import CheckContext
 from backends.doctor.cpu_meter import CpuMeter
 from backends.doctor.disks_and_interfaces import guest_devices
 from backends.doctor.drop_irrelevant_findings import relevant
+from backends.doctor.keep_protective_bans import keep_protective_bans
 from backends.doctor.migration_uris import LOCAL_QEMU, hypervisor_of
-from backends.doctor.protective_bans import keep_protective_bans
 from backends.model.errors import VmferryError
 from backends.model.findings import Finding, Probe, Report, State, Topic
 from backends.model.plan import Prediction

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from backends.analysis.assess_move import DEFAULT_TIMEOUT_S
+from backends.analysis.assess_and_plan_move import DEFAULT_TIMEOUT_S
 from backends.pacemaker.dates import parse_duration
 from backends.pacemaker.nvpairs import unsure
 from backends.pacemaker.release_differences import Release

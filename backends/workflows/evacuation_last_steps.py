@@ -28,11 +28,11 @@ from backends.model.cluster import VM, Cluster, ConstraintKind, VMState
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.workflows.abort_or_recover_migration import guard_all
 from backends.workflows.check_before_sending import wait_until_safe
-from backends.workflows.journal import Evacuee, JournalEntry
-from backends.workflows.migrations_ending_in_restart import (
+from backends.workflows.detect_migrations_that_would_restart import (
     EndangeredCopies,
     UntrackedCopies,
 )
+from backends.workflows.journal import Evacuee, JournalEntry
 from backends.workflows.queue import STOPPED
 from backends.workflows.shared_steps import (
     CLEARED_WITHIN_S,

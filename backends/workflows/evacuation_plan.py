@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from types import MappingProxyType
 
-from backends.analysis.assess_move import refusal
+from backends.analysis.assess_and_plan_move import refusal
 from backends.analysis.assign_targets_that_fit import targets_that_fit
 from backends.analysis.balance import best_target
 from backends.analysis.evacuation import (

@@ -9,8 +9,11 @@ from backends.backend import Backend
 from backends.model.errors import Refused
 from backends.workflows.abort_or_recover_migration import rescue
 from backends.workflows.abort_or_recover_steps import RescueMode
+from backends.workflows.detect_migrations_that_would_restart import (
+    EndangeredCopies,
+    UntrackedCopies,
+)
 from backends.workflows.journal import Journal
-from backends.workflows.migrations_ending_in_restart import EndangeredCopies, UntrackedCopies
 from backends.workflows.shared_steps import Progress, ProgressCallback, Stage
 
 

@@ -25,12 +25,12 @@ from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Action, ActionKind, Plan
 from backends.workflows.abort_or_recover_steps import finish_rescue
 from backends.workflows.check_before_sending import predict_side_effects, wait_until_safe
-from backends.workflows.failed_move_text import failed_move
-from backends.workflows.journal import Intent, Journal, JournalEntry, Note
-from backends.workflows.migrations_ending_in_restart import (
+from backends.workflows.detect_migrations_that_would_restart import (
     EndangeredCopies,
     UntrackedCopies,
 )
+from backends.workflows.failed_move_text import failed_move
+from backends.workflows.journal import Intent, Journal, JournalEntry, Note
 from backends.workflows.shared_steps import (
     CLEARED_WITHIN_S,
     Progress,

@@ -12,7 +12,7 @@ from backends.analysis.change_texts import TEXTS
 from backends.analysis.change_took_effect import is_reached
 from backends.analysis.move_outcome import MoveOutcome
 from backends.analysis.plan_ban_or_preference import plan_again
-from backends.analysis.plan_change import plan_change
+from backends.analysis.plan_vm_node_or_cluster_change import plan_change
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster, ConstraintKind
 from backends.model.errors import Unknown

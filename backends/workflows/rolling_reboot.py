@@ -18,7 +18,7 @@ from contextlib import suppress
 from functools import partial
 
 from backends.analysis.move_queue import Move
-from backends.analysis.plan_change import plan_change
+from backends.analysis.plan_vm_node_or_cluster_change import plan_change
 from backends.analysis.rolling_reboot import (
     WAY,
     RollingRebootPlan,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 
 from backends.analysis.evacuation import EvacuationPlan, on_node
-from backends.analysis.plan_change import plan_change
+from backends.analysis.plan_vm_node_or_cluster_change import plan_change
 from backends.analysis.rolling_reboot import (
     RollingRebootPlan,
     Turn,

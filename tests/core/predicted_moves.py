@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from backends.analysis.assess_move import assess_move, make_plan
+from backends.analysis.assess_and_plan_move import assess_move, make_plan
 from backends.model.cib_version import CibVersion
 from backends.model.cluster import Cluster, HypervisorState, LibvirtStatus
 from backends.model.plan import Action, ActionKind, Plan, Prediction, Verdict

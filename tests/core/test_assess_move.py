@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backends.analysis.assess_move import assess_move, make_plan
+from backends.analysis.assess_and_plan_move import assess_move, make_plan
 from backends.model.cib_version import CibVersion
 from backends.model.cluster import HypervisorState, NodeState
 from backends.model.plan import Action, ActionKind, Prediction, Verdict, VerdictKind

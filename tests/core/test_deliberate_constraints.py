@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from backends.analysis.assess_move import assess_move, make_plan, refusal
+from backends.analysis.assess_and_plan_move import assess_move, make_plan, refusal
 from backends.analysis.deliberate_constraints import (
     SEAPATH,
     deliberate_removed_by_move,

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from backends.analysis.assess_move import assess_move, refusal
+from backends.analysis.assess_and_plan_move import assess_move, refusal
 from backends.analysis.evacuation import EvacuationWay, Outcome, make_evacuation_plan
 from backends.analysis.mobility import by_standby
 from backends.model.cluster import VM, Cluster, Node, NodeKind, NodeState, Operation

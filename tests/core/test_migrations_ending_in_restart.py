@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from backends.model.cluster import VM, Cluster, Migration, NodeState, Operation, Phase, VMState
-from backends.workflows.migrations_ending_in_restart import (
+from backends.workflows.detect_migrations_that_would_restart import (
     UntrackedCopies,
 )
 from core.clusters import NODES, make_cluster, vm

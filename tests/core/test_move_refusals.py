@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from backends.analysis.assess_move import make_plan, refusal
+from backends.analysis.assess_and_plan_move import make_plan, refusal
 from backends.model.cluster import (
     VM,
     Cluster,

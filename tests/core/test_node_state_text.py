@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from backends.analysis import placement_reasons
-from backends.analysis.assess_move import refusal
+from backends.analysis.assess_and_plan_move import refusal
 from backends.analysis.node_state_text import why_no_vm_starts
 from backends.model.cluster import NodeState
 from backends.model.node_loss import Fate, Loss, LossReport, VMFate

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backends.analysis.assess_move import make_plan
+from backends.analysis.assess_and_plan_move import make_plan
 from backends.analysis.move_queue import Move, confirmed
 from backends.doctor.apply_findings_to_plan import (
     FRESH_S,

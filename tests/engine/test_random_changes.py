@@ -13,7 +13,7 @@ from functools import partial
 import pytest
 
 from backends.analysis.move_queue import confirmed
-from backends.analysis.plan_change import NODE_CHANGES, plan_change
+from backends.analysis.plan_vm_node_or_cluster_change import NODE_CHANGES, plan_change
 from backends.backend import Backend
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import VMState

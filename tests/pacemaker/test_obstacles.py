@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from backends.analysis.assess_move import assess_move
+from backends.analysis.assess_and_plan_move import assess_move
 from backends.model.plan import ActionKind, Prediction, VerdictKind
 from backends.pacemaker.build_cluster import build_cluster
 from backends.pacemaker.cib import parse_cib

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from backends.analysis.assess_move import assess_move
+from backends.analysis.assess_and_plan_move import assess_move
 from backends.analysis.placement_reasons import of_vm
 from backends.model.cluster import VM, Cluster
 from backends.model.plan import Prediction, VerdictKind

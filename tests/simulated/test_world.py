@@ -9,7 +9,7 @@ from itertools import pairwise
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
-from backends.analysis.assess_move import assess_move, refusal
+from backends.analysis.assess_and_plan_move import assess_move, refusal
 from backends.clusters.simulated import World
 from backends.clusters.simulated.snapshot import SnapshotBuilder
 from backends.clusters.simulated.state import Guest

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from backends.analysis.plan_change import plan_change
+from backends.analysis.plan_vm_node_or_cluster_change import plan_change
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import VMState
 from backends.workflows.change import make_change, predict_change

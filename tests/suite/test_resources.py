@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from backends.analysis.plan_change import plan_change
+from backends.analysis.plan_vm_node_or_cluster_change import plan_change
 from backends.analysis.resource_tree import ResourceState, TreeItem, resource_tree
 from backends.model.change import Change, ChangeKind
 from backends.pacemaker.parse_dependencies_and_fencing_and_options import parse_resource_settings

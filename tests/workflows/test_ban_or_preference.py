@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from backends.aio.race import cancel
-from backends.analysis.plan_change import plan_change
+from backends.analysis.plan_vm_node_or_cluster_change import plan_change
 from backends.clusters.simulated import SimulatedBackend
 from backends.model import build_commands
 from backends.model.change import ChangeKind

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from backends.analysis.change_took_effect import is_reached
-from backends.analysis.plan_change import plan_change
+from backends.analysis.plan_vm_node_or_cluster_change import plan_change
 from backends.analysis.query_operation_history import calls
 from backends.backend import Backend, CommandResult
 from backends.clusters.simulated import SimulatedBackend

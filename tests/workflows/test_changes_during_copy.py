@@ -9,12 +9,12 @@ import pytest
 from backends.analysis.evacuation import EvacuationWay
 from backends.clusters.simulated import SimulatedBackend
 from backends.model import build_commands
+from backends.workflows.detect_migrations_that_would_restart import (
+    EndangeredCopies,
+)
 from backends.workflows.evacuation import evacuate
 from backends.workflows.evacuation_plan import plan_evacuation
 from backends.workflows.journal import Journal
-from backends.workflows.migrations_ending_in_restart import (
-    EndangeredCopies,
-)
 from backends.workflows.shared_steps import Progress
 from waiting import until
 from workflow_helpers import cut_short, found, unfinished, written

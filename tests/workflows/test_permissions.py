@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import pytest
 
 from backends.analysis.evacuation import EvacuationWay
-from backends.analysis.plan_change import plan_change
+from backends.analysis.plan_vm_node_or_cluster_change import plan_change
 from backends.backend import CommandResult, Writer
 from backends.clusters.simulated import SimulatedBackend
 from backends.model import build_commands

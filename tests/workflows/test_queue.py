@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from backends.analysis.assess_move import make_plan
+from backends.analysis.assess_and_plan_move import make_plan
 from backends.analysis.move_queue import ItemState, Move, QueueState, confirmed
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import MiB

@@ -11,7 +11,7 @@ from functools import partial
 from typing import NamedTuple
 
 from backends.analysis.change_texts import STOPPING, TEXTS, warning_of
-from backends.analysis.plan_change import plan_change
+from backends.analysis.plan_vm_node_or_cluster_change import plan_change
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
 from backends.model.errors import Unknown

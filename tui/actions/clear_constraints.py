@@ -10,7 +10,7 @@ from backends.analysis.guests_stopped_by_actions import stopped_guests
 from backends.analysis.judge_health import confined_by_bans
 from backends.analysis.move_batches_and_commands import with_history_cleared
 from backends.analysis.shutdown_limits_text import limits_of
-from backends.doctor.protective_bans import why_bans_protect
+from backends.doctor.keep_protective_bans import why_bans_protect
 from backends.model import build_commands
 from backends.model.cluster import VM, Cluster
 from backends.model.findings import Report

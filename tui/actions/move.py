@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Protocol
 
-from backends.analysis.assess_move import make_plan
+from backends.analysis.assess_and_plan_move import make_plan
 from backends.analysis.balance import best_target
 from backends.analysis.deliberate_constraints import deliberate_removed_by_move
 from backends.analysis.move_queue import confirmed

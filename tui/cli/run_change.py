@@ -8,7 +8,7 @@ from functools import partial
 import click
 
 from backends.analysis.change_texts import STOPPING, TEXTS, warning_of
-from backends.analysis.plan_change import plan_change
+from backends.analysis.plan_vm_node_or_cluster_change import plan_change
 from backends.analysis.shutdown_limits_text import limits_of
 from backends.backend import Backend
 from backends.model.change import Change, ChangeKind

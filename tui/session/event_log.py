@@ -142,7 +142,7 @@ class SessionEvents:
     def catch_up(self, entries: Iterable[Entry]) -> int:
         """What went wrong since the cluster was last viewed is unread; returns how much it is."""
         # Imported late: the board is shown before the history is loaded.
-        from tui.session.missed_events import missed_events
+        from tui.session.events_since_last_viewed import missed_events
 
         known = self.unread
         self.unread = ()

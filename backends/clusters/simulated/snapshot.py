@@ -8,7 +8,7 @@ from dataclasses import fields, replace
 from functools import cache
 from operator import attrgetter
 
-from backends.analysis.assess_move import DEFAULT_TIMEOUT_S
+from backends.analysis.assess_and_plan_move import DEFAULT_TIMEOUT_S
 from backends.clusters.simulated import other_resources
 from backends.clusters.simulated.operations import SETUP_S
 from backends.clusters.simulated.state import (

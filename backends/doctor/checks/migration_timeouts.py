@@ -12,7 +12,7 @@ import shlex
 from collections.abc import Callable, Iterator, Mapping
 from functools import cache, partial
 
-from backends.analysis.assess_move import DEFAULT_TIMEOUT_S
+from backends.analysis.assess_and_plan_move import DEFAULT_TIMEOUT_S
 from backends.doctor.checks.operation_fixes import set_operation
 from backends.doctor.cib_resources import Resource
 from backends.doctor.common_probes import memory_bytes

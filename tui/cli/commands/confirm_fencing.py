@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from backends.analysis.plan_change import plan_change
+from backends.analysis.plan_vm_node_or_cluster_change import plan_change
 from backends.model.change import ChangeKind
 from tui.cli.change_options import ChangeOptions
 from tui.cli.command_context import Session

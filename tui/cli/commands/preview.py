@@ -10,7 +10,7 @@ from dataclasses import replace
 import click
 
 from backends.aio.race import cancel
-from backends.analysis.assess_move import make_plan
+from backends.analysis.assess_and_plan_move import make_plan
 from backends.backend import Backend
 from backends.doctor.apply_findings_to_plan import adjust_plan
 from backends.doctor.examine import examine

@@ -16,7 +16,7 @@ from backends.analysis.nodes_that_cannot_run_vms import why_no_libvirt
 from backends.analysis.pacemaker_too_old import why_unsupported
 from backends.analysis.plan_ban_or_preference import plan_ban, plan_lift, plan_preference
 from backends.analysis.plan_cleanup_or_refresh import plan_cleanup, plan_refresh
-from backends.analysis.plan_non_vm_change import plan_resource_change
+from backends.analysis.plan_other_resource_change import plan_resource_change
 from backends.analysis.vm_state_text import standing_text, state_text
 from backends.model import build_commands
 from backends.model.build_commands import MAINTENANCE, restore_meta
