@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
+
 from textual.containers import VerticalScroll
 from textual.content import Content
 from textual.widgets import Static
 
 from app_operator import at_the_app
+from app_scene import writes
 from backends.clusters.simulated import SimulatedBackend
 from backends.workflows.journal import Journal
 from tui.dialogs.confirm_dialog import ConfirmDialog
@@ -129,3 +132,19 @@ async def test_a_switch_is_turned_by_its_key_or_a_click_also_while_a_word_is_typ
         await operator.until_sees("^t pause: on")
         await operator.pilot.click(offset=operator.at("pause"))
         await operator.until_sees("^t pause: off")
+
+
+async def test_an_enter_before_the_plan_is_answered_and_confirms_nothing(
+    backend, journal, monkeypatch
+):
+    async with at_the_app(backend, journal, (80, 24)) as operator:
+        await operator.until(lambda: operator.controller.doctor.report, "examined")
+        answers = asyncio.Event()
+        monkeypatch.setattr(backend, "pause", lambda _: answers.wait())
+        await operator.press("e")
+        await operator.until_sees("Asking the cluster's scheduler")
+        await operator.press("enter")
+        assert operator.sees("Enter was pressed before the plan was shown")
+        answers.set()
+        await operator.until_sees("VMs on alpha")
+        assert not writes(operator)

@@ -66,6 +66,7 @@ class ConfirmDialog(Modal[Then]):
     since the proposal was made, it is made again, and shown again if it differs.
     """
 
+    AUTO_FOCUS = ""  # Textual would focus the hidden input line, which would take an early Enter
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("escape", "cancel", "Cancel", id="proposal.cancel", tooltip="Change nothing"),
         Binding(
