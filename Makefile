@@ -26,7 +26,7 @@ help:
 	@echo 'make test         the tests; as root with those on a real cluster made of namespaces'
 	@echo 'make test-long    the long scenarios on that cluster, which make test leaves out (root)'
 	@echo 'make test-engine  the tests in which nodes die and migrations fail (root)'
-	@echo 'make test-short   the shortest of them, with RELEASE=trixie on that Debian (root)'
+	@echo 'make test-short   the shortest tests on that cluster, with RELEASE=trixie on that Debian (root)'
 	@echo 'make test-releases  the tests of the lab on bookworm, trixie and sid, and in between (root)'
 	@echo 'make test-incidents  all kinds of incident, and why each happened (root); RELEASE=trixie,'
 	@echo '                  INCIDENTS=3: each three times'

@@ -143,7 +143,8 @@ class MainScreen(Screen[None]):
         newest = self.controller.session_events.newest
         if self.paused or newest is None or not self.board.is_mounted or not self.app.is_running:
             return
-        is_judged, self._shown = only_numbers or newest is self._shown, newest
+        is_judged = only_numbers or newest is self._shown
+        self._shown = newest
         self.set_class(newest.history_position is not None, "-past")
         self.controller.health_monitor.judge(newest, only_numbers=is_judged)
         if only_numbers:

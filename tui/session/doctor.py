@@ -62,6 +62,7 @@ class DoctorService:
         self._returned: frozenset[str] = frozenset()
         """Those that have answered again since the last examination began."""
         self._next_after_return = 0.0
+        """When a node that answers again may cause the next examination, monotonic seconds."""
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
         return True

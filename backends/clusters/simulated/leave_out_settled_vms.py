@@ -25,7 +25,7 @@ class SettledVMs:
         self._places = {name: place for place, name in enumerate(state.guests)}
 
     def state_without(self, except_on: Collection[str] = ()) -> State:
-        """A copy of the state that only counts the settled VMs, except those on these nodes."""
+        """A copy without the settled VMs, except those on these nodes. `left_out` counts them."""
         names = self._others.union(*(self._by_node.get(node, ()) for node in except_on))
         guests = {
             name: self._state.guests[name] for name in sorted(names, key=self._places.__getitem__)

@@ -15,7 +15,7 @@ from backends.model.plan import Action
 def responses(state: State, losses: Iterable[Loss]) -> Iterator[tuple[Loss, tuple[Action, ...]]]:
     """For each loss, the actions once its nodes have failed and, with quorum, have been fenced.
 
-    The state may change after the first answer.
+    All copies are made before the first answer, so the simulated cluster may go on meanwhile.
     """
     settled = SettledVMs(state)
     copies = [
