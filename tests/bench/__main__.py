@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import gc
 from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
 from pathlib import Path
 
 import click
 
-from bench import audit, doctor, drawing, flood, growth, live, opening, scheduler
+from bench import audit, compare, doctor, drawing, flood, growth, live, opening, scheduler
 from bench.telling import Row, told, write
 from tui.cli.garbage_collector import THRESHOLD
 
@@ -26,14 +27,23 @@ SIZES = ("3/20", "8/200", "32/2000")
 @click.option("--doctor-size", "examined", multiple=True, metavar="NODES/VMS")
 @click.option("--rest", "rest_s", type=float, default=15.0, metavar="SECONDS")
 @click.option("--json", "to", type=click.Path(dir_okay=False, path_type=Path))
+@click.option("--against", "commit", metavar="COMMIT", help="Compare with this commit, in turns.")
+@click.option("--rounds", type=click.IntRange(1), default=3, help="How often, with --against.")
 def main(
     parts: Sequence[str],
     sizes: Sequence[str],
     examined: Sequence[str],
     rest_s: float,
     to: Path | None,
+    commit: str | None,
+    rounds: int,
 ) -> None:
     """Measure what vmferry costs: drawing, the doctor, and all of it on the lab."""
+    if commit is not None:
+        if to is not None:
+            raise click.UsageError("--json and --against exclude each other")
+        against(commit, rounds, parts, sizes, examined, rest_s)
+        return
     gc.set_threshold(THRESHOLD)  # as whoever starts vmferry has it
     measured = list(told(rows(parts, sizes, examined, rest_s)))
     if to is not None:
@@ -60,6 +70,32 @@ def rows(
         yield from audit.rows(rest_s)
     if set(parts) & set(live.PARTS):
         yield from live.rows(parts, rest_s)
+
+
+def against(
+    commit: str,
+    rounds: int,
+    parts: Sequence[str],
+    sizes: Sequence[str],
+    examined: Sequence[str],
+    rest_s: float,
+) -> None:
+    """Print the median and the range of each figure, for this tree and for a commit."""
+    common = [f"--rest={rest_s}", *(f"--doctor-size={size}" for size in examined)]
+    with compare.tree_of(commit) as earlier, ExitStack() as stack:
+        earlier.compile()
+        compare.THIS_TREE.compile()
+        environment: dict[str, str] = {}
+        for part in sorted(parts, key=PARTS.index):
+            if not earlier.has(part):
+                print(f"{part}: {commit} has no such benchmark", flush=True)
+                continue
+            if part in live.PARTS and not environment:
+                environment["VMFERRY_TEST_LAB"] = str(stack.enter_context(live.a_lab()).base)
+            for size in sizes if part == "drawing" else sizes[:1]:
+                options = [f"--only={part}", f"--size={size}", *common]
+                for comparison in compare.in_turns(earlier, options, rounds, environment):
+                    print(comparison, flush=True)
 
 
 def _size(text: str) -> tuple[int, int]:
