@@ -17,7 +17,8 @@ from backends.model.timeline import Entry, outages
 
 _ESTIMATE = re.compile(r"\(down about [^)]*\)")
 _FAILED_STOP = ("stop-failed", "stop-timed-out")
-_SEEN_WITHIN_S = 10.0
+SEEN_WITHIN_S = 10.0
+"""How far apart the board and the history may date the same restart."""
 
 
 def is_estimated(event: Event) -> bool:
@@ -37,7 +38,7 @@ def as_recorded(event: Event, entries: Sequence[Entry]) -> Event:
     if not found:
         return event
     apart_s, outage, first = min(found, key=lambda each: each[0])
-    if apart_s > _SEEN_WITHIN_S:
+    if apart_s > SEEN_WITHIN_S:
         return event
     before, why = _ESTIMATE.split(event.text, maxsplit=1)
     stop = next((e for e in first.all() if e.kind in _FAILED_STOP and e.node == event.cause), None)

@@ -11,6 +11,7 @@ import asyncio
 from bisect import bisect_right
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from math import inf
 
 from backends.history.cluster_history import ClusterHistory
 from backends.history.earlier_cib_with_changes import TIME, with_changes
@@ -59,14 +60,20 @@ class Decisive:
 
 
 class Decisions:
-    """`decisive`: by the index of the event, what was found about it."""
+    """`decisive`: by the index of the event, what was found about it. The scheduler is asked only
+    about events between `since` and `until`."""
 
     def __init__(
-        self, record: ClusterHistory, draft: UngroupedTimeline, until: float | None = None
+        self,
+        record: ClusterHistory,
+        draft: UngroupedTimeline,
+        until: float | None = None,
+        since: float = 0.0,
     ) -> None:
         self._record = record
         self._draft = draft
-        self._until = until
+        self._since = since
+        self._until = inf if until is None else until
         self._left = MOST_ASKED
         self._at_once = asyncio.Semaphore(_AT_ONCE)
         self._times = [each.at for each in draft.inputs]
@@ -100,7 +107,7 @@ class Decisions:
         return failed and cause is not None and noted[cause].entry.kind in ENDED
 
     def _is_asked(self, entry: Entry) -> bool:
-        return entry.kind in _DECIDED and (self._until is None or entry.at <= self._until)
+        return entry.kind in _DECIDED and self._since <= entry.at <= self._until
 
     def _joined(self, event: int, found: Decisive, by_order: Sequence[int | None]) -> int | None:
         """The order of events may know a nearer cause that itself follows from the one that was

@@ -148,6 +148,30 @@ async def test_events_and_why_give_one_figure_for_an_outage(journal):
         assert operator.sees(f"was down for {told()[0]}")
 
 
+async def test_a_reboot_does_not_make_the_scheduler_go_through_the_night_again(
+    journal, monkeypatch
+):
+    async with small("night", journal) as operator:
+        controller, record, asked = operator.controller, operator.backend.record, []
+        await operator.until(lambda: not controller.session_history.is_reading, "read")
+        decided, began = record.decided, operator.backend.cluster.taken_at
+
+        async def noted(each):
+            asked.append(each.at)
+            return await decided(each)
+
+        def is_corrected():
+            return re.search(
+                r"was REBOOTED on \w+ \(down \d", str(controller.session_events.log.events)
+            )
+
+        monkeypatch.setattr(record, "decided", noted)
+        operator.backend.world.kill("charlie")
+        await operator.until(is_corrected, "rebooted")
+        night = [each.at for each in controller.session_history.inputs if each.at < began]
+        assert asked and not set(asked) & set(night[:-2])
+
+
 async def test_why_opens_before_its_answer_has_come(backend, journal, monkeypatch):
     async with at_the_app(backend, journal) as operator:
         monkeypatch.setattr(backend, "scores", lambda _vm: asyncio.Event().wait())

@@ -6,9 +6,11 @@ import asyncio
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from inspect import getattr_static
+from math import inf
 from typing import TYPE_CHECKING
 
 from backends.analysis.cluster_events import Event
+from backends.analysis.correct_restart_event_from_history import SEEN_WITHIN_S
 from backends.history.has_history import HasHistory
 from backends.model.errors import VmferryError
 from backends.model.timeline import Entry, Severity
@@ -44,9 +46,9 @@ class SessionHistory:
         # In Python 3.11 `isinstance` would read the property, and load the history's modules.
         self.is_reading = getattr_static(runner.backend, "record", None) is not None
         self._failure: str | None = None
-        session_events.on_restart = partial(
-            runner.ui.run_in_background, DOWNTIMES, self._correct_downtimes, exclusive=True
-        )
+        self._estimated_since = inf
+        """The time of the first restart whose downtime has not been looked up."""
+        session_events.on_restart = self._restarted
 
     @property
     def why_no_events(self) -> str:
@@ -98,20 +100,29 @@ class SessionHistory:
         if then is not None:
             then(began, self.entries)
 
+    def _restarted(self, at: float) -> None:
+        self._estimated_since = min(self._estimated_since, at)
+        self._runner.ui.run_in_background(DOWNTIMES, self._correct_downtimes, exclusive=True)
+
     async def _correct_downtimes(self) -> None:
+        """The scheduler is asked about these restarts only: the nodes have an incident to deal
+        with."""
         if (record := self.cluster_history) is None:
             return
         await asyncio.sleep(_RECORDED_AFTER_S)
         try:
-            *_, entries = await _read(record, self.usual_since)
+            *_, entries = await _read(
+                record, self.usual_since, self._estimated_since - SEEN_WITHIN_S
+            )
         except VmferryError:
             return  # the estimates stay, and say that they are estimates
+        self._estimated_since = inf
         self._session_events.correct_downtimes(entries)
         self._runner.ui.redraw()
 
 
 async def _read(
-    record: ClusterHistory, began: float
+    record: ClusterHistory, began: float, restarted_since: float | None = None
 ) -> tuple[float, Sequence[TransitionInput], tuple[Entry, ...]]:
     """From when on the history was read, its inputs, and its entries."""
     # Imported late: the board is shown before the history is loaded.
@@ -121,7 +132,7 @@ async def _read(
     if len(record.files) > MOST_FILES:
         began = max(began, record.files[-MOST_FILES].at)
     inputs, fencings = await asyncio.gather(record.span(began), record.fencings())
-    story = await explain_timeline(record, inputs, fencings)
+    story = await explain_timeline(record, inputs, fencings, restarted_since=restarted_since)
     return began, inputs, tuple(each for each in story.entries if each.at >= began)
 
 

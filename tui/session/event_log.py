@@ -83,8 +83,8 @@ class SessionEvents:
         """When the cluster was last viewed before this run, epoch seconds; `None` if never."""
         self.on_incidents: Callable[[Sequence[Event]], None] = lambda _events: None
         """Called with the first event of each new incident."""
-        self.on_restart: Callable[[], None] = lambda: None
-        """Called when a guest runs again whose downtime is only estimated."""
+        self.on_restart: Callable[[float], None] = lambda _at: None
+        """Called with the time at which a guest ran again, if its downtime is only estimated."""
         self._incidents = IncidentWatch()
         self._restarts = RestartWatch()
         self._ours: set[str] = set()
@@ -116,8 +116,8 @@ class SessionEvents:
         """Add events; bad ones are unread until they are looked at."""
         events = tuple(events)
         self.log.add(events)
-        if any(map(is_estimated, events)):
-            self.on_restart()
+        if restarts := [event.at for event in events if is_estimated(event)]:
+            self.on_restart(min(restarts))
         for event in filter(is_alarm, events):
             self.unread = with_event(self.unread, event)
         if begun := self._incidents.new(events, self._is_planned):
