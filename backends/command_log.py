@@ -1,4 +1,4 @@
-"""A log of every command that was sent, with its input and output, for the operator. It holds no
+"""A log of every command that was sent, with its input and output, for the operator. It shows no
 secrets."""
 
 from __future__ import annotations
@@ -8,6 +8,7 @@ from collections import deque
 from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
 
 from backends.aio.latest_value import Latest
 from backends.model.plan import Excerpt, SentCommand
@@ -96,4 +97,5 @@ def _kept(data: bytes | None) -> Excerpt | None:
     head = data[:EACH_BYTES]
     if len(head) < len(data) and head.rfind(b"<") > head.rfind(b">"):
         head = head[: head.rfind(b"<")]
-    return Excerpt(masked(head.decode(errors="replace")), len(data) - len(head))
+    text = head.decode(errors="replace")
+    return Excerpt(partial(masked, text), len(text), len(data) - len(head))

@@ -76,14 +76,14 @@ def _lines(sent: SentCommand, now: float) -> Iterator[Content]:
         yield from (Content(""), styled(RUNS if sent.duration_s is None else lost, Tone.MUTED))
         return
     yield from _part("Output", sent.stdout)
-    if sent.stderr is None or sent.stderr.text:
+    if sent.stderr is None or sent.stderr.chars:
         yield from _part("Errors (stderr)", sent.stderr)
     yield from _part("Input (stdin)", sent.stdin)
 
 
 def _part(title: str, kept: Excerpt | None) -> Iterator[Content]:
     yield from heading(title)
-    if kept is None or not kept.text:
+    if kept is None or not kept.chars:
         yield styled("not known" if kept is None else "nothing", Tone.MUTED)
         return
     for line in kept.text.rstrip("\n").split("\n"):

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection, Iterable
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Collection, Iterable
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from backends.model.cib_version import CibVersion
@@ -25,11 +25,17 @@ class Command:
 
 @dataclass(frozen=True, slots=True)
 class Excerpt:
-    """The beginning of a command's input or output, without secrets."""
+    """The beginning of a command's input or output."""
 
-    text: str
+    without_secrets: Callable[[], str] = field(repr=False)
+    """Called only when the text is read: most are never read, and a search takes milliseconds."""
+    chars: int
     left_out_bytes: int = 0
     """The size of the rest."""
+
+    @property
+    def text(self) -> str:
+        return self.without_secrets()
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +61,7 @@ class SentCommand:
     @property
     def kept_chars(self) -> int:
         """The number of characters that are kept of its input and output."""
-        return sum(len(each.text) for each in (self.stdin, self.stdout, self.stderr) if each)
+        return sum(each.chars for each in (self.stdin, self.stdout, self.stderr) if each)
 
 
 class ActionKind(StrEnum):

@@ -6,7 +6,6 @@ from __future__ import annotations
 import pytest
 
 from backends.command_log import EACH_BYTES, CommandLog
-from backends.model.plan import Excerpt
 from backends.pacemaker.secrets import STRUCK, masked
 
 
@@ -20,7 +19,7 @@ def test_what_went_in_and_came_out_is_kept() -> None:
     log = CommandLog()
     said(log, b"out", b"in")
     (sent,) = log.sent
-    assert (sent.stdin, sent.stdout, sent.stderr) == (Excerpt("in"), Excerpt("out"), Excerpt(""))
+    assert (sent.stdin.text, sent.stdout.text, sent.stderr.text) == ("in", "out", "")
 
 
 def test_what_a_lost_command_would_have_said_is_not_known() -> None:
@@ -29,14 +28,14 @@ def test_what_a_lost_command_would_have_said_is_not_known() -> None:
         recorder.stdin = b"uname"
         raise ConnectionError
     (sent,) = log.sent
-    assert sent.stdin == Excerpt("uname") and sent.stdout is None
+    assert sent.stdin.text == "uname" and sent.stdout is None
 
 
 def test_of_a_long_answer_the_beginning_is_kept_and_the_rest_counted() -> None:
     log = CommandLog()
     said(log, b"x" * (EACH_BYTES + 7))
     (sent,) = log.sent
-    assert sent.stdout == Excerpt("x" * EACH_BYTES, 7)
+    assert (sent.stdout.text, sent.stdout.left_out_bytes) == ("x" * EACH_BYTES, 7)
 
 
 def test_the_oldest_lose_what_they_said_and_none_is_lost() -> None:
@@ -71,6 +70,13 @@ def test_the_oldest_lose_what_they_said_and_none_is_lost() -> None:
 )
 def test_a_secret_is_never_kept(text: str) -> None:
     assert STRUCK in masked(text) and "hunter2" not in masked(text)
+
+
+def test_a_secret_is_neither_in_the_text_nor_in_what_a_traceback_would_print() -> None:
+    log = CommandLog()
+    said(log, b'<nvpair name="passwd" value="hunter2"/>')
+    assert log.sent[0].stdout.text == f'<nvpair name="passwd" value="{STRUCK}"/>'
+    assert "hunter2" not in repr(log.sent)
 
 
 def test_a_secret_in_a_tag_that_is_cut_is_not_kept() -> None:

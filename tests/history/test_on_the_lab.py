@@ -112,7 +112,8 @@ async def test_who_did_what_is_told_and_no_password(past: float, settled_lab: La
     async with PastBackend(NodeHistory(site(settled_lab, log)), time.time()) as backend:
         assert PLANTED.encode() not in await backend.configuration()
         assert PLANTED not in repr(backend.cluster)
-        assert PLANTED not in repr(log.sent)
+        kept = [each.text for s in log.sent for each in (s.stdin, s.stdout, s.stderr) if each]
+        assert kept and PLANTED not in repr((log.sent, kept))
         verdict = (await backend.preview(["web1"], ["charlie"]))["charlie"]
         assert verdict.vms == ("web1",)
     raw = await asyncio.to_thread(settled_lab.run, "alpha", "cibadmin", "--query")
