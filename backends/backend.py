@@ -22,7 +22,6 @@ from backends.command_log import CommandLog
 from backends.model.build_commands import moves
 from backends.model.cluster import Cluster, HypervisorState, Node
 from backends.model.errors import Refused, Unknown, VmferryError
-from backends.model.node_loss import Loss, PlannedMoves
 from backends.model.plan import (
     Action,
     Command,
@@ -36,6 +35,7 @@ from backends.pacemaker.vm_agents import KNOWN, Agents
 if TYPE_CHECKING:
     from backends.logs.log_line import LogRequest
     from backends.model.findings import Facts, Probe
+    from backends.model.node_loss import Loss, PlannedMoves
 
 
 FAILURES_S = 10.0

@@ -227,6 +227,11 @@ def test_status_loads_no_screen_and_no_ssh() -> None:
     assert loaded(program, {"textual", "rich", "asyncssh", "libvirt"}) == "[]"
 
 
+def test_status_loads_no_workflow() -> None:
+    unused = {"backends.workflows", "backends.model.node_loss"}
+    assert loaded("import tui.cli.commands.status, backends.clusters.live.backend", unused) == "[]"
+
+
 def test_status_of_a_live_cluster_loads_what_reads_answers_while_it_waits_for_them() -> None:
     later = {
         "libvirt",

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
 
 import click
 
-from backends.backend import Backend
 from tui.cli.completion import host_names
 from tui.cli.configuration import Target, resolve
 from tui.cli.garbage_collector import end_loading
@@ -21,11 +20,12 @@ from tui.cli.own_log_file import log_to
 from tui.cli.signals import on_termination
 
 if TYPE_CHECKING:
+    from backends.backend import Backend
     from backends.history.cluster_history import ClusterHistory
 
 T = TypeVar("T")
 
-Connect = Callable[[Target], Backend]
+Connect: TypeAlias = "Callable[[Target], Backend]"
 ConnectPast: TypeAlias = "Callable[[Target], ClusterHistory]"
 
 

@@ -7,10 +7,10 @@ from importlib import import_module
 from threading import Thread
 from typing import TYPE_CHECKING
 
-from backends.backend import Backend
 from tui.cli.configuration import Target
 
 if TYPE_CHECKING:
+    from backends.backend import Backend
     from backends.clusters.ssh import Login
     from backends.history.cluster_history import ClusterHistory
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Iterable
+from typing import TYPE_CHECKING
 
-from backends.analysis.cluster_events import Event
 from backends.model.cluster import (
     VM,
     Cluster,
@@ -23,6 +23,9 @@ from backends.model.cluster import (
     VMState,
 )
 from backends.model.plan import Action, Command, Plan, VerdictKind
+
+if TYPE_CHECKING:
+    from backends.analysis.cluster_events import Event
 
 SCHEMA = 1
 

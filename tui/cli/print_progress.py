@@ -6,14 +6,17 @@ import os
 import shutil
 import sys
 from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING
 
 import click
 
 from backends.model.cluster import Migration
 from backends.model.quantities import bytes_text, percent_text, rate_text, span_text
-from backends.workflows.shared_steps import Progress, RunWorkflow
 from tui.cli.json_cluster_and_plan import SCHEMA, migration_document
 from tui.cli.output import STDERR, STDOUT, discard_output, emit, literal, say
+
+if TYPE_CHECKING:
+    from backends.workflows.shared_steps import Progress, RunWorkflow
 
 
 def progress_words(migration: Migration) -> str:

@@ -23,7 +23,6 @@ from backends.clusters.live.writer import LiveWriter
 from backends.clusters.ssh import HostPool, Login
 from backends.model.cluster import Cluster, Migration, NodeKind, Phase, StaleSource
 from backends.model.errors import Refused, Unreachable, VmferryError
-from backends.model.node_loss import Loss, PlannedMoves
 from backends.model.plan import Action, Command, FailedOperation, Prediction
 from backends.pacemaker import read_domain_names_and_hugepages
 from backends.pacemaker.vm_agents import KNOWN, Agents
@@ -34,6 +33,7 @@ if TYPE_CHECKING:
     from backends.history.read_history_from_nodes import NodeHistory
     from backends.logs.log_line import LogRequest
     from backends.model.findings import Facts, Probe
+    from backends.model.node_loss import Loss, PlannedMoves
 
 JOB_EVERY_S = 1 / 3
 REST_FACTOR = 9.0

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 import click
 
 from backends.analysis.query_operation_history import in_words_where
-from backends.backend import Backend
 from backends.model.cluster import VM, Cluster, Node, NodeState, VMState
 from backends.model.quantities import UNKNOWN, bytes_text, clock_text, percent_text
 from tui.cli.command_context import Session, run, takes_hosts
@@ -15,6 +15,9 @@ from tui.cli.json_cluster_and_plan import status_document
 from tui.cli.options import Command
 from tui.cli.output import Cell, Tone, emit, say, table
 from tui.cli.print_progress import progress_words
+
+if TYPE_CHECKING:
+    from backends.backend import Backend
 
 _NODE_TONE = {
     NodeState.ONLINE: Tone.GOOD,
