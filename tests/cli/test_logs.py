@@ -23,7 +23,9 @@ def test_it_merges_the_logs_of_all_nodes(vmferry: Vmferry, night: SimulatedBacke
     lines = ended.out.splitlines()
     assert any("alpha  corosync: [TOTEM ] A processor failed" in line for line in lines)
     assert any("qemu(web1): starting up" in line for line in lines)
-    times = [line.split("  ")[0] for line in lines]
+    # Lines from before midnight begin with their day, so the texts cannot be sorted as they are.
+    stamps = [line.split("  ")[0].rpartition(" ") for line in lines]
+    times = [(not day, clock) for day, _, clock in stamps]
     assert times == sorted(times)
 
 
