@@ -71,6 +71,7 @@ class Tree:
             compileall.compile_dir(self.root / package, quiet=2)
 
     def has(self, part: str) -> bool:
+        """Whether the help lists this part among the choices of `--only`, as in `[cold|far]`."""
         return part in self._bench(["--help"], {}).replace("[", "|").replace("]", "|").split("|")
 
     def measure(self, options: Sequence[str], environment: Mapping[str, str]) -> Figures:

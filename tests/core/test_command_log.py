@@ -68,7 +68,7 @@ def test_the_oldest_lose_what_they_said_and_none_is_lost() -> None:
         "/nvpair[@id='f-i-passwd']:  @value=x, hunter2",
     ],
 )
-def test_a_secret_is_never_kept(text: str) -> None:
+def test_a_secret_is_never_shown(text: str) -> None:
     assert STRUCK in masked(text) and "hunter2" not in masked(text)
 
 
@@ -79,7 +79,7 @@ def test_a_secret_is_neither_in_the_text_nor_in_what_a_traceback_would_print() -
     assert "hunter2" not in repr(log.sent)
 
 
-def test_a_secret_in_a_tag_that_is_cut_is_not_kept() -> None:
+def test_a_secret_in_a_tag_that_is_cut_is_not_shown() -> None:
     tag = b'<nvpair value="hunter2" name="passwd"/>'
     log = CommandLog()
     for cut in range(1, len(tag)):
