@@ -10,10 +10,11 @@ import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, aclosing, suppress
-from dataclasses import dataclass, replace
 from itertools import chain, repeat
 from types import TracebackType
 from typing import TYPE_CHECKING, Self
+
+from msgspec import Struct
 
 from backends.aio.latest_value import Latest
 from backends.analysis.assess_and_plan_move import assess_move, make_plan, refusal
@@ -30,6 +31,7 @@ from backends.model.plan import (
     Prediction,
     Verdict,
 )
+from backends.model.replace import replace
 from backends.pacemaker.vm_agents import KNOWN, Agents
 
 if TYPE_CHECKING:
@@ -45,8 +47,7 @@ _FIRST_ASKED = (2, 4, 8)
 """The number of nodes in the first question of `predict_each`, in the second, and in all others."""
 
 
-@dataclass(frozen=True, slots=True)
-class CommandResult:
+class CommandResult(Struct, frozen=True):
     """How a command ended. `exit_status` is `None` if the connection was lost, which is a
     failure."""
 

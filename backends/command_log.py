@@ -7,11 +7,11 @@ import time
 from collections import deque
 from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
-from dataclasses import replace
 from functools import partial
 
 from backends.aio.latest_value import Latest
 from backends.model.plan import Excerpt, SentCommand
+from backends.model.replace import replace
 from backends.pacemaker.secrets import masked
 
 EACH_BYTES = 16 << 10

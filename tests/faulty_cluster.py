@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from dataclasses import replace
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.findings import Facts, Probe, ProbeResult
+from backends.model.replace import replace
 
 REFUSED = ProbeResult(
     1,

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-from dataclasses import replace
 
 from backends.model.cluster import (
     VM,
@@ -20,6 +19,7 @@ from backends.model.cluster import (
     StaleSource,
     VMState,
 )
+from backends.model.replace import replace
 
 GIB = 1 << 30
 UP = LibvirtStatus(HypervisorState.UP)

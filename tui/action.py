@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from enum import Enum
 from typing import Protocol
 
+from msgspec import Struct
 from textual.binding import Binding
 
 from backends.model.cluster import Cluster
@@ -35,8 +35,7 @@ class Scope(Enum):
         return chosen.vm if self is Scope.VM else chosen.node
 
 
-@dataclass(frozen=True, slots=True)
-class ActionSpec:
+class ActionSpec(Struct, frozen=True):
     name: str
     """Also the id of its key binding."""
     label: str

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 
+from msgspec import Struct
 from textual.content import Content
 
 from backends.analysis.health_types import Assessment
@@ -186,8 +186,7 @@ def _of_constraint(cluster: Cluster, key: str) -> tuple[str | None, str | None]:
     return (constraint.vm, constraint.node) if constraint is not None else (None, None)
 
 
-@dataclass(frozen=True, slots=True)
-class TableSpec:
+class TableSpec(Struct, frozen=True):
     title: str
     columns: tuple[str, ...]
     subject: Callable[[Cluster, str], tuple[str | None, str | None]]

@@ -10,20 +10,21 @@ Every `PickUp` is followed by exactly one `Drop` or `PutBack`.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
 from typing import TypeAlias
+
+from msgspec import Struct
+
+from backends.model.replace import replace
 
 THRESHOLD = 2
 """How many cells the mouse has to move before a press becomes a drag."""
 
 
-@dataclass(frozen=True, slots=True)
-class Resting:
+class Resting(Struct, frozen=True):
     """Nothing is dragged."""
 
 
-@dataclass(frozen=True, slots=True)
-class Pressed:
+class Pressed(Struct, frozen=True):
     """The mouse button is down on a card. This may become a drag or a click."""
 
     vms: tuple[str, ...]
@@ -32,8 +33,7 @@ class Pressed:
     y: int
 
 
-@dataclass(frozen=True, slots=True)
-class Dragging:
+class Dragging(Struct, frozen=True):
     """VMs are being dragged; `target` is where they would be dropped."""
 
     vms: tuple[str, ...]
@@ -46,63 +46,54 @@ class Dragging:
 State: TypeAlias = Resting | Pressed | Dragging
 
 
-@dataclass(frozen=True, slots=True)
-class Press:
+class Press(Struct, frozen=True):
     vms: tuple[str, ...]
     sources: frozenset[str]
     x: int
     y: int
 
 
-@dataclass(frozen=True, slots=True)
-class Move:
+class Move(Struct, frozen=True):
     x: int
     y: int
     node: str | None
 
 
-@dataclass(frozen=True, slots=True)
-class Release:
+class Release(Struct, frozen=True):
     x: int
     y: int
     node: str | None
 
 
-@dataclass(frozen=True, slots=True)
-class Lift:
+class Lift(Struct, frozen=True):
     """Start a drag with a key."""
 
     vms: tuple[str, ...]
     sources: frozenset[str]
 
 
-@dataclass(frozen=True, slots=True)
-class Aim:
+class Aim(Struct, frozen=True):
     """Choose the target with a key."""
 
     node: str | None
 
 
-@dataclass(frozen=True, slots=True)
-class Type:
+class Type(Struct, frozen=True):
     """Type one more character of the target's name; `ERASE` removes the last one."""
 
     character: str
     nodes: tuple[str, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class Confirm:
+class Confirm(Struct, frozen=True):
     """Drop with a key."""
 
 
-@dataclass(frozen=True, slots=True)
-class Escape:
+class Escape(Struct, frozen=True):
     """Cancel the drag, or lose the mouse."""
 
 
-@dataclass(frozen=True, slots=True)
-class Changed:
+class Changed(Struct, frozen=True):
     """A new cluster state: what can still be dragged, and to where."""
 
     sources: dict[str, str]
@@ -113,24 +104,20 @@ class Changed:
 Input: TypeAlias = Press | Move | Release | Lift | Aim | Type | Confirm | Escape | Changed
 
 
-@dataclass(frozen=True, slots=True)
-class PickUp:
+class PickUp(Struct, frozen=True):
     vms: tuple[str, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class Target:
+class Target(Struct, frozen=True):
     node: str | None
 
 
-@dataclass(frozen=True, slots=True)
-class Drop:
+class Drop(Struct, frozen=True):
     vms: tuple[str, ...]
     node: str
 
 
-@dataclass(frozen=True, slots=True)
-class PutBack:
+class PutBack(Struct, frozen=True):
     vms: tuple[str, ...]
 
 

@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+
+from msgspec import Struct, field
 
 from backends.model.cluster import VM, Cluster, Node, VMState
 from backends.model.plan import Verdict, VerdictKind
+from backends.model.replace import replace
 from widgets import drag
 from widgets.text import escape_control
 
 
-@dataclass(frozen=True, slots=True)
-class DropVerdict:
+class DropVerdict(Struct, frozen=True):
     """What a move of the dragged VMs to one node would be."""
 
     verdict: Verdict | None = None
@@ -39,8 +40,7 @@ class DropVerdict:
         return "; ".join(map(escape_control, self.verdict.reasons))
 
 
-@dataclass(frozen=True, slots=True)
-class DragSession:
+class DragSession(Struct, frozen=True):
     """A state of `widgets.drag`, with the verdicts for its VMs."""
 
     state: drag.State = field(default_factory=drag.Resting)
@@ -120,8 +120,7 @@ class DragSession:
         return node.memory_used_bytes + (-sum(sizes) if home else sum(sizes))
 
 
-@dataclass(frozen=True, slots=True)
-class Draggable:
+class Draggable(Struct, frozen=True):
     """Which of some VMs can be dragged."""
 
     sources: dict[str, str]
@@ -152,8 +151,7 @@ def why_unmovable(cluster: Cluster, vm: VM) -> str | None:
     return None
 
 
-@dataclass(frozen=True, slots=True)
-class Target:
+class Target(Struct, frozen=True):
     """A node, and what a move of the dragged VMs to it would be."""
 
     node: Node

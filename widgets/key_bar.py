@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 
+from msgspec import Struct
 from textual.content import Content
 from textual.events import Click
 from textual.reactive import reactive
@@ -17,8 +17,7 @@ _ALWAYS = 2
 """The number of keys at the end that always have room."""
 
 
-@dataclass(frozen=True, slots=True)
-class Key:
+class Key(Struct, frozen=True):
     """`key` as Textual names it, `shown` as it is printed."""
 
     key: str

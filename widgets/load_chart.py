@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 
+from msgspec import Struct
 from textual.content import Content
 
 from backends.model.quantities import duration_text
@@ -19,8 +19,7 @@ _SCALE = ("100%", "", "50%", "")
 _EIGHTHS = " ▁▂▃▄▅▆▇█"
 
 
-@dataclass(frozen=True, slots=True)
-class LoadSamples:
+class LoadSamples(Struct, frozen=True):
     """The load of one VM or node, about one sample a second."""
 
     subject: str = ""

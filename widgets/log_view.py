@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import ClassVar
 
+from msgspec import Struct
 from textual.actions import SkipAction
 from textual.binding import Binding, BindingType
 from textual.events import Click
@@ -28,8 +29,7 @@ _WIDEST_NODE = 12
 _PROGRAM = 14
 
 
-@dataclass(frozen=True, slots=True)
-class LogContents:
+class LogContents(Struct, frozen=True):
     """What the view shows. `title`: which lines these are. `gaps`: what cannot be read, and why.
     `vm`: lines that name it stand out."""
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from msgspec import Struct
 from textual.content import Content
 from textual.events import Click
 from textual.message import Message
@@ -17,8 +18,7 @@ from widgets.state_marks import Tone
 _WIDE_GAP = 2
 
 
-@dataclass(frozen=True, slots=True)
-class Tab:
+class Tab(Struct, frozen=True):
     """A view, its key, and in `counts` what is worth knowing without opening it."""
 
     name: str

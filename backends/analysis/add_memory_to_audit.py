@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import replace
 
 from backends.analysis.assess_and_plan_move import free_memory_bytes
 from backends.model.cluster import VM, Cluster, Node
 from backends.model.joined_names import all_of
 from backends.model.node_loss import Audit, Fate, LossReport, VMFate
 from backends.model.quantities import bytes_text
+from backends.model.replace import replace
 
 
 def most_needed(cluster: Cluster, audit: Audit) -> Counter[str]:

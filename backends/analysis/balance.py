@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, replace
+
+from msgspec import Struct
 
 from backends.analysis.assess_and_plan_move import free_memory_bytes, ordinary_memory_bytes
 from backends.analysis.move_queue import Move
 from backends.model.cluster import VM, Cluster, Node, VMState
 from backends.model.plan import Verdict, VerdictKind
+from backends.model.replace import replace
 
 MOST_PROPOSALS = 5
 LEAST_GAIN = 0.002
@@ -56,8 +58,7 @@ def _work(vm: VM) -> float | None:
     return vm.cpu_percent / 100 * vm.vcpus
 
 
-@dataclass(frozen=True, slots=True)
-class _Load:
+class _Load(Struct, frozen=True):
     """Memory and cores in use on a node, and how much of both it has."""
 
     node: str

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
 from backends.model.quantities import span_text
 
 
-@dataclass(frozen=True, slots=True)
-class Texts:
+class Texts(Struct, frozen=True):
     """`{0}` is the name of the VM or node."""
 
     label: str

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 
 from backends.model.build_commands import standby
 from backends.model.cluster import VM, Cluster, Node, NodeState
 from backends.model.node_loss import PlannedMoves
 from backends.model.plan import Action, ActionKind
+from backends.model.replace import replace
 
 
 def cluster_after(cluster: Cluster, planned: PlannedMoves, actions: Sequence[Action]) -> Cluster:

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from operator import attrgetter
+
+from msgspec import Struct
 
 from backends.analysis.node_state_text import node_state_text
 from backends.analysis.query_operation_history import last_operation
@@ -13,8 +14,7 @@ from backends.model.cluster import VM, Cluster, Migration, Node, NodeState, VMSt
 from backends.model.timeline import Severity
 
 
-@dataclass(frozen=True, slots=True)
-class Event:
+class Event(Struct, frozen=True):
     """`kind` is stable, for scripts; `text` is for people. `at` is in epoch seconds."""
 
     at: float

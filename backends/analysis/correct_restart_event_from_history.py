@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import replace
 
 from backends.analysis.cluster_events import Event
 from backends.analysis.observed_restarts import RESTARTED
 from backends.model.quantities import span_text
+from backends.model.replace import replace
 from backends.model.timeline import Entry, outages
 
 _ESTIMATE = re.compile(r"\(down about [^)]*\)")

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 from backends.analysis.deliberate_constraints import why_on_purpose
 from backends.model.cluster import Cluster
 from backends.model.explanation import Explanation, Remainder
+from backends.model.replace import replace
 
 
 def advisable(found: Explanation, cluster: Cluster) -> Explanation:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
 from enum import StrEnum
 from statistics import median
+
+from msgspec import Struct
 
 from backends.analysis.assess_and_plan_move import (
     free_memory_bytes,
@@ -30,6 +31,7 @@ from backends.model import build_commands
 from backends.model.cib_version import CibVersion
 from backends.model.cluster import VM, Cluster
 from backends.model.plan import Action, ActionKind, Command, VerdictKind
+from backends.model.replace import replace
 
 
 class EvacuationWay(StrEnum):
@@ -46,8 +48,7 @@ class Outcome(StrEnum):
     STAY = "stays"
 
 
-@dataclass(frozen=True, slots=True)
-class EvacuatedVM:
+class EvacuatedVM(Struct, frozen=True):
     """One VM. Sometimes a move can migrate it live and a standby cannot, because the standby also
     stops what the VM depends on."""
 
@@ -77,8 +78,7 @@ class EvacuatedVM:
         return self.target if moved else self.standby_target
 
 
-@dataclass(frozen=True, slots=True)
-class Load:
+class Load(Struct, frozen=True):
     """The memory that a target would have to provide. `free_bytes` is `None` if its libvirt does
     not report it."""
 
@@ -91,8 +91,7 @@ class Load:
         return None if self.free_bytes is None else self.needed_bytes <= self.free_bytes
 
 
-@dataclass(frozen=True, slots=True)
-class EvacuationPlan:
+class EvacuationPlan(Struct, frozen=True):
     """Both ways to evacuate a node, for the operator to choose one and confirm it."""
 
     node: str

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
 from enum import StrEnum
+
+from msgspec import Struct
 
 from backends.analysis.guests_stopped_by_actions import stopped_guests
 from backends.model.cluster import VM, Cluster, VMState
@@ -17,8 +18,7 @@ class When(StrEnum):
     AT_NEXT_STOP = "at its next stop"
 
 
-@dataclass(frozen=True, slots=True)
-class VmFix:
+class VmFix(Struct, frozen=True):
     """Changes to one VM that are made together. Those that restart it are a separate fix."""
 
     vm: str

@@ -7,8 +7,9 @@ values, so all views agree.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
 from enum import StrEnum
+
+from msgspec import Struct, field
 
 from backends.analysis.migration_forecast import Forecast
 from backends.analysis.mobility import Mobility, from_configuration
@@ -60,8 +61,7 @@ class ProblemKind(StrEnum):
 _KINDS = tuple(ProblemKind)
 
 
-@dataclass(frozen=True, slots=True)
-class Problem:
+class Problem(Struct, frozen=True):
     """One problem of a VM or a node. If it names neither, it concerns the cluster."""
 
     grade: Grade
@@ -78,8 +78,7 @@ class Problem:
         return self.grade.rank, self.kind.rank, self.vm is not None, self.vm or self.node or ""
 
 
-@dataclass(frozen=True, slots=True)
-class HealthInputs:
+class HealthInputs(Struct, frozen=True):
     """What is known in addition to the cluster state."""
 
     report: Report | None = None
@@ -90,8 +89,7 @@ class HealthInputs:
     """The VMs that vmferry has in maintenance mode now, to abort, guard or recover them."""
 
 
-@dataclass(frozen=True, slots=True)
-class Health:
+class Health(Struct, frozen=True):
     """What is wrong now: all problems, the worst first, and the same by VM and by node."""
 
     problems: tuple[Problem, ...] = ()
@@ -139,8 +137,7 @@ def _worst(problems: tuple[Problem, ...]) -> Grade:
     return problems[0].grade if problems else Grade.FINE
 
 
-@dataclass(frozen=True, slots=True)
-class Assessment:
+class Assessment(Struct, frozen=True):
     """Everything that is derived from one cluster state. Every view receives it with that state."""
 
     health: Health = Health()

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, replace
 from itertools import filterfalse, pairwise
+
+from msgspec import Struct
 
 from backends.analysis.cluster_events import Event
 from backends.analysis.observed_restarts import RESTARTED
 from backends.analysis.resets_and_pauses import RESET
+from backends.model.replace import replace
 from backends.model.timeline import Severity
 
 _REBOOTS = (RESTARTED, RESET)
@@ -21,8 +23,7 @@ ONE_FAULT_S = 900.0
 """Events of one VM or node with no more seconds between them belong to one fault."""
 
 
-@dataclass(frozen=True, slots=True)
-class Incident:
+class Incident(Struct, frozen=True):
     """The events of one fault, the oldest first. It is over: its text is in the past tense."""
 
     subject: str

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import replace
 from itertools import chain
 from typing import NamedTuple
 
@@ -36,6 +35,7 @@ from backends.model.cluster import (
 )
 from backends.model.findings import Report, State
 from backends.model.quantities import duration_text
+from backends.model.replace import replace
 
 _Problems = tuple[Problem, ...]
 

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
 
 from backends.analysis.nodes_that_cannot_run_vms import why_no_libvirt
 from backends.model.cluster import LOST, VM, Cluster, NodeKind, Phase, VMState
 from backends.model.node_loss import Fate, Loss, LossReport, VMFate
 from backends.model.plan import BLOCKED, Action, ActionKind
+from backends.model.replace import replace
 
 _INTERRUPTS = frozenset({ActionKind.MOVE, ActionKind.RESTART, ActionKind.RECOVER})
 

@@ -11,12 +11,14 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
 from enum import StrEnum
+
+from msgspec import Struct
 
 from backends.model import build_commands
 from backends.model.cluster import VM, Migration, Phase
 from backends.model.plan import Command
+from backends.model.replace import replace
 
 DEFAULT_DOWNTIME_S = 0.3
 """QEMU's default `downtime-limit`: what can be sent in this time is sent with the guest paused."""
@@ -37,8 +39,7 @@ class ForecastKind(StrEnum):
     UNKNOWN = "unknown"
 
 
-@dataclass(frozen=True, slots=True)
-class Forecast:
+class Forecast(Struct, frozen=True):
     """A sentence for the operator, and suggestions in words."""
 
     kind: ForecastKind
@@ -52,8 +53,7 @@ class Forecast:
         return self.kind in (ForecastKind.LATE, ForecastKind.STALLED)
 
 
-@dataclass(frozen=True, slots=True)
-class CopyTrend:
+class CopyTrend(Struct, frozen=True):
     """What successive cluster states have shown of one migration: `trend =
     trend.after(migration)`."""
 

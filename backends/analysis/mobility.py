@@ -7,8 +7,9 @@ that attribute can still depend on something that must stop, or its migration ma
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 from enum import StrEnum
+
+from msgspec import Struct
 
 from backends.analysis.guests_stopped_by_actions import (
     INTERRUPTING,
@@ -39,8 +40,7 @@ class MobilityKind(StrEnum):
 _BEST_FIRST = tuple(MobilityKind)
 
 
-@dataclass(frozen=True, slots=True)
-class Mobility:
+class Mobility(Struct, frozen=True):
     """How a VM can leave its node, and why there is no better way."""
 
     kind: MobilityKind

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
 from enum import StrEnum
 from itertools import pairwise
+
+from msgspec import Struct
 
 from backends.analysis.move_batches_and_commands import batches
 from backends.model.cluster import Migration
 from backends.model.plan import ActionKind, Verdict, VerdictKind
+from backends.model.replace import replace
 
 
-@dataclass(frozen=True, slots=True)
-class Move:
+class Move(Struct, frozen=True):
     """The move of one VM to one node, with the worst verdict that the operator confirmed."""
 
     vm: str
@@ -66,8 +67,7 @@ class ItemState(StrEnum):
     SKIPPED = "skipped"
 
 
-@dataclass(frozen=True, slots=True)
-class QueueItem:
+class QueueItem(Struct, frozen=True):
     """A move in a queue. Its times are those of the cluster states, in epoch seconds."""
 
     move: Move
@@ -89,8 +89,7 @@ class QueueItem:
         return self.move.vm
 
 
-@dataclass(frozen=True, slots=True)
-class QueueState:
+class QueueState(Struct, frozen=True):
     """The state of a queue. Moves start in the order of `items`."""
 
     items: tuple[QueueItem, ...]

@@ -7,12 +7,14 @@ in the operation history before proves a restart.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+
+from msgspec import Struct
 
 from backends.analysis.cluster_events import Event
 from backends.analysis.resets_and_pauses import ResetAndPauseWatch
 from backends.model.cluster import LOST, VM, Cluster, Operation, VMState
 from backends.model.quantities import span_text
+from backends.model.replace import replace
 from backends.model.timeline import Severity
 
 RESTARTED = "restarted"
@@ -22,8 +24,7 @@ TIMED_OUT = 2
 """`PCMK_EXEC_TIMEOUT`"""
 
 
-@dataclass(frozen=True, slots=True)
-class _Seen:
+class _Seen(Struct, frozen=True):
     """A guest when it was last seen running."""
 
     history: frozenset[Operation]

@@ -10,9 +10,10 @@ import heapq
 import math
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from itertools import count
 from types import MappingProxyType
+
+from msgspec import Struct
 
 from backends.analysis.assess_and_plan_move import free_memory_bytes
 from backends.model.cluster import VM, Cluster
@@ -52,8 +53,7 @@ def order_that_fits(
     return None if end is None else list(_waves(vms, start, end.moves))
 
 
-@dataclass(frozen=True, slots=True)
-class _Placement:
+class _Placement(Struct, frozen=True):
     nodes: tuple[str, ...]
     free: Mapping[Pool, float]
     moves: tuple[tuple[int, str], ...] = ()
@@ -70,8 +70,7 @@ class _Placement:
         return _Placement(nodes, free, (*self.moves, (index, node)))
 
 
-@dataclass(frozen=True, slots=True)
-class _Search:
+class _Search(Struct, frozen=True):
     """Always continues where the fewest VMs are away, and of those after the fewest moves."""
 
     vms: Sequence[VM]

@@ -7,8 +7,9 @@ takes it back, and why it is not possible now. `workflows/change.py` carries out
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 from typing import Generic, TypeVar
+
+from msgspec import Struct
 
 from backends.analysis.change_texts import STOPPING
 from backends.analysis.change_took_effect import is_meant_to_stop
@@ -30,8 +31,7 @@ _MANAGED = "is-managed"
 T = TypeVar("T", VM, Node, Cluster)
 
 
-@dataclass(frozen=True, slots=True)
-class _Row(Generic[T]):
+class _Row(Struct, Generic[T], frozen=True):
     objection: Callable[[T], str | None]
     """Why it is not possible or not needed now."""
     steps: Callable[[T], tuple[Step, ...]]

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from statistics import fmean
+
+from msgspec import Struct
 
 from backends.analysis.move_batches_and_commands import batches
 from backends.analysis.move_queue import ItemState, QueueItem
@@ -35,8 +36,7 @@ def eta_s(items: Sequence[QueueItem], limit: int = 1) -> float | None:
     return float(round(copying_s + pace.overhead_s * (len(longest) + bool(running))))
 
 
-@dataclass(frozen=True, slots=True)
-class _Pace:
+class _Pace(Struct, frozen=True):
     """How long moves take."""
 
     bytes_per_s: float

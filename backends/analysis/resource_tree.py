@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from enum import StrEnum
+
+from msgspec import Struct
 
 from backends.model.cluster import VM, Cluster, Failure
 from backends.model.quantities import moment_text
@@ -45,8 +46,7 @@ _PLAIN_ROLES = frozenset({"Started", "Unpromoted", "Slave"})
 _OLD_ROLES = {"Master": "promoted"}
 
 
-@dataclass(frozen=True, slots=True)
-class FailedOn:
+class FailedOn(Struct, frozen=True):
     """What has failed on one node. `count`: how often since the last cleanup; `None` if Pacemaker
     does not count it. `last`: the last failure, if its operation is still recorded."""
 
@@ -69,8 +69,7 @@ class FailedOn:
         return f"{often} on {self.node}, last{when}: {self.last.task}: {reason}"
 
 
-@dataclass(frozen=True, slots=True)
-class TreeItem:
+class TreeItem(Struct, frozen=True):
     """One resource with everything below it."""
 
     id: str

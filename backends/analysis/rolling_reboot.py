@@ -4,8 +4,9 @@ commands. Pure."""
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
 from types import MappingProxyType
+
+from msgspec import Struct
 
 from backends.analysis.evacuation import EvacuationPlan, EvacuationWay, Outcome
 from backends.analysis.move_batches_and_commands import move_commands
@@ -22,12 +23,12 @@ from backends.model.cluster import VM, Cluster, NodeKind
 from backends.model.confirmed_rolling_reboot import Problem, RollingReboot
 from backends.model.plan import Command
 from backends.model.quantities import span_text
+from backends.model.replace import replace
 
 WAY = EvacuationWay.VM_BY_VM
 
 
-@dataclass(frozen=True, slots=True)
-class Turn:
+class Turn(Struct, frozen=True):
     """One node: it is emptied, rebooted, and gets its VMs back."""
 
     evacuation: EvacuationPlan
@@ -40,8 +41,7 @@ class Turn:
         return self.evacuation.node
 
 
-@dataclass(frozen=True, slots=True)
-class RollingRebootPlan:
+class RollingRebootPlan(Struct, frozen=True):
     """`undecided`: by node that is left out, the VMs for which the operator has to decide what
     becomes of them. `left_out`: why each of these nodes is not rebooted."""
 

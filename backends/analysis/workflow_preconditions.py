@@ -10,8 +10,9 @@ plan.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 from enum import StrEnum
+
+from msgspec import Struct
 
 from backends.model import build_commands
 from backends.model.cluster import VM, Cluster, Node
@@ -62,8 +63,7 @@ NEEDED_IN_TROUBLE: Mapping[Workflow, tuple[Need, ...]] = {
 the copy."""
 
 
-@dataclass(frozen=True, slots=True)
-class Unmet:
+class Unmet(Struct, frozen=True):
     """A need that is not met: the option responsible, what would follow, and the fix."""
 
     option: str

@@ -7,7 +7,6 @@ failed one, Pacemaker stops the guest and starts it again, unless the operation 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 from backends.analysis.assess_and_plan_move import make_plan
 from backends.analysis.evacuation import EvacuatedVM, EvacuationPlan, Outcome, with_risks
@@ -15,6 +14,7 @@ from backends.analysis.shutdown_limits_text import shutdown_warnings
 from backends.model.cluster import VM, Cluster
 from backends.model.findings import Effect, Finding, Report, State
 from backends.model.plan import Action, ActionKind, Plan, Verdict, VerdictKind
+from backends.model.replace import replace
 
 FRESH_S = 180.0
 """Seconds after which a report is old: plans then mention its age, and vmferry examines the cluster

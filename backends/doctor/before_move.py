@@ -7,8 +7,9 @@ asked once, all nodes in parallel.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, replace
 from functools import partial
+
+from msgspec import Struct
 
 from backends.aio.run_in_thread_and_trim_memory import run_in_thread
 from backends.backend import Backend
@@ -23,6 +24,7 @@ from backends.doctor.migration_uris import TRANSPORTS
 from backends.doctor.report_text import TROUBLE
 from backends.model.findings import Finding, Probe, Report, State
 from backends.model.plan import Plan
+from backends.model.replace import replace
 
 _ASKED_AGAIN = TRANSPORTS | {
     "answers",
@@ -41,8 +43,7 @@ _LIMIT_S = 5
 """Seconds for each probe. The limit is short because the user is waiting."""
 
 
-@dataclass(frozen=True, slots=True)
-class Blocker:
+class Blocker(Struct, frozen=True):
     """A problem that prevents one VM's live migration, or may prevent it."""
 
     vm: str

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass, field
 
 from lxml import etree
+from msgspec import Struct, field
 
 from backends.model.vm_resource_edit_info import Options
 from backends.pacemaker.dates import Clock
@@ -18,8 +18,7 @@ from backends.pacemaker.vm_agents import KNOWN, Agents
 from backends.pacemaker.xml import parse
 
 
-@dataclass(frozen=True, slots=True)
-class ConfiguredOperation:
+class ConfiguredOperation(Struct, frozen=True):
     """An operation as it is configured, in the resource or in its template."""
 
     attributes: Mapping[str, str] = field(default_factory=dict)
@@ -28,8 +27,7 @@ class ConfiguredOperation:
     """The first attributes of the resource's own operation: see `own_operation()`."""
 
 
-@dataclass(frozen=True, slots=True)
-class Resource:
+class Resource(Struct, frozen=True):
     """A primitive. Its settings include those of its template and the defaults."""
 
     id: str
@@ -69,8 +67,7 @@ class Resource:
 _OLDEST = Release(2, 1, 5)
 
 
-@dataclass(frozen=True, slots=True)
-class CibResources:
+class CibResources(Struct, frozen=True):
     """The configuration section of a CIB."""
 
     options: Mapping[str, str] = field(default_factory=dict)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import cached_property, wraps
 from typing import TypeVar
 from weakref import WeakKeyDictionary
@@ -14,6 +14,7 @@ from backends.doctor.cib_resources import CibResources, Resource
 from backends.model.cluster import LOST, VM, Cluster, NodeKind
 from backends.model.findings import NO_ANSWER, Facts, Family, ProbeResult
 from backends.model.plan import Prediction
+from backends.model.replace import replace
 
 T = TypeVar("T")
 

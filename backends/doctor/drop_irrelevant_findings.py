@@ -7,11 +7,11 @@ may not run on a node is not affected by what that node lacks.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
 
 from backends.analysis.deliberate_constraints import clearing_all
 from backends.doctor.context import CheckContext
 from backends.model.findings import Finding, Fix, MigrationPath, State, Topic
+from backends.model.replace import replace
 
 _OF_THE_NODE = frozenset({"answers", "login", "clock", "fencing", "utilization"})
 """Checks that matter on every node, whether a VM may run there or not."""

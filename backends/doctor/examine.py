@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
 from functools import partial
 
 from backends.aio.run_in_thread_and_trim_memory import trim_memory
@@ -45,6 +44,7 @@ from backends.doctor.migration_uris import LOCAL_QEMU, hypervisor_of
 from backends.model.errors import VmferryError
 from backends.model.findings import Finding, Probe, Report, State, Topic
 from backends.model.plan import Prediction
+from backends.model.replace import replace
 
 ProbeSource = Callable[[CheckContext, str], Iterable[Probe]]
 """Yields the probes that a check needs on a node, given what is known so far."""

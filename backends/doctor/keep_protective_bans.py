@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 
 from backends.model.cluster import VM, Cluster, ConstraintKind
 from backends.model.findings import Finding
+from backends.model.replace import replace
 
 _REMOVE_BANS = frozenset({"leftover constraints", "location"})
 """The checks whose fix removes the bans of a VM."""

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 from itertools import groupby
+
+from msgspec import Struct
 
 from backends.analysis.mobility import Mobility, MobilityKind
 from backends.model.findings import Finding, Fix, Report, State
@@ -12,8 +13,7 @@ from backends.model.findings import Finding, Fix, Report, State
 TROUBLE = (State.WRONG, State.UNKNOWN, State.WARNING)
 
 
-@dataclass(frozen=True, slots=True)
-class FixLine:
+class FixLine(Struct, frozen=True):
     """One line of a fix, with all nodes where it has to be done."""
 
     text: str

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from backends.history.group_by_cause import LOST, VM_DOWN
 from backends.model.timeline import Entry, Outage, OutageKind, Severity, outages
@@ -18,8 +19,7 @@ _MINUTE_S = 60.0
 _STANDBY = ("standby", "standby-over")
 
 
-@dataclass(frozen=True, slots=True)
-class EventRef:
+class EventRef(Struct, frozen=True):
     """Refers to one event: a timeline entry, or what was seen of it live."""
 
     at: float

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Collection
-from dataclasses import dataclass
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.history.transition_input import TransitionInput
 from backends.pacemaker.failure_bans import expected
@@ -53,8 +53,7 @@ def _forget(state: etree._Element) -> None:
             state.remove(element)
 
 
-@dataclass(frozen=True, slots=True)
-class _Meanwhile:
+class _Meanwhile(Struct, frozen=True):
     """`since`, `until`: the times of the two decisions. `at`: the moment between them. All are in
     epoch seconds."""
 

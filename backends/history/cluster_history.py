@@ -11,9 +11,10 @@ from abc import ABC, abstractmethod
 from collections import OrderedDict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from itertools import accumulate
 from typing import Self
+
+from msgspec import Struct
 
 from backends.aio.run_in_thread_and_trim_memory import run_in_thread
 from backends.history import inputs_of_cut_off_nodes, pe_files
@@ -36,8 +37,7 @@ _AHEAD_BYTES = 24_000
 """How much one request fetches for the next steps: three quarters of a second on a slow line."""
 
 
-@dataclass(frozen=True, slots=True)
-class Moment:
+class Moment(Struct, frozen=True):
     """`decision`: the last input before the moment. `cib`: the CIB as it was at `at`, without
     secrets."""
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from typing import TypeVar
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.history.earlier_cib_with_changes import Change, Part, Step, section
 from backends.history.transition_input import TransitionInput
@@ -46,8 +46,7 @@ def configuration_changes(
     yield from found.changes()
 
 
-@dataclass(frozen=True, slots=True)
-class _Configurations:
+class _Configurations(Struct, frozen=True):
     """`old` and `new`: the configurations of the two inputs."""
 
     before: TransitionInput

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 
 from backends.history.group_by_cause import FENCED, LOST
 from backends.history.guest_ends import GuestEnd
 from backends.history.logged_times import Logged, LoggedTime
+from backends.model.replace import replace
 from backends.model.timeline import Entry, Outage, OutageKind
 
 NOTICED_S = 120.0

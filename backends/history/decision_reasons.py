@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from backends.history.obstacles_then_and_now import barriers, in_words, stopped_needs
 from backends.history.transition_input import TransitionInput
@@ -34,8 +35,7 @@ def reason_of(
     return f"{blocked}{found or changed or _otherwise(action)}" or None
 
 
-@dataclass(frozen=True, slots=True)
-class _Reasons:
+class _Reasons(Struct, frozen=True):
     action: Action
     decision: Sequence[Action]
     then: TransitionInput

@@ -10,8 +10,9 @@ from __future__ import annotations
 import asyncio
 from bisect import bisect_right
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from math import inf
+
+from msgspec import Struct
 
 from backends.history.cluster_history import ClusterHistory
 from backends.history.earlier_cib_with_changes import TIME, with_changes
@@ -48,8 +49,7 @@ _DECIDED = {
 """The decisions that lead to each kind of event."""
 
 
-@dataclass(frozen=True, slots=True)
-class Decisive:
+class Decisive(Struct, frozen=True):
     """The first input on which the scheduler decided on an event, and the index of the change that
     made it do so; `None` if none of the known changes did. `asked`: whether the scheduler could be
     asked about them."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 from backends.analysis.node_state_text import node_state_text
 from backends.history.configuration_changes import configuration_changes
@@ -22,6 +21,7 @@ from backends.history.time_dependent_settings import failures_expire
 from backends.history.transition_input import TransitionInput
 from backends.history.vm_events import active_on
 from backends.model.cluster import LOST, NodeState
+from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
 
 ITSELF = frozenset({"crmd", "pacemaker-controld", "attrd", "pacemaker-attrd", "pacemaker-fenced"})

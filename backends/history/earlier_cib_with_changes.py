@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Iterable
-from dataclasses import dataclass
 from typing import NamedTuple
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.model.timeline import Entry
 from backends.pacemaker.xml import parse
@@ -37,8 +37,7 @@ TIME = "time"
 _NOW = "execution-date"
 
 
-@dataclass(frozen=True, slots=True)
-class Change:
+class Change(Struct, frozen=True):
     """A difference between two inputs. `parts`: the elements of the CIB that make it up.
 
     `attribute`: an attribute of the CIB itself that belongs to it. `quiet`: it is only worth

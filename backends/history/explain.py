@@ -7,7 +7,6 @@ reason, and once for each thing that could have been different. Only what it con
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 
 from backends.history.choose_event_to_explain import CausalChain, EventRef, chain_of, other_outages
 from backends.history.cluster_history import ClusterHistory, Moment
@@ -29,6 +28,7 @@ from backends.model.cluster import NodeState
 from backends.model.errors import VmferryError
 from backends.model.explanation import Alternative, Explanation
 from backends.model.plan import Action
+from backends.model.replace import replace
 from backends.model.timeline import Entry, Outage, OutageKind
 
 __all__ = ["EventRef", "chain_of", "explain", "recorded_until"]

@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
 from math import inf
+
+from msgspec import Struct, field
 
 from backends.history.cluster_history import ClusterHistory
 from backends.history.correct_outages_from_logs import NOTICED_S
@@ -19,8 +20,7 @@ _LEADS_TO_OUTAGE_S = 60.0
 """A migration or a stop that fails does so shortly before the outage that it causes."""
 
 
-@dataclass(frozen=True, slots=True)
-class ExplainedTimeline:
+class ExplainedTimeline(Struct, frozen=True):
     """`entries`: the timeline, sorted by time. `inputs`: those of the cluster.
 
     `decided`: by VM and time of an event, the input on which the scheduler first decided on it.

@@ -7,9 +7,9 @@ if all nodes have stopped since.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
 
 from backends.model.errors import BadAnswer
+from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
 from backends.pacemaker.status import moment
 from backends.pacemaker.xml import parse

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
-from dataclasses import replace
 
 from backends.history.transition_input import TransitionInput
 from backends.history.vm_events import active_on
+from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
 
 FENCED = "node-fenced"

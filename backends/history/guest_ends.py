@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from datetime import datetime
+
+from msgspec import Struct
 
 from backends.model.timeline import Outage, OutageKind
 
@@ -45,8 +46,7 @@ _SLACK_S = 1.5
 """Operation histories have whole seconds."""
 
 
-@dataclass(frozen=True, slots=True)
-class GuestEnd:
+class GuestEnd(Struct, frozen=True):
     """`reason`: libvirt's word for it."""
 
     node: str

@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
 from enum import Enum
+
+from msgspec import Struct
 
 from backends.logs import reading_script
 from backends.logs.log_line import Level, LogLine, LogRequest, Source
@@ -30,8 +31,7 @@ class Logged(Enum):
     FENCED = "Peer ([^ ]+) was terminated"
 
 
-@dataclass(frozen=True, slots=True)
-class LoggedTime:
+class LoggedTime(Struct, frozen=True):
     """`node`: the one that logged it. `name`: the VM that was started, or the node that was
     fenced."""
 

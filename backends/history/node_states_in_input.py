@@ -7,9 +7,9 @@ Sources: `handle_startup_fencing`, `determine_online_status` and `determine_remo
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
 
 from lxml import etree
+from msgspec import Struct, field
 
 from backends.model.cluster import NodeState
 from backends.pacemaker.resolved_config import ResolvedConfig
@@ -19,8 +19,7 @@ _OF_REMOTE = "ocf:pacemaker:remote"
 _NOT_RUNNING = "7"
 
 
-@dataclass(frozen=True, slots=True)
-class NodeStates:
+class NodeStates(Struct, frozen=True):
     """`states`: those of cluster nodes and remote nodes. Guest nodes are VMs, and not among them.
 
     `unfenced`: the lost nodes of a cluster without fencing. `unseen`: the nodes that the cluster
@@ -62,8 +61,7 @@ def node_states(configured: ResolvedConfig) -> NodeStates:
     )
 
 
-@dataclass(frozen=True, slots=True)
-class _Member:
+class _Member(Struct, frozen=True):
     """A cluster node. `told`: its entry in the status section; `None` if there is none."""
 
     configured: ResolvedConfig

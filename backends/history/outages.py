@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from backends.history.correct_outages_from_logs import exact
 from backends.history.guest_ends import Ends, GuestEnd, end_of
@@ -16,6 +16,7 @@ from backends.history.logged_times import LoggedTime
 from backends.history.transition_input import TransitionInput
 from backends.history.vm_events import DID_NOT_RUN, POWER_CUT, active_on
 from backends.model.quantities import span_text
+from backends.model.replace import replace
 from backends.model.timeline import Entry, Outage, OutageKind, Severity
 
 _LOSES = frozenset({"node-lost", "node-left", "node-fenced"})

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 
 from backends.backend import Backend
 from backends.history import pe_files
@@ -12,6 +11,7 @@ from backends.model.cluster import StaleSource
 from backends.model.errors import Refused, Unknown
 from backends.model.findings import Facts, Probe
 from backends.model.plan import Action, Command, FailedOperation, Prediction
+from backends.model.replace import replace
 from backends.model.timeline import HistoryPosition
 
 

@@ -13,7 +13,8 @@ import io
 import re
 import tarfile
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from backends.model.errors import BadAnswer
 
@@ -29,8 +30,7 @@ _MOST_BYTES = 64 << 20
 """No CIB is larger. Without a limit, a damaged file could fill the memory."""
 
 
-@dataclass(frozen=True, slots=True)
-class PeFile:
+class PeFile(Struct, frozen=True):
     """One recorded input on a node. `at`: when it was written, in epoch seconds by that node's
     clock."""
 

@@ -11,7 +11,8 @@ from __future__ import annotations
 
 import hashlib
 import re
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from backends.pacemaker.nvpairs_after_schema_upgrade import schema_major
 from backends.pacemaker.release_differences import release_of
@@ -28,8 +29,7 @@ _FIRST_OF_3 = "pacemaker-4.0"
 _MAJOR_OF_3, _MAJOR_OF_2 = 4, 3
 
 
-@dataclass(frozen=True, slots=True)
-class Form:
+class Form(Struct, frozen=True):
     """A CIB as crm_mon gets it. `frees`: if this form conforms, other CIBs with the same
     configuration need no check."""
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
 from itertools import pairwise
 from types import MappingProxyType
+
+from msgspec import Struct
 
 from backends.history.differences_between_inputs import changes, lost_text
 from backends.history.earlier_cib_with_changes import TIME, Change, attributes_of, history_of
@@ -25,14 +26,14 @@ from backends.history.time_dependent_settings import rules_on_time
 from backends.history.transition_input import TransitionInput
 from backends.history.vm_events import LATELY_S, VMEvent, other_failures, vm_events, vms_down
 from backends.model.cluster import NodeState
+from backends.model.replace import replace
 from backends.model.timeline import Entry, Outage, Severity, outages
 
 _OUT_OF_TURN = "monitor-"
 """Recurring monitors follow no decision."""
 
 
-@dataclass(frozen=True, slots=True)
-class UngroupedEntry:
+class UngroupedEntry(Struct, frozen=True):
     """An event that has not been grouped yet. `number`: the index of the first input that shows it.
 
     `change`: what it changed in that input; `None` if no decision can rest on it.
@@ -43,8 +44,7 @@ class UngroupedEntry:
     change: Change | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class UngroupedTimeline:
+class UngroupedTimeline(Struct, frozen=True):
     """All events of a span, sorted by time, and the inputs of the cluster that show them."""
 
     noted: tuple[UngroupedEntry, ...] = ()

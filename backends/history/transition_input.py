@@ -7,9 +7,9 @@ This module adds what crm_mon reports for the present, such as the state of the 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
 
 from lxml import etree
+from msgspec import Struct, field
 
 from backends.history.node_states_in_input import NodeStates, node_states
 from backends.history.pe_files import PeFile
@@ -28,8 +28,7 @@ NEAR_S = 2.0
 """A file is written right after the decision. If its date differs by more, it was copied there."""
 
 
-@dataclass(frozen=True, slots=True)
-class TransitionInput:
+class TransitionInput(Struct, frozen=True):
     """`text`: the whole CIB without its secrets. `file`: `None` for the present CIB."""
 
     file: PeFile | None

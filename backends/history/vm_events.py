@@ -6,11 +6,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+
+from msgspec import Struct
 
 from backends.history.inputs_of_cut_off_nodes import GONE
 from backends.history.transition_input import TransitionInput
 from backends.model.cluster import NodeState, Operation
+from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
 from backends.pacemaker.cib import VMResource
 
@@ -34,8 +36,7 @@ def _key(vm: str, operation: Operation) -> Key:
     return vm, operation.node, operation.task, operation.at, operation.call_id
 
 
-@dataclass(frozen=True, slots=True)
-class VMEvent:
+class VMEvent(Struct, frozen=True):
     """An event of a resource, and the index of the first input that records it."""
 
     entry: Entry

@@ -6,9 +6,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.history.inputs_of_cut_off_nodes import GONE
 from backends.history.transition_input import TransitionInput
@@ -28,8 +28,7 @@ TIMED_OUT = "migrate_to-timed-out"
 _MIGRATIONS = ("migrate_to-", "migrate_from-", "migration-open")
 
 
-@dataclass(frozen=True, slots=True)
-class Counterfactual:
+class Counterfactual(Struct, frozen=True):
     """Something that could have been different. `commands`: what would have made it so. `in_time`:
     whether the migration that timed out is simulated as successful. `without`: the leftover
     constraints that would not exist. `cib`: the whole input as it would have been."""
@@ -41,8 +40,7 @@ class Counterfactual:
     cib: bytes | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class Case:
+class Case(Struct, frozen=True):
     """A VM, what the scheduler decided about it, and the input of that decision. `decision`: all
     actions that were decided on together."""
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import IntEnum, StrEnum
+
+from msgspec import Struct
 
 
 class Source(StrEnum):
@@ -29,8 +30,7 @@ class Level(IntEnum):
         return self.name.lower()
 
 
-@dataclass(frozen=True, slots=True)
-class LogLine:
+class LogLine(Struct, frozen=True):
     """`at`: epoch seconds by this machine's clock, whatever the node's clock says.
 
     `text` is as it was logged, and may contain any character.
@@ -46,8 +46,7 @@ class LogLine:
     """The VMs that it names."""
 
 
-@dataclass(frozen=True, slots=True)
-class Gap:
+class Gap(Struct, frozen=True):
     """Lines of one node that cannot be read, and what to do about it."""
 
     node: str
@@ -59,8 +58,7 @@ class Gap:
         return f"{said} — {self.fix}" if self.fix else said
 
 
-@dataclass(frozen=True, slots=True)
-class LogRequest:
+class LogRequest(Struct, frozen=True):
     """Which lines to read. Times are in epoch seconds.
 
     `until`: `None` for no end. `follow`: go on with new lines until the reader stops.

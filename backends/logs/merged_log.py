@@ -6,6 +6,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from operator import attrgetter
 
+from msgspec import Struct
+
 from backends.logs.log_line import Level, LogLine, Source
 
 _AT = attrgetter("at")
@@ -57,8 +59,7 @@ class HeldBack:
         return released
 
 
-@dataclass(frozen=True, slots=True)
-class LogFilter:
+class LogFilter(Struct, frozen=True):
     """Which lines are shown. `None` lets everything pass."""
 
     vm: str | None = None

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import StrEnum
+
+from msgspec import Struct
 
 from backends.model.plan import Command
 
@@ -54,8 +55,7 @@ class Outcome(StrEnum):
     NOT_PREFERRED = "not preferred"
 
 
-@dataclass(frozen=True, slots=True)
-class Step:
+class Step(Struct, frozen=True):
     """One command, and what proves its effect."""
 
     command: Command
@@ -65,8 +65,7 @@ class Step:
     """The node that `until` is about, if it is not that of the change."""
 
 
-@dataclass(frozen=True, slots=True)
-class Change:
+class Change(Struct, frozen=True):
     """What is to be done to a VM or a node, and how it is taken back. Without either name it is
     about the whole cluster."""
 

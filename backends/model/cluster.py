@@ -12,6 +12,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import cached_property
 
+import msgspec
+
 from backends.model.cib_version import CibVersion
 from backends.model.resources_and_dependencies import FailCount, Resource
 from backends.model.timeline import HistoryPosition
@@ -65,8 +67,7 @@ class HypervisorState(StrEnum):
     UNKNOWN = "unknown"
 
 
-@dataclass(frozen=True, slots=True)
-class LibvirtStatus:
+class LibvirtStatus(msgspec.Struct, frozen=True):
     """Whether libvirt on a node answers. `since`: when this state began. `libvirt` and `emulator`:
     the versions of the daemon and of QEMU, such as `9.0.0` and `7.2.22`.
 
@@ -89,8 +90,7 @@ class LibvirtStatus:
         return self.state is HypervisorState.DOWN
 
 
-@dataclass(frozen=True, slots=True)
-class Node:
+class Node(msgspec.Struct, frozen=True):
     name: str
     id: str
     state: NodeState
@@ -132,8 +132,7 @@ class Node:
         return self.state is NodeState.ONLINE and self.kind is not NodeKind.GUEST
 
 
-@dataclass(frozen=True, slots=True)
-class Obstacle:
+class Obstacle(msgspec.Struct, frozen=True):
     """A reason that may keep a VM from running on a node."""
 
     node: str
@@ -145,8 +144,7 @@ class ConstraintKind(StrEnum):
     BAN = "ban"
 
 
-@dataclass(frozen=True, slots=True)
-class Constraint:
+class Constraint(msgspec.Struct, frozen=True):
     """A location constraint that a move or a ban left on a VM (`cli-prefer-*`, `cli-ban-*`)."""
 
     id: str
@@ -160,8 +158,7 @@ class Constraint:
     constraint."""
 
 
-@dataclass(frozen=True, slots=True)
-class Operation:
+class Operation(msgspec.Struct, frozen=True):
     """One entry of a resource's operation history (`lrm_rsc_op` in the CIB)."""
 
     node: str
@@ -188,16 +185,14 @@ class Operation:
         return self.status == 0 and self.rc == 0
 
 
-@dataclass(frozen=True, slots=True)
-class LiveMigration:
+class LiveMigration(msgspec.Struct, frozen=True):
     """Whether Pacemaker may migrate the VM live, and if not, why."""
 
     possible: bool | None = None
     reason: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class VM:
+class VM(msgspec.Struct, frozen=True):
     """A resource whose agent runs a libvirt domain."""
 
     id: str
@@ -259,7 +254,7 @@ class VM:
     not known for its agent."""
     history: tuple[Operation, ...] = ()
     obstacles: tuple[Obstacle, ...] = ()
-    settings: VMSettings = field(default_factory=VMSettings)
+    settings: VMSettings = msgspec.field(default_factory=VMSettings)
 
     @property
     def blocks_on_failure(self) -> bool:
@@ -268,8 +263,7 @@ class VM:
         return self.migrate_to_on_fail == self.migrate_from_on_fail == "block"
 
 
-@dataclass(frozen=True, slots=True)
-class Migration:
+class Migration(msgspec.Struct, frozen=True):
     """A running migration, whoever started it."""
 
     vm: str
@@ -298,8 +292,7 @@ class Migration:
         return 100.0 * max(0.0, min(1.0, 1 - self.remaining_bytes / self.total_bytes))
 
 
-@dataclass(frozen=True, slots=True)
-class Failure:
+class Failure(msgspec.Struct, frozen=True):
     """A failed operation that Pacemaker remembers until it is cleaned up."""
 
     resource: str
@@ -310,8 +303,7 @@ class Failure:
     at: float | None
 
 
-@dataclass(frozen=True, slots=True)
-class Fencing:
+class Fencing(msgspec.Struct, frozen=True):
     """One entry of the fencing history."""
 
     node: str
@@ -324,8 +316,7 @@ class Fencing:
     """The same in epoch seconds, if `crm_mon` prints the UTC offset."""
 
 
-@dataclass(frozen=True, slots=True)
-class StaleSource:
+class StaleSource(msgspec.Struct, frozen=True):
     """A part of the cluster state that is old, because its source does not answer."""
 
     source: str

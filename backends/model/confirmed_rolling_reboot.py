@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import StrEnum
+
+from msgspec import Struct
 
 
 class Pause(StrEnum):
@@ -15,8 +16,7 @@ class Pause(StrEnum):
     """The node was rebooted, and does not run VMs yet."""
 
 
-@dataclass(frozen=True, slots=True)
-class RollingReboot:
+class RollingReboot(Struct, frozen=True):
     nodes: tuple[str, ...]
     mark: str
     """Whose it is, and since when. Each node has it as an attribute until its turn is over."""
@@ -38,8 +38,7 @@ class RollingReboot:
     """Where each VM migrates live when its node is emptied, as long as it can."""
 
 
-@dataclass(frozen=True, slots=True)
-class Problem:
+class Problem(Struct, frozen=True):
     """Something that the audit or the doctor finds wrong. `key` is the same as long as it lasts.
     `passes`: it ends by itself, such as a resync."""
 

@@ -2,26 +2,23 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from msgspec import Struct
 
 
-@dataclass(frozen=True, slots=True)
-class GuestDisk:
+class GuestDisk(Struct, frozen=True):
     target: str
     """As the guest sees it: `vda`."""
     source: str | None = None
     """A file, a block device, or the name of a network volume; `None` if it is empty."""
 
 
-@dataclass(frozen=True, slots=True)
-class GuestInterface:
+class GuestInterface(Struct, frozen=True):
     source: str | None = None
     """The bridge, the network, or the device of the node."""
     mac: str | None = None
     model: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class GuestDevices:
+class GuestDevices(Struct, frozen=True):
     disks: tuple[GuestDisk, ...] = ()
     interfaces: tuple[GuestInterface, ...] = ()

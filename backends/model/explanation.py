@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from msgspec import Struct
 
 from backends.model.plan import Action
 from backends.model.timeline import Entry, Outage
 
 
-@dataclass(frozen=True, slots=True)
-class Alternative:
+class Alternative(Struct, frozen=True):
     """One change that would have kept the guest running. The scheduler computed this; it is no
     guess."""
 
@@ -18,8 +17,7 @@ class Alternative:
     """What the scheduler would then have done with the VM: nothing, or a live migration."""
 
 
-@dataclass(frozen=True, slots=True)
-class Remainder:
+class Remainder(Struct, frozen=True):
     """Something that still stands in the way of the VM, or on the node, and what removes it.
 
     `command`: for a shell here or on a node; `None` if none is known. `key`: on the board.
@@ -32,8 +30,7 @@ class Remainder:
     """The VM whose constraints `command` removes."""
 
 
-@dataclass(frozen=True, slots=True)
-class Explanation:
+class Explanation(Struct, frozen=True):
     """Why `event` happened to `subject`, a VM or a node. `event` is `None` if nothing is
     recorded."""
 
@@ -62,8 +59,7 @@ INFINITY = 1_000_000
 """Pacemaker's highest score. Minus INFINITY means never."""
 
 
-@dataclass(frozen=True, slots=True)
-class Place:
+class Place(Struct, frozen=True):
     """A node on which a VM might run; `score` is `None` if the scheduler did not consider it."""
 
     node: str
@@ -71,8 +67,7 @@ class Place:
     reasons: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class PlacementReasons:
+class PlacementReasons(Struct, frozen=True):
     """Why a VM runs where it does, or why a node is in its state.
 
     `text` says so in one sentence, `reasons` are what decides it, and `places` are the possible

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import cached_property
 
+import msgspec
+
 from backends.model.disks_and_interfaces import GuestDevices
 from backends.model.plan import Command
+from backends.model.replace import replace
 
 
 class Topic(StrEnum):
@@ -69,8 +72,7 @@ class Family(StrEnum):
 _LABELS = {"debian": "Debian, Ubuntu", "rhel": "RHEL, Fedora", "suse": "SUSE"}
 
 
-@dataclass(frozen=True, slots=True)
-class Fix:
+class Fix(msgspec.Struct, frozen=True):
     """Lines to type, or to put into `file`. If vmferry can apply the fix itself,
     `command` is set."""
 
@@ -104,8 +106,7 @@ class Effect(StrEnum):
     """The migration completes, but the guest crashes or its data is lost."""
 
 
-@dataclass(frozen=True, slots=True)
-class MigrationPath:
+class MigrationPath(msgspec.Struct, frozen=True):
     """Live migrations from one node to another; `None` means any node."""
 
     source: str | None = None
@@ -115,8 +116,7 @@ class MigrationPath:
         return self.source in (None, source) and self.target in (None, target)
 
 
-@dataclass(frozen=True, slots=True)
-class Finding:
+class Finding(msgspec.Struct, frozen=True):
     """The result of one check. `check` is its name within the topic, the same in every cluster.
 
     `seen` is a fact, `why` one sentence on its consequences.
@@ -157,8 +157,7 @@ class Finding:
         return here and self.may_affect(vm)
 
 
-@dataclass(frozen=True, slots=True)
-class Probe:
+class Probe(msgspec.Struct, frozen=True):
     """A read-only query of a node, as text for a POSIX shell.
 
     Probes with the same name are the same probe, whichever check needs them. Its stdin is empty.
@@ -175,8 +174,7 @@ class Probe:
         return cls(name, shlex.join(argv))
 
 
-@dataclass(frozen=True, slots=True)
-class ProbeResult:
+class ProbeResult(msgspec.Struct, frozen=True):
     """How a probe ended. It has no exit status if there was no answer, or none in time."""
 
     exit_status: int | None = None
@@ -211,15 +209,14 @@ class ProbeResult:
 NO_ANSWER = ProbeResult()
 
 
-@dataclass(frozen=True, slots=True)
-class Facts:
+class Facts(msgspec.Struct, frozen=True):
     """The results of one node in one round of probes, by the names of the probes.
 
     `error` says why the node returned nothing at all. Times are by this machine's clock.
     """
 
     node: str
-    outputs: Mapping[str, ProbeResult] = field(default_factory=dict)
+    outputs: Mapping[str, ProbeResult] = msgspec.field(default_factory=dict)
     error: str | None = None
     asked_at: float = 0.0
     answered_at: float = 0.0

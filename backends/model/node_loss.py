@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass
 from enum import StrEnum
 from functools import cached_property
 
+from msgspec import Struct, field
+
 from backends.model.joined_names import all_of
 from backends.model.plan import Command, Plan
+from backends.model.replace import replace
 
 
-@dataclass(frozen=True, slots=True)
-class Loss:
+class Loss(Struct, frozen=True):
     """Nodes that fail at the same moment. `quorum`: whether the others have quorum without them."""
 
     nodes: tuple[str, ...]
@@ -25,8 +27,7 @@ class Loss:
 NO_LOSS = Loss(())
 
 
-@dataclass(frozen=True, slots=True)
-class PlannedMoves:
+class PlannedMoves(Struct, frozen=True):
     """What is done before nodes fail. `places`: the node to which each VM is moved. `commands`: all
     that the plan sends, so that only the constraints remain which it leaves."""
 
@@ -54,8 +55,7 @@ class Fate(StrEnum):
         return self in (Fate.LOST, Fate.NO_ROOM, Fate.STOPPED)
 
 
-@dataclass(frozen=True, slots=True)
-class Barrier:
+class Barrier(Struct, frozen=True):
     """What keeps a VM from a node. `constraint`: the id of the ban that a move or `crm_resource
     --ban` has left. `who` set it, and `since` when, in epoch seconds, as far as it is recorded."""
 
@@ -66,8 +66,7 @@ class Barrier:
     since: float | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class FenceDevice:
+class FenceDevice(Struct, frozen=True):
     """`targets`: the nodes that it can fence; `None` if only the device itself knows. `users`: the
     nodes that may use it."""
 
@@ -79,16 +78,14 @@ class FenceDevice:
         return self.targets is None or node in self.targets
 
 
-@dataclass(frozen=True, slots=True)
-class FenceSetup:
+class FenceSetup(Struct, frozen=True):
     """`levels`: by node, the ids of the devices of each of its levels in the fencing topology."""
 
     devices: tuple[FenceDevice, ...]
     levels: Mapping[str, tuple[tuple[str, ...], ...]] = field(default_factory=dict)
 
 
-@dataclass(frozen=True, slots=True)
-class VMFate:
+class VMFate(Struct, frozen=True):
     """One VM after a loss. `node`: where it runs now. `target`: where it runs afterwards."""
 
     vm: str
@@ -150,8 +147,7 @@ class Audit:
         return tuple(sorted({each.target for each in fates if each.fails_first and each.target}))
 
 
-@dataclass(frozen=True, slots=True)
-class AuditChange:
+class AuditChange(Struct, frozen=True):
     """What a plan would break and what it would mend, as sentences."""
 
     warnings: tuple[str, ...] = ()

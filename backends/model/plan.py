@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable, Collection, Iterable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from enum import StrEnum
 
+from msgspec import Struct
+
 from backends.model.cib_version import CibVersion
+from backends.model.replace import replace
 
 
-@dataclass(frozen=True, slots=True)
-class Command:
+class Command(Struct, frozen=True):
     """One command, argument by argument. `node` is `None` for the queried node."""
 
     argv: tuple[str, ...]
@@ -38,8 +40,7 @@ class Excerpt:
         return self.without_secrets()
 
 
-@dataclass(frozen=True, slots=True)
-class SentCommand:
+class SentCommand(Struct, frozen=True):
     """A command in the log of sent commands; `duration_s` is `None` while it runs.
 
     `stdin`, `stdout` and `stderr` are `None` if they are not known: the command still runs, its
@@ -84,8 +85,7 @@ BLOCKED = "blocked: "
 """The reason of an action begins with this if the scheduler cannot carry it out."""
 
 
-@dataclass(frozen=True, slots=True)
-class Action:
+class Action(Struct, frozen=True):
     """What the scheduler would do to one resource. `source` and `target` are nodes; a start has no
     source, a stop no target."""
 
@@ -119,8 +119,7 @@ class Action:
         return replace(self, reason=None)
 
 
-@dataclass(frozen=True, slots=True)
-class FailedOperation:
+class FailedOperation(Struct, frozen=True):
     """An operation of a live migration that is assumed to fail."""
 
     vm: str
@@ -130,8 +129,7 @@ class FailedOperation:
     node: str
 
 
-@dataclass(frozen=True, slots=True)
-class Prediction:
+class Prediction(Struct, frozen=True):
     """What the scheduler would do for one move.
 
     `moved`: its actions once the constraint is set. `cleared`: its actions after that, once the
@@ -181,8 +179,7 @@ class VerdictKind(StrEnum):
 _KINDS = tuple(VerdictKind)
 
 
-@dataclass(frozen=True, slots=True)
-class Verdict:
+class Verdict(Struct, frozen=True):
     """What a move of `vms` to `node` would do. `reasons` are sentences, the most
     important first."""
 
@@ -219,8 +216,7 @@ class Verdict:
         return first is not None and first.kind is not ActionKind.MIGRATE
 
 
-@dataclass(frozen=True, slots=True)
-class Plan:
+class Plan(Struct, frozen=True):
     """A move as it would be carried out, for the operator to read and confirm."""
 
     verdict: Verdict

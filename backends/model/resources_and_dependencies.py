@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
 from enum import StrEnum
+
+from msgspec import Struct, field
 
 
 class ResourceKind(StrEnum):
@@ -14,8 +15,7 @@ class ResourceKind(StrEnum):
     BUNDLE = "bundle"
 
 
-@dataclass(frozen=True, slots=True)
-class Resource:
+class Resource(Struct, frozen=True):
     """A resource without a domain: a service, a fence device, a group, a clone or a bundle.
 
     Groups and clones have no state of their own, only that of their members.
@@ -48,8 +48,7 @@ class Resource:
         return self.agent.startswith("stonith:")
 
 
-@dataclass(frozen=True, slots=True)
-class FailCount:
+class FailCount(Struct, frozen=True):
     """How often a resource has failed on a node since the last cleanup."""
 
     resource: str
@@ -57,8 +56,7 @@ class FailCount:
     count: int
 
 
-@dataclass(frozen=True, slots=True)
-class Dependency:
+class Dependency(Struct, frozen=True):
     """What one resource needs of another."""
 
     constraint: str
@@ -70,8 +68,7 @@ class Dependency:
     """Stands before the name of the other: `after` its start, or on one node `with` it."""
 
 
-@dataclass(frozen=True, slots=True)
-class ChangedOption:
+class ChangedOption(Struct, frozen=True):
     """A cluster option with a value that is not its default."""
 
     name: str
@@ -81,8 +78,7 @@ class ChangedOption:
     meaning: str
 
 
-@dataclass(frozen=True, slots=True)
-class ResourceSettings:
+class ResourceSettings(Struct, frozen=True):
     """What only the configuration says of the resources."""
 
     order: Mapping[str, int] = field(default_factory=dict)

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from enum import StrEnum
+
+from msgspec import Struct
 
 
 class Severity(StrEnum):
@@ -25,8 +26,7 @@ class OutageKind(StrEnum):
     LOST = "lost with its node"
 
 
-@dataclass(frozen=True, slots=True)
-class Outage:
+class Outage(Struct, frozen=True):
     """A time in which a guest did not run. Times are in epoch seconds.
 
     `node`: where it ran before. `ended`: `None` if it was still down at the end of the records.
@@ -59,8 +59,7 @@ class Outage:
         return self.ended and (int(self.ended) - int(self.began) or self.took_s)
 
 
-@dataclass(frozen=True, slots=True)
-class Entry:
+class Entry(Struct, frozen=True):
     """An event. `kind` is stable, for scripts; `text` is for people. `at` is in epoch seconds."""
 
     at: float
@@ -99,8 +98,7 @@ def outages(entries: Iterable[Entry]) -> tuple[Outage, ...]:
     return tuple(sorted(found, key=lambda outage: (outage.began, outage.vm)))
 
 
-@dataclass(frozen=True, slots=True)
-class HistoryPosition:
+class HistoryPosition(Struct, frozen=True):
     """Where in the history a past cluster state is.
 
     `at`: the moment that is shown. `decided_at`: the time of the scheduler's decision that it is

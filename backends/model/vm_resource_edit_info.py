@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from msgspec import Struct
 
 Options = tuple[tuple[str, str], ...]
 """The attributes of an XML element, in their order."""
 
 
-@dataclass(frozen=True, slots=True)
-class BlockedOperation:
+class BlockedOperation(Struct, frozen=True):
     """An operation of a VM on which a workflow sets `on-fail=block` for a while."""
 
     vm: str
@@ -20,8 +19,7 @@ class BlockedOperation:
     """The attributes that it is created with; empty if the VM already had it."""
 
 
-@dataclass(frozen=True, slots=True)
-class VMSettings:
+class VMSettings(Struct, frozen=True):
     unprobed_nodes: tuple[str, ...] = ()
     """The nodes on which Pacemaker never probes for it (`resource-discovery`)."""
     maintenance_in_the_way: tuple[str, ...] = ()

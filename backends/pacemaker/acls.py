@@ -7,9 +7,9 @@ works on a CIB in a file, so it changes nothing. An element without a mark has t
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.model.build_commands import SET_CONSTRAINTS, SET_OPERATION
 from backends.model.plan import Command
@@ -36,8 +36,7 @@ there is no answer."""
 _NAMESPACE = "http://clusterlabs.org/ns/pacemaker/access/"
 
 
-@dataclass(frozen=True, slots=True)
-class _Element:
+class _Element(Struct, frozen=True):
     """An element of the CIB that a command changes."""
 
     name: str

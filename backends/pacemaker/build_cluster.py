@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
 
 from backends.analysis.query_operation_history import only_possible_node, runs_on_after_failure
 from backends.model import build_commands
@@ -21,6 +20,7 @@ from backends.model.cluster import (
     Phase,
     VMState,
 )
+from backends.model.replace import replace
 from backends.pacemaker.cib import Cib, VMResource
 from backends.pacemaker.nvpairs import INFINITY
 from backends.pacemaker.other_resources import with_state

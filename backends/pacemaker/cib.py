@@ -8,14 +8,16 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from hashlib import blake2b
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.model.cib_version import CibVersion
 from backends.model.cluster import Constraint, ConstraintKind, Operation
 from backends.model.errors import BadAnswer, NotPermitted
+from backends.model.replace import replace
 from backends.model.resources_and_dependencies import Resource
 from backends.model.vm_resource_edit_info import VMSettings
 from backends.pacemaker import operation_histories
@@ -49,8 +51,7 @@ from backends.pacemaker.xml import cib_version, decoded, number, parse_strictly,
 MiB = 1 << 20
 
 
-@dataclass(frozen=True, slots=True)
-class VMResource:
+class VMResource(Struct, frozen=True):
     """The configuration of a primitive that runs a domain."""
 
     id: str
@@ -121,8 +122,7 @@ class Cib:
     """`None` if the configuration depends on the time, or is not formatted as Pacemaker does it."""
 
 
-@dataclass(frozen=True, slots=True)
-class VMCache:
+class VMCache(Struct, frozen=True):
     """A cache of parsed VMs. `around`: a digest of everything that applies to all VMs. `vms`: the
     VMs by the digest of their top-level element in `resources`, a primitive or its group or clone.
     """
@@ -131,8 +131,7 @@ class VMCache:
     vms: Mapping[bytes, tuple[VMResource, ...]]
 
 
-@dataclass(frozen=True, slots=True)
-class CibFingerprint:
+class CibFingerprint(Struct, frozen=True):
     """Identifies a CIB, apart from its version and its operation histories. `nodes`: those with an
     entry in its status section."""
 

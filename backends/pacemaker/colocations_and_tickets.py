@@ -8,10 +8,10 @@ count: those with a score of INFINITY or -INFINITY, and without a specific role.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 from itertools import pairwise
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.pacemaker.nvpairs import INFINITY, score_of
 from backends.pacemaker.xml import truth
@@ -20,8 +20,7 @@ Members = Mapping[str, tuple[str, ...]]
 _EVERY_ROLE = (None, "started", "unpromoted", "slave")
 
 
-@dataclass(frozen=True, slots=True)
-class Colocation:
+class Colocation(Struct, frozen=True):
     """`vm` must run on the same node as `other`, or if `apart` is set, on a different one."""
 
     name: str

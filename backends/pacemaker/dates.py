@@ -8,17 +8,17 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, timedelta
 from functools import lru_cache
+
+from msgspec import Struct, field
 
 HOUR_S = 3600
 
 _EVERY_ZONE = tuple(range(-12 * HOUR_S, 14 * HOUR_S + 1, HOUR_S // 4))
 
 
-@dataclass(frozen=True, slots=True)
-class Clock:
+class Clock(Struct, frozen=True):
     """The cluster's time. `now_s`: epoch seconds. `offset_s`: how far its nodes' time zone is ahead
     of UTC; `None` if unknown."""
 

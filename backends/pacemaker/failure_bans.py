@@ -8,9 +8,9 @@ on a node is older than the resource's `failure-timeout`, none of them counts th
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.model.cluster import Obstacle
 from backends.pacemaker.dates import parse_duration, parse_interval
@@ -43,8 +43,7 @@ _STATUSES = {
 """The corresponding statuses of the executor (`pcmk_exec_status`)."""
 
 
-@dataclass(frozen=True, slots=True)
-class FinalFailure:
+class FinalFailure(Struct, frozen=True):
     """An operation with a result after which the scheduler does not retry it."""
 
     resource: str

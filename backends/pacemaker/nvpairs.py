@@ -8,9 +8,9 @@ on a rule that cannot be evaluated here, it is unknown, which is not the same as
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.pacemaker.id_refs import IdIndex
 from backends.pacemaker.nvpairs_after_schema_upgrade import Upgrade
@@ -96,8 +96,7 @@ class PossibleValues:
         return Values(known, unknown)
 
 
-@dataclass(frozen=True, slots=True)
-class Source:
+class Source(Struct, frozen=True):
     """Where the references of nvpair sets are resolved."""
 
     cib: IdIndex

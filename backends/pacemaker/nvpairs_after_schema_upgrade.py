@@ -14,10 +14,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from functools import cached_property
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.pacemaker.id_refs import IdIndex
 from backends.pacemaker.xml import number
@@ -26,8 +26,7 @@ _NEWEST = 4
 """Pacemaker 3 does not upgrade a CIB with this schema version."""
 
 
-@dataclass(frozen=True, slots=True)
-class _Pair:
+class _Pair(Struct, frozen=True):
     element: etree._Element
     name: str
     value: str

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+
+from msgspec import Struct
 
 from backends.analysis.node_state_text import why_no_vm_starts
 from backends.model.cluster import VM, Cluster, ConstraintKind, NodeKind
 from backends.model.node_loss import NO_LOSS, Barrier, FenceSetup, Loss, LossReport
 from backends.model.plan import Action, ActionKind
+from backends.model.replace import replace
 from backends.pacemaker.cib import parse_obstacles
 from backends.pacemaker.fence_devices import fence_devices, fence_levels
 from backends.pacemaker.placement_obstacles import Obstacles
@@ -17,8 +19,7 @@ from backends.pacemaker.where_resources_are_active import activities
 from backends.pacemaker.xml import parse
 
 
-@dataclass(frozen=True, slots=True)
-class Configured:
+class Configured(Struct, frozen=True):
     """What the CIB says about a loss. `places`: the nodes on which each resource is active."""
 
     obstacles: Obstacles

@@ -9,11 +9,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from itertools import chain
 from typing import NamedTuple
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.model.cluster import Operation
 from backends.pacemaker.failure_bans import FinalFailure, final_failures
@@ -28,8 +28,7 @@ one."""
 _OTHERWISE_CODED = re.compile(rb'\s*<\?xml[^>]*encoding\s*=\s*["\'](?!utf-8)', re.IGNORECASE)
 
 
-@dataclass(frozen=True, slots=True)
-class History:
+class History(Struct, frozen=True):
     """The operations on one resource on one node, in the order of their call ids."""
 
     resource: str
@@ -51,16 +50,14 @@ HistoryCache = Mapping[tuple[str, bytes], CachedHistories]
 reused."""
 
 
-@dataclass(frozen=True, slots=True)
-class SplitCib:
+class SplitCib(Struct, frozen=True):
     """The text of a CIB without its histories, and the histories for each node."""
 
     frame: bytes
     cuts: Sequence[Sequence[bytes]]
 
 
-@dataclass(frozen=True, slots=True)
-class ParsedHistories:
+class ParsedHistories(Struct, frozen=True):
     """A CIB without its histories, and the histories. `parts`: the text they were parsed from, if
     it could be split."""
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import replace
 
+from backends.model.replace import replace
 from backends.model.resources_and_dependencies import Resource, ResourceKind
 from backends.pacemaker.resolved_config import ResolvedConfig
 from backends.pacemaker.status import Resource as Instance

@@ -11,7 +11,8 @@ Sources: `unpack_constraints`, `apply_node_health` of `pcmk_sched_nodes.c` and
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+
+from msgspec import Struct, field
 
 from backends.model.cluster import Obstacle
 from backends.pacemaker import failure_bans
@@ -24,8 +25,7 @@ from backends.pacemaker.xml import number, truth
 _COLOURS = ("red", "yellow")
 
 
-@dataclass(frozen=True, slots=True)
-class Obstacles:
+class Obstacles(Struct, frozen=True):
     """`needs` and `capacity` are empty if the cluster ignores utilization."""
 
     on_nodes: Mapping[str, tuple[Obstacle, ...]] = field(default_factory=dict)

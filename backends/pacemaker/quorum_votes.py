@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from backends.model.findings import Probe
 
@@ -17,8 +18,7 @@ _NEEDED = re.compile(r"^Quorum: +(\d{1,6})\b", re.MULTILINE)
 _MEMBER = re.compile(r"^ +(\d{1,10}) +(\d{1,6}) +\S", re.MULTILINE)
 
 
-@dataclass(frozen=True, slots=True)
-class Votes:
+class Votes(Struct, frozen=True):
     """`needed`: how many votes make a quorum. `by_id`: the votes of each member, by node id."""
 
     needed: int

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.pacemaker.dates import (
     Clock,
@@ -30,8 +30,7 @@ Truth = bool | None
 ReadMoment = Callable[[str, int], tuple[datetime, int]]
 
 
-@dataclass(frozen=True, slots=True)
-class Agent:
+class Agent(Struct, frozen=True):
     """A resource's type. Missing parts are `None`; a group has no type at all."""
 
     standard: str | None = None
@@ -39,16 +38,14 @@ class Agent:
     type: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class Task:
+class Task(Struct, frozen=True):
     """An operation. `interval_s` is 0 unless it recurs."""
 
     name: str
     interval_s: float = 0.0
 
 
-@dataclass(frozen=True, slots=True)
-class Node:
+class Node(Struct, frozen=True):
     """The known attributes of the node for which a rule is evaluated."""
 
     attributes: Mapping[str, str]
@@ -56,8 +53,7 @@ class Node:
     """Whether all other attributes are unset."""
 
 
-@dataclass(frozen=True, slots=True)
-class Situation:
+class Situation(Struct, frozen=True):
     """The context in which a rule is evaluated. `None` stands for what the scheduler does not pass
     to the rule."""
 

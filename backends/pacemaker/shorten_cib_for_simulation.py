@@ -15,6 +15,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.pacemaker.nvpairs import INFINITY, Values, score_of
 from backends.pacemaker.resolved_config import Primitive, ResolvedConfig
@@ -32,8 +33,7 @@ _NOT_ON_EVERY_NODE = frozenset({"clone-max", "clone-node-max", "globally-unique"
 _SIMPLE_LOCATION = frozenset({"id", "rsc", "node", "score", "role"})
 
 
-@dataclass(frozen=True, slots=True)
-class Excerpt:
+class Excerpt(Struct, frozen=True):
     """A part of a CIB in which moves have the same effects."""
 
     root: etree._Element

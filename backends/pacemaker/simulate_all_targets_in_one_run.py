@@ -11,14 +11,15 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence
 from copy import deepcopy
-from dataclasses import dataclass, replace
 from typing import TypeVar
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.model.cib_version import CibVersion
 from backends.model.errors import BadAnswer
 from backends.model.plan import Action, ActionKind, Prediction
+from backends.model.replace import replace
 from backends.pacemaker import simulate_moves
 from backends.pacemaker.shorten_cib_for_simulation import excerpt, mentions
 from backends.pacemaker.xml import cib_version
@@ -30,8 +31,7 @@ _MOVES = (ActionKind.MIGRATE, ActionKind.MOVE)
 Key = TypeVar("Key")
 
 
-@dataclass(frozen=True, slots=True)
-class MovesTogether:
+class MovesTogether(Struct, frozen=True):
     """A request about moves to several nodes, and how to read its answer."""
 
     argv: tuple[str, ...]
@@ -94,8 +94,7 @@ class MovesTogether:
         return self.copies.get(copy[0], (copy[0], ""))[0]
 
 
-@dataclass(frozen=True, slots=True)
-class MovesApart:
+class MovesApart(Struct, frozen=True):
     """The same with a simulation for each node, since the VMs may draw or drive others along."""
 
     question: simulate_moves.MovesQuestion

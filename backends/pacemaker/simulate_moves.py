@@ -11,9 +11,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.model.cib_version import CibVersion
 from backends.model.errors import BadAnswer, CommandFailed
@@ -108,8 +108,7 @@ def time_limit_s(stdin: bytes) -> float:
     return 60.0 + 2.0 * (len(stdin) // 1_000_000)
 
 
-@dataclass(frozen=True, slots=True)
-class MovesQuestion:
+class MovesQuestion(Struct, frozen=True):
     """A CIB and the VMs to move. The nodes to ask about are chosen later, some at a time."""
 
     head: bytes

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.model.cluster import Failure, Fencing, Node, NodeKind, NodeState
 from backends.model.errors import BadAnswer, ClusterStopped
@@ -25,8 +26,7 @@ NOT_CONNECTED = 102
 _KINDS = {"member": NodeKind.MEMBER, "remote": NodeKind.REMOTE}
 
 
-@dataclass(frozen=True, slots=True)
-class Resource:
+class Resource(Struct, frozen=True):
     """One primitive as crm_mon shows it. `nodes`: the names of the nodes where it is active."""
 
     id: str

@@ -8,14 +8,14 @@ configuration file.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+
+from msgspec import Struct, field
 
 ALTEEVE_SERVER = "ocf:alteeve:server"
 _VIRTUAL_DOMAIN = "VirtualDomain"
 
 
-@dataclass(frozen=True, slots=True)
-class Agent:
+class Agent(Struct, frozen=True):
     """An agent that is not called VirtualDomain."""
 
     name: str

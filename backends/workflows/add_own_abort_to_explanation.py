@@ -6,10 +6,9 @@ journal of this user has it.
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from backends.model.cluster import Cluster, VMState
 from backends.model.explanation import Explanation
+from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
 from backends.workflows.abort_or_recover_steps import RescueMode
 from backends.workflows.journal import Intent, Journal, Note

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from itertools import combinations
 
 from backends.aio.run_in_thread_and_trim_memory import run_in_thread
@@ -19,6 +18,7 @@ from backends.model.errors import Refused, VmferryError
 from backends.model.findings import ProbeResult
 from backends.model.node_loss import NO_LOSS, Audit, Barrier, Loss, LossReport, PlannedMoves
 from backends.model.plan import Action
+from backends.model.replace import replace
 from backends.model.timeline import Entry
 from backends.pacemaker.obstacles_after_node_loss import (
     needs_explanation,

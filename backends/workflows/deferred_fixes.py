@@ -9,8 +9,9 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Iterator
 from contextlib import aclosing, suppress
-from dataclasses import dataclass
 from pathlib import Path
+
+from msgspec import Struct
 
 from backends.analysis.fixes_vmferry_can_apply import When, in_short, is_fully_stopped
 from backends.backend import Backend
@@ -22,8 +23,7 @@ from backends.workflows.journal import Intent, Journal, JournalEntry
 from backends.workflows.shared_steps import ticking
 
 
-@dataclass(frozen=True, slots=True)
-class DeferredFix:
+class DeferredFix(Struct, frozen=True):
     """A fix that waits. `at`: when it was confirmed, in epoch seconds."""
 
     vm: str

@@ -7,7 +7,8 @@ VM arrive (`EndangeredCopies`).
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from backends.analysis.query_operation_history import Call, operation_key
 from backends.backend import Backend
@@ -19,8 +20,7 @@ from backends.model.plan import ActionKind
 _GOING_ON = (Phase.COPYING, Phase.SWITCHING, Phase.STOPPING)
 
 
-@dataclass(frozen=True, slots=True)
-class _Copy:
+class _Copy(Struct, frozen=True):
     source: str
     dc: str | None
     asked: frozenset[Call]

@@ -9,7 +9,8 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from backends.analysis.query_operation_history import last_operation
 from backends.backend import Backend
@@ -35,8 +36,7 @@ ASK_AGAIN_S = 1.0
 _LINE = re.compile(r"^(Job type|Operation):\s*(.*?)\s*$", re.MULTILINE)
 
 
-@dataclass(frozen=True, slots=True)
-class Job:
+class Job(Struct, frozen=True):
     """`kind`: the name that `virsh domjobinfo` gives it; `None` if there was no answer, and `error`
     says why."""
 

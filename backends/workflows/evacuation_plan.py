@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from types import MappingProxyType
 
 from backends.analysis.assess_and_plan_move import refusal
@@ -29,6 +28,7 @@ from backends.model import findings as doctor
 from backends.model.cluster import Cluster, NodeState
 from backends.model.errors import Refused
 from backends.model.plan import Action, ActionKind, VerdictKind
+from backends.model.replace import replace
 from backends.workflows.check_before_sending import predict_side_effects
 from backends.workflows.set_on_fail_block import protections, with_on_fail_block
 from backends.workflows.shared_steps import require_node, require_vm

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from backends.analysis import placement_reasons
 from backends.backend import Backend
 from backends.model.cluster import VM, Cluster
 from backends.model.errors import VmferryError
 from backends.model.explanation import PlacementReasons
 from backends.model.plan import BLOCKED
+from backends.model.replace import replace
 
 
 async def explain_placement(backend: Backend, cluster: Cluster, vm: VM) -> PlacementReasons:

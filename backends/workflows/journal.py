@@ -16,7 +16,6 @@ import secrets
 import time
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import dataclass
 from functools import cache
 from itertools import chain
 from pathlib import Path
@@ -47,8 +46,7 @@ KEEP_CLOSED = 200
 _NO_LOCKS = frozenset({errno.ENOLCK, errno.EOPNOTSUPP, errno.ENOSYS})
 
 
-@dataclass(frozen=True, slots=True)
-class NotResumable:
+class NotResumable(msgspec.Struct, frozen=True):
     """An unfinished workflow in the journal that this vmferry does not finish, and why."""
 
     path: Path

@@ -8,8 +8,6 @@ field with a default needs no new format. A change that an older vmferry must no
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 import msgspec
 
 from backends.model.change import Step
@@ -124,8 +122,7 @@ encode = msgspec.json.Encoder().encode
 _decode = msgspec.json.Decoder(Header | Entry).decode
 
 
-@dataclass(frozen=True, slots=True)
-class Contents:
+class Contents(msgspec.Struct, frozen=True):
     """The contents of a journal file, as far as this version understands them."""
 
     entries: tuple[Entry, ...] = ()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 
 from backends.aio.race import cancel
 from backends.analysis.evacuation import EvacuationPlan, EvacuationWay
@@ -12,6 +11,7 @@ from backends.backend import Backend
 from backends.model.errors import VmferryError
 from backends.model.node_loss import Audit, AuditChange, PlannedMoves
 from backends.model.plan import Plan
+from backends.model.replace import replace
 
 WITHIN_S = 10.0
 """How long a plan waits for the answer."""

@@ -5,8 +5,9 @@ from __future__ import annotations
 import shlex
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
 from itertools import islice
+
+from msgspec import Struct
 
 from backends.analysis.change_texts import TEXTS
 from backends.analysis.change_took_effect import is_reached
@@ -17,6 +18,7 @@ from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster, ConstraintKind
 from backends.model.errors import Unknown
 from backends.model.joined_names import all_of
+from backends.model.replace import replace
 from backends.workflows import end_standby, evacuation
 from backends.workflows.change import REJECTED
 from backends.workflows.journal import Intent, Journal
@@ -45,8 +47,7 @@ _OPPOSITE: Mapping[ChangeKind, ChangeKind] = {
 _NOT_ARRIVED = ("not sent", MoveOutcome.FAILED, MoveOutcome.CALLED_OFF)
 
 
-@dataclass(frozen=True, slots=True)
-class PastAction:
+class PastAction(Struct, frozen=True):
     """Something that vmferry has done, and how it is taken back. Only one of `change`, `moves`,
     `standby` and `why_not` is set."""
 
@@ -70,8 +71,7 @@ class PastAction:
         return None if self.standby is None else shlex.join(("vmferry", "unstandby", self.standby))
 
 
-@dataclass(frozen=True, slots=True)
-class _Done:
+class _Done(Struct, frozen=True):
     """A workflow that has changed something."""
 
     intent: Intent

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import time
-from dataclasses import dataclass, replace
+
+from msgspec import Struct
 
 from backends.analysis.move_batches_and_commands import move_commands
 from backends.analysis.move_queue import Move, confirmed
@@ -11,11 +12,11 @@ from backends.backend import Backend
 from backends.doctor.apply_findings_to_plan import adjust_plan
 from backends.model.findings import Report
 from backends.model.plan import Command, Plan, VerdictKind
+from backends.model.replace import replace
 from backends.workflows.past_actions import PastAction
 
 
-@dataclass(frozen=True, slots=True)
-class MovesBack:
+class MovesBack(Struct, frozen=True):
     plans: tuple[Plan, ...]
     """One for each node to which VMs return. Refused ones are included."""
     moves: tuple[Move, ...]

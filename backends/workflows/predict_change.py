@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from backends.analysis.change_texts import STOPPING
 from backends.analysis.guests_stopped_by_actions import (
@@ -22,8 +23,7 @@ from backends.model.plan import Action, ActionKind
 from backends.model.quantities import span_text
 
 
-@dataclass(frozen=True, slots=True)
-class PredictedChange:
+class PredictedChange(Struct, frozen=True):
     """What the scheduler would do because of a change."""
 
     actions: tuple[Action, ...]

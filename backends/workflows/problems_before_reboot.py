@@ -5,7 +5,8 @@ from __future__ import annotations
 import time
 from collections.abc import Collection, Iterator
 from contextlib import aclosing
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from backends.analysis.node_loss_text import reasons
 from backends.analysis.rolling_reboot import why_not_now
@@ -28,8 +29,7 @@ PASSED_WITHIN_S = 4 * 3600.0
 """How long a resync may take."""
 
 
-@dataclass(frozen=True, slots=True)
-class Examination:
+class Examination(Struct, frozen=True):
     report: doctor.Report
     problems: tuple[Problem, ...]
     indispensable: frozenset[str]

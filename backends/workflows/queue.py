@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 
 from backends.aio.latest_value import Latest
 from backends.aio.race import cancel
@@ -16,6 +15,7 @@ from backends.backend import Backend
 from backends.model.cluster import VM
 from backends.model.errors import Refused, VmferryError
 from backends.model.plan import Plan, Verdict
+from backends.model.replace import replace
 from backends.workflows.check_before_sending import can_run_together
 from backends.workflows.journal import Journal, JournalEntry
 from backends.workflows.migration import complete_migration

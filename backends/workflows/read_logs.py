@@ -7,8 +7,9 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
 from itertools import count
+
+from msgspec import Struct
 
 from backends.aio.race import cancel
 from backends.aio.run_in_thread_and_trim_memory import run_in_thread
@@ -18,6 +19,7 @@ from backends.logs.log_line import Gap, LogLine, LogRequest
 from backends.logs.parse_lines import LineParser
 from backends.model.cluster import LOST, Cluster, NodeKind
 from backends.model.errors import Unknown, VmferryError
+from backends.model.replace import replace
 from backends.pacemaker.secrets import masked, masker
 
 EVERY_S = 0.25
@@ -38,8 +40,7 @@ _AGAIN_S = 3.0
 """The pause before a lost connection is tried again."""
 
 
-@dataclass(frozen=True, slots=True)
-class LogPortion:
+class LogPortion(Struct, frozen=True):
     """New lines, sorted by time. `gaps`: what cannot be read at the moment. `dropped`: how many
     lines were left out since the reading began, because they came too fast."""
 

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from backends.analysis.change_texts import TEXTS
 from backends.analysis.fixes_vmferry_can_apply import in_short
@@ -45,8 +46,7 @@ KINDS = frozenset(_FINISH)
 """The kinds of workflow that this version can finish, as in `Intent.kind`."""
 
 
-@dataclass(frozen=True, slots=True)
-class Interrupted:
+class Interrupted(Struct, frozen=True):
     """The workflows that earlier runs left unfinished."""
 
     entries: tuple[JournalEntry, ...]

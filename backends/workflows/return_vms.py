@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass
 from functools import partial
 from itertools import takewhile
+
+from msgspec import Struct
 
 from backends.aio.run_in_thread_and_trim_memory import run_in_thread
 from backends.analysis.move_queue import Move
@@ -24,8 +25,7 @@ MEASURED_WITHIN_S = 10.0
 """After this long, the cluster state shows the memory that a VM has left behind."""
 
 
-@dataclass(frozen=True, slots=True)
-class ReturnOfVMs:
+class ReturnOfVMs(Struct, frozen=True):
     """`homes`: node by VM. `restarted`: the VMs whose restart the operator has confirmed. `move`
     carries moves out."""
 

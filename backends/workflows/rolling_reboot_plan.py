@@ -6,7 +6,6 @@ import getpass
 import socket
 import time
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import replace
 from types import MappingProxyType
 
 from backends.analysis.evacuation import EvacuationPlan
@@ -27,6 +26,7 @@ from backends.model import findings as doctor
 from backends.model.cluster import Cluster
 from backends.model.confirmed_rolling_reboot import Pause, RollingReboot
 from backends.model.errors import Refused, Unknown
+from backends.model.replace import replace
 from backends.workflows.evacuation_plan import plan_evacuation
 from backends.workflows.on_fail_block_during_rolling_reboot import unprotecting
 from backends.workflows.problems_before_reboot import Examination, find_problems

@@ -6,12 +6,12 @@ This needs no journal: each command is complete in itself, and restarts nothing.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 
 from backends.backend import Backend
 from backends.model import build_commands
 from backends.model.cluster import VM, Cluster
 from backends.model.plan import Command
+from backends.model.replace import replace
 from backends.model.vm_resource_edit_info import Options
 from backends.workflows.shared_steps import (
     ProgressCallback,

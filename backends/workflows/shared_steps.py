@@ -6,8 +6,9 @@ import asyncio
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from contextlib import aclosing
-from dataclasses import dataclass
 from enum import StrEnum
+
+from msgspec import Struct
 
 from backends.analysis.deliberate_constraints import clear_command, removed_by_move
 from backends.analysis.vm_state_text import standing_text
@@ -36,8 +37,7 @@ class Stage(StrEnum):
     DONE = "done"
 
 
-@dataclass(frozen=True, slots=True)
-class Progress:
+class Progress(Struct, frozen=True):
     """What a workflow is doing. `migration` is set while the VM is being migrated."""
 
     vm: str

@@ -14,7 +14,6 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
-from dataclasses import replace
 from functools import partial
 from types import SimpleNamespace
 from typing import Any
@@ -24,6 +23,7 @@ from backends.backend import CommandResult
 from backends.clusters.live.simulations_and_probes import Queries
 from backends.model.cluster import HypervisorState, LibvirtStatus
 from backends.model.findings import Facts, Probe, ProbeResult
+from backends.model.replace import replace
 from backends.pacemaker.quorum_votes import QUORUM
 from backends.workflows.audit_node_losses import audit
 from bench import drawing

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 from typing import Literal
 
 import msgspec
@@ -11,6 +10,7 @@ import msgspec
 from backends.clusters.simulated import SimulatedBackend
 from backends.model import build_commands
 from backends.model.errors import Unreachable
+from backends.model.replace import replace
 from backends.workflows.audit_node_losses import audit
 from cli.conftest import Vmferry
 from cli.schema import Strict

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from backends.analysis.assess_and_plan_move import assess_move, make_plan
 from backends.model.cib_version import CibVersion
 from backends.model.cluster import Cluster, HypervisorState, LibvirtStatus
 from backends.model.plan import Action, ActionKind, Plan, Prediction, Verdict
+from backends.model.replace import replace
 from core.clusters import NODES, make_cluster, vm
 
 

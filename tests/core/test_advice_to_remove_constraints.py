@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from backends.analysis.drop_harmful_constraint_advice import advisable
 from backends.analysis.placement_reasons import of_vm
 from backends.model.cluster import Migration, Phase
 from backends.model.explanation import Explanation, Remainder
+from backends.model.replace import replace
 from core.clusters import make_cluster
 from core.test_deliberate_constraints import ban, did, prefer, web1
 

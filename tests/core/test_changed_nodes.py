@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from backends.clusters.live.nodes_to_sample_after_change import affected_nodes
 from backends.model.cluster import Cluster, Migration, NodeState, Phase, VMState
+from backends.model.replace import replace
 from core.clusters import NODES, make_cluster, vm
 
 STOPPED = replace(vm("web2"), state=VMState.STOPPED, node=None, nodes=())

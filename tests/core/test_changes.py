@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -26,6 +24,7 @@ from backends.model.cluster import (
     StaleSource,
     VMState,
 )
+from backends.model.replace import replace
 from backends.model.timeline import Severity
 from core.clusters import NODES, make_cluster, vm
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from backends.analysis.assess_and_plan_move import assess_move, make_plan, refusal
@@ -16,6 +14,7 @@ from backends.analysis.deliberate_constraints import (
 )
 from backends.model.cluster import VM, Constraint, ConstraintKind, Operation
 from backends.model.plan import Action, ActionKind, Prediction, VerdictKind
+from backends.model.replace import replace
 from core.clusters import make_cluster, vm
 
 PREFER, BAN = ConstraintKind.PREFER, ConstraintKind.BAN

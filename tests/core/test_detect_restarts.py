@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from backends.analysis.cluster_events import Event
@@ -11,6 +9,7 @@ from backends.analysis.incidents import Incident, with_event
 from backends.analysis.observed_restarts import RESTARTED, RestartWatch
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.cluster import VM, Cluster, VMState
+from backends.model.replace import replace
 from backends.model.timeline import Severity
 
 

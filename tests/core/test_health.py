@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from backends.analysis.deliberate_constraints import left_over
@@ -28,6 +26,7 @@ from backends.model.cluster import (
     VMState,
 )
 from backends.model.findings import Finding, Report, State, Topic
+from backends.model.replace import replace
 from core.clusters import NODES, make_cluster, vm
 
 WELL = replace(make_cluster(vm()), fencing_enabled=True)

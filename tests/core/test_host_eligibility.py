@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from backends.analysis.assess_and_plan_move import assess_move, refusal
@@ -11,6 +9,7 @@ from backends.analysis.evacuation import EvacuationWay, Outcome, make_evacuation
 from backends.analysis.mobility import by_standby
 from backends.model.cluster import VM, Cluster, Node, NodeKind, NodeState, Operation
 from backends.model.plan import Action, ActionKind, Prediction, VerdictKind
+from backends.model.replace import replace
 from core.clusters import NODES, make_cluster, vm
 
 GUEST = Node("inside", "inside", NodeState.ONLINE, NodeKind.GUEST)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import errno
 import os
 import resource
@@ -350,11 +349,11 @@ def test_names_on_disk_stay() -> None:
             "fingerprint",
         ),
     ]
-    assert [field.name for field in dataclasses.fields(RollingReboot)] == [
+    assert fields(RollingReboot) == [
         *("nodes", "mark", "command", "pauses", "restarted", "shut_down", "accepted"),
         *("left_out", "protect", "targets"),
     ]
-    assert [field.name for field in dataclasses.fields(BlockedOperation)] == [
+    assert fields(BlockedOperation) == [
         *("vm", "id", "on_fail", "created"),
     ]
     assert fields(Closed) == ["at", "outcome"]

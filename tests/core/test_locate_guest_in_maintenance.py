@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 
 from backends.model import build_commands
 from backends.model.cluster import NodeState, Operation
+from backends.model.replace import replace
 from backends.workflows import locate_guest_in_maintenance
 from backends.workflows.locate_guest_in_maintenance import probe_commands
 from core.clusters import NODES, make_cluster, vm

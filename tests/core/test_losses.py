@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from dataclasses import replace
 
 import pytest
 
@@ -23,6 +22,7 @@ from backends.model.node_loss import (
     VMFate,
 )
 from backends.model.plan import BLOCKED, Action, ActionKind
+from backends.model.replace import replace
 from backends.model.resources_and_dependencies import Resource
 from core.clusters import NODES, GiB, make_cluster, vm
 

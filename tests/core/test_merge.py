@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 
 import pytest
 
@@ -21,6 +20,7 @@ from backends.model.cluster import (
     StaleSource,
     VMState,
 )
+from backends.model.replace import replace
 from core.clusters import NODES, GiB, make_cluster, vm
 
 UP = LibvirtStatus(HypervisorState.UP, None, 1.0)

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from hypothesis import given
 from hypothesis import strategies as st
 
 from backends.clusters.hypervisor.stats import Domain, DomainState, NodeSample
 from backends.clusters.live.merge import MergeCache, merge
 from backends.model.cluster import Cluster, NodeState, Operation, VMState
+from backends.model.replace import replace
 from core.clusters import NODES, make_cluster, vm
 from core.test_merge import DOWN, domain, view
 

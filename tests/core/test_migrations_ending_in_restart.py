@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from backends.model.cluster import VM, Cluster, Migration, NodeState, Operation, Phase, VMState
+from backends.model.replace import replace
 from backends.workflows.detect_migrations_that_would_restart import (
     UntrackedCopies,
 )

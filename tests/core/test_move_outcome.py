@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -18,6 +16,7 @@ from backends.analysis.query_operation_history import (
     was_only_probed,
 )
 from backends.model.cluster import VM, Migration, Operation, Phase, VMState
+from backends.model.replace import replace
 from core.clusters import make_cluster, vm
 
 RUNNING, MIGRATING = VMState.RUNNING, VMState.MIGRATING

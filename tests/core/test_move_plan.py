@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from backends.model import build_commands
 from backends.model.cluster import VM, Constraint, ConstraintKind, Operation
 from backends.model.plan import ActionKind
+from backends.model.replace import replace
 from core.clusters import GiB, make_cluster, vm
 from core.predicted_moves import MIGRATES, action, plan
 from tui.cli.json_cluster_and_plan import plan_document

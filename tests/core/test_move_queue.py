@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -12,6 +11,7 @@ from backends.analysis.move_queue import ItemState, Move, QueueItem, QueueState
 from backends.analysis.queue_time_left import eta_s
 from backends.model.cluster import Migration, Phase
 from backends.model.plan import Verdict, VerdictKind
+from backends.model.replace import replace
 
 kinds = st.sampled_from(list(VerdictKind))
 some = st.lists(st.sampled_from("abc"), unique=True).map(tuple)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 
 import pytest
 
@@ -19,6 +18,7 @@ from backends.model.cluster import (
     VMState,
 )
 from backends.model.plan import VerdictKind
+from backends.model.replace import replace
 from core.clusters import make_cluster, vm
 from core.predicted_moves import MIGRATES, PICTURE, verdict, with_libvirt
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from backends.analysis import placement_reasons
@@ -11,6 +9,7 @@ from backends.analysis.assess_and_plan_move import refusal
 from backends.analysis.node_state_text import why_no_vm_starts
 from backends.model.cluster import NodeState
 from backends.model.node_loss import Fate, Loss, LossReport, VMFate
+from backends.model.replace import replace
 from backends.pacemaker.obstacles_after_node_loss import Configured
 from backends.pacemaker.placement_obstacles import Obstacles
 from core.clusters import NODES, make_cluster, vm

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import replace
 from random import Random
 
 import pytest
@@ -11,6 +10,7 @@ import pytest
 from backends.analysis.assign_targets_that_fit import targets_that_fit
 from backends.analysis.order_moves_to_fit_memory import Wave, order_that_fits
 from backends.model.cluster import Cluster, Node, NodeState
+from backends.model.replace import replace
 from core.clusters import make_cluster, vm
 
 Places = dict[str, str]

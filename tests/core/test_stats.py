@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 
 import pytest
 from hypothesis import given
@@ -11,6 +10,7 @@ from hypothesis import strategies as st
 
 from backends.clusters.hypervisor import stats
 from backends.clusters.hypervisor.stats import Domain, DomainState, Job, Sample
+from backends.model.replace import replace
 
 DURING: Mapping[str, object] = {
     "type": 2,

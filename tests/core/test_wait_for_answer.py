@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from backends.clusters.simulated.backend import SimulatedBackend
 from backends.model.cluster import HypervisorState, LibvirtStatus
+from backends.model.replace import replace
 
 
 async def test_a_libvirt_that_has_not_answered_yet_is_named_as_that() -> None:

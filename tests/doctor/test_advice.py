@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -20,6 +18,7 @@ from backends.doctor.apply_findings_to_plan import (
 from backends.model.cluster import VM, Cluster
 from backends.model.findings import Effect, Finding, MigrationPath, Report, State, Topic
 from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
+from backends.model.replace import replace
 from doctor.cases import vm
 
 LIVE, SIDE_EFFECTS = VerdictKind.LIVE, VerdictKind.SIDE_EFFECTS

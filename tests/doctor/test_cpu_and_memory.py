@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -14,6 +12,7 @@ from backends.doctor.common_probes import probes as shared_probes
 from backends.doctor.context import CheckContext
 from backends.model.cluster import Node, NodeState
 from backends.model.findings import Effect, Facts, MigrationPath, Probe, ProbeResult, State
+from backends.model.replace import replace
 from doctor.cases import GiB, Text, found, make, only, resource, vm
 
 # `virsh dumpxml` and `virsh capabilities` of libvirt 9.0, cut down to what is read.

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from backends.doctor.checks import domain_xml_file, memory
@@ -12,6 +10,7 @@ from backends.doctor.context import CheckContext
 from backends.doctor.drop_irrelevant_findings import relevant
 from backends.doctor.examine import judge
 from backends.model.findings import Effect, Finding, MigrationPath, ProbeResult, State, Topic
+from backends.model.replace import replace
 from doctor.cases import GiB, found, make, resource, vm
 
 NODES = ("alpha", "bravo", "quorum")

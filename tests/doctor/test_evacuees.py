@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from backends.analysis.evacuation import EvacuatedVM, EvacuationPlan, EvacuationWay, Outcome
@@ -11,6 +9,7 @@ from backends.doctor.apply_findings_to_plan import adjust_evacuation
 from backends.doctor.examine import examine
 from backends.model.cluster import Cluster
 from backends.model.findings import Effect, Finding, MigrationPath, Report, State, Topic
+from backends.model.replace import replace
 from backends.workflows.evacuation_plan import plan_evacuation
 from doctor.cases import vm
 from faulty_cluster import Faulty

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 
 import pytest
 
@@ -14,6 +13,7 @@ from backends.doctor.examine import TOPICS, examine, judge, probes_by_node
 from backends.model.errors import CommandFailed
 from backends.model.findings import Facts, Family, Finding, Fix, Probe, Report, State, Topic
 from backends.model.plan import Command, Prediction
+from backends.model.replace import replace
 from doctor.cases import make
 from waiting import PATIENCE_S
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
 
 import pytest
 
@@ -11,6 +10,7 @@ from backends.doctor.checks import fencing
 from backends.doctor.cib_resources import Resource
 from backends.doctor.context import CheckContext
 from backends.model.findings import State
+from backends.model.replace import replace
 from doctor.cases import make, vm
 from doctor.cases import resource as configured
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -11,6 +9,7 @@ from hypothesis import strategies as st
 from backends.doctor.checks.host_names_uuids_clocks import further_probes, judge, probes, resolved
 from backends.doctor.context import CheckContext
 from backends.model.findings import Effect, ProbeResult, State
+from backends.model.replace import replace
 from doctor.cases import Text, found, lines, make, only, resource, vm
 
 NAMES = "#alpha\n10.0.0.1  STREAM alpha\n10.0.0.1  DGRAM\n#bravo\n10.0.0.2  STREAM bravo\n"

@@ -4,7 +4,6 @@ good."""
 from __future__ import annotations
 
 import shlex
-from dataclasses import replace
 
 from lxml import etree
 
@@ -12,6 +11,7 @@ from backends.analysis.deliberate_constraints import SEAPATH, describe
 from backends.doctor.checks import leftover_constraints
 from backends.model.cluster import VM, Constraint, ConstraintKind, Operation
 from backends.model.findings import State
+from backends.model.replace import replace
 from doctor.cases import found, lines, make, only, vm
 from doctor.cases import resource as configured
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from backends.doctor.checks import (
@@ -18,6 +16,7 @@ from backends.doctor.cib_resources import Resource, parse_configuration
 from backends.model.cluster import Cluster, Node, NodeState
 from backends.model.findings import ProbeResult, State
 from backends.model.plan import Action, ActionKind, Prediction
+from backends.model.replace import replace
 from backends.pacemaker.release_differences import Release
 from doctor.cases import GiB, found, make, only, vm
 from doctor.cases import resource as configured

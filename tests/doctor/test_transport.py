@@ -4,7 +4,6 @@ and OpenSSH."""
 from __future__ import annotations
 
 import subprocess
-from dataclasses import replace
 
 import pytest
 
@@ -12,6 +11,7 @@ from backends.doctor.checks.transport import further_probes, judge, probes
 from backends.doctor.migration_uris import host_of, memory_host, remote_uri, transport_of
 from backends.model.cluster import Cluster, HypervisorState, LibvirtStatus, Migration, Phase
 from backends.model.findings import ProbeResult, State
+from backends.model.replace import replace
 from doctor.cases import Text, found, lines, make, resource, vm
 
 FAILED = "error: failed to connect to the hypervisor\n"

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from backends.doctor.checks.storage import suite
@@ -11,6 +9,7 @@ from backends.doctor.checks.storage.disks import PLACES
 from backends.doctor.checks.storage.domain_disks import Disk, is_copied
 from backends.doctor.cib_resources import Resource
 from backends.model.findings import Effect, Finding, State
+from backends.model.replace import replace
 from doctor_storage.cases import bad, block, context, disk, place, places
 
 FILE, DEVICE = "/srv/web.img", "/dev/sdb"

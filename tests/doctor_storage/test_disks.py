@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from backends.doctor.checks.storage import suite
@@ -12,6 +10,7 @@ from backends.doctor.checks.storage.path_info import Sharing, logical_volume, pa
 from backends.doctor.checks.storage.path_info import parse as parse_places
 from backends.doctor.common_probes import VERSION
 from backends.model.findings import Effect, Finding, MigrationPath, ProbeResult, State
+from backends.model.replace import replace
 from doctor_storage.cases import (
     QEMU,
     Outputs,

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.cib import FENCE_PASSWORD
@@ -12,6 +11,7 @@ from backends.logs.log_line import Level, LogLine, LogRequest, Source
 from backends.logs.merged_log import MergedLog
 from backends.model import build_commands
 from backends.model.findings import Facts, Probe
+from backends.model.replace import replace
 from backends.workflows import read_logs as reading
 from backends.workflows.read_logs import LogPortion, read_logs, readable_nodes
 from waiting import PATIENCE_S

@@ -5,11 +5,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from lxml import etree
 
 from backends.model.plan import Verdict, VerdictKind
+from backends.model.replace import replace
 from options.clusters import Generated
 from options.recorded_cluster import RecordedCluster, Tools
 from options.scheduled import Outcome, Restless, active, moved, settled

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-from dataclasses import replace
 
 import pytest
 
 from backends.model.plan import Plan
+from backends.model.replace import replace
 from options.clusters import Options, cluster
 from options.comparison import question, vms_of
 from options.recorded_cluster import RecordedCluster, Tools

@@ -5,12 +5,12 @@ from __future__ import annotations
 import os
 import subprocess
 from collections.abc import Sequence
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from backends.model.cluster import Cluster, Migration, NodeState, Operation, Phase, VMState
+from backends.model.replace import replace
 from backends.pacemaker.build_cluster import build_cluster, in_flight
 from backends.pacemaker.cib import parse_cib
 from backends.pacemaker.status import parse_status

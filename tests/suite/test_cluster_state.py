@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from backends.history.has_history import HasHistory
@@ -17,6 +15,7 @@ from backends.model.cluster import (
     Phase,
     VMState,
 )
+from backends.model.replace import replace
 from backends.workflows.audit_node_losses import audit
 from suite.stage import Stage
 from waiting import PATIENCE_S

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 
 import pytest
 
 from backends.model.cib_version import CibVersion
 from backends.model.cluster import Cluster, Migration, NodeState, Phase, VMState
+from backends.model.replace import replace
 from sample_clusters import make_cluster, migrating, node, vm, with_node, with_vm
 from tui.terminal.redraw_limit import COPY_S, LOADS_S, RedrawLimiter
 

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 from textual.widget import Widget
 
 from backends.model.cluster import Cluster
+from backends.model.replace import replace
 from board_app import Hands, assessment, on_board
 from sample_clusters import make_cluster, migrating, node, vm, with_node, with_vm
 from widgets.board import Board

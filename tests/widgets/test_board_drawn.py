@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
 from backends.analysis.health_types import Assessment
@@ -18,6 +16,7 @@ from backends.model.cluster import (
     VMState,
 )
 from backends.model.quantities import clock_text
+from backends.model.replace import replace
 from board_app import on_board
 from sample_clusters import eventful, make_cluster, migrating, node, vm, with_node, with_vm
 from widgets.state_marks import NODE_MARKS, VM_MARKS

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 from textual.events import MouseUp
 from textual.screen import ModalScreen
 
 from backends.model.cluster import VMState
+from backends.model.replace import replace
 from board_app import Hands, on_board
 from sample_clusters import make_cluster, migrating, vm
 from widgets.board import Board

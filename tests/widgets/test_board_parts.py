@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -15,6 +13,7 @@ from textual.message import Message
 from backends.analysis.health_types import Assessment
 from backends.model.cluster import Cluster
 from backends.model.plan import Verdict, VerdictKind
+from backends.model.replace import replace
 from sample_clusters import make_cluster, node, vm, with_node, with_vm
 from widgets import drag
 from widgets.board import messages

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from backends.analysis.health_types import Assessment
+from backends.model.replace import replace
 from core.clusters import NODES, GiB, make_cluster
 from widgets.cluster_table_rows import SHEETS
 

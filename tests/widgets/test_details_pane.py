@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from dataclasses import replace
 
 from textual.app import App, ComposeResult
 
@@ -12,6 +11,7 @@ from backends.analysis.judge_health import judge_health
 from backends.clusters.simulated import SimulatedBackend
 from backends.doctor.examine import examine
 from backends.model.cluster import Cluster, Constraint, ConstraintKind, Failure, VMState
+from backends.model.replace import replace
 from sample_clusters import make_cluster, migrating, vm, with_vm
 from widgets.details_pane import Details
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager
-from dataclasses import replace
 
 from textual.app import App, ComposeResult
 from textual.message import Message
@@ -14,6 +13,7 @@ from backends.analysis.mobility import Mobility, MobilityKind
 from backends.doctor.apply_findings_to_plan import FRESH_S
 from backends.model.findings import Effect, Family, Finding, Fix, Report, State, Topic
 from backends.model.plan import Command
+from backends.model.replace import replace
 from widgets.doctor.rows import ASK_AGAIN_S, Examination, PendingFix, new_and_gone
 from widgets.doctor.view import DoctorView
 

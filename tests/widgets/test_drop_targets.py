@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from textual.geometry import Offset
 
 from backends.model.cluster import Cluster
 from backends.model.plan import Verdict, VerdictKind
+from backends.model.replace import replace
 from board_app import Hands, on_board
 from sample_clusters import GIB, make_cluster, node, vm, with_vm
 from widgets import drag

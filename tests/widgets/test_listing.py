@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from dataclasses import replace
 
 import pytest
 from textual import on
@@ -14,6 +13,7 @@ from textual.pilot import Pilot
 from backends.analysis.health_types import Assessment, HealthInputs
 from backends.analysis.judge_health import judge_health
 from backends.model.cluster import Cluster, Migration, NodeState, Phase, VMState
+from backends.model.replace import replace
 from core.clusters import NODES, make_cluster, vm
 from widgets.listing.view import Listing
 

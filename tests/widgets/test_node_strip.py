@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 from textual.geometry import Offset
 
 from backends.model.cluster import Cluster, NodeState
 from backends.model.plan import Verdict, VerdictKind
+from backends.model.replace import replace
 from board_app import Hands, on_board
 from sample_clusters import make_cluster, with_node
 from widgets.board import Board

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 from textual.app import App, ComposeResult
 
 import screen_text
 from backends.model.cluster import Cluster, Migration, NodeState, Phase, StaleSource
 from backends.model.node_loss import Audit, Fate, Loss, LossReport, VMFate
+from backends.model.replace import replace
 from core.clusters import NODES, make_cluster, vm
 from widgets.status_line import StatusLine
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import time
 import unicodedata
-from dataclasses import replace
 
 import pytest
 from hypothesis import given
@@ -29,6 +28,7 @@ from backends.model.quantities import (
     percent_text,
     rate_text,
 )
+from backends.model.replace import replace
 from sample_clusters import node, vm
 from widgets.board.build_scene import Card, Column
 from widgets.board.cards import paint_card

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from backends.model.cluster import VMState
 from backends.model.plan import Verdict, VerdictKind
+from backends.model.replace import replace
 from sample_clusters import make_cluster, migrating, node, vm
 from widgets import drag
 from widgets.drop_targets import DragSession, DropVerdict, draggable

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import aclosing
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -16,6 +15,7 @@ from backends.model.cluster import VMState
 from backends.model.errors import CommandFailed, Refused, WorkflowFailed
 from backends.model.findings import Finding, Fix, Report, State, Topic
 from backends.model.plan import Action, ActionKind, Command
+from backends.model.replace import replace
 from backends.workflows.apply_fix import apply_fix
 from backends.workflows.check_before_sending import predict_side_effects
 from backends.workflows.deferred_fixes import cancel, due_fixes, waiting

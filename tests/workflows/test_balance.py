@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from random import Random
 
 from hypothesis import given
@@ -24,6 +23,7 @@ from backends.model.cluster import (
     VMState,
 )
 from backends.model.plan import Verdict, VerdictKind
+from backends.model.replace import replace
 
 GiB = 1 << 30
 NAMES = ("alpha", "bravo", "charlie", "delta")

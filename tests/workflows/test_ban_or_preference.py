@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 
 import pytest
 
@@ -12,6 +11,7 @@ from backends.analysis.plan_vm_node_or_cluster_change import plan_change
 from backends.clusters.simulated import SimulatedBackend
 from backends.model import build_commands
 from backends.model.change import ChangeKind
+from backends.model.replace import replace
 from backends.workflows.change import predict_change
 from backends.workflows.journal import Journal
 from backends.workflows.past_actions import past_actions

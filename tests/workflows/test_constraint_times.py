@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from app_operator import at_the_app
 from backends.model import build_commands
 from backends.model.quantities import clock_text
+from backends.model.replace import replace
 from backends.workflows.journal import Journal, constraint_times
 from backends.workflows.migration import migrate
 from workflow_helpers import carry_out, found

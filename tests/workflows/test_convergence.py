@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
@@ -12,6 +10,7 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.precopy import PreCopy
 from backends.model import build_commands
 from backends.model.cluster import VM, Migration, Phase, VMState
+from backends.model.replace import replace
 
 MiB = 1 << 20
 STEP_S = 0.33

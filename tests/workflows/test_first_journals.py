@@ -12,7 +12,6 @@ import shlex
 import shutil
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext, suppress
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -21,6 +20,7 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.model import build_commands
 from backends.model.errors import WorkflowFailed
+from backends.model.replace import replace
 from backends.workflows.deferred_fixes import waiting
 from backends.workflows.journal import Journal
 from backends.workflows.resume import find_interrupted, resume

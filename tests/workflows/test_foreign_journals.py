@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -12,6 +11,7 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.model import build_commands
+from backends.model.replace import replace
 from backends.workflows.journal import Intent, Journal, recognizes
 from backends.workflows.resume import find_interrupted
 from workflows.scene import living

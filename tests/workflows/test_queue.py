@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from dataclasses import replace
 
 import pytest
 
@@ -16,6 +15,7 @@ from backends.model import build_commands
 from backends.model.cluster import Phase
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import VerdictKind
+from backends.model.replace import replace
 from backends.workflows.journal import Journal
 from backends.workflows.queue import ABORTING, STOPPED, MoveQueue
 from backends.workflows.resume import interrupted, resume

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -15,6 +14,7 @@ from backends.model import build_commands
 from backends.model.cluster import Cluster
 from backends.model.errors import BadConfiguration
 from backends.model.plan import Verdict, VerdictKind
+from backends.model.replace import replace
 from backends.workflows.journal import Intent, Journal, JournalEntry
 from backends.workflows.queue import MoveQueue
 from backends.workflows.start_migration import open_entries, send_moves

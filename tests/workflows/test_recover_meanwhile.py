@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -17,6 +16,7 @@ from backends.clusters.simulated.state import State
 from backends.model import build_commands
 from backends.model.errors import Unreachable
 from backends.model.plan import Command
+from backends.model.replace import replace
 from backends.workflows import abort_or_recover_steps
 from backends.workflows.abort_or_recover_migration import rescue
 from backends.workflows.abort_or_recover_steps import RescueMode

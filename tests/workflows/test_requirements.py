@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import suppress
-from dataclasses import replace
 
 import pytest
 from msgspec import structs
@@ -16,6 +15,7 @@ from backends.model import build_commands
 from backends.model.cluster import ConstraintKind, Fencing
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.findings import Facts, ProbeResult
+from backends.model.replace import replace
 from backends.workflows.abort_or_recover_migration import rescue
 from backends.workflows.abort_or_recover_steps import RescueMode
 from backends.workflows.end_standby import end_standby

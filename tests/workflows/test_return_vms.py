@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
-from dataclasses import replace
 
 import pytest
 
@@ -15,6 +14,7 @@ from backends.clusters.simulated.state import GiB, MiB
 from backends.doctor import examine
 from backends.model.confirmed_rolling_reboot import Pause
 from backends.model.findings import Finding, Report, State, Topic
+from backends.model.replace import replace
 from backends.workflows.evacuation import evacuate
 from backends.workflows.evacuation_plan import plan_evacuation
 from backends.workflows.journal import Journal

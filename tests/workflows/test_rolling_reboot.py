@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import AsyncIterator
-from dataclasses import replace
 
 import pytest
 from lxml import etree
@@ -16,6 +15,7 @@ from backends.model import build_commands
 from backends.model.confirmed_rolling_reboot import Pause
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Command
+from backends.model.replace import replace
 from backends.workflows import prove_reboot
 from backends.workflows.abort_or_recover_migration import rescue
 from backends.workflows.abort_or_recover_steps import RescueMode

@@ -6,7 +6,6 @@ The dialog shows what is set, what the scheduler would do because of it, and whe
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import replace
 from functools import partial
 
 from backends.analysis.fixes_vmferry_can_apply import (
@@ -21,6 +20,7 @@ from backends.analysis.shutdown_limits_text import limits_of
 from backends.model.cluster import Cluster
 from backends.model.findings import Report as DoctorsReport
 from backends.model.plan import Action
+from backends.model.replace import replace
 from backends.workflows.apply_fix import apply_fix
 from backends.workflows.check_before_sending import predict_side_effects
 from backends.workflows.deferred_fixes import cancel, due_fixes, waiting

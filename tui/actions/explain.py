@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -17,6 +17,7 @@ from backends.analysis.resets_and_pauses import RESET, RESUMED
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.explanation import Explanation, PlacementReasons
+from backends.model.replace import replace
 from backends.workflows.add_own_abort_to_explanation import with_own_abort
 from backends.workflows.explain_placement import explain_placement
 from tui.action import ActionSpec, Scope

@@ -6,9 +6,10 @@ import asyncio
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import aclosing
-from dataclasses import dataclass, replace
 from functools import partial
 from typing import Protocol
+
+from msgspec import Struct
 
 from backends.analysis.assess_and_plan_move import make_plan
 from backends.analysis.balance import best_target
@@ -19,6 +20,7 @@ from backends.doctor.apply_findings_to_plan import adjust_plan
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.plan import Command, Plan, Verdict, VerdictKind
+from backends.model.replace import replace
 from backends.workflows.node_losses_after_plan import audit_plan
 from backends.workflows.set_on_fail_block import protections, with_on_fail_block
 from tui.action import ActionSpec, Scope
@@ -46,8 +48,7 @@ from widgets.what_is_selected import Selection
 WORD = "REBOOT"
 
 
-@dataclass(frozen=True, slots=True)
-class MoveOptions:
+class MoveOptions(Struct, frozen=True):
     protect: bool = False
     """Set `on-fail=block` first, so that a failed migration does not reboot the guest."""
     keep: bool = False

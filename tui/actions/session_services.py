@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from tui.actions.move import MoveAction
 from tui.session.action_runner import ActionRunner
@@ -19,8 +20,7 @@ from tui.session.resources_view_data import ResourceSettingsService
 from widgets.board import Board
 
 
-@dataclass(frozen=True, slots=True)
-class Services:
+class Services(Struct, frozen=True):
     """Each action and each view is given the services it needs, by name."""
 
     runner: ActionRunner

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from functools import partial
 
 from backends.model.cluster import Cluster
 from backends.model.quantities import moment_text
+from backends.model.replace import replace
 from backends.workflows.change import predict_change
 from backends.workflows.past_actions import PastAction, past_actions
 from backends.workflows.plan_undo_of_moves import MovesBack, plan_moves_back

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from functools import partial
 
 from textual.content import Content
@@ -10,6 +9,7 @@ from textual.content import Content
 from backends.analysis.migration_forecast import reboots_in_s
 from backends.model.cluster import Cluster, Phase
 from backends.model.quantities import duration_text
+from backends.model.replace import replace
 from tui.dialogs.dialog_content import Confirmation, Line, heading, plain
 from tui.session.action_runner import ActionRunner
 from widgets.content_styles import styled

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, fields
 from functools import update_wrapper
 from typing import Any
 
 import click
+from msgspec import Struct
 
 from backends.backend import Backend
 from backends.model.errors import Refused
@@ -18,8 +18,7 @@ from tui.cli.options import DRY_RUN
 from tui.cli.print_progress import ProgressPrinter
 
 
-@dataclass(frozen=True, slots=True)
-class ChangeOptions:
+class ChangeOptions(Struct, frozen=True):
     yes: bool
     allow_reboot: bool
     dry_run: bool
@@ -67,7 +66,7 @@ def takes_change_options(
 
     def add(function: Callable[..., int]) -> Callable[..., int]:
         def called(session: Session, /, **parameters: Any) -> int:
-            given = {each.name: parameters.pop(each.name) for each in fields(ChangeOptions)}
+            given = {name: parameters.pop(name) for name in ChangeOptions.__struct_fields__}
             return function(session, ChangeOptions(**given), **parameters)
 
         command = update_wrapper(called, function)

@@ -5,12 +5,13 @@ from __future__ import annotations
 import asyncio
 import sys
 from collections.abc import Callable, Coroutine, Mapping
-from dataclasses import dataclass, field, fields, replace
 from functools import update_wrapper
 from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
 
 import click
+from msgspec import Struct, field
 
+from backends.model.replace import replace
 from tui.cli.completion import host_names
 from tui.cli.configuration import Target, resolve
 from tui.cli.garbage_collector import end_loading
@@ -29,8 +30,7 @@ Connect: TypeAlias = "Callable[[Target], Backend]"
 ConnectPast: TypeAlias = "Callable[[Target], ClusterHistory]"
 
 
-@dataclass(frozen=True, slots=True)
-class Session:
+class Session(Struct, frozen=True):
     connect: Connect
     connect_past: ConnectPast
     options: Options = field(default_factory=Options)
@@ -47,7 +47,7 @@ class Session:
 
 def given_options(parameters: Mapping[str, Any]) -> Options:
     """The common options among the parameters of a command, with its HOST arguments."""
-    given = Options(**{option.name: parameters[option.name] for option in fields(Options)})
+    given = Options(**{name: parameters[name] for name in Options.__struct_fields__})
     return replace(given, hosts=(*parameters.get("host_words", ()), *given.hosts))
 
 
@@ -59,7 +59,7 @@ def takes_session(function: Callable[..., int | None]) -> Callable[..., int | No
     def called(ctx: click.Context, /, **parameters: Any) -> int | None:
         given = given_options(parameters)
         ctx.obj = replace(ctx.obj, options=given.after(ctx.obj.options))
-        own = parameters.keys() - {"host_words", *(option.name for option in fields(Options))}
+        own = parameters.keys() - {"host_words", *Options.__struct_fields__}
         return function(ctx.obj, **{name: parameters[name] for name in own})
 
     return options_everywhere(update_wrapper(called, function))

@@ -34,7 +34,6 @@ from __future__ import annotations
 import codecs
 import re
 import tomllib
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated, TypeVar
 
@@ -105,8 +104,7 @@ class Configuration(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     hooks: tuple[HookEntry, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class Target:
+class Target(msgspec.Struct, frozen=True):
     """Which cluster to connect to, and how. Without hosts it is the one this machine belongs to."""
 
     hosts: tuple[str, ...] = ()

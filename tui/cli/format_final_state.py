@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from backends.analysis.node_state_text import node_state_text
 from backends.analysis.vm_state_text import state_text
@@ -11,8 +12,7 @@ from backends.backend import Backend
 from backends.model.cluster import VM
 
 
-@dataclass(frozen=True, slots=True)
-class Subject:
+class Subject(Struct, frozen=True):
     """The VM or node that a workflow is about, for the report at its end."""
 
     name: Mapping[str, object]

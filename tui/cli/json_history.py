@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 
 from backends.history.cluster_history import ClusterHistory
 from backends.model.explanation import Explanation, PlacementReasons
+from backends.model.replace import replace
 from backends.model.timeline import Entry, Outage
 from tui.cli.json_cluster_and_plan import SCHEMA, Document, action_document
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from backends.doctor.report_text import (
     FixLine,
@@ -28,8 +29,7 @@ _REFERENCES = re.compile(r"(?<=[@#])(?=\w)")
 """Positions in what GitHub and GitLab take for a person or an issue, even if it is escaped."""
 
 
-@dataclass(frozen=True, slots=True)
-class Sent:
+class Sent(Struct, frozen=True):
     """A command that vmferry sent. `at`: epoch seconds."""
 
     at: float
@@ -37,8 +37,7 @@ class Sent:
     command: str
 
 
-@dataclass(frozen=True, slots=True)
-class Material:
+class Material(Struct, frozen=True):
     """The data of a report. `missing`: which records of the period are missing, and why."""
 
     cluster: Cluster

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, fields, replace
 from pathlib import Path
 from typing import Any, TypeVar
 
 import click
+from msgspec import Struct
 
+from backends.model.replace import replace
 from tui.cli.completion import cluster_names, host_names
 
 F = TypeVar("F", bound=Callable[..., Any])
 
 
-@dataclass(frozen=True, slots=True)
-class Options:
+class Options(Struct, frozen=True):
     """The options that were given; `None` or empty if they were not."""
 
     hosts: tuple[str, ...] = ()
@@ -34,8 +34,7 @@ class Options:
         """Combine them with options given earlier. These win; hosts are added to the
         earlier ones."""
         values = {
-            field.name: getattr(self, field.name) or getattr(earlier, field.name)
-            for field in fields(self)
+            name: getattr(self, name) or getattr(earlier, name) for name in self.__struct_fields__
         }
         return replace(Options(**values), hosts=(*earlier.hosts, *self.hosts))
 

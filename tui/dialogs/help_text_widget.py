@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from functools import cache, lru_cache, partial
 
+from msgspec import Struct
 from textual.content import Content
 from textual.geometry import Size
 from textual.reactive import reactive
@@ -21,8 +21,7 @@ KEY_COLUMN = 14
 _MOST_LINES = 9
 
 
-@dataclass(frozen=True, slots=True)
-class Entry:
+class Entry(Struct, frozen=True):
     """A key or a glyph, and its meaning."""
 
     key: str
@@ -36,8 +35,7 @@ class Entry:
         return all(part in text for part in parts)
 
 
-@dataclass(frozen=True, slots=True)
-class Chapter:
+class Chapter(Struct, frozen=True):
     title: str
     entries: tuple[Entry, ...]
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from functools import partial
 
+from msgspec import Struct
 from textual.content import Content
 
 from backends.analysis.query_operation_history import in_words_where
@@ -34,8 +34,7 @@ _BUG = "a bug in vmferry has interrupted this"
 _BUG_CURE = "it is in the journal: vmferry finishes it at its next start"
 
 
-@dataclass(frozen=True, slots=True)
-class RunningAction:
+class RunningAction(Struct, frozen=True):
     """A confirmed action that has not ended."""
 
     vms: tuple[str, ...]

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
-from dataclasses import replace
 
 from backends.analysis.stale_vms import silent_nodes
 from backends.backend import Backend
@@ -15,6 +14,7 @@ from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.findings import Finding, Report, State, Topic
 from backends.model.plan import Verdict
+from backends.model.replace import replace
 from tui.action import ActionSpec, Scope
 from tui.session.action_runner import ActionRunner
 from widgets.doctor.rows import Examination, new_and_gone

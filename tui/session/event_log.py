@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import replace
 from functools import partial
 
 from backends.analysis.cluster_events import Event, changes
@@ -13,6 +12,7 @@ from backends.analysis.incidents import Incident, IncidentWatch, is_alarm, with_
 from backends.analysis.observed_restarts import RestartWatch
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
+from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
 from backends.workflows.journal import Journal, constraint_times
 from backends.workflows.recognize_planned_events import is_planned

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
+
+from msgspec import Struct
 
 from backends.logs.log_line import Level, LogRequest, Source
 from backends.logs.merged_log import FoldedLine, LogFilter, MergedLog, fold
 from backends.model.quantities import moment_text
+from backends.model.replace import replace
 from tui.session.action_runner import ActionRunner
 from widgets.log_view import LogContents
 
@@ -26,8 +29,7 @@ _SOURCES = (None, *Source)
 _LEVELS = (Level.NOTICE, Level.WARNING, Level.INFO)
 
 
-@dataclass(frozen=True, slots=True)
-class LogSubject:
+class LogSubject(Struct, frozen=True):
     """What the log was opened for. `at`: the lines around this moment, epoch seconds; `None`: the
     newest lines."""
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import fields
 from operator import attrgetter
 
@@ -67,13 +67,13 @@ def rest_s(before: Cluster, now: Cluster) -> float:
     return LOADS_S if before.migrations == now.migrations else COPY_S
 
 
-def _all_but(kind: type[Cluster | Node | VM], *ignored: str) -> Callable[[object], object]:
-    return attrgetter(*(f.name for f in fields(kind) if f.compare and f.name not in ignored))
+def _all_but(names: Iterable[str], *ignored: str) -> Callable[[object], object]:
+    return attrgetter(*(name for name in names if name not in ignored))
 
 
-_of_cluster = _all_but(Cluster, "nodes", "vms", "migrations")
-_of_node = _all_but(Node, "cpu_percent", "memory_used_bytes")
-_of_vm = _all_but(VM, "cpu_percent")
+_of_cluster = _all_but((f.name for f in fields(Cluster) if f.compare), "nodes", "vms", "migrations")
+_of_node = _all_but(Node.__struct_fields__, "cpu_percent", "memory_used_bytes")
+_of_vm = _all_but(VM.__struct_fields__, "cpu_percent")
 _of_migration = attrgetter("vm", "source", "target", "phase", "iteration")
 
 

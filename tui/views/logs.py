@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from textual.content import Content
 from textual.geometry import Offset
 
 from backends.logs.merged_log import FoldedLine, LogFilter
 from backends.model.cluster import Cluster
 from backends.model.quantities import moment_text
+from backends.model.replace import replace
 from tui.session.logs import LogService
 from tui.views.view import Count, Opened, Tab, text_filter
 from widgets.content_styles import styled

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
 from typing import Generic, NamedTuple, Protocol, TypeVar, runtime_checkable
 
+from msgspec import Struct
 from textual.binding import Binding
 from textual.content import Content
 from textual.geometry import Offset
@@ -39,11 +39,10 @@ class Tab(NamedTuple):
         )
 
 
-@dataclass(frozen=True, slots=True)
-class Opened:
+class Opened(Struct, frozen=True):
     """Where Enter on a row leads: to the board, to a text, or both."""
 
-    chosen: Selection = field(default=Selection())
+    chosen: Selection = Selection()
     """What is selected on the board."""
     moment: float | None = None
     """The time that the board shows, epoch seconds; `None`: now."""

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 from textual.geometry import Offset
 
 from backends.analysis.health_types import Grade
 from backends.model.cluster import Cluster
+from backends.model.replace import replace
 from tui.session.health_and_mobility import HealthMonitor
 from tui.views.view import Count, Tab, text_filter
 from widgets.board import Board

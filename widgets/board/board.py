@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 from typing import ClassVar, TypeAlias
 
 from textual import events
@@ -17,6 +16,7 @@ from textual.strip import Strip
 from backends.analysis.health_types import Assessment
 from backends.model.cluster import Cluster
 from backends.model.plan import Verdict
+from backends.model.replace import replace
 from widgets import drag
 from widgets.board import messages
 from widgets.board.css import BOARD_CSS

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
 from itertools import chain, zip_longest
 from typing import TypeAlias
+
+from msgspec import Struct, field
 
 from backends.analysis.health_types import Assessment, Grade
 from backends.analysis.migration_forecast import Forecast
@@ -19,6 +20,7 @@ from backends.model.cluster import (
     NodeKind,
 )
 from backends.model.quantities import moment_text
+from backends.model.replace import replace
 from widgets.board.node_load_trends import Trend
 from widgets.natural_sort import natural_order
 
@@ -26,8 +28,7 @@ CardKey: TypeAlias = tuple[str, bool]
 """A VM, and whether it arrives: during a migration it has a card on both nodes."""
 
 
-@dataclass(frozen=True, slots=True)
-class Card:
+class Card(Struct, frozen=True):
     vm: VM
     migration: Migration | None = None
     arriving: bool = False
@@ -53,8 +54,7 @@ Placed: TypeAlias = VM | tuple[VM, Migration]
 """A VM in a column: there, or arriving."""
 
 
-@dataclass(frozen=True, slots=True)
-class ColumnCards:
+class ColumnCards(Struct, frozen=True):
     """The cards of one column, and what they were made from."""
 
     cards_on: list[Placed] = field(default_factory=list)
@@ -64,8 +64,7 @@ class ColumnCards:
     """The most serious problem of a VM in it."""
 
 
-@dataclass(frozen=True, slots=True)
-class BoardCards:
+class BoardCards(Struct, frozen=True):
     """All cards, and what besides the VMs they were made from."""
 
     piles: Mapping[str | None, ColumnCards] = field(default_factory=dict)
@@ -114,8 +113,7 @@ def build_cards(
     return BoardCards(piles, totals, assessment, cluster.migrations)
 
 
-@dataclass(frozen=True, slots=True)
-class _Deck:
+class _Deck(Struct, frozen=True):
     """What besides a VM decides what its card says."""
 
     migrations: Mapping[str, Migration]
@@ -187,8 +185,7 @@ def _matches(vm: VM, parts: Iterable[str], *, rebooted: bool) -> bool:
 _KIND_ORDER = {NodeKind.MEMBER: 0, NodeKind.REMOTE: 1, NodeKind.GUEST: 2}
 
 
-@dataclass(frozen=True, slots=True)
-class Column:
+class Column(Struct, frozen=True):
     """A node and its cards; `node` is `None` for VMs that run on no known node."""
 
     node: Node | None
@@ -217,8 +214,7 @@ class Column:
         return self.node.name if self.node else None
 
 
-@dataclass(frozen=True, slots=True)
-class Scene:
+class Scene(Struct, frozen=True):
     columns: tuple[Column, ...] = ()
     filtered: bool = False
     stale: bool = False

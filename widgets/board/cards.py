@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 
 from rich.cells import cell_len
 
@@ -19,6 +18,7 @@ from backends.model.quantities import (
     rate_short,
     rate_text,
 )
+from backends.model.replace import replace
 from widgets.board.build_scene import Card
 from widgets.fixed_width_lines import Background, Line, Span, StyleLookup, row
 from widgets.state_marks import (

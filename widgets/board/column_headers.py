@@ -6,8 +6,8 @@ A header keeps its height whatever it says, so that no card moves under the mous
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 
+from msgspec import Struct
 from rich.cells import cell_len
 from rich.segment import Segment
 
@@ -48,8 +48,7 @@ def tone_of(offer: DropVerdict) -> Tone:
     return VERDICT_MARKS[offer.verdict.kind].tone
 
 
-@dataclass(frozen=True, slots=True)
-class Frame:
+class Frame(Struct, frozen=True):
     """The lines around a column."""
 
     box: str = _ROUND

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Sequence
-from dataclasses import dataclass
 from enum import Enum
 
+from msgspec import Struct
 from textual.geometry import Region, Size
 
 MIN_COLUMN = 25
@@ -31,8 +31,7 @@ class Part(Enum):
     BODY = "body"
 
 
-@dataclass(frozen=True, slots=True)
-class Hit:
+class Hit(Struct, frozen=True):
     """What is at a place: a column, and the index of a card in it, or none."""
 
     column: int
@@ -40,8 +39,7 @@ class Hit:
     card: int | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class Band:
+class Band(Struct, frozen=True):
     """Columns `first` to `last` (exclusive) side by side, from line `top` on."""
 
     top: int
@@ -50,8 +48,7 @@ class Band:
     last: int
 
 
-@dataclass(frozen=True, slots=True)
-class Layout:
+class Layout(Struct, frozen=True):
     """The places of all columns and cards."""
 
     columns: tuple[Region, ...]

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
 from typing import TypeAlias
+
+from msgspec import Struct, field
 
 from backends.model.cluster import Cluster
 
@@ -15,8 +16,7 @@ Trend: TypeAlias = tuple[float | None, ...]
 """Load in percent, one sample a second; `None` where it was not known."""
 
 
-@dataclass(frozen=True, slots=True)
-class Trends:
+class Trends(Struct, frozen=True):
     """About one sample a second, however often the cluster's state comes."""
 
     of: Mapping[str, Trend] = field(default_factory=dict)

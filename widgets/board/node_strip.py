@@ -7,8 +7,8 @@ them are visible, and the names of those beyond its ends. A click goes there.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass
 
+from msgspec import Struct
 from rich.cells import cell_len
 from rich.segment import Segment
 from rich.style import Style
@@ -27,8 +27,7 @@ _MOST_NAMES = 3
 _LONGEST_NAME = 20
 
 
-@dataclass(frozen=True, slots=True)
-class _Piece:
+class _Piece(Struct, frozen=True):
     """Some cells of the line from `x` on, and the node that a click on them goes to."""
 
     x: int

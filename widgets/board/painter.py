@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
 
+from msgspec import Struct, field
 from rich.segment import Segment
 from textual.geometry import Offset, Region
 from textual.strip import Strip
@@ -27,8 +27,7 @@ MANY_REGIONS = 100
 """From this number on, Textual draws the whole board faster than its parts."""
 
 
-@dataclass(frozen=True, slots=True)
-class PaintedBoard:
+class PaintedBoard(Struct, frozen=True):
     """The segments of everything that is visible."""
 
     spots: Mapping[Position, tuple[Line, ...]] = field(default_factory=dict)
@@ -69,8 +68,7 @@ def _lines(place: Region, before: Sequence[Line] | None, now: Sequence[Line]) ->
             yield Region(place.x + start, place.y + number, end - start, 1)
 
 
-@dataclass(frozen=True, slots=True)
-class ViewState:
+class ViewState(Struct, frozen=True):
     """Everything that decides what is on screen."""
 
     sight: Viewport = field(default_factory=Viewport)

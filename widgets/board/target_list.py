@@ -7,8 +7,8 @@ nothing under the mouse, and nothing moves to make room. The edges stay free for
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 
+from msgspec import Struct
 from rich.segment import Segment
 from textual.geometry import Offset, Region
 
@@ -46,8 +46,7 @@ def _lines_each(width: int) -> int:
     return 1 if width >= _ONE_LINE_FROM else 2
 
 
-@dataclass(frozen=True, slots=True)
-class TargetList:
+class TargetList(Struct, frozen=True):
     """The list as it is drawn."""
 
     region: Region

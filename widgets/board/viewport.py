@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
-
+from msgspec import Struct, field
 from textual.geometry import Offset, Region, Size
 
 from widgets.board.build_scene import Column, Scene
 from widgets.board.layout import Hit, Layout, arrange, is_partial
 
 
-@dataclass(frozen=True, slots=True)
-class Viewport:
+class Viewport(Struct, frozen=True):
     """A scene with its layout, and the visible part of it. `scroll` is the view's offset."""
 
     scene: Scene = field(default_factory=Scene)

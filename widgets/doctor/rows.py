@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+
+from msgspec import Struct, field
 
 from backends.doctor.apply_findings_to_plan import FRESH_S
 from backends.doctor.pause_between_examinations import pause_after
@@ -36,8 +37,7 @@ WHERE = 28
 """The width of the column in cells: a long name must not push what was seen off the screen."""
 
 
-@dataclass(frozen=True, slots=True)
-class PendingFix:
+class PendingFix(Struct, frozen=True):
     """A confirmed fix that waits until its VM stops. `at`: when it was confirmed, epoch seconds."""
 
     key: str
@@ -47,8 +47,7 @@ class PendingFix:
     at: float
 
 
-@dataclass(frozen=True, slots=True)
-class Examination:
+class Examination(Struct, frozen=True):
     """The last examination of the cluster, and what has changed since the one before. Times are
     those of the screen's clock."""
 
@@ -107,8 +106,7 @@ def _troubles(report: Report) -> dict[tuple[str | None, ...], Finding]:
     }
 
 
-@dataclass(frozen=True, slots=True)
-class Entry:
+class Entry(Struct, frozen=True):
     """A row: one finding, or a group of similar ones."""
 
     key: str

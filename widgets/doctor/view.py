@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import ClassVar, Self
 
 from textual import on
@@ -19,6 +19,7 @@ from textual.widgets import Static
 from backends.analysis.mobility import UNKNOWN, Mobility
 from backends.doctor.report_text import TROUBLE, fix_lines
 from backends.model.findings import Report
+from backends.model.replace import replace
 from widgets.doctor.details import details
 from widgets.doctor.header import DoctorHead
 from widgets.doctor.rows import Entry, Examination, PendingFix, entries, row

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+
+from msgspec import Struct
 
 from backends.analysis.health_types import Grade, Problem
 from backends.analysis.mobility import UNKNOWN, Mobility
 from backends.model.cluster import VM, HypervisorState, Migration, Node
 from backends.model.quantities import UNKNOWN as NO_NUMBER
 from backends.model.quantities import bytes_text, percent_of, percent_text
+from backends.model.replace import replace
 from widgets.fixed_width_lines import Span
 from widgets.natural_sort import natural
 from widgets.state_marks import (
@@ -27,8 +29,7 @@ from widgets.state_marks import (
 SortKey = tuple[float, ...] | tuple[tuple[int, int, str], ...]
 
 
-@dataclass(frozen=True, slots=True)
-class Entry:
+class Entry(Struct, frozen=True):
     """One line: a VM, or a node with its number of VMs."""
 
     vm: VM | None = None
@@ -63,8 +64,7 @@ class Entry:
         return "\n".join(parts).casefold()
 
 
-@dataclass(frozen=True, slots=True)
-class Column:
+class Column(Struct, frozen=True):
     """`weight`: where there is no room, the lightest columns go first. A column without a width
     gets the rest, at least `ROOM` cells."""
 

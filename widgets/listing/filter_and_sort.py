@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass
 from enum import StrEnum
+
+from msgspec import Struct
 
 from backends.analysis.health_types import Assessment, Grade
 from backends.analysis.stale_vms import is_stale, silent_nodes
@@ -32,8 +33,7 @@ SICKEST = "what is wrong"
 """The column by which the list is sorted at first."""
 
 
-@dataclass(frozen=True, slots=True)
-class Order:
+class Order(Struct, frozen=True):
     """VMs or nodes, sort column and direction, and filters."""
 
     nodes: bool = False

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import ClassVar
 
 from textual.binding import Binding, BindingType
@@ -13,6 +13,7 @@ from textual.strip import Strip
 
 from backends.analysis.health_types import Assessment
 from backends.model.cluster import Cluster
+from backends.model.replace import replace
 from widgets.context_menu_request import MENU_BUTTON, ContextMenuRequested
 from widgets.fixed_width_lines import Background, Line, Span
 from widgets.listing.columns import Entry, aligned, fitting

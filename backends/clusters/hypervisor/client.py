@@ -9,13 +9,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from dataclasses import replace
 
 import libvirt
 
 from backends.clusters.hypervisor import stats
 from backends.clusters.hypervisor.connection import LibvirtConnection
 from backends.clusters.hypervisor.stats import Domain, Job, Sample
+from backends.model.replace import replace
 
 SIZES_EVERY_S = 15.0
 """Hot-plugged vCPUs and memory cause no event, so sizes are read again after this long. Reading

@@ -8,9 +8,11 @@ include free huge pages, which guests can have if they ask for them.
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, replace
+
+from msgspec import Struct
 
 from backends.clusters.hypervisor.stats import KiB, Sample
+from backends.model.replace import replace
 
 COMMAND = (
     "sh",
@@ -21,8 +23,7 @@ _LINE = re.compile(r"^(\w+): +(\d{1,15}) kB$", re.MULTILINE)
 _HUGE = re.compile(r"/hugepages-(\d{1,12})kB/free_hugepages:(\d{1,15})$", re.MULTILINE)
 
 
-@dataclass(frozen=True, slots=True)
-class NodeMemory:
+class NodeMemory(Struct, frozen=True):
     """`held_cache_bytes`: what libvirt counts as free or cached, but is not available."""
 
     held_cache_bytes: int

@@ -7,10 +7,13 @@ Sources: libvirt's `virConnectGetAllDomainStats`, `virDomainGetJobStats`, `virNo
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from enum import StrEnum
 
+from msgspec import Struct
+
 from backends.model.cluster import LibvirtStatus
+from backends.model.replace import replace
 
 KiB = 1024
 SHORTEST_NS = 100_000_000
@@ -72,16 +75,14 @@ class Sample:
         return self.cpu_percent is None and self.cpu_total_ns is not None
 
 
-@dataclass(frozen=True, slots=True)
-class NodeSample:
+class NodeSample(Struct, frozen=True):
     """The state of one node's libvirt, and its last sample if it answers."""
 
     hypervisor: LibvirtStatus
     sample: Sample | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class Job:
+class Job(Struct, frozen=True):
     """The statistics of an outgoing migration: in its first second at most `elapsed_s`."""
 
     elapsed_s: float | None = None

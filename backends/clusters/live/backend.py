@@ -6,7 +6,6 @@ import asyncio
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
-from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING
 
@@ -24,6 +23,7 @@ from backends.clusters.ssh import HostPool, Login
 from backends.model.cluster import Cluster, Migration, NodeKind, Phase, StaleSource
 from backends.model.errors import Refused, Unreachable, VmferryError
 from backends.model.plan import Action, Command, FailedOperation, Prediction
+from backends.model.replace import replace
 from backends.pacemaker import read_domain_names_and_hugepages
 from backends.pacemaker.vm_agents import KNOWN, Agents
 

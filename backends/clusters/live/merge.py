@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
+
+from msgspec import Struct
 
 from backends.clusters.hypervisor.stats import Domain, DomainState, Job, NodeSample, Sample
 from backends.model.cluster import (
@@ -21,6 +23,7 @@ from backends.model.cluster import (
     StaleSource,
     VMState,
 )
+from backends.model.replace import replace
 
 _UNKNOWN = NodeSample(LibvirtStatus())
 _NONE: Mapping[str, bool] = {}
@@ -29,8 +32,7 @@ NOT_RUNNING_RC = 7
 """`OCF_NOT_RUNNING`"""
 
 
-@dataclass(frozen=True, slots=True)
-class Progress:
+class Progress(Struct, frozen=True):
     """What is known of a migration beyond Pacemaker; `elapsed_s` since it was first seen."""
 
     elapsed_s: float
@@ -41,8 +43,7 @@ Said = tuple[tuple[str, Domain], ...]
 """What libvirt reports of the domains of one name: pairs of a node and its domain."""
 
 
-@dataclass(frozen=True, slots=True)
-class MergedVM:
+class MergedVM(Struct, frozen=True):
     """One VM of the last merge. `vm`: Pacemaker's part. `name`: the domain's name, where known.
     `said`: libvirt's part. `whole`: the merged VM."""
 

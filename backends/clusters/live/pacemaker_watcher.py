@@ -6,7 +6,6 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from backends.aio.race import cancel, first_success, until_one_ends
@@ -15,6 +14,7 @@ from backends.clusters.live.fetch_pacemaker_state import fetch_state
 from backends.clusters.ssh import Host, HostPool
 from backends.model.cib_version import CibVersion
 from backends.model.errors import ClusterStopped, TimedOut, VmferryError
+from backends.model.replace import replace
 from backends.pacemaker.vm_agents import Agents
 
 if TYPE_CHECKING:

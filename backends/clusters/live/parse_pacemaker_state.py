@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from msgspec import Struct
 
 from backends.backend import CommandResult
 from backends.model.cluster import Cluster
 from backends.model.errors import BadAnswer, ClusterStopped, NotACluster, NotPermitted
+from backends.model.replace import replace
 from backends.pacemaker.build_cluster import build_cluster
 from backends.pacemaker.cib import Cib, parse_cib
 from backends.pacemaker.status import Status, parse_status
@@ -19,8 +20,7 @@ _INSUFFICIENT_PRIVILEGES = 4
 _NOT_FOUND = 127
 
 
-@dataclass(frozen=True, slots=True)
-class PacemakerState:
+class PacemakerState(Struct, frozen=True):
     """All that Pacemaker reported at one moment."""
 
     host: str

@@ -12,7 +12,6 @@ from contextlib import (
     contextmanager,
     suppress,
 )
-from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING
 
@@ -31,6 +30,7 @@ from backends.model.errors import BadConfiguration, CommandFailed, Unreachable
 from backends.model.findings import Facts, Probe
 from backends.model.node_loss import NO_LOSS, Loss, PlannedMoves
 from backends.model.plan import Action, Command, FailedOperation, Prediction
+from backends.model.replace import replace
 
 if TYPE_CHECKING:
     from backends.history.cluster_history import ClusterHistory

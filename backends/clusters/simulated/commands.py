@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
 from datetime import UTC, datetime
 from getopt import GetoptError, gnu_getopt
 from xml.etree import ElementTree
@@ -14,6 +13,7 @@ from backends.clusters.simulated import cibadmin, node_faults, operations, other
 from backends.clusters.simulated.state import Guest, Location, MiB, Stage, State
 from backends.model.cib_version import Author
 from backends.model.cluster import ConstraintKind
+from backends.model.replace import replace
 
 OK = 0
 USAGE = 64

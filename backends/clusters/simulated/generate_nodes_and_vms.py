@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import random
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+
+from msgspec import Struct
 
 from backends.clusters.simulated.state import GiB, Guest, Host, MiB, State
 from backends.model.cluster import Operation
+from backends.model.replace import replace
 
 LINK_BYTES_PER_S = 1_100_000_000
 """What a memory copy gets out of a 10 Gbit/s link."""
@@ -15,8 +17,7 @@ LINK_BYTES_PER_S = 1_100_000_000
 _GREEK = ("alpha", "bravo", "charlie", "delta", "echo", "foxtrot", "golf", "hotel")
 
 
-@dataclass(frozen=True, slots=True)
-class _Kind:
+class _Kind(Struct, frozen=True):
     """Typical properties of a VM with this name. `working_set` is a share of its memory."""
 
     name: str

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import random
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
 
 from backends.aio.run_in_thread_and_trim_memory import run_in_thread
 from backends.clusters.simulated import cib
@@ -17,6 +16,7 @@ from backends.history.pe_files import PeFile
 from backends.model.cluster import Cluster, LibvirtStatus, Migration
 from backends.model.errors import BadAnswer, Unreachable, VmferryError
 from backends.model.plan import Action, Command, Prediction
+from backends.model.replace import replace
 from backends.model.timeline import Entry
 
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Mapping
-from dataclasses import replace
 
 from backends.clusters.simulated.other_resources import has_to_stop
 from backends.clusters.simulated.state import Guest, State
+from backends.model.replace import replace
 
 
 class SettledVMs:

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 from datetime import UTC, datetime
 
 from backends.clusters.simulated import log_events, operation_history
 from backends.clusters.simulated.state import Fenced, FenceDevice, Guest, Host, Stage, State
 from backends.model.cluster import Fencing
+from backends.model.replace import replace
 
 FENCING_S = 6.0
 JOINING_S = 3.0

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import replace
 
 from backends.analysis.assess_and_plan_move import DEFAULT_TIMEOUT_S
 from backends.clusters.simulated import node_faults, operation_history, scheduler
 from backends.clusters.simulated.precopy import PreCopy
 from backends.clusters.simulated.state import Activity, Guest, Stage, State
 from backends.model.plan import Action, ActionKind
+from backends.model.replace import replace
 
 REQUEST_S = 0.5
 SETUP_S = 1.0

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
+
+from backends.model.replace import replace
 
 DEFAULT_DOWNTIME_S = 0.3
 """QEMU's default `downtime-limit`."""

@@ -6,7 +6,8 @@ The script `night` has ended by the time that the cluster is first shown.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from backends.clusters.simulated import probe_output
 from backends.clusters.simulated.generate_nodes_and_vms import generate
@@ -300,8 +301,7 @@ def guest_link(world: World, guest: Guest) -> float:
     return host.bandwidth_bytes_per_s if host is not None else 100.0 * MiB
 
 
-@dataclass(frozen=True, slots=True)
-class _Scenario:
+class _Scenario(Struct, frozen=True):
     about: str
     script: Callable[[World], Script]
     names: tuple[str, ...] = ()

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from backends.clusters.simulated.other_resources import has_to_stop
 from backends.clusters.simulated.state import Guest, Location, Stage, State
@@ -18,8 +19,7 @@ _ENDS_THE_GUEST = frozenset(
 )
 
 
-@dataclass(frozen=True, slots=True)
-class Placement:
+class Placement(Struct, frozen=True):
     """Where the VMs are and which constraints hold. A prediction changes only this."""
 
     places: Mapping[str, str | None]

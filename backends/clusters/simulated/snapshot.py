@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import fields, replace
 from functools import cache
-from operator import attrgetter
 
 from backends.analysis.assess_and_plan_move import DEFAULT_TIMEOUT_S
 from backends.clusters.simulated import other_resources
@@ -39,6 +37,7 @@ from backends.model.cluster import (
     VMState,
 )
 from backends.model.plan import ActionKind
+from backends.model.replace import replace
 from backends.model.resources_and_dependencies import FailCount
 from backends.model.vm_resource_edit_info import VMSettings
 from backends.pacemaker.effective_resource_and_cluster_options import shutdown_limit_s
@@ -53,8 +52,6 @@ _PHASES = {
     Stage.MIGRATE_FROM: Phase.SWITCHING,
     Stage.STOP_SOURCE: Phase.STOPPING,
 }
-_FIELDS = [each.name for each in fields(VM)]
-_OF_A_VM = attrgetter(*_FIELDS)
 _LIVE = LiveMigration(True)
 _NOT_LIVE = LiveMigration(False, "allow-migrate is not set on it")
 
@@ -239,12 +236,7 @@ def vm_of(state: State, guest: Guest) -> VM:
 
 
 def _with_load(vm: VM, percent: int) -> VM:
-    """Like `replace`, at twice its speed: thousands of loads change each second."""
-    if vm.cpu_percent is None:
-        return vm
-    values = list(_OF_A_VM(vm))
-    values[_FIELDS.index("cpu_percent")] = float(percent)
-    return VM(*values)
+    return vm if vm.cpu_percent is None else replace(vm, cpu_percent=float(percent))
 
 
 @cache

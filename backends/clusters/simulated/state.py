@@ -5,10 +5,12 @@ from __future__ import annotations
 import random
 from collections.abc import Iterator
 from copy import copy
-from dataclasses import dataclass, field, fields, replace
+from dataclasses import dataclass, field, fields
 from enum import StrEnum, auto
 from operator import attrgetter
 from typing import NamedTuple
+
+from msgspec import Struct
 
 from backends.clusters.simulated.node_logs import NodeLogs
 from backends.clusters.simulated.precopy import DEFAULT_DOWNTIME_S, PreCopy
@@ -22,6 +24,7 @@ from backends.model.cluster import (
     StaleSource,
 )
 from backends.model.plan import ActionKind
+from backends.model.replace import replace
 
 GiB = 1 << 30
 MiB = 1 << 20
@@ -226,8 +229,7 @@ _OF_A_GUEST = attrgetter(*(each.name for each in fields(Guest)))
 """Twice as fast as `copy`, which matters because each decision of a large cluster is kept."""
 
 
-@dataclass(frozen=True, slots=True)
-class Location:
+class Location(Struct, frozen=True):
     """A `cli-` constraint; `expires_at` is the end of its lifetime."""
 
     id: str

@@ -7,7 +7,6 @@ import shlex
 from abc import ABC, abstractmethod
 from collections.abc import AsyncGenerator, AsyncIterator, Coroutine, Sequence
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
-from dataclasses import replace
 from pathlib import Path
 from typing import ClassVar
 
@@ -25,6 +24,7 @@ from backends.model.errors import (
     TimedOut,
     Unreachable,
 )
+from backends.model.replace import replace
 
 LEEWAY_S = 5.0
 """By how much the time limit of a command on its node exceeds the timeout here."""

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from backends.clusters.ssh.host import Host
@@ -14,6 +13,7 @@ from backends.clusters.ssh.login_options_and_address import Address, Login
 from backends.clusters.ssh.unreachable_host import UnreachableHost
 from backends.command_log import CommandLog
 from backends.model.errors import BadConfiguration, ClusterStopped, Unreachable
+from backends.model.replace import replace
 
 if TYPE_CHECKING:
     from backends.clusters.ssh.remote import SshHost

@@ -18,12 +18,12 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import asyncssh
+from msgspec import Struct
 
 _OPENSSH_MAGIC = b"openssh-key-v1\0"
 
 
-@dataclass(frozen=True, slots=True)
-class Identities:
+class Identities(Struct, frozen=True):
     """The keys that the configuration names, and the socket of the agent."""
 
     given: Path | None = None
@@ -81,8 +81,7 @@ async def collect(identities: Identities, agent: asyncssh.SSHAgentClient | None)
     return keys
 
 
-@dataclass(frozen=True, slots=True)
-class _KeyFile:
+class _KeyFile(Struct, frozen=True):
     """A key file that the configuration or the command line names."""
 
     path: Path

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import subprocess
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 
 import asyncssh
+from msgspec import Struct
 
 from backends.model.errors import BadConfiguration
 
@@ -19,8 +19,7 @@ _REVOCATION_LIST = b"SSHKRL\n"
 _COMMAND_S = 10.0
 
 
-@dataclass(frozen=True, slots=True)
-class Trusted:
+class Trusted(Struct, frozen=True):
     """What is known of one host: its keys, the CA keys that may sign its key, and revoked keys."""
 
     keys: Sequence[asyncssh.SSHKey] = ()
@@ -28,8 +27,7 @@ class Trusted:
     revoked: Sequence[asyncssh.SSHKey] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class KnownHosts:
+class KnownHosts(Struct, frozen=True):
     """The known hosts files that apply to one host, in the order in which ssh reads them."""
 
     files: tuple[Path, ...]

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
+
+from msgspec import Struct
 
 from backends.model.errors import BadConfiguration
 
 _HOST = re.compile(r"[\w.:%\[\]][\w.:%\[\]-]*")
 
 
-@dataclass(frozen=True, slots=True)
-class Login:
+class Login(Struct, frozen=True):
     """Options for all logins. What is not set here comes from the SSH configuration."""
 
     user: str | None = None
@@ -28,8 +28,7 @@ class Login:
     keepalive_interval_s: float = 5.0
 
 
-@dataclass(frozen=True, slots=True)
-class Address:
+class Address(Struct, frozen=True):
     """A host in ssh's notation; `host` may be an alias from the SSH configuration."""
 
     host: str

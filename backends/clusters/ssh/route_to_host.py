@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import os
 import shlex
-from dataclasses import dataclass, replace
 from pathlib import Path
+
+from msgspec import Struct
 
 from backends.clusters.ssh.identities import Identities
 from backends.clusters.ssh.known_hosts import KnownHosts
 from backends.clusters.ssh.login_options_and_address import Address, Login
 from backends.clusters.ssh.ssh_config import Settings, read_settings, split_paths
 from backends.model.errors import BadConfiguration
+from backends.model.replace import replace
 
 _FAST_CIPHERS = ("aes128-gcm@openssh.com", "aes256-gcm@openssh.com")
 """Preferred to all others if the configuration allows them. asyncssh needs 4 us for a packet with
@@ -28,8 +30,7 @@ _LONGEST_TIMES = 3
 """How many times the default timeout a configured ConnectTimeout may be."""
 
 
-@dataclass(frozen=True, slots=True)
-class Route:
+class Route(Struct, frozen=True):
     """The SSH configuration of one host. No key file has been read for it."""
 
     address: Address

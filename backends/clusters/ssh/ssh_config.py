@@ -12,8 +12,9 @@ import pwd
 import re
 import subprocess
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from pathlib import Path
+
+from msgspec import Struct
 
 from backends.clusters.ssh.login_options_and_address import Address
 from backends.model.errors import BadConfiguration
@@ -26,8 +27,7 @@ _VARIABLE = re.compile(r"\$\{(\w+)\}")
 _TOKEN = re.compile(r"%(.)")
 
 
-@dataclass(frozen=True, slots=True)
-class Settings:
+class Settings(Struct, frozen=True):
     """The settings of one host. Keywords are in lower case, as `ssh -G` prints them."""
 
     values: Mapping[str, Sequence[str]]

@@ -6,15 +6,15 @@ vmferry. In all other cases the node ends the command.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from math import ceil
+
+from msgspec import Struct
 
 _KILLED_AFTER_S = 2
 """Seconds between SIGTERM and SIGKILL."""
 
 
-@dataclass(frozen=True, slots=True)
-class Lifetime:
+class Lifetime(Struct, frozen=True):
     """How long one command may run on its node."""
 
     limit_s: float = 0.0

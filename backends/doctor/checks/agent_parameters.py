@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from dataclasses import replace
 
 from backends.doctor.cib_resources import Resource
 from backends.doctor.context import CheckContext, cached_per_context
@@ -33,6 +32,7 @@ from backends.doctor.migration_uris import (
 )
 from backends.model import build_commands
 from backends.model.findings import Effect, Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.replace import replace
 from backends.pacemaker.vm_agents import ALTEEVE_SERVER
 from backends.pacemaker.xml import truth
 

@@ -10,11 +10,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature
+from msgspec import Struct
 
 from backends.doctor.checks.libvirt_listener import daemon_of, used_transports
 from backends.doctor.common_probes import unanswered
@@ -73,8 +73,7 @@ _WHY = "a migration over TLS that needs this certificate fails at once"
 _DOC = "https://libvirt.org/kbase/tlscerts.html"
 
 
-@dataclass(frozen=True, slots=True)
-class Store:
+class Store(Struct, frozen=True):
     """The certificates on one node, and the files that are missing or damaged."""
 
     ca: tuple[x509.Certificate, ...] = ()

@@ -9,10 +9,10 @@ from __future__ import annotations
 import hashlib
 import shlex
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 from itertools import filterfalse
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.doctor.common_probes import DOMAINS, capabilities, domain, qemu_release, unanswered
 from backends.doctor.context import CheckContext, cached_per_context
@@ -30,8 +30,7 @@ from backends.model.findings import (
 _URI = "qemu:///system"
 
 
-@dataclass(frozen=True, slots=True)
-class Machine:
+class Machine(Struct, frozen=True):
     """What a running guest needs from the QEMU of a node."""
 
     kind: str

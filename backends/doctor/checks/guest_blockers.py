@@ -8,13 +8,14 @@ libvirt 9 to 11; "TPM device" and "CPU model" of the domain XML.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.doctor.common_probes import Release, domain, libvirt_release
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.model.findings import Effect, Finding, Fix, State, Topic
+from backends.model.replace import replace
 
 _TOPICS = {"cpu": Topic.CPU, "transient disk": Topic.STORAGE, "disk format": Topic.STORAGE}
 _FORMATS = frozenset({"parallels", "qcow", "vdi", "vhdx", "vmdk", "vpc"})
@@ -25,8 +26,7 @@ _NO_VIRTIOFS = 9
 that to virtiofsd."""
 
 
-@dataclass(frozen=True, slots=True)
-class MigrationBlocker:
+class MigrationBlocker(Struct, frozen=True):
     """Why a guest cannot be migrated, and what would allow it."""
 
     check: str

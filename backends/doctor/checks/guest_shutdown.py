@@ -9,13 +9,13 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator
-from dataclasses import replace
 
 from backends.doctor.checks.operation_fixes import set_operation
 from backends.doctor.cib_resources import Resource
 from backends.doctor.context import CheckContext
 from backends.model import build_commands
 from backends.model.findings import Finding, Fix, State, Topic
+from backends.model.replace import replace
 from backends.pacemaker.effective_resource_and_cluster_options import shutdown_limit_s, timeout_s
 from backends.pacemaker.vm_agents import ALTEEVE_SERVER, KNOWN
 from backends.pacemaker.xml import truth

@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass, replace
+
+from msgspec import Struct
 
 from backends.doctor.checks.libvirt_listener_fixes import (
     Daemon,
@@ -30,6 +31,7 @@ from backends.model.findings import (
     State,
     Topic,
 )
+from backends.model.replace import replace
 
 UNITS = (
     "libvirtd.socket",
@@ -234,8 +236,7 @@ def listening(lines: list[str]) -> dict[int, tuple[str, ...]]:
     return {port: tuple(addresses) for port, addresses in found.items()}
 
 
-@dataclass(frozen=True, slots=True)
-class _Processes:
+class _Processes(Struct, frozen=True):
     commands: dict[str, str]
 
     @classmethod

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
+
+from msgspec import Struct, field
 
 from backends.model.findings import Family, Fix
 
@@ -16,8 +17,7 @@ _OPTION_FILES = {
 }
 
 
-@dataclass(frozen=True, slots=True)
-class Daemon:
+class Daemon(Struct, frozen=True):
     """The daemon for remote connections: libvirtd, or virtproxyd if the daemons are modular."""
 
     modular: bool = False

@@ -5,9 +5,9 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
 
 from lxml import etree
+from msgspec import Struct, field
 
 from backends.doctor.common_probes import domain, memory_bytes, unanswered
 from backends.doctor.context import CheckContext, cached_per_context
@@ -25,8 +25,7 @@ _UNITS_KIB = {"b": 1 / 1024, "bytes": 1 / 1024, "KB": 1000 / 1024, "KiB": 1, "k"
 _UNITS_KIB |= {"MiB": 1 << 10, "M": 1 << 10, "GiB": 1 << 20, "G": 1 << 20}
 
 
-@dataclass(frozen=True, slots=True)
-class FreeMemory:
+class FreeMemory(Struct, frozen=True):
     """Free memory of a node. Huge pages are reserved for guests that ask for them."""
 
     available_bytes: int

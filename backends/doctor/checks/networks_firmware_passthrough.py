@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.doctor.common_probes import (
     Release,
@@ -35,8 +35,7 @@ _MIGRATES_VFIO = (8, 1)
 _VFIO = frozenset({"pci", "mdev"})
 
 
-@dataclass(frozen=True, slots=True)
-class Needs:
+class Needs(Struct, frozen=True):
     """What the target must provide for a guest, by name."""
 
     links: tuple[str, ...] = ()

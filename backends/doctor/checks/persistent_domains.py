@@ -10,7 +10,8 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterator
-from dataclasses import dataclass
+
+from msgspec import Struct
 
 from backends.doctor.common_probes import domain, unanswered
 from backends.doctor.context import CheckContext
@@ -27,8 +28,7 @@ _CHECK = "definition"
 _LINE = re.compile(r"([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}) +(.*?) *")
 
 
-@dataclass(frozen=True, slots=True)
-class PersistentDomains:
+class PersistentDomains(Struct, frozen=True):
     """What libvirt has defined on a node. `uuids` are by name, `names` by UUID."""
 
     uuids: dict[str, str]

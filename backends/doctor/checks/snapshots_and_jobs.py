@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+
+from msgspec import Struct
 
 from backends.doctor.common_probes import name_of_domain, names_of_domains, unanswered
 from backends.doctor.context import CheckContext, cached_per_context
@@ -40,14 +41,13 @@ _MIGRATIONS = frozenset({"Outgoing migration", "Incoming migration"})
 """Jobs that the cluster state already shows."""
 
 
-@dataclass(frozen=True, slots=True)
-class SnapshotsAndJobs:
+class SnapshotsAndJobs(Struct, frozen=True):
     external: tuple[str, ...] = ()
     """Snapshots after which the disks continue in a file of their own."""
     internal: tuple[str, ...] = ()
     job: str | None = None
     """The operation, as `domjobinfo` names it."""
-    block_jobs: tuple[str, ...] = field(default=())
+    block_jobs: tuple[str, ...] = ()
     """Their types, as `blockjob` names them."""
 
 

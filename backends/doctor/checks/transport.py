@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
 from itertools import chain
+
+from msgspec import Struct
 
 from backends.analysis.nodes_that_cannot_run_vms import why_no_libvirt
 from backends.doctor.checks.libvirt_listener import SETTINGS, migration_hosts, settings_of
@@ -40,6 +41,7 @@ from backends.model.findings import (
     State,
     Topic,
 )
+from backends.model.replace import replace
 from backends.pacemaker.xml import number
 
 FIRST_PORT, LAST_PORT = 49152, 49215
@@ -125,8 +127,7 @@ def _uris(context: CheckContext, source: str) -> dict[str, tuple[str, tuple[str,
     return found
 
 
-@dataclass(frozen=True, slots=True)
-class _Memory:
+class _Memory(Struct, frozen=True):
     """Where the RAM of some VMs goes. `by_libvirt`: libvirt picks the port for at least one of
     them."""
 

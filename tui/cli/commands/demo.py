@@ -9,12 +9,12 @@ import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import replace
 from pathlib import Path
 
 import click
 
 from backends.clusters.simulated import SCENARIOS, SimulatedBackend
+from backends.model.replace import replace
 from backends.workflows.journal import Journal
 from tui.cli.command_context import Session, takes_session
 from tui.cli.default_board_command import AT, moment_of, need_terminal

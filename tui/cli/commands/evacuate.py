@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from dataclasses import replace
 from functools import partial
 
 import click
@@ -21,6 +20,7 @@ from backends.model.cluster import Cluster, NodeState
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.joined_names import all_of
 from backends.model.quantities import bytes_text, span_text
+from backends.model.replace import replace
 from backends.workflows.evacuation import Evacuation
 from backends.workflows.evacuation_plan import objection, plan_evacuation
 from backends.workflows.journal import Journal

@@ -6,7 +6,6 @@ import os
 import shutil
 import time
 from collections.abc import Callable, Iterable
-from dataclasses import replace
 
 import click
 
@@ -15,6 +14,7 @@ from backends.logs.log_line import Level, LogLine, LogRequest, Source
 from backends.logs.merged_log import FoldedLine, HeldBack, LogFilter, fold
 from backends.model.errors import BadConfiguration
 from backends.model.quantities import moment_text
+from backends.model.replace import replace
 from backends.workflows.read_logs import LogPortion, read_logs, readable_nodes
 from tui.cli.command_context import Session, run, takes_session
 from tui.cli.completion import names_of

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Sequence
-from dataclasses import replace
 
 import click
 
@@ -20,6 +19,7 @@ from backends.model.findings import Report
 from backends.model.plan import Command as Sent
 from backends.model.plan import Plan, VerdictKind
 from backends.model.quantities import span_text
+from backends.model.replace import replace
 from backends.workflows.node_losses_after_plan import audit_plan
 from backends.workflows.set_on_fail_block import protections, with_on_fail_block
 from tui.cli.command_context import Session, run, takes_hosts

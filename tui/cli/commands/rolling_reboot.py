@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
 from functools import partial
 
 import click
+from msgspec import Struct
 
 from backends.analysis.rolling_reboot import RollingRebootPlan
 from backends.backend import Backend
 from backends.model.confirmed_rolling_reboot import Pause
 from backends.model.errors import Refused, WorkflowFailed
+from backends.model.replace import replace
 from backends.workflows.journal import Journal, JournalEntry
 from backends.workflows.nodes_that_need_reboot import outdated as outdated_nodes
 from backends.workflows.rolling_reboot import (
@@ -54,8 +55,7 @@ _PAUSES = {
 _SUBJECT = "rolling reboot"
 
 
-@dataclass(frozen=True, slots=True)
-class _Wish:
+class _Wish(Struct, frozen=True):
     nodes: tuple[str, ...]
     outdated: bool
     command: tuple[str, ...]

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Iterator
-from dataclasses import replace
 
 import click
 
@@ -14,6 +13,7 @@ from backends.history.event_sentence import author
 from backends.history.explained_timeline import explain_timeline
 from backends.history.timeline import gravest, unwanted_outages, worst_first
 from backends.model.quantities import clock_text
+from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
 from tui.cli.command_context import Session, run, takes_hosts
 from tui.cli.json_history import since_document

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import click
 
 from backends.backend import Backend
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.joined_names import all_of
 from backends.model.quantities import moment_text
+from backends.model.replace import replace
 from backends.workflows.journal import Journal
 from backends.workflows.past_actions import MOST, PastAction, past_actions, rest_of_undo
 from backends.workflows.plan_undo_of_moves import MovesBack, plan_moves_back

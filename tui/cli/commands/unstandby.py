@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from functools import partial
 
 import click
+from msgspec import Struct
 
 from backends.analysis.guests_stopped_by_actions import stopped_guests
 from backends.analysis.move_batches_and_commands import with_history_cleared
@@ -89,8 +89,7 @@ async def _unstandby(
         await _offer_return(backend, name, journal, printer)
 
 
-@dataclass(frozen=True, slots=True)
-class _Plan:
+class _Plan(Struct, frozen=True):
     node: str
     actions: tuple[Action, ...]
     """What Pacemaker does by itself once the standby has ended."""

@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+
+from msgspec import Struct
 
 from backends.doctor.checks.storage.disks import Storage
 from backends.doctor.checks.storage.filesystem_types import CLUSTERED
@@ -13,6 +14,7 @@ from backends.doctor.checks.storage.path_info import Mount, PathInfo, parse_moun
 from backends.doctor.context import CheckContext
 from backends.model.errors import BadAnswer
 from backends.model.findings import Family, Finding, Fix, Probe, ProbeResult, State, Topic
+from backends.model.replace import replace
 
 MOUNTS = Probe.of(
     "storage cluster mounts",
@@ -29,22 +31,19 @@ O2CB = Probe(
 )
 
 
-@dataclass(frozen=True, slots=True)
-class Lockspace:
+class Lockspace(Struct, frozen=True):
     name: str
     members: tuple[str, ...]
     stopped: bool
     """It waits for fencing or quorum. Everything that uses it hangs."""
 
 
-@dataclass(frozen=True, slots=True)
-class Dlm:
+class Dlm(Struct, frozen=True):
     running: bool
     quorate: bool = False
 
 
-@dataclass(frozen=True, slots=True)
-class O2cb:
+class O2cb(Struct, frozen=True):
     stack: str
     """`o2cb`, or a stack that uses the dlm (`pcmk`)."""
     online: bool | None = None

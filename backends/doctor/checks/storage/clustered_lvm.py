@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
 
 import msgspec
 
@@ -14,6 +13,7 @@ from backends.doctor.context import CheckContext
 from backends.doctor.decode_json import decode
 from backends.model.errors import BadAnswer
 from backends.model.findings import Family, Finding, Fix, Probe, State, Topic
+from backends.model.replace import replace
 
 # LVM before 2.03 does not have all these fields, and fails if it is asked for one that it lacks.
 _GROUPS = (
@@ -89,8 +89,7 @@ def parse_locks(text: str) -> frozenset[str]:
     return frozenset(each[3] for each in words if each[:3] == ["LK", "LV", "ex"] and each[3:])
 
 
-@dataclass(frozen=True, slots=True)
-class View:
+class View(msgspec.Struct, frozen=True):
     """A node's volume groups. `hidden` are shared groups that it cannot use."""
 
     groups: dict[str, Group]

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+
+from msgspec import Struct, field
 
 from backends.doctor import common_probes
 from backends.doctor.checks.libvirt_listener import SETTINGS, settings_of
@@ -25,8 +26,7 @@ DROPS_CACHE = (4, 0)
 _UNCACHED = frozenset({"none", "directsync"})
 
 
-@dataclass(frozen=True, slots=True)
-class Storage:
+class Storage(Struct, frozen=True):
     """The disks of each running VM, and what their paths are on each node."""
 
     disks: Mapping[str, tuple[Disk, ...]] = field(default_factory=dict)

@@ -11,9 +11,9 @@ does not create block devices.
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.doctor.checks.storage.path_info import Sharing
 from backends.doctor.cib_resources import Resource
@@ -21,8 +21,7 @@ from backends.doctor.cib_resources import Resource
 _HERE = frozenset({"localhost", "127.0.0.1", "::1"})
 
 
-@dataclass(frozen=True, slots=True)
-class Disk:
+class Disk(Struct, frozen=True):
     """A disk, or one of its backing files."""
 
     target: str

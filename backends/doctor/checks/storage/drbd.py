@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, replace
 from typing import TypeVar
+
+from msgspec import Struct
 
 from backends.doctor.checks.storage import drbd_status as answers
 from backends.doctor.checks.storage.disks import Storage
@@ -15,6 +16,7 @@ from backends.doctor.checks.storage.path_info import PathInfo
 from backends.doctor.context import CheckContext
 from backends.model.errors import BadAnswer
 from backends.model.findings import Effect, Family, Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.replace import replace
 
 T = TypeVar("T")
 
@@ -32,8 +34,7 @@ CONFIGURED = Probe("storage drbd config", _LOADED + "drbdadm dump-xml")
 _AGENTS = ("ocf:linbit:drbd", "ocf:heartbeat:drbd")
 
 
-@dataclass(frozen=True, slots=True)
-class View:
+class View(Struct, frozen=True):
     """One DRBD resource, as one node sees it."""
 
     resource: Resource

@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.doctor.checks.storage.drbd_status import Net
 from backends.pacemaker.xml import number, parse, truth
 
 
-@dataclass(frozen=True, slots=True)
-class Configured:
+class Configured(Struct, frozen=True):
     """A resource in the configuration files."""
 
     name: str

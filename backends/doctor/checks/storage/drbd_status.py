@@ -11,17 +11,16 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from dataclasses import dataclass, replace
 
 import msgspec
 
 from backends.doctor.decode_json import decode
 from backends.model.errors import BadAnswer
+from backends.model.replace import replace
 from backends.pacemaker.xml import number
 
 
-@dataclass(frozen=True, slots=True)
-class Peer:
+class Peer(msgspec.Struct, frozen=True):
     """Another node with the same DRBD resource, as this node sees it."""
 
     name: str
@@ -35,8 +34,7 @@ class Peer:
         return self.connection == "Connected"
 
 
-@dataclass(frozen=True, slots=True)
-class Resource:
+class Resource(msgspec.Struct, frozen=True):
     name: str
     role: str
     disks: tuple[str, ...] = ()
@@ -45,8 +43,7 @@ class Resource:
     peers: tuple[Peer, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class Net:
+class Net(msgspec.Struct, frozen=True):
     """Settings that decide whether two nodes may be primary; `None` means not known."""
 
     two_primaries: bool | None = None

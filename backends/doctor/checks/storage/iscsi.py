@@ -5,12 +5,14 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+
+from msgspec import Struct
 
 from backends.doctor.checks.storage.disks import Storage
 from backends.doctor.context import CheckContext
 from backends.model.errors import BadAnswer
 from backends.model.findings import Family, Finding, Fix, Probe, ProbeResult, State, Topic
+from backends.model.replace import replace
 
 SESSIONS = Probe.of("storage iscsi sessions", "iscsiadm", "-m", "session")
 # Reading the records takes a lock, which would create its directory on nodes that never used iSCSI.
@@ -23,8 +25,7 @@ NO_OBJECTS = 21
 _AGENT = "ocf:heartbeat:iscsi"
 
 
-@dataclass(frozen=True, slots=True)
-class Session:
+class Session(Struct, frozen=True):
     portal: str
     target: str
 

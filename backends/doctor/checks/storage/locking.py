@@ -12,8 +12,9 @@ import re
 import shlex
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
 from functools import partial
+
+from msgspec import Struct, field
 
 from backends.doctor.checks.libvirt_listener import restart_of
 from backends.doctor.checks.storage import disks, path_info, sanlock, virtlockd
@@ -38,8 +39,7 @@ _SETTING = re.compile(r"(?P<file>/[^:]+):\s*(?P<key>\w+)\s*=\s*(?P<value>\"[^\"]
 _NAMES = {"lockd": "virtlockd", "sanlock": "sanlock", "": "none", "nop": "none"}
 
 
-@dataclass(frozen=True, slots=True)
-class Settings:
+class Settings(Struct, frozen=True):
     """The lock settings of a node. If a key occurs more than once, the last line counts, as in
     libvirt."""
 

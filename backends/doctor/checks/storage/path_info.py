@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from enum import StrEnum
 
 import msgspec
@@ -44,8 +43,7 @@ done
 NUL."""
 
 
-@dataclass(frozen=True, slots=True)
-class Mount:
+class Mount(msgspec.Struct, frozen=True):
     """`fstype` is findmnt's name for the file system, except that SMB 1 is `smb1`."""
 
     source: str
@@ -58,8 +56,7 @@ class Mount:
         return since is not None and since <= (libvirt or (0, 0))
 
 
-@dataclass(frozen=True, slots=True)
-class Device:
+class Device(msgspec.Struct, frozen=True):
     """A block device, as lsblk names it. `tran` and `wwn` are known only for some devices."""
 
     name: str
@@ -68,8 +65,7 @@ class Device:
     tran: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
-class PathInfo:
+class PathInfo(msgspec.Struct, frozen=True):
     """A path on one node. `kind` is the file type that stat(1) prints, empty if nothing
     is there."""
 

@@ -6,7 +6,8 @@ import re
 import shlex
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, replace
+
+from msgspec import Struct
 
 from backends.model.errors import BadAnswer
 from backends.model.findings import (
@@ -19,6 +20,7 @@ from backends.model.findings import (
     State,
     Topic,
 )
+from backends.model.replace import replace
 
 STATUS = Probe.of("locking sanlock", "sanlock", "client", "status")
 HOSTS = Probe.of("locking sanlock hosts", "sanlock", "client", "host_status")
@@ -30,21 +32,18 @@ LIBVIRT = "__LIBVIRT__DISKS__"
 """The lockspace that libvirt joins if `auto_disk_leases` is set."""
 
 
-@dataclass(frozen=True, slots=True)
-class Lockspace:
+class Lockspace(Struct, frozen=True):
     name: str
     host_id: int
     path: str
 
 
-@dataclass(frozen=True, slots=True)
-class Status:
+class Status(Struct, frozen=True):
     running: bool
     lockspaces: tuple[Lockspace, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
-class Settings:
+class Settings(Struct, frozen=True):
     """The settings in qemu-sanlock.conf."""
 
     auto: bool

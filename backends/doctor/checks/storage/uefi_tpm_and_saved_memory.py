@@ -10,9 +10,9 @@ VirtualDomain 4.12 (`snapshot`).
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.doctor import common_probes
 from backends.doctor.checks.storage import path_info, tpm_lock
@@ -27,8 +27,7 @@ _CHECK = "guest state"
 _SWTPM = "/var/lib/libvirt/swtpm"
 
 
-@dataclass(frozen=True, slots=True)
-class GuestFile:
+class GuestFile(Struct, frozen=True):
     """A file or directory of a guest. `lost` says what happens if the guest starts without it."""
 
     what: str

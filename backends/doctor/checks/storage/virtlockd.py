@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, replace
+
+from msgspec import Struct
 
 from backends.model.findings import (
     Effect,
@@ -15,6 +16,7 @@ from backends.model.findings import (
     State,
     Topic,
 )
+from backends.model.replace import replace
 
 SOCKETS = Probe.of("locking sockets", "ss", "-Hlx")
 
@@ -23,8 +25,7 @@ _SOCKET = "/run/libvirt/virtlockd-sock"
 _DIRECTORIES = ("file_lockspace_dir", "lvm_lockspace_dir", "scsi_lockspace_dir")
 
 
-@dataclass(frozen=True, slots=True)
-class Settings:
+class Settings(Struct, frozen=True):
     """The directories in qemu-lockd.conf. virtlockd locks a file there in place of the
     disk itself."""
 
