@@ -3,8 +3,6 @@ used."""
 
 from __future__ import annotations
 
-from importlib import import_module
-from threading import Thread
 from typing import TYPE_CHECKING
 
 from tui.cli.configuration import Target
@@ -17,12 +15,12 @@ if TYPE_CHECKING:
 
 def connect_live(target: Target) -> Backend:
     """The backend of a cluster. Without hosts, it starts from this machine and not over SSH."""
-    if target.hosts:
-        # Import it in parallel: asyncssh runs other programs to find a library, and waits for them.
-        Thread(target=import_module, args=("backends.clusters.ssh.remote",)).start()
     from backends.clusters.live.backend import LiveBackend
+    from backends.clusters.ssh.import_asyncssh import import_asyncssh
     from backends.pacemaker.vm_agents import Agents
 
+    if target.hosts:
+        import_asyncssh()  # now, or it would block the event loop
     return LiveBackend(
         target.hosts, _login(target), read_only=target.read_only, agents=Agents(target.agents)
     )

@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING
 
 from backends.clusters.ssh.host import Host
+from backends.clusters.ssh.import_asyncssh import import_asyncssh
 from backends.clusters.ssh.local import LocalHost
 from backends.clusters.ssh.login_options_and_address import Address, Login
 from backends.clusters.ssh.unreachable_host import UnreachableHost
@@ -125,6 +126,7 @@ class HostPool:
         is_jump: bool = False,
     ) -> SshHost:
         # Imported late: it takes 0.2 s, which purely local use does not need.
+        import_asyncssh()
         from backends.clusters.ssh.remote import SshHost
 
         # `--user` applies to the nodes only. As with `ssh -l`, a jump host has a user of its own.
