@@ -183,7 +183,7 @@ class Watcher:
         while True:
             self._wake.clear()
             before, sample = sample, await self._answer(client.sample())
-            if before is not None and before.domains.keys() != sample.domains.keys():
+            if before is None or before.domains.keys() != sample.domains.keys():
                 self._guests_changed.set()
             self._backoff.succeeded()
             up = self.view.hypervisor
@@ -210,6 +210,9 @@ class Watcher:
         self._spares_workers = False
 
     async def _measure_memory(self) -> None:
+        # Not before the first sample: this takes less time than the wait for the second one.
+        self._guests_changed.clear()
+        await self._guests_changed.wait()
         while True:
             self._guests_changed.clear()
             with suppress(VmferryError):
