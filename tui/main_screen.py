@@ -115,7 +115,10 @@ class MainScreen(Screen[None]):
 
     def on_mount(self) -> None:
         self.query_one(StatusLine).read_only = self.controller.runner.read_only
-        self.bindings_updated_signal.subscribe(self, lambda _: self._draw_keys())
+        # After the next paint, so that the cursor moves first.
+        self.bindings_updated_signal.subscribe(
+            self, lambda _: self.call_after_refresh(self._draw_keys)
+        )
         self.board.focus()
 
     def on_screen_resume(self) -> None:

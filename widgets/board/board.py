@@ -21,7 +21,7 @@ from widgets import drag
 from widgets.board import messages
 from widgets.board.css import BOARD_CSS
 from widgets.board.current_scene import BoardModel
-from widgets.board.keys import KEYS, possible, typed_in
+from widgets.board.keys import ACTIONS, KEYS, possible, typed_in
 from widgets.board.mouse import Mouse
 from widgets.board.navigation import Direction, Position
 from widgets.board.painter import PaintedBoard, Painter, ViewState, dirty_regions
@@ -334,9 +334,7 @@ class Board(ScrollView, can_focus=True):
         typed = typed_in(event)
         if self.dragging and typed is not None:
             self._look_at(self._controller.type(typed))
-        elif (bound := self.screen.active_bindings.get(event.key)) and bound.node is self:
-            await self.run_action(bound.binding.action)
-        else:
+        elif event.key not in ACTIONS or not await self.app.run_action(ACTIONS[event.key], self):
             return
         event.stop()
         event.prevent_default()

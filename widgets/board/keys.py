@@ -102,6 +102,8 @@ KEYS: list[BindingType] = [
         tooltip="Cancel the drag; remove all marks",
     ),
 ]
+ACTIONS = {binding.key: binding.action for binding in Binding.make_bindings(KEYS)}
+"""By key. Textual's `active_bindings` would check every action of the screen for each key."""
 
 
 def typed_in(event: events.Key) -> str | None:
