@@ -5,12 +5,10 @@ from __future__ import annotations
 import random
 from collections.abc import Iterator
 from copy import copy
-from dataclasses import dataclass, field, fields
 from enum import StrEnum, auto
-from operator import attrgetter
 from typing import NamedTuple
 
-from msgspec import Struct
+from msgspec import Struct, field
 
 from backends.clusters.simulated.node_logs import NodeLogs
 from backends.clusters.simulated.precopy import DEFAULT_DOWNTIME_S, PreCopy
@@ -63,8 +61,7 @@ class FenceDevice(StrEnum):
 IN_FLIGHT = frozenset({Stage.MIGRATE_TO, Stage.HELD, Stage.MIGRATE_FROM, Stage.STOP_SOURCE})
 
 
-@dataclass(slots=True)
-class Activity:
+class Activity(Struct):
     """One action of the scheduler under way. `since` and `left_s` refer to its current stage."""
 
     kind: ActionKind
@@ -82,8 +79,7 @@ class Activity:
         return self.stage in IN_FLIGHT
 
 
-@dataclass(slots=True)
-class Host:
+class Host(Struct):
     """A node. `alive` and `libvirt_down` are its real state, the others are Pacemaker's view."""
 
     name: str
@@ -132,8 +128,7 @@ class Host:
         )
 
 
-@dataclass(slots=True)
-class Guest:
+class Guest(Struct):
     """A VM: its resource, its domain, and the guest inside."""
 
     id: str
@@ -211,22 +206,15 @@ class Guest:
     def kept(self, earlier: Guest | None = None) -> Guest:
         """A copy with a history and an activity of its own. If only the load differs from
         `earlier`, that is returned instead, because no history records the load."""
-        if earlier is not None and _RECORDED(self) == _RECORDED(earlier):
+        if earlier is not None and replace(self, cpu_percent=earlier.cpu_percent) == earlier:
             return earlier
         activity = copy(self.activity)
         if activity is not None:
             activity.copy = copy(activity.copy)
-        guest = Guest(*_OF_A_GUEST(self))
-        guest.history, guest.activity = dict(self.history), activity
-        return guest
+        return replace(self, history=dict(self.history), activity=activity)
 
     def operation_id(self, name: str) -> str:
         return self.operation_ids.get(name, f"{self.id}-{name}")
-
-
-_RECORDED = attrgetter(*(each.name for each in fields(Guest) if each.name != "cpu_percent"))
-_OF_A_GUEST = attrgetter(*(each.name for each in fields(Guest)))
-"""Twice as fast as `copy`, which matters because each decision of a large cluster is kept."""
 
 
 class Location(Struct, frozen=True):
@@ -255,8 +243,7 @@ class Fenced(NamedTuple):
     by: str
 
 
-@dataclass(slots=True)
-class State:
+class State(Struct):
     """The whole cluster at one moment. Any code that changes it calls `touch`, `configured` or
     `happened`."""
 
@@ -273,7 +260,7 @@ class State:
     failures: list[Failure] = field(default_factory=list)
     fencing: list[Fencing] = field(default_factory=list)
     fenced: list[Fenced] = field(default_factory=list)
-    author: Author = field(default=Author())
+    author: Author = Author()
     stickiness: int = 100
     maintenance: bool = False
     startup_probes: bool = True
@@ -285,7 +272,7 @@ class State:
     release: str = "2.1.5"
     """The version of its Pacemaker."""
     pacemaker_stale: StaleSource | None = None
-    version: CibVersion = field(default=CibVersion(0, 40, 0))
+    version: CibVersion = CibVersion(0, 40, 0)
     new_loads: set[str] = field(default_factory=set)
     """The VMs whose CPU load has changed since the last snapshot."""
     touched: set[str] = field(default_factory=set)
