@@ -12,7 +12,7 @@ import ctypes
 import sys
 import time
 from collections.abc import Callable
-from functools import cache
+from functools import cache, partial
 from typing import ParamSpec, TypeVar
 
 P = ParamSpec("P")
@@ -30,11 +30,14 @@ async def run_in_thread(work: Callable[P, T], *args: P.args, **kwargs: P.kwargs)
     """Run `work` in a thread, as `asyncio.to_thread` does, but let the event loop run at short
     intervals meanwhile."""
     sys.setswitchinterval(TURN_S)
+    # The thread keeps its function a little longer than the caller waits. That must not keep the
+    # arguments, or `trim_memory` would come before they are freed.
+    waiting = [partial(work, *args, **kwargs)]
 
     def then_tidy() -> T:
         began_s = time.thread_time()
         try:
-            return work(*args, **kwargs)
+            return waiting.pop()()
         finally:
             if time.thread_time() - began_s > WORTH_IT_S:
                 _trim_now()

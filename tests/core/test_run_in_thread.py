@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import time
+import weakref
+from concurrent.futures import ThreadPoolExecutor
 
 import psutil
 import pytest
@@ -59,3 +61,22 @@ async def test_what_its_caller_has_let_go_later_is_given_back_too() -> None:
 async def test_errors_come_through() -> None:
     with pytest.raises(ValueError, match="no number"):
         await run_in_thread(int, "no number")
+
+
+async def test_a_thread_that_still_has_its_function_does_not_keep_the_arguments():
+    functions = []
+
+    class SlowToForget(ThreadPoolExecutor):
+        def submit(self, function):
+            functions.append(function)
+            return super().submit(function)
+
+    asyncio.get_running_loop().set_default_executor(SlowToForget())
+    answers = {"large"}
+    alive = weakref.ref(answers)
+
+    assert await run_in_thread(len, answers) == 1
+    del answers
+
+    assert functions
+    assert alive() is None
