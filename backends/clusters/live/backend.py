@@ -67,6 +67,10 @@ class LiveBackend(Backend):
         self._progress: dict[str, Progress] = {}
         self._names: dict[str, str] = {}
         self._on_huge_pages: dict[str, bool] = {}
+        """By file, like `_names`."""
+        self._domains: dict[str, str] = {}
+        self._huge_pages: dict[str, bool] = {}
+        """By VM, like `_domains`."""
         self._silence: StaleSource | None = None
         self._pacemaker: Cluster | None = None
         self._joined = MergeCache()
@@ -190,7 +194,7 @@ class LiveBackend(Backend):
         watcher = self._watchers.get(node)
         if watcher is None:
             raise Unreachable("there is no connection to libvirt", where=node)
-        name = self._domains().get(vm, vm)
+        name = self._domains.get(vm, vm)
         return watcher.console(name, read_only=self._read_only)
 
     def _watch(self, node: str) -> None:
@@ -208,6 +212,7 @@ class LiveBackend(Backend):
         if files:
             self._names.update(dict.fromkeys(files, ""))
             self._tasks.append(asyncio.create_task(self._ask_names(sorted(files))))
+        self._assign_files_to_vms()
         self._follow(self._pacemaker)
         for name in affected_nodes(before, self._pacemaker) & set(self._watchers):
             self._watchers[name].wake()
@@ -231,6 +236,7 @@ class LiveBackend(Backend):
         self._on_huge_pages.update(
             read_domain_names_and_hugepages.on_huge_pages(answer.stdout, files)
         )
+        self._assign_files_to_vms()
         self._publish()
 
     def _follow(self, cluster: Cluster) -> None:
@@ -249,22 +255,18 @@ class LiveBackend(Backend):
         while True:
             asked = time.monotonic()
             watcher = self._watchers.get(migration.source)
-            name = self._domains().get(migration.vm, migration.vm)
+            name = self._domains.get(migration.vm, migration.vm)
             job = await watcher.job(name) if watcher is not None else None
             last = self._progress.get(migration.vm, Progress(0.0))
             self._progress[migration.vm] = Progress(time.monotonic() - began, job or last.job)
             self._publish()
             await asyncio.sleep(max(0.0, asked + JOB_EVERY_S - time.monotonic()))
 
-    def _domains(self) -> dict[str, str]:
-        return read_domain_names_and_hugepages.by_vm(
-            self._pacemaker_watcher.reading.cib.vms, self._names
-        )
-
-    def _huge_pages(self) -> dict[str, bool]:
-        files = self._on_huge_pages
-        vms = self._pacemaker_watcher.reading.cib.vms
-        return {vm.id: files[vm.config] for vm in vms if vm.config in files}
+    def _assign_files_to_vms(self) -> None:
+        """Look up what is known of each VM's file here, and not at each of the many merges."""
+        vms, files = self._pacemaker_watcher.reading.cib.vms, self._on_huge_pages
+        self._domains = read_domain_names_and_hugepages.by_vm(vms, self._names)
+        self._huge_pages = {vm.id: files[vm.config] for vm in vms if vm.config in files}
 
     def _sampled(self) -> None:
         """Merge a node's new statistics now, or after the pause that follows a merge, together with
@@ -289,12 +291,12 @@ class LiveBackend(Backend):
         cluster = merge(
             self._pacemaker,
             views,
-            self._domains(),
+            self._domains,
             self._progress,
             self._silence,
             before,
             self._joined,
-            self._huge_pages(),
+            self._huge_pages,
         )
         queried_node = self._pacemaker_watcher.reading.host
         self._states.publish(replace(cluster, queried_node=queried_node, taken_at=time.time()))
