@@ -16,7 +16,7 @@ from backends.model.findings import Facts, Probe
 from backends.model.plan import Action, Command, FailedOperation, Prediction
 from backends.pacemaker import simulate_failed_migration, simulate_moves
 
-CRM_MON = ("crm_mon", "-1", "--inactive", "--output-as=xml")
+CRM_MON = ("crm_mon", "-1", "--inactive", "--exclude=operations", "--output-as=xml")
 
 IN_ROOT = r"""
 root=$1 schema=$2; shift 2

@@ -37,15 +37,16 @@ ask() {
 }
 all() {
   ask version cibadmin --query --no-children
-  ask crm_mon crm_mon -1 --inactive --output-as=xml
+  ask crm_mon crm_mon -1 --inactive --exclude=operations --output-as=xml
   [ "$status" != 64 ] || ask crm_mon crm_mon -1 --inactive --as-xml
   ask cibadmin cibadmin --query
 }
 if [ "$1" = packed ] && command -v xz >/dev/null; then all | xz -1; else all; fi
 """
-"""For a POSIX shell. crm_mon before 2.0.3 has another option for XML (64 is its usage error), and
-before 2.0.4 it leaves out stopped resources without `--inactive`. It is one command, so that the
-answer needs one round trip. Most systems have xz, but POSIX does not promise it."""
+"""For a POSIX shell. Operations are read from the CIB; they would be half of crm_mon's answer.
+crm_mon before 2.0.4 lacks one of these options (64 is its usage error), and leaves out stopped
+resources without `--inactive`. It is one command, so that the answer needs one round trip. Most
+systems have xz, but POSIX does not promise it."""
 
 COMMAND = ("sh", "-c", SCRIPT, "vmferry-read")
 PACKED = (*COMMAND, "packed")
