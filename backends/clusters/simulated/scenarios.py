@@ -124,20 +124,21 @@ def _some_move(world: World) -> tuple[Guest, str] | None:
     """A random VM that is large enough to watch its migration, and the least loaded node for it."""
     state = world.state
     taken = {constraint.vm for constraint in state.constraints}
-    crowd = {
-        host.name: sum(guest.vcpus * guest.load_percent for guest in state.on(host.name))
-        for host in state.hosts.values()
-        if host.can_host and host.libvirt_down is None
-    }
+    crowd = {h.name: 0 for h in state.hosts.values() if h.can_host and h.libvirt_down is None}
+    for guest in state.guests.values():
+        if guest.host in crowd:
+            crowd[guest.host] += guest.vcpus * guest.load_percent
+    by_load = sorted(crowd, key=crowd.__getitem__)
     movable = []
     for guest in state.guests.values():
         if guest.host not in crowd or guest.activity is not None or guest.id in taken:
             continue
         if guest.colocated_with or guest.apart_from or guest.preferences or guest.paused:
             continue
-        nodes = [n for n in crowd if n != guest.host and why_not_live(state, guest, n) is None]
-        if guest.managed and not guest.failed and nodes and guest.memory_bytes >= 4 * GiB:
-            movable.append((guest, min(nodes, key=lambda name: crowd[name])))
+        if guest.managed and not guest.failed and guest.memory_bytes >= 4 * GiB:
+            live = (n for n in by_load if n != guest.host and not why_not_live(state, guest, n))
+            if (node := next(live, None)) is not None:
+                movable.append((guest, node))
     return state.random.choice(movable) if movable else None
 
 
