@@ -35,7 +35,8 @@ def memory_state(cluster: Cluster, needed: Counter[str]) -> object:
     return (
         [size and min(size, needed[name]) for name, size in free],
         [node.free_huge_pages_bytes for node in cluster.nodes],
-        [(vm.memory_bytes, vm.on_huge_pages) for vm in cluster.vms],
+        [vm.memory_bytes for vm in cluster.vms],
+        [vm.on_huge_pages for vm in cluster.vms],
         [
             (each.vm, each.target, may_be_short and (each.percent or 0) // 10)
             for each in cluster.migrations

@@ -12,7 +12,8 @@ def deciding_state(cluster: Cluster) -> object:
     return (
         version and (version.admin_epoch, version.epoch),
         [(node.name, node.state, node.hypervisor.state) for node in cluster.nodes],
-        [(vm.id, vm.node) for vm in cluster.vms],
+        [vm.id for vm in cluster.vms],
+        [vm.node for vm in cluster.vms],
     )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping, Sequence
 from itertools import combinations
 
@@ -73,6 +74,7 @@ async def ask_scheduler(
                 configured = await run_in_thread(read_configured, cib, first)
             report = configured.explained(cluster, report, responses[loss])
         reports.append(report)
+        await asyncio.sleep(0)  # each loss goes through all VMs: let keys work meanwhile
     may_expire = votes.has_device or bool(doubts) or _has_dates(cluster, cib)
     return cluster, Audit(tuple(reports), tuple(doubts), may_expire=may_expire)
 
