@@ -124,7 +124,7 @@ def _some_move(world: World) -> tuple[Guest, str] | None:
     """A random VM that is large enough to watch its migration, and the least loaded node for it."""
     state = world.state
     taken = {constraint.vm for constraint in state.constraints}
-    crowd = {h.name: 0 for h in state.hosts.values() if h.can_host and h.libvirt_down is None}
+    crowd = {h.name: 0.0 for h in state.hosts.values() if h.can_host and h.libvirt_down is None}
     for guest in state.guests.values():
         if guest.host in crowd:
             crowd[guest.host] += guest.vcpus * guest.load_percent
