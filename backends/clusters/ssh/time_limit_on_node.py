@@ -33,5 +33,5 @@ class Lifetime(Struct, frozen=True):
         lines = [f'command -v timeout >/dev/null && set -- {limit} "$@"']
         if not self.writes:
             end = "setpriv --pdeathsig TERM"
-            lines.append(f'{end} --version >/dev/null 2>&1 && set -- {end} "$@"')
+            lines.append(f'{end} true 2>/dev/null && set -- {end} "$@"')
         return "".join(f"{line}; " for line in lines) + 'exec "$@"'
