@@ -210,7 +210,7 @@ class Watcher:
         self._spares_workers = False
 
     async def _measure_memory(self) -> None:
-        # Not before the first sample: this takes less time than the wait for the second one.
+        # Wait for the first sample. The command then runs in the pause before the second one.
         self._guests_changed.clear()
         await self._guests_changed.wait()
         while True:

@@ -67,10 +67,10 @@ class LiveBackend(Backend):
         self._progress: dict[str, Progress] = {}
         self._names: dict[str, str] = {}
         self._on_huge_pages: dict[str, bool] = {}
-        """By file, like `_names`."""
+        """By the path of the domain's XML file, as `_names` is."""
         self._domains: dict[str, str] = {}
         self._huge_pages: dict[str, bool] = {}
-        """By VM, like `_domains`."""
+        """By the id of the VM, as `_domains` is."""
         self._silence: StaleSource | None = None
         self._pacemaker: Cluster | None = None
         self._joined = MergeCache()
