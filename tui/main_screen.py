@@ -59,6 +59,7 @@ ERRORS = "Toast.-error"
 class MainScreen(Screen[None]):
     """Draws the current view, and gives keys and messages to the controller."""
 
+    BLANK = True  # its widgets cover it, so Textual need not render it with every update
     HORIZONTAL_BREAKPOINTS = WIDTHS
     VERTICAL_BREAKPOINTS = HEIGHTS
     BINDINGS: ClassVar[list[BindingType]] = [*KEYS]

@@ -28,6 +28,8 @@ from widgets.what_is_selected import Selection
 
 
 class ViewSwitcher(ContentSwitcher):
+    BLANK = True  # the current view covers it, so Textual need not render it with every update
+
     def __init__(self, controller: Controller) -> None:
         super().__init__(controller.views[BOARD.name].widget, initial=BOARD.name)
         self._controller = controller

@@ -21,7 +21,6 @@ from widgets.drop_targets import DragSession
 from widgets.fixed_width_lines import Background, Line, Span, StyleLookup
 from widgets.state_marks import GRADE_MARKS, NODE_MARKS, VERDICT_MARKS, Tone, load_tone
 from widgets.text import cut, escape_control, gauge
-from widgets.what_is_selected import Selection
 
 _MOST_NAMES = 3
 _LONGEST_NAME = 20
@@ -45,16 +44,17 @@ def node_at(sight: Viewport, x: int) -> str | None:
 
 
 def paint_overview(
-    sight: Viewport, selection: Selection, session: DragSession, look: StyleLookup
+    sight: Viewport, selected: str | None, session: DragSession, look: StyleLookup
 ) -> Line:
-    """The line, as wide as the view. Visible nodes have a background of their own."""
+    """The line, as wide as the view. Visible nodes have a background of their own, and so has
+    the `selected` one."""
     seen = frozenset(sight.heads())
     line: Line = []
     x = 0
     for piece in _pieces(sight, session):
         _write(line, " " * (piece.x - x), look(Tone.TEXT, Background.PLAIN))
         text, tone = piece.span
-        _write(line, text, look(tone, _ground(piece, seen, selection, session)))
+        _write(line, text, look(tone, _ground(piece, seen, selected, session)))
         x = piece.x + cell_len(text)
     _write(line, " " * (sight.view.width - x), look(Tone.TEXT, Background.PLAIN))
     return line
@@ -69,13 +69,13 @@ def _write(line: Line, text: str, style: Style) -> None:
 
 
 def _ground(
-    piece: _Piece, seen: Collection[str], selection: Selection, session: DragSession
+    piece: _Piece, seen: Collection[str], selected: str | None, session: DragSession
 ) -> Background:
     if not piece.is_cell or piece.node is None:
         return Background.PLAIN
     if piece.node == session.target:
         return Background.LABEL
-    if piece.node == selection.node:
+    if piece.node == selected:
         return Background.CURSOR
     return Background.REFUSED if piece.node in seen else Background.PLAIN
 

@@ -81,13 +81,14 @@ class ViewState(Struct, frozen=True):
 
 
 class Painter:
-    """Remembers the painted lines of cards and headers."""
+    """Remembers the painted lines of cards, headers and the strip of nodes."""
 
     def __init__(self, look: StyleLookup) -> None:
         self._look = look
         self._cards: dict[CardKey, tuple[Card, tuple[object, ...], tuple[Line, ...]]] = {}
         self._heads: dict[int, tuple[tuple[object, ...], tuple[Line, ...]]] = {}
         self._frames: dict[int, Frame] = {}
+        self._overview: tuple[tuple[object, ...], Line] | None = None
         self._shown = ViewState()
         self._held: frozenset[str] = frozenset()
         self._overlays: list[tuple[Region, Line]] = []
@@ -97,6 +98,7 @@ class Painter:
         self._shown = ViewState()
         self._cards.clear()
         self._heads.clear()
+        self._overview = None
 
     def keep(self, scene: Scene) -> None:
         """Forget cards that are gone, once there are more than the scene has."""
@@ -240,12 +242,17 @@ class Painter:
             self._frames[column] = frame
         return frame
 
+    def _overview_line(self, shown: ViewState) -> Line:
+        inputs = (shown.sight, shown.selection.node, shown.session)
+        if self._overview is None or self._overview[0] != inputs:
+            self._overview = inputs, paint_overview(*inputs, self._look)
+        return self._overview[1]
+
     def _above(self, shown: ViewState) -> list[tuple[Region, Line]]:
         """What lies above the columns, and the line below them."""
         session, view, above = shown.session, shown.sight.view, list[tuple[Region, Line]]()
         if shown.sight.partial:
-            overview = paint_overview(shown.sight, shown.selection, session, self._look)
-            above.append((Region(0, view.height, view.width, 1), overview))
+            above.append((Region(0, view.height, view.width, 1), self._overview_line(shown)))
         if session.dragging is None:
             return above
         verdict = session.verdicts.get(session.target or "")
