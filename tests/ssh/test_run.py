@@ -13,6 +13,7 @@ from backends.clusters.ssh import Host
 from backends.model.errors import Refused, TimedOut, Unreachable
 from ssh.site import Site
 from ssh.sshd import Server
+from waiting import until
 
 WORDS = st.lists(st.text(st.characters(exclude_categories=["Cs"], exclude_characters="\0")))
 ECHO = "import sys; sys.stdout.buffer.write('\\0'.join(sys.argv[1:]).encode())"
@@ -21,6 +22,26 @@ ECHO = "import sys; sys.stdout.buffer.write('\\0'.join(sys.argv[1:]).encode())"
 async def test_an_answer_has_exit_status_output_and_errors(host: Host) -> None:
     answer = await host.run(["sh", "-c", "cat; echo bad >&2; exit 3"], stdin=b"\x00\xffgiven")
     assert (answer.exit_status, answer.stdout, answer.stderr) == (3, b"\x00\xffgiven", b"bad\n")
+
+
+async def test_setpriv_is_tried_once_for_a_connection_and_used_for_each_command(
+    host: Host, alpha: Server, site: Site
+) -> None:
+    calls = site.bin / "calls"
+    site.program("setpriv", f'echo "$3" >>{calls}; shift 2; exec "$@"')
+    for _ in range(2):
+        for _ in range(3):
+            assert (await host.run(["echo", "said"])).stdout == b"said\n"
+        await alpha.drop()
+        await until(lambda: not host.connected, "the lost connection")
+    assert calls.read_text().split() == 2 * ["true", "timeout", "timeout", "timeout"]
+
+
+async def test_commands_run_without_a_setpriv_that_is_too_old(host: Host, site: Site) -> None:
+    site.program("setpriv", "echo \"setpriv: unrecognized option '$1'\" >&2; exit 1")
+    for _ in range(3):
+        answer = await host.run(["echo", "said"])
+        assert (answer.exit_status, answer.stdout, answer.stderr) == (0, b"said\n", b"")
 
 
 async def test_a_missing_command_answers_127(host: Host) -> None:

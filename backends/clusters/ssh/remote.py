@@ -21,6 +21,7 @@ from backends.clusters.ssh.stream_as_local_socket import local_socket
 from backends.clusters.ssh.time_limit_on_node import Lifetime
 from backends.command_log import CommandLog
 from backends.model.errors import LoginRefused, Unreachable, VmferryError
+from backends.model.replace import replace
 
 Connection = asyncssh.SSHClientConnection
 
@@ -67,6 +68,8 @@ class SshHost(Host):
         self._failure: VmferryError | None = None
         self._failing_since = 0.0
         self._closed = False
+        self._setpriv_works_on: Connection | None = None
+        """Known for one connection only: the next may lead to another machine."""
 
     @property
     def connected(self) -> bool:
@@ -146,9 +149,13 @@ class SshHost(Host):
     async def _process(self, command: str, lifetime: Lifetime) -> AsyncIterator[SshProcess]:
         connection = await self.connection()
         await self._slots.acquire()
+        lifetime = replace(lifetime, setpriv_works=connection is self._setpriv_works_on)
         starting = asyncio.ensure_future(_start(connection, command, lifetime))
         try:
-            yield await asyncio.shield(starting)
+            process = await asyncio.shield(starting)
+            yield process
+            if process.has_setpriv:
+                self._setpriv_works_on = connection
         except (asyncssh.Error, OSError) as error:
             if connection.is_closed():
                 raise self._lost() from None

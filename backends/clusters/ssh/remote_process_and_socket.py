@@ -12,20 +12,24 @@ from backends.clusters.ssh.process_io import Reader, drain
 from backends.clusters.ssh.time_limit_on_node import Lifetime
 from backends.model.errors import NotPermitted
 
-_ANNOUNCEMENT = re.compile(rb"vmferry runs as (\d+)\n")
+_ANNOUNCEMENT = re.compile(rb"vmferry runs as (\d+)( with setpriv)?\n")
 _LONGEST_PREFACE_BYTES = 65536
 
 
 def with_group_line(command: str, lifetime: Lifetime) -> str:
     """The shell text that runs a command and first prints its process group, on stdout and stderr.
+    The line also says whether `setpriv` works.
 
     Output before that line comes from the login shell: `~/.bashrc` may print a greeting. The
     command runs in `sh`, because the login shell may not be a POSIX shell. Each step uses `exec`,
     so that the process group that sshd creates for the session is the command's. Pacemaker's tools
     are in /usr/sbin, which on Debian is in root's PATH only.
     """
-    line = 'echo "vmferry runs as $$"'
-    script = f"PATH=$PATH:/usr/sbin:/sbin; {line}; {line} >&2; {lifetime.script()}"
+    script = (
+        f'PATH=$PATH:/usr/sbin:/sbin; {lifetime.prefixes()}; line="vmferry runs as $$";'
+        ' [ "$1" != setpriv ] || line="$line with setpriv";'
+        ' echo "$line"; echo "$line" >&2; exec "$@"'
+    )
     return f"exec sh -c '{script}' vmferry {command}"
 
 
@@ -47,6 +51,11 @@ class SshProcess:
     def group(self) -> int | None:
         """The remote process group; `None` until the command has printed it."""
         return self._stdout.group or self._stderr.group
+
+    @property
+    def has_setpriv(self) -> bool:
+        """Whether the command has printed that it runs with `setpriv`."""
+        return self._stdout.has_setpriv
 
     async def feed(self, data: bytes) -> None:
         await self.write(data)
@@ -131,6 +140,7 @@ class _Announced(_Reader):
     """The output of a command, without the line from `with_group_line` and everything before it."""
 
     group: int | None = None
+    has_setpriv = False
     preface = b""
     """Everything received so far, until `group` is known."""
 
@@ -141,7 +151,7 @@ class _Announced(_Reader):
                 return chunk
             self.preface += chunk
             if found := _ANNOUNCEMENT.search(self.preface):
-                self.group = int(found[1])
+                self.group, self.has_setpriv = int(found[1]), found[2] is not None
                 rest, self.preface = self.preface[found.end() :], b""
                 if rest:
                     return rest

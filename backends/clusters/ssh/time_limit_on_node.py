@@ -22,9 +22,16 @@ class Lifetime(Struct, frozen=True):
     writes: bool = False
     """Whether the command changes something. Such a command goes on when the connection is lost,
     because half a change may be worse."""
+    setpriv_works: bool = False
+    """Whether an earlier command on this node has shown it. Otherwise `setpriv` is tried first,
+    which starts two more programs."""
 
     def script(self) -> str:
-        """Shell text that applies the limits and then runs its arguments as the command.
+        """Shell text that applies the limits and then runs its arguments as the command."""
+        return f'{self.prefixes()}; exec "$@"'
+
+    def prefixes(self) -> str:
+        """Shell text that puts the programs that apply the limits before the shell's arguments.
 
         `timeout` (coreutils) ends the whole process group. `setpriv` (util-linux 2.33) makes the
         kernel do so when the parent process ends, which is sshd's process for this connection.
@@ -33,5 +40,6 @@ class Lifetime(Struct, frozen=True):
         lines = [f'command -v timeout >/dev/null && set -- {limit} "$@"']
         if not self.writes:
             end = "setpriv --pdeathsig TERM"
-            lines.append(f'{end} true 2>/dev/null && set -- {end} "$@"')
-        return "".join(f"{line}; " for line in lines) + 'exec "$@"'
+            works = "command -v setpriv" if self.setpriv_works else f"{end} true"
+            lines.append(f'{works} >/dev/null 2>&1 && set -- {end} "$@"')
+        return "; ".join(lines)
