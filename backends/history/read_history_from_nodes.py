@@ -43,9 +43,12 @@ FETCH_S = 30.0
 _AT_ONCE = 200
 """Files in one request, since the length of a command line is limited."""
 
-_SHOW = "gzip -dc | CIB_file=/dev/stdin crm_mon -1 --output-as=xml"
+_SHOW = ("sh", "-c", 'gzip -dc | CIB_file=/dev/stdin crm_mon -1 --output-as=xml "$@"', "vmferry")
 """Runs crm_mon on the CIB from stdin. crm_mon opens stdin again, which works with a pipe but not
 with sshd's socket. No file is left on the node, and the answer contains crm_mon's exit status."""
+_NO_OPERATIONS = "--exclude=operations"
+"""They are read from the CIB. crm_mon before 2.0.4 lacks this option."""
+_USAGE_ERROR = 64
 _MOST_SHOWN = 16
 """Answers of crm_mon that are cached, for users who step back and forth."""
 
@@ -190,7 +193,9 @@ class NodeHistory(ClusterHistory):
         shape, said = skip_crm_mon_validation.shape(moment.cib), ""
         for form in skip_crm_mon_validation.forms(moment.cib, self._freed.get(shape)):
             packed = gzip.compress(form.text, compresslevel=6)
-            answer = await self._ask_in_turn(("sh", "-c", _SHOW, "vmferry"), packed)
+            answer = await self._ask_in_turn((*_SHOW, _NO_OPERATIONS), packed)
+            if answer.exit_status == _USAGE_ERROR:
+                answer = await self._ask_in_turn(_SHOW, packed)
             text = answer.stdout
             said = (errors_of(text) or "") if text else (_error_text(answer) or "no output")
             if not said:

@@ -64,6 +64,14 @@ class Overheard(SshHistorySource):
         return await super().ask(node, argv, stdin, timeout_s=timeout_s)
 
 
+class WithoutExclude(Overheard):
+    """A crm_mon before 2.0.4, which lacks `--exclude`."""
+
+    async def ask(self, node, argv, stdin=b"", *, timeout_s=10.0):
+        argv = [word.replace("--exclude", "--unknown-option") for word in argv]
+        return await super().ask(node, argv, stdin, timeout_s=timeout_s)
+
+
 def named(cib: str) -> str:
     """The schema that a CIB names."""
     return str(parse(cib.encode(), "a CIB").get("validate-with"))
@@ -114,6 +122,13 @@ async def test_what_pacemaker_changes_before_it_reads_it_is_changed_each_time(
         assert site.schemas == ["pacemaker-4.0", named(cib), named(cib)]
     else:
         assert site.schemas == [named(cib), "none"]
+
+
+async def test_a_crm_mon_that_cannot_leave_out_the_operations_shows_the_same(settled_lab, cib):
+    site = WithoutExclude(settled_lab)
+    async with NodeHistory(site) as archive:
+        await shown(settled_lab, archive, cib)
+    assert len(site.schemas) == 2
 
 
 async def test_what_does_not_conform_is_not_shown(settled_lab: Lab, cib: str) -> None:
