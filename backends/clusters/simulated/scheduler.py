@@ -72,7 +72,7 @@ def _stops_without_quorum(state: State) -> bool:
 
 def _is_frozen(state: State) -> bool:
     """Whether, for lack of quorum, running VMs are still managed but none is started."""
-    return not state.quorum and state.no_quorum_policy == "freeze"
+    return state.no_quorum_policy == "freeze" and not state.quorum
 
 
 def under_way(state: State, wishes: Placement) -> list[Action]:
