@@ -11,11 +11,9 @@ import re
 
 from backends.model.errors import Unreachable
 
-COMMAND = (
-    "sh",
-    "-c",
+SCRIPT = (
     "daemon=libvirtd; [ ! -S /run/libvirt/virtqemud-admin-sock ] || daemon=virtqemud\n"
-    'exec virt-admin -c "$daemon:///system" srv-threadpool-info "$daemon"',
+    'exec virt-admin -c "$daemon:///system" srv-threadpool-info "$daemon"'
 )
 """virt-admin comes with virsh and needs root. A worker of its own serves it, which no other call
 keeps busy."""

@@ -14,12 +14,12 @@ from msgspec import Struct
 from backends.clusters.hypervisor.stats import KiB, Sample
 from backends.model.replace import replace
 
-COMMAND = (
-    "sh",
-    "-c",
-    "cat /proc/meminfo; grep -Hs . /sys/kernel/mm/hugepages/*/free_hugepages; true",
+SCRIPT = (
+    'grep -EHs "^(MemFree|MemAvailable|Buffers|Cached):|^[0-9]" /proc/meminfo'
+    " /sys/kernel/mm/hugepages/*/free_hugepages; true"
 )
-_LINE = re.compile(r"^(\w+): +(\d{1,15}) kB$", re.MULTILINE)
+COMMAND = ("sh", "-c", SCRIPT)
+_LINE = re.compile(r"(\w+): +(\d{1,15}) kB$", re.MULTILINE)
 _HUGE = re.compile(r"/hugepages-(\d{1,12})kB/free_hugepages:(\d{1,15})$", re.MULTILINE)
 
 

@@ -56,6 +56,8 @@ RATES_AFTER_S = SHORTEST_NS / 1e9 + 0.002
 MEMORY_EVERY_S = 60.0
 """How often the node's available memory is read. It is also read when domains come or go, because
 it depends on them."""
+_MEMORY_AND_WORKERS = ("sh", "-c", f"{meminfo.SCRIPT}\n{check_free_workers.SCRIPT}")
+"""Both are needed before the first sample is shown. One command costs less than two."""
 _EXPLAINED_WITHIN_S = 2.0
 _ALIVE_WITHIN_S = 1.0
 
@@ -71,12 +73,21 @@ def load_client() -> type[LibvirtClient] | None:
 
 
 class Watcher:
-    """`changed` is called whenever `view` has been replaced."""
+    """`changed` is called whenever `view` has been replaced. `wants_events` is asked after each
+    sample until it is true: to subscribe and unsubscribe takes six round trips, which a one-off
+    query should not wait for."""
 
-    def __init__(self, host: Host, node: str, changed: Callable[[], None]) -> None:
+    def __init__(
+        self,
+        host: Host,
+        node: str,
+        changed: Callable[[], None],
+        wants_events: Callable[[], bool] = lambda: True,
+    ) -> None:
         self._host = host
         self._node = node
         self._changed = changed
+        self._wants_events = wants_events
         self._wake = asyncio.Event()
         self._guests_changed = asyncio.Event()
         self._backoff = Backoff(first_s=1.0, longest_s=8.0)
@@ -171,7 +182,7 @@ class Watcher:
                 await cancel(*self._jobs.values())
 
     async def _sample_on(self, client: LibvirtClient, path: Path) -> None:
-        checking = asyncio.create_task(self._check_workers())
+        checking = asyncio.create_task(self._check_node())
         try:
             await self._answer(client.open(path))
             await checking
@@ -183,7 +194,7 @@ class Watcher:
         while True:
             self._wake.clear()
             before, sample = sample, await self._answer(client.sample())
-            if before is None or before.domains.keys() != sample.domains.keys():
+            if before is not None and before.domains.keys() != sample.domains.keys():
                 self._guests_changed.set()
             self._backoff.succeeded()
             up = self.view.hypervisor
@@ -194,7 +205,7 @@ class Watcher:
                 versions = await self._answer(client.versions(), VERSIONS_LATE_AFTER_S)
                 up = LibvirtStatus(HypervisorState.UP, None, up.since, *versions)
                 self._show(up, sample)
-            elif not listening:  # late: one-off queries have ended by now
+            elif not listening and self._wants_events():
                 await self._answer(client.listen())
                 listening = True
             pause_s = CALM_EVERY_S if is_calm(before, sample) else SAMPLE_EVERY_S
@@ -202,26 +213,26 @@ class Watcher:
                 pause_s = max(0.0, sample.at_s + RATES_AFTER_S - time.monotonic())
             await self._pause(pause_s)
 
-    async def _check_workers(self) -> None:
-        """Raises `Unreachable` if too many workers are busy to risk one more call that may hang."""
-        answer = await self._host.run(check_free_workers.COMMAND)
+    async def _check_node(self) -> None:
+        """Read the node's memory for the first time. Raises `Unreachable` if too many workers are
+        busy to risk one more call that may hang."""
+        text = (await self._host.run(_MEMORY_AND_WORKERS)).stdout.decode(errors="replace")
+        self._memory = meminfo.parse(text)
         self._spares_workers = True
-        check_free_workers.check(answer.stdout.decode(errors="replace"), self._node)
+        check_free_workers.check(text, self._node)
         self._spares_workers = False
 
     async def _measure_memory(self) -> None:
-        # Wait for the first sample. The command then runs in the pause before the second one.
         self._guests_changed.clear()
-        await self._guests_changed.wait()
         while True:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(MEMORY_EVERY_S):
+                    await self._guests_changed.wait()
             self._guests_changed.clear()
             with suppress(VmferryError):
                 answer = await self._host.run(meminfo.COMMAND)
                 self._memory = meminfo.parse(answer.stdout.decode(errors="replace"))
                 self._show(self.view.hypervisor, self._sample)
-            with suppress(TimeoutError):
-                async with asyncio.timeout(MEMORY_EVERY_S):
-                    await self._guests_changed.wait()
 
     async def _answer(self, call: Awaitable[T], within_s: float | None = None) -> T:
         """Return libvirt's answer, however long it takes. If it is late, report that meanwhile."""

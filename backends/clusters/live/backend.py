@@ -83,6 +83,7 @@ class LiveBackend(Backend):
             self._host_pool, self.agents, self._watch, self._heard, self._lost
         )
         self._watchers: dict[str, Watcher] = {}
+        self._wants_events = False
         self._tasks: list[asyncio.Task[None]] = []
         if not self._read_only:
             self.writer = LiveWriter(self._host_pool, self._pacemaker_watcher)
@@ -110,7 +111,7 @@ class LiveBackend(Backend):
             await self._let_go()
             self._connect()  # so that the next attempt starts afresh
             raise
-        self._tasks.append(asyncio.create_task(self._listen()))
+        self._tasks += map(asyncio.create_task, (self._listen(), self._listen_to_libvirt()))
 
     async def _listen(self) -> None:
         """Watch for changes, but not at once: a one-off query has ended by then, and has started no
@@ -118,6 +119,14 @@ class LiveBackend(Backend):
         await self.settled(within_s=LISTENS_AFTER_S)
         await asyncio.sleep(_GONE_S)
         await self._pacemaker_watcher.run()
+
+    async def _listen_to_libvirt(self) -> None:
+        """Subscribe to libvirt's events once a one-off query would have ended."""
+        await self.settled()
+        await asyncio.sleep(_GONE_S)
+        self._wants_events = True
+        for watcher in self._watchers.values():
+            watcher.wake()
 
     async def close(self) -> None:
         self._states.close()
@@ -199,7 +208,8 @@ class LiveBackend(Backend):
 
     def _watch(self, node: str) -> None:
         if node not in self._watchers:
-            self._watchers[node] = Watcher(self._host_pool.host(node), node, self._sampled)
+            host = self._host_pool.host(node)
+            self._watchers[node] = Watcher(host, node, self._sampled, lambda: self._wants_events)
             self._tasks.append(asyncio.create_task(self._watchers[node].run()))
 
     def _heard(self, reading: PacemakerState) -> None:
