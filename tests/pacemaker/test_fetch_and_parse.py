@@ -115,7 +115,7 @@ CHANGING = (
 async def test_a_status_that_was_read_before_a_change_is_read_again(tools_of: Tools) -> None:
     tools_of(crm_mon=meanwhile(2), cibadmin=CHANGING)
     heard = await reading()
-    assert heard.proven
+    assert heard.proven and heard.attempts == 3
     assert heard.cib.version.num_updates == 2 and heard.cluster.version == heard.cib.version
 
 

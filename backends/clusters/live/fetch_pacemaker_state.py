@@ -19,6 +19,7 @@ from backends.aio.run_in_thread_and_trim_memory import run_in_thread
 from backends.backend import CommandResult
 from backends.clusters.ssh import Host
 from backends.model.errors import BadAnswer, VmferryError
+from backends.model.replace import replace
 from backends.pacemaker.vm_agents import KNOWN, Agents
 
 if TYPE_CHECKING:
@@ -79,20 +80,20 @@ async def fetch_state(
     """
     large = before is None or len(before.cib_text) >= PACKED_FROM_BYTES
     packed = host.is_remote and large
-    attempts = ATTEMPTS
+    attempts = 0
     while True:
-        attempts -= 1
+        attempts += 1
         understood, answer = await asyncio.gather(
             asyncio.to_thread(load_parser), _asked(host, packed)
         )
-        answers = split_answers(answer)
+        answers = await run_in_thread(split_answers, answer)
         try:
             reading = await run_in_thread(understood, host.name, answers, agents, before)
         except VmferryError as error:
             error.where = error.where or host.name
             raise
-        if reading.proven or not attempts:
-            return reading
+        if reading.proven or attempts == ATTEMPTS:
+            return replace(reading, attempts=attempts)
 
 
 async def _asked(host: Host, packed: bool) -> CommandResult:

@@ -37,7 +37,8 @@ LONGEST_AUDITION = 3
 of it arrives."""
 LONGEST_PAUSE_S = 5.0
 REST_FACTOR = 2.0
-"""After a read that took t, the next one starts t times this later, to spare a large cluster."""
+"""After a read that took t, the next one starts t times this later, to spare a large cluster.
+Of several attempts only one counts: the cluster is changing then, and its state must stay fresh."""
 
 CRM_NODE = ("crm_node", "--name")
 _INTRODUCTION = ("sh", "-c", "crm_node --list & crm_node --name; named=$?; wait; exit $named")
@@ -213,9 +214,9 @@ class PacemakerWatcher:
             await asyncio.sleep(COALESCE_S)
             self._changed.clear()
             started = time.monotonic()
-            self._take(host, await self._read(host))
+            self._take(host, reading := await self._read(host))
             self._consider()
-            await asyncio.sleep(REST_FACTOR * (time.monotonic() - started))
+            await asyncio.sleep(REST_FACTOR * (time.monotonic() - started) / reading.attempts)
 
     async def _read(self, host: Host) -> PacemakerState:
         self._reads += 1

@@ -30,6 +30,8 @@ class PacemakerState(Struct, frozen=True):
     cluster: Cluster
     proven: bool
     """Whether status and CIB are of the same version."""
+    attempts: int = 1
+    """How often the node was asked for it."""
 
 
 def parse_state(
