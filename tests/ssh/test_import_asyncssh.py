@@ -29,3 +29,8 @@ def test_no_compiler_runs_unless_libraries_may_be_elsewhere(tmp_path):
 
 def test_the_algorithms_of_installed_libraries_are_all_there():
     assert python(f"{OURS}; {ALGORITHMS}") == python(ALGORITHMS)
+
+
+def test_certificates_are_not_imported_without_the_library_that_asyncssh_needs_for_them():
+    loaded = "print('cryptography.x509' in sys.modules)"
+    assert python(f"import sys; sys.modules['OpenSSL'] = None; {OURS}; {loaded}") == "False\n"
