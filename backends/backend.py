@@ -246,7 +246,9 @@ class Backend(ABC):
         When the queried node stops answering, another takes over within seconds.
         """
         silence = self.cluster.stale_pacemaker()
-        silent_s = max(0.0, self.cluster.taken_at - silence.since) if silence is not None else 0.0
+        if silence is None:
+            return self.cluster
+        silent_s = max(0.0, self.cluster.taken_at - silence.since)
         with suppress(TimeoutError):
             async with asyncio.timeout(within_s - silent_s):
                 async for cluster in self.states():
