@@ -147,8 +147,9 @@ def unpack(
     if parent is None or not len(parent):
         return
     sets = list(source.sets(parent, tag, situation))
-    sets.reverse()
-    sets.sort(key=lambda each: (each[0].get("id") != first or first is None, -_score(each[0])))
+    if len(sets) > 1:
+        sets.reverse()
+        sets.sort(key=lambda each: (each[0].get("id") != first or first is None, -_score(each[0])))
     for nvset, tree in sets:
         put_set(into, nvset, tree, source, situation)
 
@@ -158,6 +159,8 @@ def unpack_over(
 ) -> None:
     """Like `unpack`, but each set overwrites earlier values. Releases before 3.0 do this with an
     operation's own sets."""
+    if not len(parent):
+        return
     lowest_wins = situation.release.lets_lowest_operation_set_win
     sets = list(source.sets(parent, tag, situation))
     sets.reverse()

@@ -12,7 +12,6 @@ from collections.abc import Iterator
 from copy import deepcopy
 from dataclasses import dataclass
 from functools import cached_property
-from itertools import chain
 
 from lxml import etree
 
@@ -253,17 +252,14 @@ class Primitive:
         recurs = parse_duration(op.get("interval")) if op is not None else None
         situation = self.configured.situation(self._kind, Task(name, recurs or 0.0))
         tag, defaults = "meta_attributes", self.configured.op_defaults
-        attributes = (
-            {str(key): str(said) for key, said in op.attrib.items()} if op is not None else {}
-        )
         if situation.release.lets_first_operation_set_win:
             unpack(into, defaults, tag, self.configured.source, situation)
             if op is not None:
                 unpack_over(into, op, tag, self._source_of_operations, situation)
         elif op is not None:
             unpack(into, op, tag, self._source_of_operations, situation)
-        for key, said in attributes.items():
-            into.put(key, said, overwrite=True)
+        for key, said in op.items() if op is not None else ():
+            into.put(str(key), str(said), overwrite=True)
         if not situation.release.lets_first_operation_set_win:
             unpack(into, defaults, tag, self.configured.source, situation)
         values = into.values
@@ -278,8 +274,16 @@ class Primitive:
     def operation_id(self, name: str) -> str | None:
         """The id of the resource's own operation; `None` if it has none, or if its operations are
         shared."""
-        found = (op for op in self.own.iterfind("operations/op") if op.get("name") == name)
-        return next((op.get("id") for op in found if _fits(op)), None)
+        op = self._own_by_name.get(name)
+        return op.get("id") if op is not None else None
+
+    @cached_property
+    def _own_by_name(self) -> dict[str | None, etree._Element]:
+        return _first_by_name(self.own.findall("operations/op"))
+
+    @cached_property
+    def _entries_by_name(self) -> dict[str | None, etree._Element]:
+        return _first_by_name(self._entries)
 
     @cached_property
     def _source_of_operations(self) -> Source:
@@ -300,21 +304,20 @@ class Primitive:
     def entry(self, name: str) -> etree._Element | None:
         """The `op` element of the resource or its template. Pacemaker uses an operation called
         `migrate` for both migrate_to and migrate_from."""
-        entries = self._entries
-        found = (op for op in entries if op.get("name") == name and _fits(op))
-        also = (op for op in entries if op.get("name") == "migrate" and name in _MIGRATING)
-        return next(chain(found, filter(_at_once, also)), None)
+        entries = self._entries_by_name
+        return entries.get(name, entries.get("migrate") if name in _MIGRATING else None)
 
 
 _MIGRATING = ("migrate_to", "migrate_from")
 
 
-def _fits(op: etree._Element) -> bool:
-    return op.get("name") == "monitor" or _at_once(op)
-
-
-def _at_once(op: etree._Element) -> bool:
-    return not parse_duration(op.get("interval"))
+def _first_by_name(ops: list[etree._Element]) -> dict[str | None, etree._Element]:
+    """The first operation of each name. Only a monitor counts if it has an interval."""
+    return {
+        name: op
+        for op in reversed(ops)
+        if (name := op.get("name")) == "monitor" or not parse_duration(op.get("interval"))
+    }
 
 
 def _agent(element: etree._Element) -> Agent:
