@@ -66,7 +66,10 @@ def _files_to_name(context: CheckContext) -> list[str]:
 def domains(context: CheckContext) -> Mapping[str, etree._Element]:
     """The live XML of each VM's domain, if libvirt on the VM's node described it."""
     found: dict[str, etree._Element] = {}
-    described = {node: _described(context.output(node, DOMAINS).stdout) for node in context.nodes}
+    described = {
+        node: context.parse_once(_described, context.output(node, DOMAINS).stdout)
+        for node in context.nodes
+    }
     for vm, _ in context.vms:
         xml = described.get(vm.node or "", {}).get(name_of_domain(context, vm))
         if xml is not None:

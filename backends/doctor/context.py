@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Hashable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property, wraps
-from typing import TypeVar
+from typing import Any, TypeVar
 from weakref import WeakKeyDictionary
 
 from backends.analysis.deliberate_constraints import deliberate_bans
@@ -17,6 +17,7 @@ from backends.model.plan import Prediction
 from backends.model.replace import replace
 
 T = TypeVar("T")
+Answer = TypeVar("Answer", bound=Hashable)
 
 
 @dataclass(frozen=True, eq=False)
@@ -38,6 +39,15 @@ class CheckContext:
     targets_asked: Mapping[str, str] = field(default_factory=dict)
     """The target of each VM, if only these migrations are examined. Empty: all possible
     migrations."""
+    _parsed: dict[tuple[object, Hashable], Any] = field(default_factory=dict, repr=False)
+    """Shared with the copies that later rounds make."""
+
+    def parse_once(self, parse: Callable[[Answer], T], answer: Answer) -> T:
+        """`parse(answer)`, only once for all rounds. Callers must not change the result."""
+        if (parse, answer) not in self._parsed:
+            self._parsed[parse, answer] = parse(answer)
+        result: T = self._parsed[parse, answer]
+        return result
 
     @cached_property
     def nodes(self) -> tuple[str, ...]:

@@ -99,7 +99,7 @@ def _homes(context: CheckContext) -> Mapping[Machine, set[str]]:
 def _running(context: CheckContext) -> tuple[tuple[str, str, Machine], ...]:
     """The VMs whose domain libvirt described, each with its node and its needs."""
     return tuple(
-        (vm.id, vm.node, machine_of(xml))
+        (vm.id, vm.node, context.parse_once(machine_of, xml))
         for vm, _ in context.vms
         if (xml := domain(context, vm.id)) is not None and vm.node is not None
     )

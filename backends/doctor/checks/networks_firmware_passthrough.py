@@ -108,7 +108,7 @@ def _needed(context: CheckContext) -> Mapping[Needs, list[str]]:
 @cached_per_context
 def _running(context: CheckContext) -> tuple[tuple[str, str, Needs], ...]:
     return tuple(
-        (vm.id, vm.node, needs_of(xml))
+        (vm.id, vm.node, context.parse_once(needs_of, xml))
         for vm, _ in context.vms
         if (xml := domain(context, vm.id)) is not None and vm.node is not None
     )

@@ -53,7 +53,7 @@ class Storage(Struct, frozen=True):
 def known_disks(context: CheckContext) -> dict[str, tuple[Disk, ...]]:
     """The disks of every VM whose domain libvirt described."""
     return {
-        vm.id: disks_of(domain)
+        vm.id: context.parse_once(disks_of, domain)
         for vm, _ in context.vms
         if (domain := common_probes.domain(context, vm.id)) is not None
     }

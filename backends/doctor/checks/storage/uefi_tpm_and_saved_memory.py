@@ -49,25 +49,28 @@ def states(context: CheckContext) -> tuple[tuple[VM, tuple[GuestFile, ...]], ...
 def _of_vm(context: CheckContext, vm: VM, resource: Resource) -> Iterator[GuestFile]:
     domain = common_probes.domain(context, vm.id)
     if domain is not None:
-        yield from _of_domain(domain)
+        yield from context.parse_once(_of_domain, domain)
     if snapshot := resource.parameters.get("snapshot"):
         lost = "it boots, instead of resuming where it was saved"
         yield GuestFile("the file it is saved to (snapshot)", snapshot, lost, returns=True)
 
 
-def _of_domain(domain: etree._Element) -> Iterator[GuestFile]:
+def _of_domain(domain: etree._Element) -> list[GuestFile]:
+    files = []
     nvram = domain.find("os/nvram")
     if nvram is not None:
         source = nvram.find("source")
         path = (nvram.text or "").strip() or (source.get("file") if source is not None else None)
         if path:
-            yield GuestFile("its UEFI variables", path, "it has lost its boot entries and keys")
+            lost = "it has lost its boot entries and keys"
+            files.append(GuestFile("its UEFI variables", path, lost))
     for backend in domain.iterfind("devices/tpm/backend[@type='emulator']"):
         source = backend.find("source")
         given = source.get("path") if source is not None else None
         path = given or f"{_SWTPM}/{domain.findtext('uuid', '').strip()}"
         lost = "its TPM is empty, so disks that it unlocks stay locked"
-        yield GuestFile("the state of its TPM", path, lost, is_locked=True)
+        files.append(GuestFile("the state of its TPM", path, lost, is_locked=True))
+    return files
 
 
 def further_probes(context: CheckContext, _node: str) -> Iterator[Probe]:
