@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from backends.backend import CommandResult
+from backends.clusters.live.ask_node_names import ask_node_names
 from backends.clusters.live.fetch_pacemaker_state import fetch_state
-from backends.clusters.live.pacemaker_watcher import CRM_NODE
 from backends.clusters.ssh import Host, HostPool
 from backends.history.read_history_from_nodes import HistorySource, NodeHistory
 from backends.model.cluster import NodeKind
@@ -29,10 +29,8 @@ class SshHistorySource(HistorySource):
         await self._host_pool().start_with(self._list_nodes)
 
     async def _list_nodes(self, host: Host) -> None:
-        answer = await host.run(CRM_NODE)
-        name = answer.stdout.decode(errors="replace").strip()
-        if answer.exit_status == 0 and name:
-            self._host_pool().register(name, host)
+        host_pool = self._host_pool()
+        await ask_node_names(host, host_pool, lambda node: host_pool.host(node).start_connecting())
         status = (await fetch_state(host)).status
         self._nodes = tuple(n.name for n in status.nodes if n.kind is NodeKind.MEMBER)
 

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from backends.aio.race import cancel, first_success, until_one_ends
 from backends.clusters.live import poll_for_changes
+from backends.clusters.live.ask_node_names import ask_node_names
 from backends.clusters.live.fetch_pacemaker_state import fetch_state
 from backends.clusters.ssh import Host, HostPool
 from backends.model.cib_version import CibVersion
@@ -39,10 +40,6 @@ LONGEST_PAUSE_S = 5.0
 REST_FACTOR = 2.0
 """After a read that took t, the next one starts t times this later, to spare a large cluster.
 Of several attempts only one counts: the cluster is changing then, and its state must stay fresh."""
-
-CRM_NODE = ("crm_node", "--name")
-_INTRODUCTION = ("sh", "-c", "crm_node --list & crm_node --name; named=$?; wait; exit $named")
-"""Prints the node's own name on a line, and a line for each node: id, name, `member` or `lost`."""
 
 
 class PacemakerWatcher:
@@ -102,27 +99,13 @@ class PacemakerWatcher:
 
     async def open(self, host: Host) -> None:
         """Start with this host, and find out which node it is. Raises what `fetch_state` raises."""
-        introduction = asyncio.create_task(self._introduce(host))
+        introduction = asyncio.create_task(ask_node_names(host, self._host_pool, self._met))
         try:
             reading = await self._read(host)
             node = await introduction
         finally:
             await cancel(introduction)
         self._take(host, replace(reading, host=node) if node else reading)
-
-    async def _introduce(self, host: Host) -> str | None:
-        """Return the node's name, and call `met` for each member node."""
-        answer = await host.run(_INTRODUCTION)
-        lines = [line.split() for line in answer.stdout.decode(errors="replace").splitlines()]
-        node = next((words[0] for words in lines if len(words) == 1), None)
-        if answer.exit_status != 0 or node is None:
-            return None
-        self._host_pool.register(node, host)
-        for words in lines:
-            match words:
-                case [_, name, "member"]:
-                    self._met(name)
-        return node
 
     def look(self) -> None:
         """Read soon, because vmferry has changed something."""
