@@ -70,9 +70,12 @@ def split_cib(text: bytes) -> SplitCib | None:
     """Splits the text of a CIB; `None` if it is not formatted as Pacemaker does it."""
     if _OTHERWISE_CODED.match(text) is not None:
         return None
-    head, status, rest = text.partition(_STATUS)
-    before, *nodes = rest.split(_NODE) if status else [rest]
-    frame, cuts = [before], []
+    status = text.find(_STATUS)
+    if status < 0:
+        return SplitCib(text, [])
+    start = status + len(_STATUS)
+    nodes = _split(text, _NODE, start)
+    frame, cuts = [next(nodes)], []
     for node in nodes:
         opening, begin, inner = node.partition(_LIST)
         listed, end, closing = inner.partition(_END_OF_LIST)
@@ -87,7 +90,16 @@ def split_cib(text: bytes) -> SplitCib | None:
     left = b"".join(frame)
     if any(each in left for each in _NO_ELEMENTS):
         return None
-    return SplitCib(head + status + left, cuts)
+    return SplitCib(text[:start] + left, cuts)
+
+
+def _split(text: bytes, separator: bytes, start: int) -> Iterator[bytes]:
+    """Like `text[start:].split(separator)`, but in steps: while Python copies megabytes in one
+    call, the event loop cannot run."""
+    while (end := text.find(separator, start)) >= 0:
+        yield text[start:end]
+        start = end + len(separator)
+    yield text[start:]
 
 
 def parse_with_histories(data: bytes, what: str, known: HistoryCache) -> ParsedHistories:
