@@ -389,8 +389,10 @@ def _with_reason(node: Node, reason: str) -> Node:
 
 
 def _expected(node: Node) -> bool:
-    """Whether an answer of libvirt is still to come. CPU percentages need its second answer."""
+    """Whether an answer of libvirt is still to come. CPU percentages need its second answer, and
+    the used memory needs a command of its own."""
     libvirt = node.hypervisor
     if libvirt.state is HypervisorState.UP:
-        return node.cpu_percent is None
+        measuring = node.memory_bytes is not None and node.memory_used_bytes is None
+        return node.cpu_percent is None or measuring
     return node.can_host and libvirt.state is HypervisorState.UNKNOWN and libvirt.reason is None
