@@ -123,9 +123,8 @@ def name_of_domain(context: CheckContext, vm: VM) -> str:
 @cached_per_context
 def _named_in_files(context: CheckContext) -> Mapping[str, Mapping[str, str]]:
     """The domain's name in each config file, by node."""
-    files = _files_to_name(context)
     return {
-        node: config_names.parse(context.output(node, "domain names").stdout.encode(), files)
+        node: config_names.parse(context.output(node, "domain names").stdout.encode())
         for node in context.nodes
     }
 

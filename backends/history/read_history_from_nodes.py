@@ -154,7 +154,7 @@ class NodeHistory(ClusterHistory):
                     await self.site.ask(None, read_domain_names_and_hugepages.command(files))
                 ).stdout
         return read_domain_names_and_hugepages.by_vm(
-            vms, read_domain_names_and_hugepages.parse(answer, files)
+            vms, read_domain_names_and_hugepages.parse(answer)
         )
 
     async def _ends_on(self, node: str) -> Ends:

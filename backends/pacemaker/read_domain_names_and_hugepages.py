@@ -3,52 +3,43 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from html import unescape
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from backends.pacemaker.cib import VMResource
 
-SCRIPT = r"""
-for file; do
-  printf '%s\n' "$file"
-  sed -n 's:.*<name>\([^<]*\)</name>.*:\1:p;/<name>/q' "$file" 2>/dev/null
-  ! grep -qs '<hugepages' "$file" || echo '<hugepages>'
-done
-"""
-"""For a POSIX shell. For each file it prints the path, the first `<name>` if there is one, and a
-further line if the domain uses huge pages. That line cannot be a name, because it contains `<`."""
-_HUGE_PAGES = "<hugepages>"
+SCRIPT = "LC_ALL=C grep -aosEH '<name>[^<]*(</name>)?|<hugepages' -- \"$@\"; true"
+"""One process reads all files. For each match it prints the path, a colon and the match."""
+_HUGE_PAGES = "<hugepages"
+_NAME = re.compile(r"<name>\s*(\S.*?)\s*</name>")
 
 
 def command(files: Sequence[str]) -> tuple[str, ...]:
     return ("sh", "-c", SCRIPT, "vmferry", *files)
 
 
-def parse(answer: bytes, files: Sequence[str]) -> dict[str, str]:
-    """The domain's name for each file that contains one."""
-    names: dict[str, str] = {}
-    waiting = list(files)
-    current: str | None = None
-    for line in answer.decode(errors="replace").splitlines():
-        if waiting and line == waiting[0]:
-            current = waiting.pop(0)
-        elif current is not None and line != _HUGE_PAGES and re.search(r"\S", line):
-            names.setdefault(current, unescape(line.strip()))
-    return names
+def parse(answer: bytes) -> dict[str, str]:
+    """The domain's name for each file that contains one. It is the file's first `<name>`."""
+    first: dict[str, str] = {}
+    for file, text in _matches(answer):
+        if text != _HUGE_PAGES:
+            first.setdefault(file, text)
+    names = {file: _NAME.fullmatch(text) for file, text in first.items()}
+    return {file: unescape(name[1]) for file, name in names.items() if name is not None}
 
 
-def on_huge_pages(answer: bytes, files: Sequence[str]) -> dict[str, bool]:
+def on_huge_pages(answer: bytes) -> dict[str, bool]:
     """Whether the domain uses huge pages, for each file that contains a name."""
-    found = dict.fromkeys(parse(answer, files), False)
-    waiting, current = list(files), ""
-    for line in answer.decode(errors="replace").splitlines():
-        if waiting and line == waiting[0]:
-            current = waiting.pop(0)
-        elif line == _HUGE_PAGES and current in found:
-            found[current] = True
-    return found
+    huge = {file for file, text in _matches(answer) if text == _HUGE_PAGES}
+    return {file: file in huge for file in parse(answer)}
+
+
+def _matches(answer: bytes) -> Iterator[tuple[str, str]]:
+    for line in answer.decode(errors="replace").split("\n"):
+        file, _, rest = line.partition(":<")
+        yield file, f"<{rest}"
 
 
 def by_vm(vms: Sequence[VMResource], names: Mapping[str, str]) -> dict[str, str]:

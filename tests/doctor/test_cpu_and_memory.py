@@ -201,7 +201,7 @@ class TestCpu:
         asked = [p.name for p in shared_probes(make(vms=pairs), "alpha")]
         assert "domain names" in asked
         outputs: dict[str, dict[str, Text]] = {
-            "alpha": {"domains": DOMAIN, "domain names": "/vm/shop.xml\nweb1\n"}
+            "alpha": {"domains": DOMAIN, "domain names": "/vm/shop.xml:<name>web1</name>\n"}
         }
         assert domain(make(outputs, vms=pairs), "shop") is not None
         assert "domain names" not in [p.name for p in shared_probes(make(), "alpha")]

@@ -17,7 +17,7 @@ def ask(*files: Path) -> dict[str, str]:
     done = subprocess.run(
         read_domain_names_and_hugepages.command(names), capture_output=True, check=True
     )
-    return read_domain_names_and_hugepages.parse(done.stdout, names)
+    return read_domain_names_and_hugepages.parse(done.stdout)
 
 
 def write(path: Path, text: str) -> Path:
@@ -33,6 +33,7 @@ DOMAIN = "<domain type='kvm'>\n  {}\n  <devices><x><name>inner</name></x></devic
     [
         ("<name>web1-guest</name>", "web1-guest"),
         ("<uuid>1</uuid><name>web1</name><memory>5</memory>", "web1"),
+        ("<name>web1</name><metadata><name>other</name></metadata>", "web1"),
         ("<name> padded </name>", "padded"),
         ("<name>a&amp;b</name>", "a&b"),
         ("<name>[red]x[/]</name>", "[red]x[/]"),
@@ -53,6 +54,10 @@ def test_a_file_that_is_missing_or_has_no_name_is_passed_over(tmp_path: Path) ->
     assert found == {str(good): "good", str(last): "last"}
 
 
+def test_no_later_name_stands_in_for_one_that_cannot_be_read(tmp_path: Path) -> None:
+    assert ask(write(tmp_path / "web1.xml", DOMAIN.format("<name>\nweb1\n</name>"))) == {}
+
+
 def test_a_file_tells_whether_its_domain_is_on_huge_pages(tmp_path: Path) -> None:
     backing = "<name>huge</name><memoryBacking>\n<hugepages/></memoryBacking>"
     huge = str(write(tmp_path / "huge.xml", DOMAIN.format(backing)))
@@ -62,17 +67,19 @@ def test_a_file_tells_whether_its_domain_is_on_huge_pages(tmp_path: Path) -> Non
     done = subprocess.run(
         read_domain_names_and_hugepages.command(files), capture_output=True, check=True
     )
-    assert read_domain_names_and_hugepages.on_huge_pages(done.stdout, files) == {
+    assert read_domain_names_and_hugepages.on_huge_pages(done.stdout) == {
         huge: True,
         plain: False,
     }
-    assert read_domain_names_and_hugepages.parse(done.stdout, files) == {
+    assert read_domain_names_and_hugepages.parse(done.stdout) == {
         huge: "huge",
         plain: "plain",
     }
 
 
-@pytest.mark.parametrize("name", ["with space.xml", "$(touch x).xml", "-n.xml", "it's.xml", "%s"])
+@pytest.mark.parametrize(
+    "name", ["with space.xml", "$(touch x).xml", "-n.xml", "it's.xml", "%s", "a:b.xml"]
+)
 def test_no_path_is_more_than_a_path(tmp_path: Path, name: str) -> None:
     file = write(tmp_path / name, DOMAIN.format("<name>web1</name>"))
     assert ask(file) == {str(file): "web1"}

@@ -242,10 +242,8 @@ class LiveBackend(Backend):
             for file in files:
                 self._names.pop(file, None)
             return
-        self._names.update(read_domain_names_and_hugepages.parse(answer.stdout, files))
-        self._on_huge_pages.update(
-            read_domain_names_and_hugepages.on_huge_pages(answer.stdout, files)
-        )
+        self._names.update(read_domain_names_and_hugepages.parse(answer.stdout))
+        self._on_huge_pages.update(read_domain_names_and_hugepages.on_huge_pages(answer.stdout))
         self._assign_files_to_vms()
         self._publish()
 
