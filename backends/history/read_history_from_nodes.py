@@ -87,6 +87,7 @@ class NodeHistory(ClusterHistory):
         self.site = site
         self._shown: OrderedDict[bytes, Status] = OrderedDict()
         self._freed: dict[bytes, bool] = {}
+        self._decisions: dict[bytes, tuple[Action, ...]] = {}
         self._turn = 0
 
     @property
@@ -239,7 +240,11 @@ class NodeHistory(ClusterHistory):
         return simulate_moves.parse_single(answer.stdout, answer.stderr, answer.exit_status)
 
     async def decide(self, like: TransitionInput, cib: bytes) -> tuple[Action, ...]:
-        return await self.simulate(Moment(like.at, like, cib), ())
+        """The board asks about the same changes again after each restart of a guest."""
+        key = hashlib.blake2b(cib).digest()
+        if key not in self._decisions:
+            self._decisions[key] = await self.simulate(Moment(like.at, like, cib), ())
+        return self._decisions[key]
 
     async def scores(self, moment: Moment, vm: str) -> Mapping[str, int]:
         request = await run_in_thread(placement_scores.request, moment.cib, vm)

@@ -52,6 +52,17 @@ async def test_what_was_read_is_not_fetched_again(site: Folders) -> None:
     assert len(site.asked) == asked
 
 
+async def test_the_scheduler_is_asked_only_once_about_the_same_change(site: Folders) -> None:
+    site.put("alpha", "pe-input-1.bz2", cib(1000), 1000)
+    archive = NodeHistory(site)
+    await archive.index()
+    (recorded,) = await archive.read(archive.files)
+    site.asked.clear()
+    for at in (1001, 1002, 1001):
+        await archive.decide(recorded, cib(at))
+    assert len(site.asked) == 2
+
+
 async def test_damaged_files_are_named_and_the_rest_goes_on(site: Folders) -> None:
     good = site.put("alpha", "pe-input-1.bz2", cib(1000), 1000)
     site.put("alpha", "pe-input-2.bz2", good.read_bytes()[:-20], 1001, raw=True)
