@@ -28,8 +28,9 @@ MOST_MISSED = 2
 """A node that has still sent nothing after this many further checks is given up. Checks count, not
 seconds alone: after a blocked event loop or a stopped process, lines that arrived meanwhile are
 read first."""
-COALESCE_S = 0.02
-"""One change causes several lines and several updates of the CIB: one read covers them all."""
+COALESCE_S = 0.002
+"""One change may cause several lines: one read covers those that arrive together. Updates of the
+CIB that follow at once need no wait: the node first has to start several programs for the read."""
 SHORTEST_PAUSE_S = 0.5
 SUCCESSION_S = 10.0
 """How long a request waits for another node to take over."""
