@@ -10,7 +10,7 @@ from backends.model.cib_version import CibVersion
 from backends.model.cluster import Cluster, Migration, NodeState, Phase, VMState
 from backends.model.replace import replace
 from sample_clusters import make_cluster, migrating, node, vm, with_node, with_vm
-from tui.terminal.redraw_limit import COPY_S, LOADS_S, RedrawLimiter
+from tui.terminal.redraw_limit import COPY_S, GATHER_S, LOADS_S, RedrawLimiter
 
 
 class Screen:
@@ -50,7 +50,27 @@ def test_of_loads_the_newest_is_drawn_when_a_second_is_over() -> None:
     assert screen.drawn == [busy(10), busy(30)]
     screen.wait(10 * LOADS_S)
     screen.pace.take(busy(40))
+    screen.wait(GATHER_S)
     assert screen.drawn[-1] == busy(40), "nothing was drawn for long"
+
+
+def test_loads_that_arrive_together_are_drawn_together() -> None:
+    screen = Screen()
+    screen.pace.take(busy(10))
+    screen.wait(10 * LOADS_S)
+    for percent in (20, 30, 40):
+        screen.pace.take(busy(percent))
+        screen.wait(GATHER_S / 5)
+    screen.wait(10 * LOADS_S)
+    assert screen.drawn == [busy(10), busy(40)]
+
+
+def test_the_first_load_of_a_node_does_not_wait_for_a_second() -> None:
+    screen = Screen()
+    screen.pace.take(with_node(busy(10), node("node01", cpu_percent=None)))
+    screen.pace.take(busy(10))
+    screen.wait(GATHER_S)
+    assert screen.drawn[1:] == [busy(10)]
 
 
 @pytest.mark.parametrize(

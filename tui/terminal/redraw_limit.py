@@ -13,6 +13,8 @@ LOADS_S = 1.0
 """Seconds between two drawings if only loads differ."""
 COPY_S = 0.5
 """The same if migrations have progressed too: their bars move by about a cell."""
+GATHER_S = 0.1
+"""All nodes are sampled at about the same time. Their loads wait this long for each other."""
 
 
 class RedrawLimiter:
@@ -41,7 +43,8 @@ class RedrawLimiter:
         now = self._clock()
         before = self._waiting or self._shown  # the newest has the most in common with it
         rest = rest_s(before, cluster) if before else 0.0
-        due = min(self._due, self._shown_at + rest)
+        gathered_at = now + GATHER_S if rest == LOADS_S else now
+        due = min(self._due, max(self._shown_at + rest, gathered_at))
         if due <= now:
             self._pass_on(cluster, only_numbers=rest > 0)
             return
@@ -64,7 +67,13 @@ def rest_s(before: Cluster, now: Cluster) -> float:
     """How long the shown state may stay before the new one is drawn."""
     if not numbers_only(before, now):
         return 0.0
+    if _nodes_without_load(now) < _nodes_without_load(before):
+        return GATHER_S
     return LOADS_S if before.migrations == now.migrations else COPY_S
+
+
+def _nodes_without_load(cluster: Cluster) -> int:
+    return sum(node.cpu_percent is None for node in cluster.nodes)
 
 
 def _all_but(names: Iterable[str], *ignored: str) -> Callable[[object], object]:

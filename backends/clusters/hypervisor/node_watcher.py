@@ -72,6 +72,12 @@ def load_client() -> type[LibvirtClient] | None:
     return LibvirtClient
 
 
+def until_next_sample_s(now: float, every_s: float) -> float:
+    """All nodes are sampled at the same moments, so that their loads are drawn together. The pause
+    is never very short, because that would make the percentages noisy."""
+    return max(every_s - now % every_s, every_s / 4)
+
+
 class Watcher:
     """`changed` is called whenever `view` has been replaced. `wants_events` is asked after each
     sample until it is true: to subscribe and unsubscribe takes six round trips, which a one-off
@@ -208,7 +214,8 @@ class Watcher:
             elif not listening and self._wants_events():
                 await self._answer(client.listen())
                 listening = True
-            pause_s = CALM_EVERY_S if is_calm(before, sample) else SAMPLE_EVERY_S
+            every_s = CALM_EVERY_S if is_calm(before, sample) else SAMPLE_EVERY_S
+            pause_s = until_next_sample_s(time.monotonic(), every_s)
             if sample.lacks_rates:
                 pause_s = max(0.0, sample.at_s + RATES_AFTER_S - time.monotonic())
             await self._pause(pause_s)
