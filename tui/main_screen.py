@@ -38,6 +38,7 @@ from tui.views.timeline import TimelineView
 from tui.views.view import Opened, Opening
 from tui.worker_errors import report_worker_error
 from widgets.board import Board
+from widgets.clock import Clock
 from widgets.details_pane import Details
 from widgets.event_strip import EventStrip
 from widgets.filter_line import FilterLine
@@ -54,6 +55,14 @@ _NOT_YET = "No problem found so far. vmferry is still checking."
 _ONLY_MARKS = "Nothing is wrong now. Press A to remove the marks of rebooted guests."
 ERRORS = "Toast.-error"
 """Notices that stay long, and may cover cards."""
+
+
+class Middle(Container):
+    """Holds the current view and the details. Only in the past does it have a border to draw."""
+
+    @property
+    def BLANK(self) -> bool:  # type: ignore[override]  # noqa: N802
+        return not self.styles.border
 
 
 class MainScreen(Screen[None]):
@@ -105,8 +114,9 @@ class MainScreen(Screen[None]):
     def compose(self) -> ComposeResult:
         self.add_class(*size_classes(self.app.size))  # Textual sets them after the first paint
         yield StatusLine(self._title_text, self.clock)
+        yield Clock(self.clock)
         yield TabBar()
-        with Container(id="middle"):
+        with Middle(id="middle"):
             yield self.switcher
             yield Details()
         yield EventStrip()
@@ -151,9 +161,8 @@ class MainScreen(Screen[None]):
         self._shown = newest
         self.set_class(newest.history_position is not None, "-past")
         self.controller.health_monitor.judge(newest, only_numbers=is_judged)
-        if only_numbers:
-            self.query_one(StatusLine).update_clock()
-        else:
+        self.query_one(Clock).update()
+        if not only_numbers:
             self.query_one(StatusLine).cluster = newest
         self._draw_situation(keys=not only_numbers)
         self.query_one(EventStrip).if_empty = self.controller.session_history.why_no_events

@@ -1,4 +1,4 @@
-"""The status line: which cluster, how it is, how old the data are, and the time."""
+"""The status line: which cluster, how it is, and how old the data are."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from textual.content import Content
 from textual.events import Click
 from textual.reactive import reactive
 from textual.style import Style
+from textual.timer import Timer
 from textual.widget import Widget
 
 from backends.analysis.health_types import Grade, Health, Problem
@@ -18,6 +19,7 @@ from backends.model.joined_names import all_of
 from backends.model.node_loss import Audit
 from backends.model.quantities import clock_text, duration_text, moment_text
 from backends.model.timeline import HistoryPosition
+from widgets.clock import CLOCK_CELLS
 from widgets.content_styles import MUTED, styled
 from widgets.state_marks import GRADE_MARKS, NODE_MARKS, VM_MARKS
 from widgets.text import cut, escape_control
@@ -33,11 +35,13 @@ _URGENT = ((44, 24), (44, 18), *((n, 0) for n in range(44, 23, -2)))
 """The same for an error: it gets the room, and only a mark is left of the audit."""
 _ALWAYS = 2
 """The name of the cluster and its quorum."""
+_DATES_EVERY_S = 60.0
+"""Times are shown with their date once the day is over."""
 
 
 class StatusLine(Widget):
     """One line, and one more for each source that does not answer and while the display
-    is paused."""
+    is paused. The first one leaves room for a `Clock`."""
 
     DEFAULT_CSS = """
     StatusLine {
@@ -73,27 +77,30 @@ class StatusLine(Widget):
         super().__init__()
         self._title = title
         self._clock = clock
-        self._drawn_second: int | None = None
+        self._age_timer: Timer | None = None
 
     def on_mount(self) -> None:
-        self.set_interval(1, self.update_clock)
-
-    def update_clock(self) -> None:
-        """Draw the time, unless this second is already shown."""
-        if int(self._clock()) != self._drawn_second:
-            self.refresh()
+        self.set_interval(_DATES_EVERY_S, self.refresh)
 
     def watch_cluster(self, before: Cluster | None, now: Cluster | None) -> None:
         """Lay the screen out again only if the number of lines may change."""
         if before is None or now is None or before.stale != now.stale or now.history_position:
             self.refresh(layout=True)
+        self._count_ages(now is not None and bool(now.stale))
+
+    def _count_ages(self, wanted: bool) -> None:
+        """The line of a source that does not answer changes each second."""
+        if wanted and self._age_timer is None:
+            self._age_timer = self.set_interval(1, self.refresh)
+        elif not wanted and self._age_timer is not None:
+            self._age_timer.stop()
+            self._age_timer = None
 
     def render(self) -> Content:
-        self._drawn_second = int(self._clock())
         return Content("\n").join([self._first_line(), *self._more_lines()])
 
     def _first_line(self) -> Content:
-        right = [*self._marks(), Content.styled(clock_text(self._clock()), MUTED)]
+        right = [*self._marks(), Content(" " * CLOCK_CELLS)]
         tail = Content("  ").join(right)
         room = self.content_size.width - tail.cell_length - 1
         left = [*self._fitted(room), *self._lesser_facts()]

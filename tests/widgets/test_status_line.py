@@ -6,10 +6,15 @@ import pytest
 from textual.app import App, ComposeResult
 
 import screen_text
+from app_operator import Operator
+from backends.clusters.simulated import SimulatedBackend
 from backends.model.cluster import Cluster, Migration, NodeState, Phase, StaleSource
 from backends.model.node_loss import Audit, Fate, Loss, LossReport, VMFate
+from backends.model.quantities import clock_text
 from backends.model.replace import replace
+from backends.workflows.journal import Journal
 from core.clusters import NODES, make_cluster, vm
+from tui.app import VmferryApp
 from widgets.status_line import StatusLine
 
 NOW = 1000.0
@@ -87,3 +92,20 @@ async def test_whether_any_node_may_fail_is_always_said(width: int) -> None:
         (Audit((report,)), "⚠ cannot lose bravo: db1"),
     ):
         assert said in await shown(make_cluster(), width, audit)
+
+
+async def test_the_time_and_the_age_of_a_silence_go_on_without_a_new_state(tmp_path) -> None:
+    now = NOW
+    app = VmferryApp(SimulatedBackend(3, 6, 1, 0), Journal(tmp_path), clock=lambda: now)
+    async with app.run_test(size=(100, 24)) as pilot:
+        operator = Operator(app, pilot, app.backend)
+        operator.step_s = 0.0
+        await operator.until_sees("quorum")
+        await operator.press("p")
+        silence = StaleSource("libvirt", "alpha", NOW - 5, "no answer")
+        line = operator.main.query_one(StatusLine)
+        line.cluster = replace(with_nodes(UP, UP, UP), stale=(silence,))
+        await operator.until_sees("(5 s)")
+        now += 2
+        await operator.until_sees("(7 s)")
+        await operator.until(lambda: operator.lines()[0].rstrip().endswith(clock_text(now)), "time")
