@@ -13,19 +13,22 @@ from pathlib import Path
 
 import click
 
+from backends.clusters.hypervisor.node_watcher import CALM_EVERY_S
 from bench import audit, compare, doctor, drawing, flood, growth, live, opening, scheduler
 from bench.telling import Row, told, write
 from tui.cli.garbage_collector import THRESHOLD
 
 PARTS = ("drawing", "flood", "growth", "opening", "doctor", "scheduler", "audit", *live.PARTS)
 SIZES = ("3/20", "8/200", "32/2000")
+REST_S = 7 * CALM_EVERY_S
+"""Holds seven samples of each node, whenever it begins, and one redraw of the whole screen."""
 
 
 @click.command()
 @click.option("--only", "parts", multiple=True, default=PARTS, type=click.Choice(PARTS))
 @click.option("--size", "sizes", multiple=True, default=SIZES, metavar="NODES/VMS")
 @click.option("--doctor-size", "examined", multiple=True, metavar="NODES/VMS")
-@click.option("--rest", "rest_s", type=float, default=15.0, metavar="SECONDS")
+@click.option("--rest", "rest_s", type=float, default=REST_S, metavar="SECONDS")
 @click.option("--json", "to", type=click.Path(dir_okay=False, path_type=Path))
 @click.option("--against", "commit", metavar="COMMIT", help="Compare with this commit, in turns.")
 @click.option("--rounds", type=click.IntRange(1), default=3, help="How often, with --against.")

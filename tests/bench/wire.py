@@ -21,6 +21,8 @@ from terminal import Terminal
 POLL = "while echo; do {}; sleep 2; done"
 """Ends where nobody reads any more."""
 CALM_S = 5.0
+READING = "reading the history"
+"""The board asks the scheduler about earlier events once, after its start. That is no rest."""
 STATUS = "crm_mon -1 --output-as=xml"
 DOMAINS = "virsh -c qemu:///system domstats"
 
@@ -62,6 +64,7 @@ def of_rest(lab: Lab, home: Path, rest_s: float) -> Iterator[Row]:
         time.sleep(2)
         poll = cost(lab, lambda: time.sleep(rest_s))
     with board(lab.ssh_config, home) as terminal:
+        terminal.until(lambda text: READING not in text, "the end of the history")
         settle(terminal)
         process = psutil.Process(terminal.process.pid)
         before = process.cpu_times()
