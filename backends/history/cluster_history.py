@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from abc import ABC, abstractmethod
+from bisect import bisect_right
 from collections import OrderedDict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -268,17 +269,18 @@ class ClusterHistory(ABC):
     def telling(self) -> list[PeFile]:
         """The files that describe the whole cluster, sorted by time: not damaged, and not of a node
         that was cut off."""
-        return [f for f in self.files if f not in self.damaged and f not in self.cut_off]
+        left_out = self.damaged.keys() | self.cut_off
+        return [f for f in self.files if f not in left_out] if left_out else list(self.files)
 
     async def _around(self, at: float) -> tuple[TransitionInput, TransitionInput | None]:
         """The last input before the moment and the first one after it. Both are fetched at the same
         time. If one does not describe the whole cluster, its neighbour is used instead."""
         while True:
             telling = self.telling
-            older = [file for file in telling if file.at <= at][-1:]
-            newer = [file for file in telling if file.at > at][:1]
-            if not older:
+            place = bisect_right(telling, at, key=lambda file: file.at)
+            if not place:
                 raise self._nothing(at)
+            older, newer = telling[place - 1 : place], telling[place : place + 1]
             asked = [*older, *newer]
             inputs = {each.file: each for each in await self.read(asked)}
             for file in asked:

@@ -50,8 +50,9 @@ def parse_list(node: str, answer: bytes) -> tuple[PeFile, ...]:
 
 def fetch(files: Iterable[PeFile]) -> tuple[str, ...]:
     """The command that returns these files in one archive, as they are."""
-    options = ("--create", "--file=-", "--blocking-factor=1", "--ignore-failed-read")
-    return ("tar", *options, f"--directory={DIRECTORY}", "--", *(file.name for file in files))
+    options = ("--file=-", "--blocking-factor=1", "--ignore-failed-read", "--numeric-owner")
+    names = (file.name for file in files)
+    return ("tar", "--create", *options, f"--directory={DIRECTORY}", "--", *names)
 
 
 def parse_fetch(answer: bytes) -> dict[str, bytes]:

@@ -177,7 +177,8 @@ class NodeHistory(ClusterHistory):
 
     async def cluster(self, moment: Moment) -> Cluster:
         status = await self._status(moment)
-        cib = parse_cib(moment.cib, agents=self.agents, clock=Clock(moment.at))
+        clock, alike = Clock(moment.at), moment.decision.cib
+        cib = parse_cib(moment.cib, agents=self.agents, clock=clock, before=alike)
         return build_cluster(status, cib)
 
     async def _status(self, moment: Moment) -> Status:
