@@ -241,7 +241,7 @@ class NodeHistory(ClusterHistory):
         return simulate_moves.parse_single(answer.stdout, answer.stderr, answer.exit_status)
 
     async def decide(self, like: TransitionInput, cib: bytes) -> tuple[Action, ...]:
-        """The board asks about the same changes again after each restart of a guest."""
+        """Answers are cached: the board repeats its questions after each restart of a guest."""
         key = hashlib.blake2b(cib).digest()
         if key not in self._decisions:
             self._decisions[key] = await self.simulate(Moment(like.at, like, cib), ())

@@ -14,7 +14,8 @@ LOADS_S = 1.0
 COPY_S = 0.5
 """The same if migrations have progressed too: their bars move by about a cell."""
 GATHER_S = 0.1
-"""All nodes are sampled at about the same time. Their loads wait this long for each other."""
+"""All nodes are sampled at about the same time. Their loads wait this long for each other. The
+first load of a node waits no longer than this."""
 
 
 class RedrawLimiter:
