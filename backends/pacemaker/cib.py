@@ -117,7 +117,7 @@ class Cib:
     """By node: the mark of the rolling reboot that is still going to reboot it."""
     read: VMCache | None = field(default=None, compare=False, repr=False)
     """`None` if a VM's configuration may depend on other parts of the CIB."""
-    told: operation_histories.HistoryCache = field(default_factory=dict, compare=False, repr=False)
+    told: operation_histories.HistoryCache = field(default=(), compare=False, repr=False)
     frame: CibFingerprint | None = field(default=None, compare=False, repr=False)
     """`None` if the configuration depends on the time, or is not formatted as Pacemaker does it."""
 
@@ -157,7 +157,7 @@ def parse_cib(
         with suppress(etree.XMLSyntaxError, ValueError):
             return _with_other_histories(before, before.frame, parts)
     taken = operation_histories.parse_with_histories(
-        data, "cibadmin", before.told if before else {}
+        data, "cibadmin", before.told if before else ()
     )
     root, told = taken.root, taken.told
     if root.tag != "cib":
@@ -194,7 +194,7 @@ def parse_cib(
 
 def parse_obstacles(data: bytes) -> Obstacles:
     """Like `parse_cib(data).obstacles`, in a fraction of the time."""
-    taken = operation_histories.parse_with_histories(data, "cibadmin", {})
+    taken = operation_histories.parse_with_histories(data, "cibadmin", ())
     _check_whole(taken.root)
     failures = operation_histories.all_final_failures(taken.told)
     return obstacles(ResolvedConfig(taken.root), failures)

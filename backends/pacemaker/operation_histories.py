@@ -7,10 +7,9 @@ text is the same as in an earlier CIB is not parsed again.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import chain
-from typing import NamedTuple
 
 from lxml import etree
 from msgspec import Struct
@@ -19,7 +18,7 @@ from backends.model.cluster import Operation
 from backends.pacemaker.failure_bans import FinalFailure, final_failures
 from backends.pacemaker.xml import decoded, number, parse, parse_strictly
 
-_BEGIN, _END = b"<lrm_resource ", b"</lrm_resource>"
+_END = b"</lrm_resource>"
 _STATUS, _NODE = b"<status>", b"<node_state "
 _LIST, _END_OF_LIST = b"<lrm_resources>", b"</lrm_resources>"
 _NO_ELEMENTS = b"<!", b"<?"
@@ -37,24 +36,24 @@ class History(Struct, frozen=True):
     """The failures that ban the resource from a node until they are cleaned up."""
 
 
-class CachedHistories(NamedTuple):
-    """Parsed histories. `key`: the node and the XML text. Reusing `key` as well avoids a second
-    copy of the text."""
+class NodeHistories(Struct, frozen=True):
+    """The histories of one node. `text`: the content of its `lrm_resources`; empty if the CIB could
+    not be split. `parts`: the histories in each piece of that text, as `_cut` makes them."""
 
-    key: tuple[str, bytes]
-    histories: tuple[History, ...]
+    node: str
+    text: bytes
+    parts: tuple[tuple[History, ...], ...]
 
 
-HistoryCache = Mapping[tuple[str, bytes], CachedHistories]
-"""The parsed histories of a CIB, by node and XML text. After a change, nearly all of them are
-reused."""
+HistoryCache = Sequence[NodeHistories]
+"""The parsed histories of a CIB. After a change, nearly all of them are reused."""
 
 
 class SplitCib(Struct, frozen=True):
-    """The text of a CIB without its histories, and the histories for each node."""
+    """The text of a CIB without its histories, and the text of each node's histories."""
 
     frame: bytes
-    cuts: Sequence[Sequence[bytes]]
+    cuts: Sequence[bytes]
 
 
 class ParsedHistories(Struct, frozen=True):
@@ -79,14 +78,8 @@ def split_cib(text: bytes) -> SplitCib | None:
     for node in nodes:
         opening, begin, inner = node.partition(_LIST)
         listed, end, closing = inner.partition(_END_OF_LIST)
-        *parts, last = listed.split(_END)
-        begins = [part.find(_BEGIN) for part in parts]
-        if -1 in begins:
-            return None
-        frame += [_NODE, opening, begin]
-        frame += [part[:begin] for part, begin in zip(parts, begins, strict=True)]
-        frame += [last, end, closing]
-        cuts.append([part[begin:] for part, begin in zip(parts, begins, strict=True)])
+        frame += [_NODE, opening, begin, end, closing]
+        cuts.append(listed)
     left = b"".join(frame)
     if any(each in left for each in _NO_ELEMENTS):
         return None
@@ -111,13 +104,13 @@ def parse_with_histories(data: bytes, what: str, known: HistoryCache) -> ParsedH
             root = parse_strictly(parts.frame)
             return ParsedHistories(root, parse_histories(_nodes(root), parts.cuts, known), parts)
     root = parse(data, what)
-    found: dict[tuple[str, bytes], CachedHistories] = {}
-    for number_of, state in enumerate(root.iterfind("status/node_state")):
-        node = state.get("uname", "")
-        for place, element in enumerate(state.iterfind("lrm/lrm_resources/lrm_resource")):
-            key = node, b"%d %d" % (number_of, place)
-            found[key] = CachedHistories(key, (_history(node, element),))
-    return ParsedHistories(root, found, None)
+    return ParsedHistories(root, list(map(_of_element, root.iterfind("status/node_state"))), None)
+
+
+def _of_element(state: etree._Element) -> NodeHistories:
+    node = state.get("uname", "")
+    elements = state.iterfind("lrm/lrm_resources/lrm_resource")
+    return NodeHistories(node, b"", tuple((_history(node, each),) for each in elements))
 
 
 def _nodes(frame: etree._Element) -> list[str]:
@@ -137,33 +130,44 @@ def names(root: etree._Element) -> list[str]:
 
 
 def parse_histories(
-    nodes: Sequence[str], cuts: Sequence[Sequence[bytes]], known: HistoryCache
+    nodes: Sequence[str], cuts: Sequence[bytes], known: HistoryCache
 ) -> HistoryCache:
     """Parses the histories that were cut out, those of each node in `nodes`. Raises
     `XMLSyntaxError` or `ValueError` if the texts are not histories of these nodes."""
-    keys = [(node, text) for node, texts in zip(nodes, cuts, strict=True) for text in texts]
-    if len(set(keys)) != len(keys):
-        raise ValueError("a history that stands twice")
-    read = _read([key for key in keys if key not in known])
-    kept = (known.get(key) or next(read) for key in keys)
-    found = {each.key: each for each in kept}
-    if next(read, None) is not None:
-        raise ValueError("more histories than were cut out")
-    return found
+    before = {each.node: each for each in known if each.text}
+    return [_of_text(node, text, before.get(node)) for node, text in zip(nodes, cuts, strict=True)]
 
 
-def _read(cuts: Sequence[tuple[str, bytes]]) -> Iterator[CachedHistories]:
-    """Parses all texts at once, because creating a parser takes longer than parsing a history."""
-    texts = (b"<cut>%s%s</cut>" % (text, _END) for _, text in cuts)
+def _of_text(node: str, text: bytes, before: NodeHistories | None) -> NodeHistories:
+    if before is not None and before.text == text:
+        return before
+    known = dict(zip(_cut(before.text), before.parts, strict=True)) if before is not None else {}
+    pieces = _cut(text)
+    known |= _read(node, [piece for piece in pieces if piece not in known])
+    return NodeHistories(node, text, tuple(known[piece] for piece in pieces))
+
+
+def _cut(text: bytes) -> list[bytes]:
+    """The text of each history, without its end tag. Raises `ValueError` if something follows the
+    last."""
+    *pieces, rest = text.split(_END)
+    if rest.strip():
+        raise ValueError("histories that are not written as Pacemaker does")
+    return pieces
+
+
+def _read(node: str, pieces: Sequence[bytes]) -> dict[bytes, tuple[History, ...]]:
+    """Parses all pieces at once, because creating a parser takes longer than parsing a history."""
+    texts = (b"<cut>%s%s</cut>" % (piece, _END) for piece in pieces)
     root = parse_strictly(b"<cuts>%s</cuts>" % b"".join(texts))
-    for key, cut in zip(cuts, root, strict=True):
-        yield CachedHistories(
-            key, tuple(_history(key[0], each) for each in cut.iterchildren("lrm_resource"))
-        )
+    return {
+        piece: tuple(_history(node, each) for each in cut.iterchildren("lrm_resource"))
+        for piece, cut in zip(pieces, root, strict=True)
+    }
 
 
 def _all(told: HistoryCache) -> Iterator[History]:
-    return chain.from_iterable(kept.histories for kept in told.values())
+    return chain.from_iterable(chain.from_iterable(each.parts for each in told))
 
 
 def operations(told: HistoryCache) -> dict[str, tuple[Operation, ...]]:

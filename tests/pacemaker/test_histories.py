@@ -25,10 +25,8 @@ CIBS = [
 HEAD = b'<node_state id="9" uname="%s"'
 
 
-def told(
-    text: bytes, known: operation_histories.HistoryCache | None = None
-) -> operation_histories.HistoryCache:
-    return operation_histories.parse_with_histories(text, "cibadmin", known or {}).told
+def told(text: bytes, known: operation_histories.HistoryCache = ()):
+    return operation_histories.parse_with_histories(text, "cibadmin", known).told
 
 
 def in_the_whole(text: bytes) -> list[tuple[str, str, int]]:
@@ -41,10 +39,10 @@ def in_the_whole(text: bytes) -> list[tuple[str, str, int]]:
     )
 
 
-def cut_out(text: bytes) -> list[tuple[str, str, int]]:
+def cut_out(text: bytes, known=()) -> list[tuple[str, str, int]]:
     return sorted(
         (operation.node, resource, operation.call_id)
-        for resource, operations in operation_histories.operations(told(text)).items()
+        for resource, operations in operation_histories.operations(told(text, known)).items()
         for operation in operations
     )
 
@@ -52,11 +50,11 @@ def cut_out(text: bytes) -> list[tuple[str, str, int]]:
 @pytest.mark.parametrize("text", CIBS, ids=["during", "everything", "by hand"])
 def test_nothing_is_left_behind(text: bytes) -> None:
     assert cut_out(text) == in_the_whole(text) != []
-    root = operation_histories.parse_with_histories(text, "cibadmin", {}).root
+    root = operation_histories.parse_with_histories(text, "cibadmin", ()).root
     assert not list(root.iter("lrm_resource"))
     whole = etree.fromstring(text)
     for resources in whole.iter("lrm_resources"):
-        etree.strip_elements(resources, "lrm_resource", with_tail=False)
+        resources.clear(keep_tail=True)
     assert etree.tostring(root, method="c14n") == etree.tostring(whole, method="c14n")
 
 
@@ -81,7 +79,8 @@ def test_nothing_is_left_behind(text: bytes) -> None:
 def test_however_it_is_written(text: bytes, old: bytes, new: bytes) -> None:
     written = text.replace(old, new)
     assert written != text
-    assert cut_out(written) == in_the_whole(written)
+    assert cut_out(written) == cut_out(written, told(text)) == in_the_whole(written)
+    assert cut_out(text, told(written)) == in_the_whole(text)
 
 
 @given(st.sampled_from(CIBS), st.integers(0, 1 << 64))
@@ -91,18 +90,26 @@ def test_what_is_damaged_tells_what_the_whole_does(text: bytes, seed: int) -> No
         whole = in_the_whole(damaged)
     except BadAnswer:
         return
-    assert cut_out(damaged) == whole
+    assert cut_out(damaged) == cut_out(damaged, told(text)) == whole
 
 
 def test_what_stands_there_as_before_is_the_same_object() -> None:
     before = told(sample("cib-before"))
     during = told(sample("cib-during"), before)
-    kept = [key for key in during if key in before]
-    assert 0 < len(kept) < len(during)
-    assert all(during[key] is before[key] for key in kept)
-    keys = {id(key) for key in before}
-    assert all(id(key) in keys for key in during if key in kept), "their words are kept once"
+    old, new = (
+        [(node.node, part) for node in each for part in node.parts] for each in (before, during)
+    )
+    kept = [part for node, part in new if (node, part) in old]
+    assert 0 < len(kept) < len(new)
+    assert {id(part) for part in kept} <= {id(part) for _, part in old}
     assert during == told(sample("cib-during"))
+
+
+def test_a_node_without_a_change_is_the_same_object() -> None:
+    alpha = history(1, "alpha", vm1=[op("vm1", "start", 7)])
+    before = told(cib("", status=alpha + history(2, "bravo", vm2=[op("vm2", "start", 7)])))
+    after = told(cib("", status=alpha + history(2, "bravo", vm2=[op("vm2", "stop", 8)])), before)
+    assert [new is old for new, old in zip(after, before, strict=True)] == [True, False]
 
 
 def test_the_same_words_on_another_node_are_another_history() -> None:
