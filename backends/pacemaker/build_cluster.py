@@ -11,6 +11,7 @@ from backends.model.cluster import (
     LOST,
     VM,
     Cluster,
+    Constraint,
     LiveMigration,
     Migration,
     Node,
@@ -51,8 +52,12 @@ def build_cluster(status: Status, cib: Cib, agents: Agents = KNOWN) -> Cluster:
         for migration in in_flight(vm.id, cib.history.get(vm.id, ()), states)
     }
     migrations.update({m.vm: m for m in _waiting(status, cib, migrations)})
+    constraints = _by_resource(cib.constraints)
     vms = (
-        *(_vm(vm, resources.get(vm.id), cib, states, migrations, places) for vm in cib.vms),
+        *(
+            _vm(vm, resources.get(vm.id), cib, states, migrations, places, constraints)
+            for vm in cib.vms
+        ),
         *_orphans(status, cib, agents, states),
     )
     return Cluster(
@@ -78,12 +83,21 @@ def build_cluster(status: Status, cib: Cib, agents: Agents = KNOWN) -> Cluster:
     )
 
 
+def _by_resource(constraints: Iterable[Constraint]) -> dict[str, tuple[Constraint, ...]]:
+    found: dict[str, tuple[Constraint, ...]] = {}
+    for constraint in constraints:
+        found[constraint.vm] = (*found.get(constraint.vm, ()), constraint)
+    return found
+
+
 def _pending(cib: Cib, states: Mapping[str, NodeState]) -> Iterator[str]:
     """The resources with a pending operation. Those on lost nodes do not count: their end is never
     recorded."""
     for resource, history in cib.history.items():
-        if any(op.pending and states.get(op.node) not in LOST for op in history):
-            yield resource
+        for operation in history:
+            if operation.pending and states.get(operation.node) not in LOST:
+                yield resource
+                break
 
 
 def _node(node: Node, cib: Cib) -> Node:
@@ -104,7 +118,7 @@ def _by_id(resources: Iterable[Resource]) -> dict[str, Resource]:
     instances: dict[str, list[Resource]] = defaultdict(list)
     for resource in resources:
         instances[resource.id.partition(":")[0]].append(resource)
-    return {name: _as_one(each) for name, each in instances.items()}
+    return {name: _as_one(each) if len(each) > 1 else each[0] for name, each in instances.items()}
 
 
 def _as_one(every: Sequence[Resource]) -> Resource:
@@ -227,6 +241,7 @@ def _vm(
     states: dict[str, NodeState],
     migrations: dict[str, Migration],
     places: Mapping[str, tuple[str, ...]],
+    constraints: Mapping[str, tuple[Constraint, ...]],
 ) -> VM:
     nodes = resource.nodes if resource is not None else ()
     migration = migrations.get(vm.id)
@@ -248,9 +263,9 @@ def _vm(
         own_managed=vm.own_managed,
         group=vm.group,
         memory_bytes=vm.memory_bytes,
-        constraints=tuple(c for c in cib.constraints if c.vm == vm.id),
-        group_constraints=tuple(
-            c for c in cib.constraints if vm.group and c.vm == vm.group and not c.node_left
+        constraints=constraints.get(vm.id, ()),
+        group_constraints=(
+            tuple(c for c in constraints.get(vm.group, ()) if not c.node_left) if vm.group else ()
         ),
         migrate_to_timeout_s=vm.migrate_to_timeout_s,
         migrate_from_timeout_s=vm.migrate_from_timeout_s,
@@ -284,8 +299,10 @@ def _waits(
     places: Mapping[str, tuple[str, ...]],
 ) -> Iterator[Obstacle]:
     """What keeps a VM that runs nowhere from starting: the member before it in its group."""
+    if nodes:
+        return
     first = next((each for each in reversed(vm.after) if not places.get(each)), None)
-    if not nodes and first is not None:
+    if first is not None:
         why = f"{first} comes before it in {vm.group}, and does not run"
         yield from (Obstacle(node, why) for node in states)
 
@@ -306,8 +323,10 @@ def _held(vm: VMResource, node: str | None, states: Mapping[str, NodeState]) -> 
 
 def _standing(nodes: Sequence[str], states: dict[str, NodeState]) -> str | None:
     """The first node that is not lost, when nothing more is known."""
-    seen = (node for node in nodes if states.get(node, NodeState.OFFLINE) not in LOST)
-    return next(seen, next(iter(nodes), None))
+    for node in nodes:
+        if node in states and states[node] not in LOST:
+            return node
+    return nodes[0] if nodes else None
 
 
 ORPHAN = "it is no longer in the configuration"
