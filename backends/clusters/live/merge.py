@@ -97,20 +97,14 @@ def merge(
     if joined.among != (among := (alive, tuple(samples), on_huge_pages)):
         joined.among, joined.halves = among, {}
     said = _by_domain(samples)
-    joined.halves = {
-        vm.id: _merge_vm(
-            vm,
-            domains.get(vm.id) or vm.domain,
-            on_huge_pages.get(vm.id),
-            said,
-            alive,
-            samples,
-            before,
-            joined,
-        )
-        for vm in pacemaker.vms
-    }
-    by_id = {name: halves.whole for name, halves in joined.halves.items()}
+    earlier, joined.halves = joined.halves, {}
+    for vm in pacemaker.vms:
+        name = domains.get(vm.id) or vm.domain
+        seen, last = said.get(name or vm.id, ()), earlier.get(vm.id)
+        if last is None or last.vm is not vm or last.name != name or last.said != seen:
+            huge = on_huge_pages.get(vm.id)
+            last = _merge_vm(vm, name, huge, seen, alive, samples, before.vm(vm.id))
+        joined.halves[vm.id] = last
     stale = tuple(
         StaleSource("libvirt", node.name, libvirt.since or 0.0, libvirt.reason or "")
         for node in pacemaker.nodes
@@ -122,9 +116,10 @@ def merge(
             _node(node, views.get(node.name, _UNKNOWN), samples, before.node(node.name))
             for node in pacemaker.nodes
         ),
-        vms=tuple(by_id.values()),
+        vms=tuple([halves.whole for halves in joined.halves.values()]),
         migrations=tuple(
-            _migration(m, by_id[m.vm], samples, progress.get(m.vm)) for m in pacemaker.migrations
+            _migration(m, joined.halves[m.vm].whole, samples, progress.get(m.vm))
+            for m in pacemaker.migrations
         ),
         stale=((silence,) if silence is not None else ()) + stale,
     )
@@ -161,17 +156,12 @@ def _merge_vm(
     vm: VM,
     name: str | None,
     on_huge_pages: bool | None,
-    domains: Mapping[str, Said],
+    said: Said,
     alive: Sequence[str],
     sampled: Collection[str],
-    before: Cluster,
-    joined: MergeCache,
+    known: VM | None,
 ) -> MergedVM:
-    said = domains.get(name or vm.id, ())
-    last = joined.halves.get(vm.id)
-    if last is not None and last.vm is vm and last.name == name and last.said == said:
-        return last
-    seen, known = dict(said), before.vm(vm.id)
+    seen = dict(said)
     found = _correct_stopped(vm, alive, sampled, seen, name)
     whole = replace(_with_libvirt(found, sampled, seen, name, known), on_huge_pages=on_huge_pages)
     return MergedVM(vm, name, said, known if known is not None and known == whole else whole)
