@@ -18,7 +18,7 @@ from typing import ParamSpec, TypeVar
 P = ParamSpec("P")
 T = TypeVar("T")
 
-TURN_S = 0.001
+TURN_S = 0.0003
 """How long a busy thread may keep the event loop waiting. With Python's default of 5 ms, which
 applies to each read and write of the loop, a key press would wait for many such periods."""
 WORTH_IT_S = 0.05

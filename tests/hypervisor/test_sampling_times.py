@@ -1,17 +1,35 @@
-"""All nodes are sampled at the same moments, whenever each was sampled last."""
+"""Nodes are sampled one after another, yet close enough to be drawn together."""
 
 from __future__ import annotations
 
+from itertools import pairwise
+
 import pytest
 
-from backends.clusters.hypervisor.node_watcher import CALM_EVERY_S, until_next_sample_s
+from backends.clusters.hypervisor.node_watcher import (
+    CALM_EVERY_S,
+    SAMPLE_EVERY_S,
+    until_next_sample_s,
+)
+from tui.terminal.redraw_limit import GATHER_S
 
 
-@pytest.mark.parametrize("began", [0.01, 1.0, 3.3, 4.49])
-def test_after_two_pauses_a_node_is_sampled_with_the_others(began: float) -> None:
-    now = 100 * CALM_EVERY_S + began
+def sampled_at(began, every_s, position):
+    """When, in the period, the second sample after `began` is due."""
+    now = 100 * every_s + began
     for _ in range(2):
-        pause_s = until_next_sample_s(now, CALM_EVERY_S)
-        assert 1.0 < pause_s <= CALM_EVERY_S
+        pause_s = until_next_sample_s(now, every_s, position)
+        assert every_s / 2 <= pause_s <= every_s
         now += pause_s + 0.01
-    assert now % CALM_EVERY_S == pytest.approx(0.01)
+    return now % every_s
+
+
+@pytest.mark.parametrize("every_s", [SAMPLE_EVERY_S, CALM_EVERY_S])
+def test_after_two_pauses_all_nodes_are_sampled_in_time_for_one_drawing(every_s):
+    times = [sampled_at(0.37 * position, every_s, position) for position in range(32)]
+    assert max(times) - min(times) < GATHER_S
+
+
+def test_nodes_that_began_together_are_not_sampled_at_once():
+    times = sorted(sampled_at(1.0, CALM_EVERY_S, position) for position in range(8))
+    assert all(later - earlier > 0.02 for earlier, later in pairwise(times))

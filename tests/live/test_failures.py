@@ -9,7 +9,8 @@ import pytest
 
 from backends.clusters.live.backend import LiveBackend
 from backends.model.cluster import Cluster, HypervisorState, NodeState, Phase, VMState
-from backends.model.errors import NotACluster
+from backends.model.errors import NotACluster, TimedOut
+from backends.pacemaker import read_domain_names_and_hugepages
 from lab import Lab
 from lab.pace import slowed
 from waiting import PATIENCE_S, until
@@ -209,3 +210,21 @@ async def test_a_standby_and_a_constraint_are_noticed_where_nothing_tells_of_the
             settled_lab.run(
                 "alpha", "pkill", "-CONT", "-f", f"{OF_THE_STREAM}|{which}", check=False
             )
+
+
+async def test_domain_files_that_could_not_be_read_are_read_with_the_next_state(
+    connect: Connect, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def unanswered(files):
+        raise TimedOut("no answer")
+
+    def known(cluster: Cluster) -> bool:
+        return any(vm.on_huge_pages is not None for vm in cluster.vms)
+
+    monkeypatch.setattr(read_domain_names_and_hugepages, "command", unanswered)
+    async with connect("alpha") as backend:
+        await backend.refresh()
+        assert not known(backend.cluster)
+        monkeypatch.undo()
+        await backend.refresh()
+        await until(lambda: known(backend.cluster), "the files are read")

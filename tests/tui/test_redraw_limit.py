@@ -10,7 +10,7 @@ from backends.model.cib_version import CibVersion
 from backends.model.cluster import Cluster, Migration, NodeState, Phase, VMState
 from backends.model.replace import replace
 from sample_clusters import make_cluster, migrating, node, vm, with_node, with_vm
-from tui.terminal.redraw_limit import COPY_S, GATHER_S, LOADS_S, RedrawLimiter
+from tui.terminal.redraw_limit import COPY_S, FIRST_LOAD_S, GATHER_S, LOADS_S, RedrawLimiter
 
 
 class Screen:
@@ -69,7 +69,7 @@ def test_the_first_load_of_a_node_does_not_wait_for_a_second() -> None:
     screen = Screen()
     screen.pace.take(with_node(busy(10), node("node01", cpu_percent=None)))
     screen.pace.take(busy(10))
-    screen.wait(GATHER_S)
+    screen.wait(FIRST_LOAD_S)
     assert screen.drawn[1:] == [busy(10)]
 
 

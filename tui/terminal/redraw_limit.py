@@ -13,9 +13,10 @@ LOADS_S = 1.0
 """Seconds between two drawings if only loads differ."""
 COPY_S = 0.5
 """The same if migrations have progressed too: their bars move by about a cell."""
-GATHER_S = 0.1
-"""All nodes are sampled at about the same time. Their loads wait this long for each other. The
-first load of a node waits no longer than this."""
+GATHER_S = 0.25
+"""All nodes are sampled at about the same time. Their loads wait this long for each other."""
+FIRST_LOAD_S = 0.1
+"""The first load of a node waits no longer than this."""
 
 
 class RedrawLimiter:
@@ -69,7 +70,7 @@ def rest_s(before: Cluster, now: Cluster) -> float:
     if not numbers_only(before, now):
         return 0.0
     if _nodes_without_load(now) < _nodes_without_load(before):
-        return GATHER_S
+        return FIRST_LOAD_S
     return LOADS_S if before.migrations == now.migrations else COPY_S
 
 

@@ -47,6 +47,10 @@ SAMPLE_EVERY_S = 2.0
 CALM_EVERY_S = 4.5
 """The interval while loads are steady. Any other change causes an event, and is sampled at once.
 After 5 s without traffic, SSH here and libvirt there would send keepalives, which cost more."""
+SAMPLED_WITHIN_S = 0.2
+"""The samples of all nodes are spread over this time. It is short, so that their loads are drawn
+together. If all nodes answered at once, keys would have to wait."""
+_SLOTS = 8
 LATE_AFTER_S = 2.0
 """An answer that takes longer is late: the numbers of the last sample are no longer shown."""
 VERSIONS_LATE_AFTER_S = 15.0
@@ -72,16 +76,17 @@ def load_client() -> type[LibvirtClient] | None:
     return LibvirtClient
 
 
-def until_next_sample_s(now: float, every_s: float) -> float:
-    """All nodes are sampled at the same moments, so that their loads are drawn together. The pause
-    is never very short, because that would make the percentages noisy."""
-    return max(every_s - now % every_s, every_s / 4)
+def until_next_sample_s(now: float, every_s: float, position: int) -> float:
+    """The pause until this node's turn. It is never very short, because that would make the
+    percentages noisy."""
+    offset_s = position % _SLOTS * SAMPLED_WITHIN_S / _SLOTS
+    return max(every_s - (now - offset_s) % every_s, every_s / 2)
 
 
 class Watcher:
     """`changed` is called whenever `view` has been replaced. `wants_events` is asked after each
     sample until it is true: to subscribe and unsubscribe takes six round trips, which a one-off
-    query should not wait for."""
+    query should not wait for. `position`: of this node among all that are watched."""
 
     def __init__(
         self,
@@ -89,11 +94,13 @@ class Watcher:
         node: str,
         changed: Callable[[], None],
         wants_events: Callable[[], bool] = lambda: True,
+        position: int = 0,
     ) -> None:
         self._host = host
         self._node = node
         self._changed = changed
         self._wants_events = wants_events
+        self._position = position
         self._wake = asyncio.Event()
         self._guests_changed = asyncio.Event()
         self._backoff = Backoff(first_s=1.0, longest_s=8.0)
@@ -215,7 +222,7 @@ class Watcher:
                 await self._answer(client.listen())
                 listening = True
             every_s = CALM_EVERY_S if is_calm(before, sample) else SAMPLE_EVERY_S
-            pause_s = until_next_sample_s(time.monotonic(), every_s)
+            pause_s = until_next_sample_s(time.monotonic(), every_s, self._position)
             if sample.lacks_rates:
                 pause_s = max(0.0, sample.at_s + RATES_AFTER_S - time.monotonic())
             await self._pause(pause_s)

@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from backends.logs.log_line import LogRequest
     from backends.model.findings import Facts, Probe
     from backends.model.node_loss import Loss, PlannedMoves
+    from backends.pacemaker.cib import VMResource
 
 JOB_EVERY_S = 1 / 3
 REST_FACTOR = 9.0
@@ -65,6 +66,8 @@ class LiveBackend(Backend):
         self._connect()
         self._following: dict[str, asyncio.Task[None]] = {}
         self._progress: dict[str, Progress] = {}
+        self._configured: Sequence[VMResource] | None = None
+        """The VMs whose files were last looked up."""
         self._names: dict[str, str] = {}
         self._on_huge_pages: dict[str, bool] = {}
         """By the path of the domain's XML file, as `_names` is."""
@@ -209,7 +212,9 @@ class LiveBackend(Backend):
     def _watch(self, node: str) -> None:
         if node not in self._watchers:
             host = self._host_pool.host(node)
-            self._watchers[node] = Watcher(host, node, self._sampled, lambda: self._wants_events)
+            self._watchers[node] = Watcher(
+                host, node, self._sampled, lambda: self._wants_events, len(self._watchers)
+            )
             self._tasks.append(asyncio.create_task(self._watchers[node].run()))
 
     def _heard(self, reading: PacemakerState) -> None:
@@ -218,11 +223,8 @@ class LiveBackend(Backend):
         for node in self._pacemaker.nodes:
             if node.kind is not NodeKind.GUEST:
                 self._watch(node.name)
-        files = {vm.config for vm in reading.cib.vms if vm.config} - set(self._names)
-        if files:
-            self._names.update(dict.fromkeys(files, ""))
-            self._tasks.append(asyncio.create_task(self._ask_names(sorted(files))))
-        self._assign_files_to_vms()
+        if reading.cib.vms is not self._configured:
+            self._look_up_files(reading.cib.vms)
         self._follow(self._pacemaker)
         for name in affected_nodes(before, self._pacemaker) & set(self._watchers):
             self._watchers[name].wake()
@@ -233,6 +235,14 @@ class LiveBackend(Backend):
         self._silence = StaleSource("pacemaker", error.where, since, error.what)
         self._publish()
 
+    def _look_up_files(self, vms: Sequence[VMResource]) -> None:
+        self._configured = vms
+        files = {vm.config for vm in vms if vm.config} - set(self._names)
+        if files:
+            self._names.update(dict.fromkeys(files, ""))
+            self._tasks.append(asyncio.create_task(self._ask_names(sorted(files))))
+        self._assign_files_to_vms()
+
     async def _ask_names(self, files: Sequence[str]) -> None:
         try:
             answer = await (await self._pacemaker_watcher.active_host()).run(
@@ -241,6 +251,7 @@ class LiveBackend(Backend):
         except VmferryError:
             for file in files:
                 self._names.pop(file, None)
+            self._configured = None  # so that the next state causes another attempt
             return
         self._names.update(read_domain_names_and_hugepages.parse(answer.stdout))
         self._on_huge_pages.update(read_domain_names_and_hugepages.on_huge_pages(answer.stdout))
