@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 from abc import ABC, abstractmethod
-from bisect import bisect_right
 from collections import OrderedDict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -277,23 +276,22 @@ class ClusterHistory(ABC):
         time. If one does not describe the whole cluster, its neighbour is used instead."""
         while True:
             telling = self.telling
-            place = bisect_right(telling, at, key=lambda file: file.at)
-            if not place:
+            older, newer = pe_files.before(telling, at), pe_files.after(telling, at)
+            if older is None:
                 raise self._nothing(at)
-            older, newer = telling[place - 1 : place], telling[place : place + 1]
-            asked = [*older, *newer]
+            asked = [older] if newer is None else [older, newer]
             inputs = {each.file: each for each in await self.read(asked)}
             for file in asked:
                 if file in inputs and await self._was_cut_off(file, inputs[file]):
                     self.cut_off.add(file)
             if set(asked) <= inputs.keys() - self.cut_off:
                 break
-        if newer:
-            return inputs[older[0]], inputs[newer[0]]
+        if newer is not None:
+            return inputs[older], inputs[newer]
         try:
-            return inputs[older[0]], await self.present()
+            return inputs[older], await self.present()
         except VmferryError:
-            return inputs[older[0]], None
+            return inputs[older], None
 
     async def _was_cut_off(self, file: PeFile, decided: TransitionInput) -> bool:
         """Whether the input is of a node that was cut off. Other inputs are read only if it had no

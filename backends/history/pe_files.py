@@ -12,6 +12,7 @@ import bz2
 import io
 import re
 import tarfile
+from bisect import bisect_right
 from collections.abc import Iterable, Sequence
 
 from msgspec import Struct
@@ -86,13 +87,15 @@ def by_date(files: Iterable[PeFile]) -> tuple[PeFile, ...]:
 
 
 def before(files: Sequence[PeFile], at: float) -> PeFile | None:
-    """The newest file at or before a moment."""
-    return next((file for file in reversed(files) if file.at <= at), None)
+    """The newest file at or before a moment. `files` are sorted by time."""
+    place = bisect_right(files, at, key=lambda file: file.at)
+    return files[place - 1] if place else None
 
 
 def after(files: Sequence[PeFile], at: float) -> PeFile | None:
-    """The oldest file after a moment."""
-    return next((file for file in files if file.at > at), None)
+    """The oldest file after a moment. `files` are sorted by time."""
+    place = bisect_right(files, at, key=lambda file: file.at)
+    return files[place] if place < len(files) else None
 
 
 def neighbours(files: Sequence[PeFile], file: PeFile) -> list[PeFile]:
