@@ -84,6 +84,7 @@ class HelpText(Widget):
 
     def __init__(self, chapters: Sequence[Chapter]) -> None:
         super().__init__()
+        self.auto_links = False  # there are none, and Textual would style them for each line
         self._laid_out = cache(partial(_laid_out, tuple(chapters)))  # hashes the chapters once
 
     def _lines(self, width: int) -> tuple[Content, ...]:
