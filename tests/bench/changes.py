@@ -22,6 +22,9 @@ from lab import Lab
 
 SIZES = (200, 1000)
 TIMES = 3
+COSTS = 7
+"""How often the cost is measured. A sample of all nodes may fall into the change or into the rest
+that is subtracted, and costs about half as much as the change."""
 FOLLOWED_S = 3.0
 """What is read once more, for being of two moments, is counted as well."""
 TURN_S = 0.002
@@ -59,7 +62,7 @@ async def measured(config: Path, on_paper: paper.Paper) -> tuple[Cost, float]:
         await backend.settled()
         await asyncio.sleep(FOLLOWED_S)
         costs = []
-        for _ in range(TIMES):
+        for _ in range(COSTS):
             carried, cpu, started = on_the_wire(), time.process_time(), time.monotonic()
             await changed(on_paper, backend)
             carried, cpu = on_the_wire() - carried, time.process_time() - cpu
