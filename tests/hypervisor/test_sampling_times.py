@@ -21,7 +21,7 @@ def sampled_at(began, every_s, position):
         pause_s = until_next_sample_s(now, every_s, position)
         assert every_s / 2 <= pause_s <= every_s
         now += pause_s + 0.01
-    return now % every_s
+    return now % SAMPLE_EVERY_S
 
 
 @pytest.mark.parametrize("every_s", [SAMPLE_EVERY_S, CALM_EVERY_S])
@@ -33,3 +33,11 @@ def test_after_two_pauses_all_nodes_are_sampled_in_time_for_one_drawing(every_s)
 def test_nodes_that_began_together_are_not_sampled_at_once():
     times = sorted(sampled_at(1.0, CALM_EVERY_S, position) for position in range(8))
     assert all(later - earlier > 0.02 for earlier, later in pairwise(times))
+
+
+def test_a_change_of_the_interval_causes_no_early_sample():
+    now = 100 * SAMPLE_EVERY_S + 0.01
+    for every_s in (CALM_EVERY_S, SAMPLE_EVERY_S, CALM_EVERY_S, CALM_EVERY_S, SAMPLE_EVERY_S):
+        pause_s = until_next_sample_s(now, every_s, 0)
+        assert pause_s == pytest.approx(every_s - 0.01)
+        now += pause_s + 0.01

@@ -43,8 +43,8 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 MISSING = "libvirt-python is not installed here"
-SAMPLE_EVERY_S = 2.0
-CALM_EVERY_S = 4.5
+SAMPLE_EVERY_S = 2.25
+CALM_EVERY_S = 2 * SAMPLE_EVERY_S
 """The interval while loads are steady. Any other change causes an event, and is sampled at once.
 After 5 s without traffic, SSH here and libvirt there would send keepalives, which cost more."""
 SAMPLED_WITHIN_S = 0.2
@@ -77,10 +77,10 @@ def load_client() -> type[LibvirtClient] | None:
 
 
 def until_next_sample_s(now: float, every_s: float, position: int) -> float:
-    """The pause until this node's turn. It is never very short, because that would make the
-    percentages noisy."""
+    """The pause until this node's turn, which comes every `SAMPLE_EVERY_S`; a calm node skips one.
+    The pause is never very short, because that would make the percentages noisy."""
     offset_s = position % _SLOTS * SAMPLED_WITHIN_S / _SLOTS
-    return max(every_s - (now - offset_s) % every_s, every_s / 2)
+    return max(every_s - (now - offset_s) % SAMPLE_EVERY_S, SAMPLE_EVERY_S / 2)
 
 
 class Watcher:
