@@ -22,9 +22,9 @@ from lab import Lab
 
 SIZES = (200, 1000)
 TIMES = 3
-COSTS = 7
+COSTS = 12
 """How often the cost is measured. A sample of all nodes may fall into the change or into the rest
-that is subtracted, and costs about half as much as the change."""
+that is subtracted, and costs as much as a change among 200 VMs. Only the mean evens that out."""
 FOLLOWED_S = 3.0
 """What is read once more, for being of two moments, is counted as well."""
 TURN_S = 0.002
@@ -56,7 +56,7 @@ def rows(lab: Lab, home: Path) -> Iterator[Row]:
 
 
 async def measured(config: Path, on_paper: paper.Paper) -> tuple[Cost, float]:
-    """Of the backend alone: the median of what a change costs beyond rest, and how long nothing
+    """Of the backend alone: the mean of what a change costs beyond rest, and how long nothing
     else got its turn, at most."""
     async with LiveBackend([paper.NODES[0]], Login(ssh_config=config)) as backend:
         await backend.settled()
@@ -73,8 +73,8 @@ async def measured(config: Path, on_paper: paper.Paper) -> tuple[Cost, float]:
             await changed(on_paper, backend)
         turns.cancel()
         held_s = await turns
-    wire = statistics.median(cost.wire_bytes for cost in costs)
-    return Cost(wire, statistics.median(cost.cpu_s for cost in costs)), held_s
+    wire = statistics.fmean(cost.wire_bytes for cost in costs)
+    return Cost(wire, statistics.fmean(cost.cpu_s for cost in costs)), held_s
 
 
 async def changed(on_paper: paper.Paper, backend: LiveBackend) -> None:
