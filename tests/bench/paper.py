@@ -45,7 +45,8 @@ class Paper:
         """One VM's history is another; its `num_updates` then."""
         self.changes += 1
         version = f'1s/num_updates="[0-9]*"/num_updates="{self.changes}"/'
-        entry = f'1s/exec-time="[0-9]*"/exec-time="{self.changes}"/{self.changes % len(NODES) + 1}'
+        took_ms = 100 + self.changes  # never what the entry has already
+        entry = f'1s/exec-time="[0-9]*"/exec-time="{took_ms}"/{self.changes % len(NODES) + 1}'
         write = f"sed '{version};{entry}' /{_CIB} >/{_CIB}.new && mv /{_CIB}.new /{_CIB}"
         for node in REAL:
             self.lab.run(node, "sh", "-c", write)
