@@ -21,8 +21,8 @@ from bench.wire import on_the_wire
 from lab import Lab
 
 SIZES = (200, 1000)
-TIMES = 3
-COSTS = 12
+CHANGES_FOR_HOLD = 3
+CHANGES_FOR_COST = 12
 """How often the cost is measured. A sample of all nodes may fall into the change or into the rest
 that is subtracted, and costs as much as a change among 200 VMs. Only the mean evens that out."""
 FOLLOWED_S = 3.0
@@ -62,14 +62,14 @@ async def measured(config: Path, on_paper: paper.Paper) -> tuple[Cost, float]:
         await backend.settled()
         await asyncio.sleep(FOLLOWED_S)
         costs = []
-        for _ in range(COSTS):
+        for _ in range(CHANGES_FOR_COST):
             carried, cpu, started = on_the_wire(), time.process_time(), time.monotonic()
             await changed(on_paper, backend)
             carried, cpu = on_the_wire() - carried, time.process_time() - cpu
             rest = await at_rest(time.monotonic() - started)
             costs.append(Cost(carried - rest.wire_bytes, cpu - rest.cpu_s))
         turns = asyncio.create_task(longest_turn_s())
-        for _ in range(TIMES):
+        for _ in range(CHANGES_FOR_HOLD):
             await changed(on_paper, backend)
         turns.cancel()
         held_s = await turns

@@ -51,6 +51,7 @@ SAMPLED_WITHIN_S = 0.2
 """The samples of all nodes are spread over this time. It is short, so that their loads are drawn
 together. If all nodes answered at once, keys would have to wait."""
 _SLOTS = 8
+"""How many different moments there are in that time. Further nodes share them."""
 LATE_AFTER_S = 2.0
 """An answer that takes longer is late: the numbers of the last sample are no longer shown."""
 VERSIONS_LATE_AFTER_S = 15.0
