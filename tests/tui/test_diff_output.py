@@ -19,7 +19,10 @@ from textual.strip import Strip
 from tui.terminal.diff_output import DiffOutput
 
 WIDTH, LINES = 24, 3
-MIXED = ("on blue", "red on blue", "green on blue", "bold green on blue", "green")
+MIXED = (
+    *("on blue", "red on blue", "green on blue", "bold green on blue", "green"),
+    *("reverse red on blue", "underline red on blue", "strike green on blue"),
+)
 STYLES = (Style(), Style(bold=True), Style(color="red"), *map(Style.parse, MIXED))
 CONSOLE = Console(file=StringIO(), color_system="256", force_terminal=True)
 
@@ -60,7 +63,34 @@ def test_the_terminal_shows_what_textual_would_have_written(updates):
         output.shorten(update)
         for screen, text in ((ours, update.render_segments(CONSOLE)), (theirs, in_full)):
             pyte.Stream(screen).feed(text.replace("\n", "\r\n"))
-        assert ours.buffer == theirs.buffer
+        assert visible(ours) == visible(theirs)
+
+
+def visible(screen):
+    """The cells of a screen. A plain blank shows neither its colour nor whether it is bold."""
+    cells = (screen.buffer[y][x] for y in range(LINES) for x in range(WIDTH))
+    return [
+        cell.bg
+        if cell.data == " " and not (cell.reverse or cell.underscore or cell.strikethrough)
+        else cell
+        for cell in cells
+    ]
+
+
+def test_blanks_between_words_do_not_change_the_colour():
+    red, green = Style.parse("red on blue"), Style.parse("green on blue")
+    strips = [[Strip([Segment("web01", red), Segment(" ", green)] * 4)]] * LINES
+    assert written(DiffOutput(), strips).count("web01 web01 web01 web01 ") == LINES
+
+
+@pytest.mark.parametrize("other", ["reverse red on blue", "underline red on blue", "red on green"])
+def test_a_blank_that_looks_different_has_its_own_style(other):
+    red = Style.parse("red on blue")
+    strips = [[Strip([Segment("web01", red), Segment(" ", Style.parse(other))] * 4)]] * LINES
+    screen = pyte.Screen(WIDTH, LINES)
+    pyte.Stream(screen).feed(written(DiffOutput(), strips))
+    letter, blank = screen.buffer[0][4], screen.buffer[0][5]
+    assert letter._replace(data=" ") != blank
 
 
 def test_what_the_terminal_shows_already_is_not_written():

@@ -31,23 +31,39 @@ def encode(pieces: Iterable[Piece], console: Console) -> str:
             continue
         if (x, y) != cursor:
             written.append(f"\x1b[{y + 1};{x + 1}H")
-        if style is not current:
+        if style is not current and (text.strip(" ") or not _same_for_blanks(current, style)):
             written.append(_switch(current, style, console))
+            current = style
         written.append(text)
-        cursor, current = (x + cell_len(text), y), style
+        cursor = (x + cell_len(text), y)
     return "".join((*written, _switch(current, None, console)))
 
 
 @lru_cache(maxsize=4096)
+def _same_for_blanks(old: Style | None, new: Style | None) -> bool:
+    """Whether a blank looks the same in both styles: it then shows nothing but its background."""
+    if old is None or new is None or old.bgcolor != new.bgcolor:
+        return False
+    return (
+        not any(
+            each.reverse or each.underline or each.underline2 or each.strike or each.overline
+            for each in (old, new)
+        )
+        and old.link == new.link
+    )
+
+
+@lru_cache(maxsize=4096)
 def _switch(old: Style | None, new: Style | None, console: Console) -> str:
-    """From one style to the next. If only the colour of the text differs, only that is set."""
+    """From one style to the next. If the text only changes its colour or becomes bold, only that
+    is set."""
     (old_begins, old_ends), (new_begins, _) = _codes(old, console), _codes(new, console)
     if old_begins == new_begins:
         return ""
     if old and new and new.color:
-        colour = Style(color=new.color)
-        if _codes(old + colour, console)[0] == new_begins:
-            return _codes(colour, console)[0]
+        for added in (Style(color=new.color), Style(color=new.color, bold=True)):
+            if _codes(old + added, console)[0] == new_begins:
+                return _codes(added, console)[0]
     return old_ends + new_begins
 
 
