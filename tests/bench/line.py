@@ -34,10 +34,16 @@ class Direction:
                 self.free_at = max(self.free_at, loop.time()) + len(data) / self.bytes_per_s
                 self.carried += len(data)
                 await asyncio.sleep(self.free_at - loop.time())
-                loop.call_later(self.delay_s, sink.write, data)
+                loop.call_later(self.delay_s, _deliver, sink, data)
         except OSError:
             pass
         loop.call_later(self.delay_s, sink.close)
+
+
+def _deliver(sink: asyncio.StreamWriter, data: bytes) -> None:
+    """Bytes for a side that has gone are dropped. asyncio would print a warning for each write."""
+    if not sink.is_closing():
+        sink.write(data)
 
 
 @dataclass(slots=True)
