@@ -59,6 +59,18 @@ def test_the_earlier_tree_runs_the_code_of_its_commit_with_our_libraries():
     assert said == b"committed\n"
 
 
+def test_our_benchmarks_start_the_command_of_the_tree_that_is_measured(monkeypatch, tmp_path):
+    def print_command(argv, where, variables):
+        code = "from bench.board import VMFERRY; print(VMFERRY, end='')"
+        return subprocess.check_output([argv[0], "-c", code], cwd=where, env=variables)
+
+    monkeypatch.setattr(compare, "_run", print_command)
+    earlier = compare.Tree(tmp_path, tmp_path / "python").under_our_benchmarks()
+    assert earlier._bench([], {}) == str(tmp_path / "vmferry")
+    ours = compare.THIS_TREE
+    assert ours._bench([], {}) == str(ours.python.with_name("vmferry"))
+
+
 @pytest.mark.usefixtures("repository")
 def test_an_unknown_commit_is_named():
     with pytest.raises(click.ClickException, match="no-such"), compare.tree_of("no-such"):

@@ -95,9 +95,10 @@ def against(
                 continue
             if part in live.PARTS and not environment:
                 environment["VMFERRY_TEST_LAB"] = str(stack.enter_context(live.a_lab()).base)
+            theirs = earlier.under_our_benchmarks() if part in live.FROM_OUTSIDE else earlier
             for size in sizes if part == "drawing" else sizes[:1]:
                 options = [f"--only={part}", f"--size={size}", *common]
-                for comparison in compare.in_turns(earlier, options, rounds, environment):
+                for comparison in compare.in_turns(theirs, options, rounds, environment):
                     print(comparison, flush=True)
 
 

@@ -13,7 +13,9 @@ from pathlib import Path
 from bench.telling import timed_s
 from terminal import Terminal
 
-VMFERRY = Path(sys.executable).with_name("vmferry")
+COMMAND_VARIABLE = "VMFERRY_BENCH_COMMAND"
+"""Names the `vmferry` of another tree, to be measured instead of ours."""
+VMFERRY = Path(os.environ.get(COMMAND_VARIABLE) or Path(sys.executable).with_name("vmferry"))
 
 
 def environment(home: Path) -> dict[str, str]:

@@ -1,4 +1,5 @@
 """Compares this tree with an earlier commit: each runs its own benchmarks, in turns.
+A benchmark that only looks at the command from outside is the same one for both.
 
 Both use the same libraries and the same lab, so only vmferry's code differs. They never run at the
 same time, because on a small machine each would measure the other.
@@ -22,6 +23,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import click
+
+from bench.board import COMMAND_VARIABLE
 
 ROOT = Path(__file__).parents[2]
 PACKAGES = ("backends", "tests", "tui", "widgets")
@@ -60,10 +63,16 @@ def comparisons(now: Sequence[Figures], before: Sequence[Figures]) -> list[Compa
 
 @dataclass(frozen=True, slots=True)
 class Tree:
-    """vmferry's source, and a Python that imports it."""
+    """vmferry's source, and a Python that imports it. `command`: the `vmferry` that its benchmarks
+    start, if not its own."""
 
     root: Path
     python: Path
+    command: Path | None = None
+
+    def under_our_benchmarks(self) -> Tree:
+        """This tree's command, measured by the benchmarks of the working tree."""
+        return Tree(THIS_TREE.root, THIS_TREE.python, self.python.with_name("vmferry"))
 
     def compile(self) -> None:
         """An installed program has its byte code. Without it, each start would compile."""
@@ -81,6 +90,7 @@ class Tree:
 
     def _bench(self, options: Sequence[str], environment: Mapping[str, str]) -> str:
         variables = {**os.environ, **environment, "PYTHONPATH": "tests"}
+        variables[COMMAND_VARIABLE] = str(self.command or "")
         return _run([str(self.python), "-m", "bench", *options], self.root, variables).decode()
 
 

@@ -8,8 +8,10 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 
 from bench import changes, far, past, verdicts, wire
@@ -20,6 +22,11 @@ from lab.cib import MONITOR_S
 from terminal import Terminal
 
 PARTS = ("cold", "verdicts", "glass", "standby", "mark", "past", "wire", "changes", "far")
+FROM_OUTSIDE = ("glass", "standby")
+"""These only start the command and read its terminal, so they can measure any commit."""
+STANDBY_TRIES = 9
+STARTED_S = 5.0
+"""After its start the board asks the nodes many things at once."""
 
 
 def rows(parts: Sequence[str], rest_s: float) -> Iterator[Row]:
@@ -108,13 +115,24 @@ def standby(lab: Lab, terminal: Terminal) -> Row:
     """From `crm_standby` to the word on the screen, beside crm_standby itself."""
     seen: list[float] = []
     beside: list[float] = []
-    for _ in range(5):
+    while_reading(terminal, partial(time.sleep, STARTED_S))
+    for _ in range(STANDBY_TRIES):
         on = ("crm_standby", "-N", "charlie", "-v", "on")
         seen.append(shown(lab, terminal, on, "standby", beside))
         lab.run("alpha", "crm_standby", "-N", "charlie", "-v", "off")
         terminal.until(lambda text: "standby" not in strip_free(text), "the end of the standby")
-        lab.reset()
+        while_reading(terminal, lab.reset)
     return _of_medians("crm_standby to glass", seen, "crm_standby", beside, "0.6 s")
+
+
+def while_reading(terminal: Terminal, work: Callable[[], object]) -> None:
+    """Do something, and read the terminal meanwhile. Otherwise the next try would include the time
+    to emulate all that the board has written since, which is about 0.1 s after a reset."""
+    with ThreadPoolExecutor(1) as thread:
+        done = thread.submit(work)
+        while terminal.read(0.02) or not done.done():
+            pass
+        done.result()
 
 
 def mark(lab: Lab, terminal: Terminal) -> Iterator[Row]:
