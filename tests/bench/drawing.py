@@ -18,10 +18,10 @@ from pathlib import Path
 
 import psutil
 
+from bench.board import VMFERRY
 from bench.telling import Row
 from terminal import Terminal
 
-VMFERRY = Path(sys.executable).with_name("vmferry")
 TRIVIAL = Path(__file__).with_name("trivial.py")
 KEYS = 40
 SETTLED_S = 12.0

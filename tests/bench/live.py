@@ -25,8 +25,8 @@ PARTS = ("cold", "verdicts", "glass", "standby", "mark", "past", "wire", "change
 FROM_OUTSIDE = ("glass", "standby")
 """These only start the command and read its terminal, so they can measure any commit."""
 STANDBY_TRIES = 9
-STARTED_S = 5.0
-"""After its start the board asks the nodes many things at once."""
+AFTER_START_S = 5.0
+"""The first try waits this long, because a board that has just started asks many things at once."""
 
 
 def rows(parts: Sequence[str], rest_s: float) -> Iterator[Row]:
@@ -115,7 +115,7 @@ def standby(lab: Lab, terminal: Terminal) -> Row:
     """From `crm_standby` to the word on the screen, beside crm_standby itself."""
     seen: list[float] = []
     beside: list[float] = []
-    while_reading(terminal, partial(time.sleep, STARTED_S))
+    while_reading(terminal, partial(time.sleep, AFTER_START_S))
     for _ in range(STANDBY_TRIES):
         on = ("crm_standby", "-N", "charlie", "-v", "on")
         seen.append(shown(lab, terminal, on, "standby", beside))

@@ -20,12 +20,12 @@ from textual.binding import BindingType
 from textual.screen import ModalScreen
 from textual.widgets import Static
 
+from bench.board import VMFERRY
 from bench.telling import Row
 from terminal import Terminal
 
 ROUNDS = 15
 TESTS = str(Path(__file__).parents[1])
-VMFERRY = str(Path(sys.executable).with_name("vmferry"))
 DEMO = ("demo", "--seed", "1", "--scenario", "calm", "--speed", "0.1")
 
 
@@ -49,7 +49,7 @@ class Empty(App[None]):
 def rows() -> Iterator[Row]:
     """Medians over some openings."""
     with tempfile.TemporaryDirectory() as home:
-        helped = opened_ms([VMFERRY, *DEMO], home, "● web1", "Help ─")
+        helped = opened_ms([str(VMFERRY), *DEMO], home, "● web1", "Help ─")
         empty = opened_ms([sys.executable, __file__], home, "it is closed", "it is open")
     yield Row(
         "opening the help",
