@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Iterator, Sequence
 from typing import ClassVar
 
 from textual.binding import Binding, BindingType
@@ -37,7 +38,7 @@ class Timeline(KeyedTable):
     ) -> None:
         """Draw recorded events and these; `first` is the number of older ones that were dropped."""
         self._now = now
-        self._recorded = {f"recorded {index}": event for index, event in enumerate(recorded)}
+        self._recorded = dict(_keyed(recorded))
         seen = {str(first + index): event for index, event in enumerate(events)}
         self._events = {**self._recorded, **seen}
         self.show({key: _row(event, now) for key, event in self._events.items()})
@@ -59,6 +60,15 @@ class Timeline(KeyedTable):
         """When the selected event was recorded; `None` for one of this session."""
         event = self._recorded.get(self.selected_key or "")
         return event.at if event is not None else None
+
+
+def _keyed(recorded: Sequence[Event]) -> Iterator[tuple[str, Event]]:
+    """An event keeps its key, and so the cursor, when it moves below another cause."""
+    seen: Counter[str] = Counter()
+    for event in recorded:
+        key = f"recorded {event.at} {event.kind} {event.vm} {event.node}"
+        seen[key] += 1
+        yield f"{key} {seen[key]}", event
 
 
 def _row(event: Event, now: float) -> Row:

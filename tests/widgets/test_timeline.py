@@ -26,3 +26,18 @@ async def test_who_did_it_is_in_sight_at_eighty_columns() -> None:
         await pilot.resize_terminal(120, 24)
         await pilot.pause()
         assert any(text in strip.text for strip in app.screen._compositor.render_strips())
+
+
+async def test_the_cursor_stays_on_an_event_that_moves_below_another_cause():
+    first, second, third = (
+        Event(1000.0 + at, "migrated", Severity.GOOD, f"{vm} migrated", vm, "alpha")
+        for at, vm in ((0, "web1"), (1, "web2"), (1, "web2"))
+    )
+    app = TimelineApp()
+    async with app.run_test() as pilot:
+        timeline = app.query_one(Timeline)
+        timeline.show_events([first, second, third], 0, [], 1000.0)
+        await pilot.press("up", "up")
+        assert timeline.selected_event == first
+        timeline.show_events([second, first, third], 0, [], 1000.0)
+        assert (timeline.selected_event, timeline.found) == (first, 3)
