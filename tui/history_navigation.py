@@ -96,6 +96,7 @@ class HistoryNavigator:
         self._screen.show_cluster(past.cluster)
         await self._app.push_screen(self._screen)
         self._screen.controller.session_history.read()
+        self._screen.controller.session_history.explain_all()  # any event may be the newest one
 
     def _come_home(self) -> None:
         past, screen = self._past, self._screen

@@ -9,8 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from bisect import bisect_right
-from collections.abc import Iterable, Sequence
-from math import inf
+from collections.abc import Callable, Iterable, Sequence
 
 from msgspec import Struct
 
@@ -24,7 +23,8 @@ from backends.model.plan import Action, ActionKind
 from backends.model.timeline import Entry, Severity
 
 MOST_ASKED = 100
-"""Questions to the scheduler for one timeline. In a large cluster each takes about a second."""
+"""Questions about changed inputs for one timeline. Besides, the scheduler runs once on each
+recorded input before an event. In a large cluster each run takes about a second."""
 _AT_ONCE = 4
 _SLACK_S = 1.5
 """Operation histories have whole seconds."""
@@ -61,19 +61,14 @@ class Decisive(Struct, frozen=True):
 
 class Decisions:
     """`decisive`: by the index of the event, what was found about it. The scheduler is asked only
-    about events between `since` and `until`."""
+    about the events that `is_wanted` accepts."""
 
     def __init__(
-        self,
-        record: ClusterHistory,
-        draft: UngroupedTimeline,
-        until: float | None = None,
-        since: float = 0.0,
+        self, record: ClusterHistory, draft: UngroupedTimeline, is_wanted: Callable[[Entry], bool]
     ) -> None:
         self._record = record
         self._draft = draft
-        self._since = since
-        self._until = inf if until is None else until
+        self._is_wanted = is_wanted
         self._left = MOST_ASKED
         self._at_once = asyncio.Semaphore(_AT_ONCE)
         self._times = [each.at for each in draft.inputs]
@@ -107,7 +102,7 @@ class Decisions:
         return failed and cause is not None and noted[cause].entry.kind in ENDED
 
     def _is_asked(self, entry: Entry) -> bool:
-        return entry.kind in _DECIDED and self._since <= entry.at <= self._until
+        return entry.kind in _DECIDED and self._is_wanted(entry)
 
     def _joined(self, event: int, found: Decisive, by_order: Sequence[int | None]) -> int | None:
         """The order of events may know a nearer cause that itself follows from the one that was

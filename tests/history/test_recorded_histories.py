@@ -11,9 +11,11 @@ from typing import Any
 
 import pytest
 
+from backends.history.explained_timeline import explain_events, newest_or_serious, read_events
 from cli.conftest import Ended, home, vmferry  # noqa: F401
 from history.recorded_histories import SAMPLES, Past
 from pacemaker.conftest import tools  # noqa: F401
+from tui.session.events_since_last_viewed import missed_events
 
 pytestmark = [pytest.mark.lab, pytest.mark.usefixtures("tools")]
 
@@ -45,6 +47,20 @@ def test_since_tells_each_event_under_its_cause(past: Past, vmferry: Callable[..
             assert under is None or any(re.search(under, text) for text in above), wanted
         for unwanted in expected.get("not", ()):
             assert not any(re.search(unwanted, entry["text"]) for entry, _ in told), unwanted
+
+
+async def test_the_few_questions_after_the_start_suffice_for_the_incidents(past):
+    async with past.record as record:
+        inputs = await record.read(record.files)
+        events = await read_events(record, inputs, await record.fencings())
+        whole, now = await explain_events(record, events), inputs[-1].at
+        assert list(missed_events(whole.entries, None, now))
+        for last_viewed in (0.0, *(each.at for each in inputs)):
+            few = newest_or_serious(events.entries, 1, last_viewed)
+            first = await explain_events(record, events, few)
+            assert list(missed_events(first.entries, last_viewed, now)) == list(
+                missed_events(whole.entries, last_viewed, now)
+            )
 
 
 def test_why_answers_for_a_time(past: Past, vmferry: Callable[..., Ended]) -> None:  # noqa: F811

@@ -287,3 +287,21 @@ async def test_why_tells_of_a_pause_that_only_the_board_has_seen(journal: Journa
         await operator.press("slash", *"web1", "enter", "w")
         await operator.until_sees("Why web1")
         assert "web1 was paused for" in read(operator)
+
+
+async def test_old_events_are_explained_only_when_their_list_is_opened(journal, monkeypatch):
+    backend, asked = SimulatedBackend(4, 24, 1, 0, "night"), set()
+    decided = backend.record.decided
+
+    async def noted(each):
+        asked.add(each.at)
+        return await decided(each)
+
+    monkeypatch.setattr(backend.record, "decided", noted)
+    async with at_the_app(backend, journal) as operator:
+        history = operator.controller.session_history
+        await operator.until(lambda: not history.is_reading, "read", step_s=0)
+        standby = next(each.at for each in history.entries if each.kind == "standby")
+        assert asked and standby not in asked
+        await operator.press("4")
+        await operator.until(lambda: standby in asked, "asked about the standby", step_s=0)

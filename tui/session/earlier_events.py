@@ -15,10 +15,11 @@ from backends.history.has_history import HasHistory
 from backends.model.errors import VmferryError
 from backends.model.timeline import Entry, Severity
 from tui.session.action_runner import ActionRunner
-from tui.session.event_log import SessionEvents
+from tui.session.event_log import RECENT, SessionEvents
 
 if TYPE_CHECKING:
     from backends.history.cluster_history import ClusterHistory
+    from backends.history.timeline import UngroupedTimeline
     from backends.history.transition_input import TransitionInput
 
 GROUP = "hindsight"
@@ -33,7 +34,12 @@ MOST_FILES = 200
 
 
 class SessionHistory:
-    """Reads the records once, in the background."""
+    """Reads the records once, in the background.
+
+    At first the scheduler is asked only about what the board shows: the newest events, and the
+    incidents since the cluster was last viewed. To explain all events of a busy day, it has to run
+    hundreds of times on a node.
+    """
 
     def __init__(
         self, runner: ActionRunner, session_events: SessionEvents, clock: Callable[[], float]
@@ -48,6 +54,7 @@ class SessionHistory:
         self._failure: str | None = None
         self._estimated_since = inf
         """The time of the first restart whose downtime has not been looked up."""
+        self._all_are_shown = asyncio.Event()
         session_events.on_restart = self._restarted
 
     @property
@@ -82,23 +89,35 @@ class SessionHistory:
                 GROUP, partial(self._query, record, began, then), exclusive=True
             )
 
-    async def _query(
-        self,
-        record: ClusterHistory,
-        began: float,
-        then: OnRead | None,
-    ) -> None:
+    def explain_all(self) -> None:
+        """Ask the scheduler about the other events too, once they are read."""
+        self._all_are_shown.set()
+
+    async def _query(self, record: ClusterHistory, began: float, then: OnRead | None) -> None:
+        # Imported late: the board is shown before the history is loaded.
+        from backends.history.explained_timeline import explain_events, newest_or_serious
+
         try:
-            began, inputs, entries = await _read(record, began)
+            began, self.inputs, events = await _read(record, began)
         except VmferryError as error:
             self.is_reading, self._failure = False, error.what
             return
-        self.inputs, self.entries = inputs, (*_dark(record, began), *entries)
-        self.is_reading, self._failure = False, None
-        self._session_events.remember(as_events(self.entries))
-        self._runner.ui.redraw()
+        gaps = tuple(_dark(record, began))
+        last_viewed = self._session_events.last_viewed or began
+        is_wanted = newest_or_serious(events.entries, RECENT, last_viewed)
+        first = await explain_events(record, events, is_wanted)
+        self._show((*gaps, *_since(began, first.entries)))
         if then is not None:
             then(began, self.entries)
+        await self._all_are_shown.wait()
+        whole = await explain_events(record, events)
+        self._show((*gaps, *_since(began, whole.entries)))
+
+    def _show(self, entries: tuple[Entry, ...]) -> None:
+        self.entries = entries
+        self.is_reading, self._failure = False, None
+        self._session_events.remember(as_events(entries))
+        self._runner.ui.redraw()
 
     def _restarted(self, at: float) -> None:
         self._estimated_since = min(self._estimated_since, at)
@@ -107,33 +126,38 @@ class SessionHistory:
     async def _correct_downtimes(self) -> None:
         """The scheduler is asked about these restarts only: the nodes have an incident to deal
         with."""
+        from backends.history.explained_timeline import explain_events, since_outages_that_ended
+
         if (record := self.cluster_history) is None:
             return
         await asyncio.sleep(_RECORDED_AFTER_S)
+        restarted = self._estimated_since - SEEN_WITHIN_S
         try:
-            *_, entries = await _read(
-                record, self.usual_since, self._estimated_since - SEEN_WITHIN_S
-            )
+            began, _, events = await _read(record, self.usual_since)
         except VmferryError:
             return  # the estimates stay, and say that they are estimates
+        is_wanted = since_outages_that_ended(events.entries, restarted)
+        story = await explain_events(record, events, is_wanted)
         self._estimated_since = inf
-        self._session_events.correct_downtimes(entries)
+        self._session_events.correct_downtimes(_since(began, story.entries))
         self._runner.ui.redraw()
 
 
 async def _read(
-    record: ClusterHistory, began: float, restarted_since: float | None = None
-) -> tuple[float, Sequence[TransitionInput], tuple[Entry, ...]]:
-    """From when on the history was read, its inputs, and its entries."""
-    # Imported late: the board is shown before the history is loaded.
-    from backends.history.explained_timeline import explain_timeline
+    record: ClusterHistory, began: float
+) -> tuple[float, Sequence[TransitionInput], UngroupedTimeline]:
+    """From when on the history was read, its inputs, and its events."""
+    from backends.history.explained_timeline import read_events
 
     await record.ready()
     if len(record.files) > MOST_FILES:
         began = max(began, record.files[-MOST_FILES].at)
     inputs, fencings = await asyncio.gather(record.span(began), record.fencings())
-    story = await explain_timeline(record, inputs, fencings, restarted_since=restarted_since)
-    return began, inputs, tuple(each for each in story.entries if each.at >= began)
+    return began, inputs, await read_events(record, inputs, fencings)
+
+
+def _since(began: float, entries: Iterable[Entry]) -> tuple[Entry, ...]:
+    return tuple(each for each in entries if each.at >= began)
 
 
 def _dark(record: ClusterHistory, began: float) -> Iterator[Entry]:

@@ -56,7 +56,8 @@ _WITH_IT = frozenset({Stage.MOVING, Stage.FOLLOWING})
 _BY_ABORT = frozenset({"migration-failed", "vm", "failure"})
 """Events that an abort causes on purpose, until its VM runs again."""
 
-_RECENT = 5
+RECENT = 5
+"""The board shows at most so many of the recorded events."""
 
 
 class SessionEvents:
@@ -159,8 +160,8 @@ class SessionEvents:
         """The newest events, oldest first."""
         then = self.newest.history_position if self.newest is not None else None
         if then is None:
-            return (*self.recorded[-_RECENT:], *self.log.events)
-        return [event for event in self.recorded if event.at <= then.at][-_RECENT:]
+            return (*self.recorded[-RECENT:], *self.log.events)
+        return [event for event in self.recorded if event.at <= then.at][-RECENT:]
 
     @property
     def marked_restarts(self) -> dict[str, float]:

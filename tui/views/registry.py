@@ -29,7 +29,10 @@ VIEWS = (
     RegisteredView(LIST, lambda services: ListView(services.board, services.health_monitor)),
     RegisteredView(CLUSTER, lambda services: ClusterView(services.health_monitor)),
     RegisteredView(
-        TIMELINE, lambda services: TimelineView(services.session_events, services.health_monitor)
+        TIMELINE,
+        lambda services: TimelineView(
+            services.session_events, services.session_history, services.health_monitor
+        ),
     ),
     RegisteredView(DOCTOR, lambda services: DoctorsView(services.doctor, services.health_monitor)),
     RegisteredView(COMMANDS, lambda services: CommandsView(services.runner.backend.commands)),

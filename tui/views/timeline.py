@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from backends.analysis.cluster_events import Event
 from backends.model.cluster import Cluster
+from tui.session.earlier_events import SessionHistory
 from tui.session.event_log import SessionEvents
 from tui.session.health_and_mobility import HealthMonitor
 from tui.views.view import Count, Opened, Tab, TableView
@@ -17,9 +18,12 @@ TIMELINE = Tab("4", "timeline", "Events", "Evts", "Everything that has happened,
 class TimelineView(TableView[Timeline]):
     """Opening it marks events as read."""
 
-    def __init__(self, session_events: SessionEvents, health_monitor: HealthMonitor) -> None:
+    def __init__(
+        self, session_events: SessionEvents, history: SessionHistory, health_monitor: HealthMonitor
+    ) -> None:
         super().__init__(Timeline(id=TIMELINE.name))
         self._session_events = session_events
+        self._history = history
         self._health_monitor = health_monitor
 
     def draw(self, cluster: Cluster) -> None:
@@ -28,6 +32,7 @@ class TimelineView(TableView[Timeline]):
             self._session_events.recorded, log.dropped, log.events, cluster.taken_at
         )
         self._session_events.listed()
+        self._history.explain_all()
 
     @property
     def event(self) -> Event | None:
