@@ -19,6 +19,8 @@ from bench.telling import Row, told, write
 from tui.cli.garbage_collector import THRESHOLD
 
 PARTS = ("drawing", "flood", "growth", "opening", "doctor", "scheduler", "audit", *live.PARTS)
+FROM_OUTSIDE = ("drawing", "glass", "standby")
+"""These only start the command and read its terminal, so they can measure any commit."""
 SIZES = ("3/20", "8/200", "32/2000")
 REST_S = 7 * CALM_EVERY_S
 """Holds seven samples of each node, whenever it begins, and one redraw of the whole screen."""
@@ -95,7 +97,7 @@ def against(
                 continue
             if part in live.PARTS and not environment:
                 environment["VMFERRY_TEST_LAB"] = str(stack.enter_context(live.a_lab()).base)
-            theirs = earlier.under_our_benchmarks() if part in live.FROM_OUTSIDE else earlier
+            theirs = earlier.under_our_benchmarks() if part in FROM_OUTSIDE else earlier
             for size in sizes if part == "drawing" else sizes[:1]:
                 options = [f"--only={part}", f"--size={size}", *common]
                 for comparison in compare.in_turns(theirs, options, rounds, environment):

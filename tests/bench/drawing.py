@@ -23,7 +23,8 @@ from bench.telling import Row
 from terminal import Terminal
 
 TRIVIAL = Path(__file__).with_name("trivial.py")
-KEYS = 40
+KEYS = 200
+"""Of fewer keys, two that meet a new state of the cluster would decide the 95th percentile."""
 SETTLED_S = 12.0
 """After an examination, in which the scheduler is asked how each VM could leave."""
 BESIDE = "an empty Textual app"

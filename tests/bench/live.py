@@ -22,8 +22,6 @@ from lab.cib import MONITOR_S
 from terminal import Terminal
 
 PARTS = ("cold", "verdicts", "glass", "standby", "mark", "past", "wire", "changes", "far")
-FROM_OUTSIDE = ("glass", "standby")
-"""These only start the command and read its terminal, so they can measure any commit."""
 STANDBY_TRIES = 9
 AFTER_START_S = 5.0
 """The first try waits this long, because a board that has just started asks many things at once."""
