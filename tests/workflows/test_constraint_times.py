@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from app_operator import at_the_app
 from backends.model import build_commands
-from backends.model.quantities import clock_text
+from backends.model.quantities import moment_text
 from backends.model.replace import replace
 from backends.workflows.journal import Journal, constraint_times
 from backends.workflows.migration import migrate
@@ -35,4 +35,7 @@ async def test_the_details_tell_it_though_it_was_there_at_the_start(journal: Jou
         async with at_the_app(backend, journal) as operator:
             operator.board.select("web1")
             await operator.press("i")
-            await operator.until_sees(f"set at {clock_text(act.at)}")
+            await operator.until(
+                lambda: operator.sees(f"set at {moment_text(act.at, backend.cluster.taken_at)}"),
+                "its time",
+            )
