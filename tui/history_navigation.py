@@ -95,8 +95,9 @@ class HistoryNavigator:
         self._screen = MainScreen(past, self._journal, self._title, lambda: past.at)
         self._screen.show_cluster(past.cluster)
         await self._app.push_screen(self._screen)
-        self._screen.controller.session_history.read()
-        self._screen.controller.session_history.explain_all()  # any event may be the newest one
+        history = self._screen.controller.session_history
+        history.read()
+        history.explain_all()  # the user may step to any event, and then sees its cause
 
     def _come_home(self) -> None:
         past, screen = self._past, self._screen

@@ -24,7 +24,7 @@ from terminal import Terminal
 
 TRIVIAL = Path(__file__).with_name("trivial.py")
 KEYS = 200
-"""Of fewer keys, two that meet a new state of the cluster would decide the 95th percentile."""
+"""With few keys, the 95th percentile would depend on the one or two slowest."""
 SETTLED_S = 12.0
 """After an examination, in which the scheduler is asked how each VM could leave."""
 BESIDE = "an empty Textual app"

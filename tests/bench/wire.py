@@ -64,7 +64,7 @@ def of_rest(lab: Lab, home: Path, rest_s: float) -> Iterator[Row]:
         time.sleep(2)
         poll = cost(lab, lambda: time.sleep(rest_s))
     with board(lab.ssh_config, home) as terminal:
-        watched(terminal, 1.0)  # a screen that is half drawn lacks the words too
+        watched(terminal, 1.0)  # otherwise a half-drawn screen would end the next wait at once
         terminal.until(lambda text: READING not in text, "the end of the history")
         settle(terminal)
         process = psutil.Process(terminal.process.pid)
