@@ -11,6 +11,7 @@ import signal
 import subprocess
 import termios
 import time
+import tty
 from collections.abc import Callable, Mapping, Sequence
 from types import TracebackType
 from typing import Self
@@ -73,6 +74,11 @@ class Terminal:
     def text(self) -> str:
         """What stands on the screen."""
         return "\n".join(self.screen.display)
+
+    @property
+    def echoes(self) -> bool:
+        """Whether the terminal shows what is typed, as a shell expects it to."""
+        return bool(termios.tcgetattr(self._ours)[tty.LFLAG] & termios.ECHO)
 
     def at(self, text: str) -> tuple[int, int]:
         """Column and line where this stands, counted from 1 as terminals do."""

@@ -15,6 +15,8 @@ from textual.app import App
 from textual.binding import Binding, BindingType
 from textual.command import CommandPalette, Provider
 from textual.dom import DOMNode
+from textual.driver import Driver
+from textual.drivers.linux_driver import LinuxDriver
 from textual.filter import LineFilter
 from textual.reactive import var
 from textual.worker import Worker
@@ -44,6 +46,7 @@ from tui.terminal.diff_output import DiffOutput
 from tui.terminal.key_queue import Acted, TypedAhead
 from tui.terminal.redraw_limit import RedrawLimiter
 from tui.terminal.replace_missing_glyphs_and_colours import filters
+from tui.terminal.stop_and_continue_signals import JobControlDriver
 from tui.themes import DARK, LIGHT, OURS, SIXTEEN_COLOURS
 from tui.worker_errors import report_worker_error
 from widgets.context_menu_request import ContextMenuRequested
@@ -139,6 +142,10 @@ class VmferryApp(App[None]):
         if theme is not None and theme not in self.available_themes:
             known = ", ".join(sorted(self.available_themes))
             raise BadConfiguration(f"no theme {theme!r}", fix=f"the themes are: {known}")
+
+    def get_driver_class(self) -> type[Driver]:
+        chosen = super().get_driver_class()
+        return JobControlDriver if chosen is LinuxDriver else chosen
 
     def _display(self, *arguments: Any, **named: Any) -> None:
         """Shorten an update before Textual writes it.

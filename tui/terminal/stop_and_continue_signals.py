@@ -1,0 +1,61 @@
+"""Gives the terminal back on SIGTSTP, and takes it again on SIGCONT, in the event loop.
+
+Textual's own handlers run in the middle of any code. If that code is writing to the terminal, the
+handler waits for its lock for ever. Textual also starts again on a SIGCONT that follows no SIGTSTP,
+such as the one that systemd sends after SIGTERM. It then takes the raw mode for the original one,
+and leaves the shell without echo.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+import termios
+from contextlib import suppress
+
+from textual.drivers.linux_driver import LinuxDriver
+
+
+class JobControlDriver(LinuxDriver):
+    """Textual's driver with other handlers for both signals."""
+
+    _has_terminal = False
+    _expects_sigcont = False
+
+    def start_application_mode(self) -> None:
+        loop = asyncio.get_running_loop()
+        loop.add_signal_handler(signal.SIGTSTP, self._on_sigtstp)
+        loop.add_signal_handler(signal.SIGCONT, self._on_sigcont)
+        self._wait_for_foreground()
+        super().start_application_mode()  # type: ignore[no-untyped-call]
+        self._has_terminal = True
+
+    def disable_input(self) -> None:
+        """Textual calls this when it suspends the app, and when it begins to close it."""
+        self._has_terminal = False
+        super().disable_input()
+
+    def _on_sigtstp(self) -> None:
+        """Returns only after `fg`: the loop must not draw while nothing takes its output."""
+        if self._has_terminal:
+            self.suspend_application_mode()
+            self._expects_sigcont = True
+            signal.raise_signal(signal.SIGSTOP)
+            self._resume()
+
+    def _on_sigcont(self) -> None:
+        """After SIGSTOP, which has no handler, the shell has changed the terminal's modes."""
+        expected, self._expects_sigcont = self._expects_sigcont, False
+        if self._has_terminal and not expected:
+            self._wait_for_foreground()
+            self.suspend_application_mode()
+            self._resume()
+
+    def _resume(self) -> None:
+        self.resume_application_mode()
+        self.send_message(self.SignalResume())
+
+    def _wait_for_foreground(self) -> None:
+        """The kernel stops a background job that makes this call, until `fg`."""
+        with suppress(termios.error):  # the terminal is gone, or stdin is none
+            termios.tcdrain(self.fileno)
