@@ -49,36 +49,36 @@ class Hands:
         return "\n".join(self.lines())
 
     def lines(self) -> list[str]:
-        return [self.board.render_line(y).text for y in range(self.board.sight.view.height)]
+        return [self.board.render_line(y).text for y in range(self.board.viewport.view.height)]
 
     def said(self, kind: type[Message]) -> list[Message]:
         return [message for message in self.app.said if isinstance(message, kind)]
 
     def where(self, vm: str) -> tuple[int, int]:
         """A place on the VM's card, in the view."""
-        found = self.board.sight.scene.find(vm)
+        found = self.board.viewport.scene.find(vm)
         assert found is not None, f"{vm} is not on the board"
-        region = self.board.sight.layout.card(*found)
+        region = self.board.viewport.layout.card(*found)
         left, top = self.board.scroll_offset
         return region.x + 3 - left, region.y - top
 
     def column(self, node: str | None) -> tuple[int, int]:
         """A place in the middle of a node's column, in the view."""
-        index = self.board.sight.scene.index(node)
+        index = self.board.viewport.scene.index(node)
         assert index is not None, f"{node} is not on the board"
-        region = self.board.sight.layout.columns[index]
+        region = self.board.viewport.layout.columns[index]
         left, top = self.board.scroll_offset
         return region.x + region.width // 2 - left, region.y + region.height // 2 - top
 
     def head(self, node: str) -> str:
         """The text of a node's head."""
-        sight = self.board.sight
-        index = sight.scene.index(node)
+        viewport = self.board.viewport
+        index = viewport.scene.index(node)
         assert index is not None
-        region = sight.layout.columns[index]
-        left, top = sight.scroll
-        head_top = sight.layout.head_top(sight.layout.band_of(index), top) - top
-        lines = self.lines()[head_top : head_top + sight.layout.head_height]
+        region = viewport.layout.columns[index]
+        left, top = viewport.scroll
+        head_top = viewport.layout.head_top(viewport.layout.band_of(index), top) - top
+        lines = self.lines()[head_top : head_top + viewport.layout.head_height]
         return "\n".join(line[region.x - left : region.right - left] for line in lines)
 
     async def press(self, *keys: str) -> None:

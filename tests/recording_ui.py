@@ -42,7 +42,7 @@ class RecordingBoard:
     def pick_up(self, vm: str) -> None:
         self.vms = (vm,)
 
-    def in_sight(self) -> Iterable[str]:
+    def visible_nodes(self) -> Iterable[str]:
         return ()
 
     def show_verdicts(self, verdicts: Mapping[str, Verdict], best: str | None = None) -> None:

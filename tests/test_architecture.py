@@ -93,7 +93,7 @@ def test_no_class_is_built_of_several_of_ours() -> None:
     assert not {name: bases for name, bases in BASES.items() if len(bases) > 1}
 
 
-def test_no_class_stands_on_a_tower_of_ours() -> None:
+def test_inheritance_is_shallow() -> None:
     """Errors apart: they are a tree by cause, of which each branch is caught by itself."""
     heights = {n: _height(n) for n in BASES if not n.startswith("backends.model.errors.")}
     assert not {name: height for name, height in heights.items() if height > DEEPEST}
@@ -106,12 +106,12 @@ def test_nothing_is_imported_in_a_circle() -> None:
         pytest.fail(f"a circle of imports: {' → '.join(error.args[1])}")
 
 
-def test_the_house_is_seen_by_these_tests() -> None:
+def test_these_tests_see_the_source() -> None:
     assert len(MODULES) > 100
     assert any(BASES.values()), "classes of the project with bases of the project are found"
 
 
-def test_no_act_is_inherited_from() -> None:
+def test_no_action_is_inherited_from() -> None:
     actions = {
         base for bases in BASES.values() for base in bases if base.startswith("tui.actions.")
     }

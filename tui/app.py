@@ -125,15 +125,15 @@ class VmferryApp(App[None]):
         """Whether the terminal was ever told a progress."""
         self._last_viewed = journal.last_viewed
         self._clock = clock
-        self._travelling = HistoryNavigator(self, backend, journal, self._cluster_title)
+        self._navigator = HistoryNavigator(self, backend, journal, self._cluster_title)
         self._first_at = at
         self._connect = ConnectScreen(self._cluster_title)
         self._quit_dialog: Dialog | None = None
         self._opened = asyncio.Event()
-        self._poverty: Sequence[LineFilter] = ()
+        self._terminal_filters: Sequence[LineFilter] = ()
         self._wanted_theme = theme
         self._output = DiffOutput()
-        self._pace = RedrawLimiter(self._main.show_cluster, self.set_timer)
+        self._redraw_limiter = RedrawLimiter(self._main.show_cluster, self.set_timer)
         self._typed = TypedAhead(self, self._pass_on, (CommandPalette, HelpScreen))
         self.register_theme(DARK)
         self.register_theme(LIGHT)
@@ -185,10 +185,10 @@ class VmferryApp(App[None]):
         self._watch_cluster()
 
     async def on_mount(self) -> None:
-        poor = not self.is_headless and self.console.color_system == "standard"
-        self.theme_changed_signal.subscribe(self, lambda _theme: self._help_terminal())
-        self.theme = self._wanted_theme or (SIXTEEN_COLOURS if poor else DARK.name)
-        self._help_terminal()
+        has_16_colours = not self.is_headless and self.console.color_system == "standard"
+        self.theme_changed_signal.subscribe(self, lambda _theme: self._choose_terminal_filters())
+        self.theme = self._wanted_theme or (SIXTEEN_COLOURS if has_16_colours else DARK.name)
+        self._choose_terminal_filters()
         self.app_resume_signal.subscribe(self, lambda _app: self.action_redraw())
         self.set_interval(REDRAW_S, self.action_redraw)
         try:
@@ -196,13 +196,13 @@ class VmferryApp(App[None]):
         except TimeoutError:
             await self.push_screen(self._connect)
 
-    def _help_terminal(self) -> None:
-        self._poverty = filters(os.environ, self.current_theme, self.get_css_variables())
+    def _choose_terminal_filters(self) -> None:
+        self._terminal_filters = filters(os.environ, self.current_theme, self.get_css_variables())
 
     def get_line_filters(self) -> Sequence[LineFilter]:
         """vmferry's filters replace what the terminal cannot show. They run first, because they
         need the colours that Textual's own filters may remove."""
-        return [*self._poverty, *super().get_line_filters()]
+        return [*self._terminal_filters, *super().get_line_filters()]
 
     @work(group="cluster", exclusive=True, exit_on_error=False)
     async def _watch_cluster(self) -> None:
@@ -228,7 +228,7 @@ class VmferryApp(App[None]):
 
     @on(Connected)
     def _connected(self) -> None:
-        self._pace.take(self.backend.cluster)
+        self._redraw_limiter.take(self.backend.cluster)
         controller = self._main.controller
         controller.runner.finish_interrupted()
         controller.fix_action.watch_stops()
@@ -236,11 +236,11 @@ class VmferryApp(App[None]):
         self._last_viewed.note(self._cluster_name, self._clock())
         if self._connecting:
             self.pop_screen()
-        self.call_after_refresh(self._look_around)
+        self.call_after_refresh(self._start_doctor_and_history)
         if self._first_at is not None:
-            self._travel(HistoryRequested(at=self._first_at))
+            self._show_history(HistoryRequested(at=self._first_at))
 
-    def _look_around(self) -> None:
+    def _start_doctor_and_history(self) -> None:
         """Start slow work, now that the board is visible."""
         self._main.controller.doctor.examine()
         self._main.controller.read_history()
@@ -253,8 +253,8 @@ class VmferryApp(App[None]):
         return f"{cluster.name or self._cluster_title} ({nodes})"
 
     @on(HistoryRequested)
-    def _travel(self, event: HistoryRequested) -> None:
-        self._travelling.go(event)
+    def _show_history(self, event: HistoryRequested) -> None:
+        self._navigator.go(event)
 
     @on(ContextMenuRequested)
     def _menu_wanted(self, event: ContextMenuRequested) -> None:
@@ -273,7 +273,7 @@ class VmferryApp(App[None]):
 
     @on(ClusterUpdated)
     def _cluster_updated(self, event: ClusterUpdated) -> None:
-        self._pace.take(event.cluster)
+        self._redraw_limiter.take(event.cluster)
         self._show_progress(event.cluster)
 
     @on(CommandsChanged)
@@ -290,15 +290,15 @@ class VmferryApp(App[None]):
             self._last_viewed.note(self._cluster_name, self._clock())
         await self.backend.close()
 
-    def action_travel(self, towards: int) -> None:
+    def action_step_history(self, towards: int) -> None:
         screen, chosen = self.screen, Selection()
         if isinstance(screen, MainScreen) and screen.cluster.history_position is None:
             chosen = screen.selection
-        self._travelling.go(HistoryRequested(towards, chosen=chosen))
+        self._navigator.go(HistoryRequested(towards, chosen=chosen))
 
     def action_incident(self, towards: int) -> None:
         events = self._main.controller.session_events
-        self._travelling.go_to_incident((*events.recorded, *events.log.events), towards)
+        self._navigator.go_to_incident((*events.recorded, *events.log.events), towards)
 
     def action_help(self) -> None:
         if isinstance(self.screen, MainScreen):

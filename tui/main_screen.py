@@ -146,7 +146,7 @@ class MainScreen(Screen[None]):
 
     def show_commands(self) -> None:
         """Draw the list of commands, if it is the current view."""
-        if self.switcher.in_sight == COMMANDS.name:
+        if self.switcher.current_name == COMMANDS.name:
             self._draw()
 
     def on_redraw(self) -> None:
@@ -182,7 +182,7 @@ class MainScreen(Screen[None]):
         status.marked = len(self.board.marked)
         status.filters = self.switcher.filters
         status.found_nothing = self.switcher.found_nothing
-        self.query_one(TabBar).show(self.switcher.tabs(), self.switcher.in_sight)
+        self.query_one(TabBar).show(self.switcher.tabs(), self.switcher.current_name)
         if keys:
             self._draw_keys()
 
@@ -221,7 +221,7 @@ class MainScreen(Screen[None]):
     def go_to(self, chosen: Selection) -> None:
         """Select a VM or a node on the board."""
         self._turn_to(BOARD.name)
-        scene = self.board.sight.scene
+        scene = self.board.viewport.scene
         if scene.filtered and (chosen.vm is None or scene.find(chosen.vm) is None):
             self.switcher.show_all()
         self.board.select(chosen.vm, chosen.node)

@@ -20,7 +20,7 @@ from tui.views.registry import VIEWS
 from widgets.text import escape_control
 from widgets.what_is_selected import Selection
 
-BREATH = 200
+MATCHED_AT_ONCE = 200
 """Candidates that are matched before others may run."""
 
 
@@ -37,7 +37,7 @@ class _Command(NamedTuple):
     help: str
     run: Callable[[], object]
     weight: float = USUAL
-    mass: bool = False
+    moves_many: bool = False
     """Whether it may move many VMs: then only whole words find it."""
     other_words: Sequence[str] = ()
     """Other words that it is found by, as soon as they are begun."""
@@ -73,10 +73,10 @@ class ClusterCommands(Provider):
     async def search(self, query: str) -> Hits:
         matcher, words = self.matcher(query), query.casefold().split()
         for number, command in enumerate(self._all()):
-            if number % BREATH == 0:
+            if number % MATCHED_AT_ONCE == 0:
                 await asyncio.sleep(0)
             score, offsets = matcher.fuzzy_search.match(query, command.text)
-            if command.mass and not _names(words, command.text):
+            if command.moves_many and not _names(words, command.text):
                 score = 0.0
             if not score and command.is_called(words):
                 score = BY_OTHER_WORD
@@ -103,8 +103,8 @@ class ClusterCommands(Provider):
             if name and action.suits(screen.cluster, chosen):
                 text = f"{spec.named(screen.cluster, chosen)}: {escape_control(name)}"
                 run = partial(screen.action_start, spec.name)
-                mass = spec.about not in (Scope.VM, Scope.RESOURCE)
-                yield _Command(text, spec.tooltip, run, HERE, mass, spec.other_words)
+                moves_many = spec.about not in (Scope.VM, Scope.RESOURCE)
+                yield _Command(text, spec.tooltip, run, HERE, moves_many, spec.other_words)
         if chosen.vm is not None:
             text, run = (
                 f"Mark: {escape_control(chosen.vm)}",
@@ -153,9 +153,9 @@ class ClusterCommands(Provider):
                 if screen.controller.actions[spec.name].suits(screen.cluster, chosen):
                     text = spec.listed.format(escape_control(chosen.vm or chosen.node or ""))
                     run = partial(screen.select_and_start, spec.name, chosen)
-                    mass = spec.about not in (Scope.VM, Scope.RESOURCE)
-                    weight = FAR if mass else USUAL
-                    yield _Command(text, spec.help, run, weight, mass, spec.other_words)
+                    moves_many = spec.about not in (Scope.VM, Scope.RESOURCE)
+                    weight = FAR if moves_many else USUAL
+                    yield _Command(text, spec.help, run, weight, moves_many, spec.other_words)
 
     def _theme(self, name: str) -> None:
         self.app.theme = name

@@ -44,13 +44,13 @@ class ViewSwitcher(ContentSwitcher):
                 await self.add_content(widget)
 
     @property
-    def in_sight(self) -> str:
+    def current_name(self) -> str:
         """The name of the current view."""
         return self.current or BOARD.name
 
     @property
     def view(self) -> View:
-        return self._controller.views[self.in_sight]
+        return self._controller.views[self.current_name]
 
     @property
     def filtered(self) -> Filtered | None:
@@ -91,7 +91,7 @@ class ViewSwitcher(ContentSwitcher):
 
     def owners(self) -> Iterator[tuple[str, type[DOMNode]]]:
         """The title of each view, the current one first, and the class that binds its keys."""
-        for tab, _ in sorted(VIEWS, key=lambda listed: listed.tab.name != self.in_sight):
+        for tab, _ in sorted(VIEWS, key=lambda listed: listed.tab.name != self.current_name):
             yield tab.title, type(self._controller.views[tab.name].widget)
 
     def open_checklist(self, vm: str) -> None:
@@ -105,7 +105,7 @@ class ViewSwitcher(ContentSwitcher):
     async def _show_checklist(self, vm: str) -> None:
         await self.mount_view(DOCTOR.name)
         doctor = self.query_one(DoctorView)
-        doctor.came_from = self.in_sight if self.in_sight != DOCTOR.name else None
+        doctor.came_from = self.current_name if self.current_name != DOCTOR.name else None
         doctor.vm = vm
 
     def open_logs(self, subject: LogSubject) -> None:
@@ -114,8 +114,8 @@ class ViewSwitcher(ContentSwitcher):
 
     async def _open_logs(self, subject: LogSubject) -> None:
         await self.mount_view(LOGS.name)
-        if self.in_sight != LOGS.name:
-            self.query_one(LogView).came_from = self.in_sight
+        if self.current_name != LOGS.name:
+            self.query_one(LogView).came_from = self.current_name
         self._controller.logs.open(subject)
         self.post_message(TabBar.Wanted(LOGS.name))
 

@@ -196,7 +196,7 @@ class TableSpec(Struct, frozen=True):
     """Everything known of a row, for which a line has no room."""
 
 
-SHEETS = {
+TABLE_SPECS = {
     "nodes": TableSpec(
         "Nodes",
         ("node", "state", " ", "VMs", "CPU", "cores", "mem %", "used", "memory", "libvirt"),

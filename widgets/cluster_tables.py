@@ -13,7 +13,7 @@ from textual.widgets import TabbedContent, TabPane
 
 from backends.analysis.health_types import Assessment
 from backends.model.cluster import Cluster
-from widgets.cluster_table_rows import SHEETS
+from widgets.cluster_table_rows import TABLE_SPECS
 from widgets.table import KeyedTable
 
 
@@ -48,9 +48,9 @@ class ClusterTables(Widget):
 
     def compose(self) -> ComposeResult:
         with TabbedContent():
-            for name, sheet in SHEETS.items():
-                with TabPane(sheet.title, id=name):
-                    yield KeyedTable(*sheet.columns)
+            for name, spec in TABLE_SPECS.items():
+                with TabPane(spec.title, id=name):
+                    yield KeyedTable(*spec.columns)
 
     def show(self, cluster: Cluster, assessment: Assessment | None = None) -> None:
         """Draw the open table, and the number of rows of each."""
@@ -64,14 +64,14 @@ class ClusterTables(Widget):
             "constraints": constraints,
         }
         tabs = self.query_one(TabbedContent)
-        for name, sheet in SHEETS.items():
+        for name, spec in TABLE_SPECS.items():
             if counts[name] != self._counts.get(name):  # a label costs a layout, even the same one
-                tabs.get_tab(name).label = f"{sheet.title} {counts[name]}"
+                tabs.get_tab(name).label = f"{spec.title} {counts[name]}"
         self._counts = counts
         self._fill()
 
     def action_turn(self, by: int) -> None:
-        names = list(SHEETS)
+        names = list(TABLE_SPECS)
         tabs = self.query_one(TabbedContent)
         at = names.index(tabs.active) if tabs.active in names else 0
         tabs.active = names[(at + by) % len(names)]
@@ -87,21 +87,23 @@ class ClusterTables(Widget):
     @on(TabbedContent.TabActivated)
     def _fill(self) -> None:
         self._table().filter_text = self._filter
-        self._table().show(SHEETS[self._active].rows(self._cluster, self._judged))
+        self._table().show(TABLE_SPECS[self._active].rows(self._cluster, self._judged))
 
     @property
     def selected(self) -> tuple[str | None, str | None]:
         """The VM and the node that the row under the cursor is about."""
         key = self._table().selected_key
-        return (None, None) if key is None else SHEETS[self._active].subject(self._cluster, key)
+        return (
+            (None, None) if key is None else TABLE_SPECS[self._active].subject(self._cluster, key)
+        )
 
     @property
     def whole(self) -> tuple[str, Content | None]:
         """A title, and everything known of the row under the cursor."""
-        key, sheet = self._table().selected_key, SHEETS[self._active]
-        if key is None or sheet.whole is None:
+        key, spec = self._table().selected_key, TABLE_SPECS[self._active]
+        if key is None or spec.whole is None:
             return "", None
-        return sheet.title, sheet.whole(self._cluster, key)
+        return spec.title, spec.whole(self._cluster, key)
 
     @property
     def filter_text(self) -> str:

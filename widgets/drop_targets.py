@@ -175,8 +175,8 @@ class Target(Struct, frozen=True):
         return max(used / total, cpu / 100)
 
 
-def targets(nodes: Iterable[Node], hand: DragSession) -> tuple[Target, ...]:
+def targets(nodes: Iterable[Node], session: DragSession) -> tuple[Target, ...]:
     """Every node except the one that the VMs run on, the best first."""
-    offers = ((node, hand.offer(node)) for node in nodes)
+    offers = ((node, session.offer(node)) for node in nodes)
     asked = (Target(node, offer) for node, offer in offers if offer is not None and not offer.home)
     return tuple(sorted(asked, key=lambda target: target.order))

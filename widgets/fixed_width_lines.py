@@ -73,14 +73,14 @@ def _write(
     for text, tone in spans:
         if used >= room:
             break
-        inked, cells = _inked(text, room - used)
-        if inked:
-            line.append(Segment(inked, look(tone, ground)))
+        fitting, cells = _fitting_text(text, room - used)
+        if fitting:
+            line.append(Segment(fitting, look(tone, ground)))
             used += cells
     return used
 
 
-def _inked(text: str, room: int) -> tuple[str, int]:
+def _fitting_text(text: str, room: int) -> tuple[str, int]:
     """The segments that fit, and how many cells they take."""
     return (text, len(text)) if len(text) <= room and is_plain(text) else _anew(text, room)
 

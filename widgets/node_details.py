@@ -73,11 +73,11 @@ def _if_lost(cluster: Cluster, node: Node) -> Iterator[Content]:
     """Whether its VMs would find memory on the other nodes."""
     if not node.can_host or not any(vm.node == node.name for vm in cluster.vms):
         return
-    homeless = without_room(cluster, node)
-    if homeless is None:
+    unplaced = without_room(cluster, node)
+    if unplaced is None:
         yield field("if it fails", "not known whether its VMs fit elsewhere")
-    elif homeless:
-        names = ", ".join(map(escape_control, homeless))
+    elif unplaced:
+        names = ", ".join(map(escape_control, unplaced))
         text = styled(f"no memory elsewhere for {names}", Tone.WARN)
         yield Content.assemble(field("if it fails", ""), text)
     else:

@@ -115,7 +115,7 @@ class EvacuationPlan(Struct, frozen=True):
     failing_starts: tuple[str, ...] = ()
     """Why the standby would keep guests down for longer."""
 
-    def mind(self, way: EvacuationWay) -> tuple[str, ...]:
+    def all_warnings(self, way: EvacuationWay) -> tuple[str, ...]:
         """All warnings that apply to this way."""
         return (*self.failing_starts, *self.shutdown_limits(way), *self.risks(way))
 

@@ -14,7 +14,7 @@ from backends.model.replace import replace
 from backends.model.timeline import Severity
 
 _REBOOTS = (RESTARTED, RESET)
-_TELLING = (*_REBOOTS, "act-failed", "failure", "migration-failed")
+_KINDS_BY_IMPORTANCE = (*_REBOOTS, "act-failed", "failure", "migration-failed")
 """Kinds of events of a VM, the one that says most first."""
 _MOST_NAMES = 3
 _REMEMBERED = 200
@@ -67,8 +67,8 @@ class Incident(Struct, frozen=True):
         if self.vm is None and self.node is not None:
             return self._of_node(self.node)
         kinds = [event.kind for event in self.events]
-        telling = next((kind for kind in _TELLING if kind in kinds), kinds[-1])
-        return next(event.text for event in reversed(self.events) if event.kind == telling)
+        main_kind = next((kind for kind in _KINDS_BY_IMPORTANCE if kind in kinds), kinds[-1])
+        return next(event.text for event in reversed(self.events) if event.kind == main_kind)
 
     def _of_node(self, node: str) -> str:
         lost = any(event.kind == "node" and _is_bad(event) for event in self.events)

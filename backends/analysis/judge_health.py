@@ -95,7 +95,7 @@ class HealthAssessor:
             facts, last = (vm, mobility, failures.pop(vm.id, ()), fault), before.get(vm.id)
             if last is None or last[0].vm is not vm or last[0] != facts:
                 now = _Judged(*facts)
-                last = now, (*_of_vm(now), *_of_prospect(now))
+                last = now, (*_of_vm(now), *_of_mobility(now))
             self._vms[vm.id] = last
             yield last[1]
         yield tuple(_of_other_failures(failures))
@@ -279,7 +279,7 @@ _MOBILITY_PROBLEMS = {
 }
 
 
-def _of_prospect(known: _Judged) -> Iterator[Problem]:
+def _of_mobility(known: _Judged) -> Iterator[Problem]:
     """A VM without live migration is configured so by its owner: that is a note. A migration that
     would fail is a warning."""
     vm, mobility = known.vm, known.mobility

@@ -16,11 +16,11 @@ def without_room(cluster: Cluster, node: Node) -> tuple[str, ...] | None:
     known = {vm: size for vm, size in sizes.items() if size is not None}
     if len(left) < len(free) or len(known) < len(sizes):
         return None
-    homeless = []
+    unplaced = []
     for vm, size in sorted(known.items(), key=lambda each: -each[1]):
         roomiest = max(left, key=left.__getitem__, default=None)
         if roomiest is None or left[roomiest] < size:
-            homeless.append(vm)
+            unplaced.append(vm)
         else:
             left[roomiest] -= size
-    return tuple(homeless)
+    return tuple(unplaced)

@@ -6,7 +6,7 @@ import re
 
 from backends.model.cluster import Cluster
 
-FORESEES = (2, 1)
+FIRST_WITH_XML = (2, 1)
 """The first release whose crm_simulate reports its prediction as XML (`--output-as`, 2.1.0)."""
 
 _RELEASE = re.compile(r"(\d+)\.(\d+)(?:\.\d+)?")
@@ -19,7 +19,7 @@ def why_unsupported(cluster: Cluster) -> str | None:
     crm_simulate will show it.
     """
     found = _RELEASE.match(cluster.pacemaker_version or "")
-    if found is None or (int(found[1]), int(found[2])) >= FORESEES:
+    if found is None or (int(found[1]), int(found[2])) >= FIRST_WITH_XML:
         return None
-    needed = ".".join(map(str, FORESEES))
+    needed = ".".join(map(str, FIRST_WITH_XML))
     return f"Pacemaker {found[0]} cannot simulate changes; {needed}.0 or newer is required"

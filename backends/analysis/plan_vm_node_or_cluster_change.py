@@ -77,16 +77,16 @@ def _not_stopped(vm: VM) -> str | None:
         return f"{vm.id} {state_text(vm)}"
     if not is_meant_to_stop(vm):
         return f"target-role is not what keeps {vm.id} stopped: see `vmferry why {vm.id}`"
-    return _hands_off(vm)
+    return _why_unmanaged(vm)
 
 
 def _not_running(vm: VM) -> str | None:
     if vm.state not in (VMState.RUNNING, VMState.PAUSED) or len(vm.nodes) != 1:
         return standing_text(vm)
-    return _hands_off(vm)
+    return _why_unmanaged(vm)
 
 
-def _hands_off(vm: VM) -> str | None:
+def _why_unmanaged(vm: VM) -> str | None:
     """Why Pacemaker would neither start nor stop it."""
     if vm.orphan:
         return f"{vm.id} is no longer in the configuration"
@@ -278,7 +278,7 @@ def _of_vm(
         if (where := node or vm.node) is None:
             return f"{name} is not running: name the node"
         plan = plan_ban if kind is ChangeKind.BAN else plan_preference
-        return _hands_off(vm) or plan(cluster, vm, where, lifetime_s)
+        return _why_unmanaged(vm) or plan(cluster, vm, where, lifetime_s)
     if kind in (ChangeKind.LIFT_BAN, ChangeKind.LIFT_PREFERENCE):
         return plan_lift(cluster, vm, kind, node)
     if kind in STOPPING and (down := why_no_libvirt(cluster, vm.node)) is not None:

@@ -10,11 +10,11 @@ SILENT = frozenset({NodeState.UNCLEAN, NodeState.OFFLINE})
 
 def silent_nodes(cluster: Cluster) -> frozenset[str]:
     """The nodes whose libvirt does not report on their VMs."""
-    unheard = {entry.node for entry in cluster.stale if entry.source == "libvirt"}
+    silent = {entry.node for entry in cluster.stale if entry.source == "libvirt"}
     return frozenset(
         node.name
         for node in cluster.nodes
-        if node.state in SILENT or node.name in unheard or node.hypervisor.is_silent
+        if node.state in SILENT or node.name in silent or node.hypervisor.is_silent
     )
 
 

@@ -48,7 +48,7 @@ def chain_of(
     if meant is not None:
         way = _nearest(ways, own, subject, meant)
     else:
-        way = _gravest(own, own if near is None else _at_time(own, near), subject)
+        way = _worst_event(own, own if near is None else _at_time(own, near), subject)
     return (*_conditions(way, entries), *way) if way else ()
 
 
@@ -82,7 +82,9 @@ def _covers(outage: Outage | None, at: float) -> bool:
     return outage.ended is None or at <= outage.ended + _SLACK_S
 
 
-def _gravest(own: Sequence[CausalChain], asked: Sequence[CausalChain], subject: str) -> CausalChain:
+def _worst_event(
+    own: Sequence[CausalChain], asked: Sequence[CausalChain], subject: str
+) -> CausalChain:
     """The worst event of the newest outage; if there is none, the worst event. `own`: all events of
     the subject. `asked`: those among which to choose the outage or the event.
 

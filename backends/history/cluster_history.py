@@ -49,15 +49,15 @@ class Moment(Struct, frozen=True):
 class ClusterHistory(ABC):
     """The recorded scheduler inputs of one cluster.
 
-    `files`: sorted by time. `dark`: the nodes that could not be asked, and why. `damaged`: the
-    files that could not be read, and why. `cut_off`: the files of a node that was cut off from the
-    cluster, as far as they have been checked.
+    `files`: sorted by time. `unreachable`: the nodes that could not be asked, and why. `damaged`:
+    the files that could not be read, and why. `cut_off`: the files of a node that was cut off from
+    the cluster, as far as they have been checked.
     """
 
     def __init__(self, agents: Agents = KNOWN) -> None:
         self.agents = agents
         self.files: tuple[PeFile, ...] = ()
-        self.dark: dict[str, str] = {}
+        self.unreachable: dict[str, str] = {}
         self.damaged: dict[PeFile, str] = {}
         self.cut_off: set[PeFile] = set()
         self._kept: OrderedDict[PeFile, TransitionInput] = OrderedDict()
@@ -168,9 +168,9 @@ class ClusterHistory(ABC):
         try:
             files = await self.list_files(node)
         except VmferryError as error:
-            self.dark[node] = error.what
+            self.unreachable[node] = error.what
             return ()
-        self.dark.pop(node, None)
+        self.unreachable.pop(node, None)
         return files
 
     async def present(self) -> TransitionInput:
@@ -202,7 +202,7 @@ class ClusterHistory(ABC):
     async def read_on(self, file: PeFile, towards: int) -> None:
         """Read a file, and with it the next ones in that direction (1 or −1), so that several steps
         need only one request. Do nothing if the next step needs no request."""
-        files = self.telling[:: 1 if towards > 0 else -1]
+        files = self.usable_files[:: 1 if towards > 0 else -1]
         ahead = files[files.index(file) :]
         if all(each in self._kept for each in ahead[:2]):
             return
@@ -241,7 +241,7 @@ class ClusterHistory(ABC):
         try:
             return [*inputs, await self.present()]
         except VmferryError as error:
-            self.dark.setdefault("the present", error.what)
+            self.unreachable.setdefault("the present", error.what)
             return inputs
 
     async def moment(self, at: float) -> Moment:
@@ -265,7 +265,7 @@ class ClusterHistory(ABC):
         }
 
     @property
-    def telling(self) -> list[PeFile]:
+    def usable_files(self) -> list[PeFile]:
         """The files that describe the whole cluster, sorted by time: not damaged, and not of a node
         that was cut off."""
         left_out = self.damaged.keys() | self.cut_off
@@ -275,8 +275,8 @@ class ClusterHistory(ABC):
         """The last input before the moment and the first one after it. Both are fetched at the same
         time. If one does not describe the whole cluster, its neighbour is used instead."""
         while True:
-            telling = self.telling
-            older, newer = pe_files.before(telling, at), pe_files.after(telling, at)
+            usable_files = self.usable_files
+            older, newer = pe_files.before(usable_files, at), pe_files.after(usable_files, at)
             if older is None:
                 raise self._nothing(at)
             asked = [older] if newer is None else [older, newer]
@@ -303,9 +303,9 @@ class ClusterHistory(ABC):
         )
 
     def _nothing(self, at: float) -> Unknown:
-        dark = "".join(f"; {node}: {why}" for node, why in sorted(self.dark.items()))
+        nodes = "".join(f"; {node}: {why}" for node, why in sorted(self.unreachable.items()))
         first = f"the oldest begins {span_text(self.files[0].at - at)} later" if self.files else ""
         return Unknown(
-            f"Pacemaker has no records from that time: {first or 'there are none at all'}{dark}",
+            f"Pacemaker has no records from that time: {first or 'there are none at all'}{nodes}",
             fix="choose a later moment",
         )

@@ -50,7 +50,7 @@ class _Reasons(Struct, frozen=True):
         if action.kind in (ActionKind.RECOVER, ActionKind.RESTART):
             yield from self._failures()
         if action.target is None and action.kind in (ActionKind.STOP, ActionKind.START):
-            yield from self._wherever() or self._everywhere() or self._company()
+            yield from self._wherever() or self._everywhere() or self._other_resources()
         elif action.source not in (None, action.target):
             left = [each for each in self._barriers() if each.node == action.source]
             if left:
@@ -121,12 +121,12 @@ class _Reasons(Struct, frozen=True):
         found = in_words(self._barriers())
         return (found,) if found else ()
 
-    def _company(self) -> tuple[str, ...]:
+    def _other_resources(self) -> tuple[str, ...]:
         """What takes its place from a VM that could run where it is."""
         if self._ran_twice():
             return (_SEVERAL,)
         obstacles = self.then.cib.obstacles
-        apart = [each for each in obstacles.company.get(self.vm, ()) if each.apart]
+        apart = [each for each in obstacles.colocations_by_vm.get(self.vm, ()) if each.apart]
         if apart:
             return tuple(f"{each.name} keeps it apart from {each.other}" for each in apart)
         if obstacles.needs.get(self.vm):

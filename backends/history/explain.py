@@ -51,20 +51,20 @@ async def explain(
 
     Raises nothing itself. What cannot be asked is listed in `Explanation.doubts`.
     """
-    story = await explain_timeline(record, inputs, await record.fencings(), until)
-    return await explain_in(record, story, subject, meant, until, near)
+    explained = await explain_timeline(record, inputs, await record.fencings(), until)
+    return await explain_in(record, explained, subject, meant, until, near)
 
 
 async def explain_in(
     record: ClusterHistory,
-    story: ExplainedTimeline,
+    explained: ExplainedTimeline,
     subject: str,
     meant: EventRef | None = None,
     until: float | None = None,
     near: float | None = None,
 ) -> Explanation:
     """Like `explain`, for a timeline that was told before."""
-    chain = chain_of(story.entries, subject, meant, until, near)
+    chain = chain_of(explained.entries, subject, meant, until, near)
     if not chain:
         return Explanation(subject)
     event = chain[-1]
@@ -73,23 +73,23 @@ async def explain_in(
         return Explanation(subject, event, chain, summary=summary(chain))
     outage = outage_of(event)
     if outage is not None and _waited_for_its_node(outage, event):
-        chain = (*await find_barriers(record, outage, story.inputs, chain), *chain)
-    if outage is not None and _waits_for_fencing(outage, story):
+        chain = (*await find_barriers(record, outage, explained.inputs, chain), *chain)
+    if outage is not None and _waits_for_fencing(outage, explained):
         said = waiting_text(outage)
     else:
-        said = summary(chain, _kept_down(vm, outage, story))
+        said = summary(chain, _kept_down(vm, outage, explained))
     told = Explanation(
         *(subject, event, chain),
         summary=said,
         outage=outage,
-        others=other_outages(story.entries, vm, outage),
-        remainders=remainders(vm, chain, story.inputs[-1]),
+        others=other_outages(explained.entries, vm, outage),
+        remainders=remainders(vm, chain, explained.inputs[-1]),
     )
-    case, doubts = await _decisive(record, vm, chain, story)
+    case, doubts = await _decisive(record, vm, chain, explained)
     doubts += doubts_about(outage) if outage is not None else ()
     if case is None:
         return replace(told, doubts=tuple(doubts))
-    return await _with_decision(record, told, case, doubts, story)
+    return await _with_decision(record, told, case, doubts, explained)
 
 
 def _waited_for_its_node(outage: Outage, event: Entry) -> bool:
@@ -99,16 +99,16 @@ def _waited_for_its_node(outage: Outage, event: Entry) -> bool:
     return outage.kind is OutageKind.LOST and not elsewhere
 
 
-def _waits_for_fencing(outage: Outage, story: ExplainedTimeline) -> bool:
-    state = story.inputs[-1].nodes.get(outage.node or "")
+def _waits_for_fencing(outage: Outage, explained: ExplainedTimeline) -> bool:
+    state = explained.inputs[-1].nodes.get(outage.node or "")
     return outage.kind is OutageKind.LOST and outage.ended is None and state is NodeState.UNCLEAN
 
 
-def _kept_down(vm: str, outage: Outage | None, story: ExplainedTimeline) -> str:
+def _kept_down(vm: str, outage: Outage | None, explained: ExplainedTimeline) -> str:
     """What kept a VM from the other nodes when it was lost with its own, if it stayed down."""
     if outage is None or outage.kind is not OutageKind.LOST or outage.ended is not None:
         return ""
-    then = [each for each in story.inputs if each.at <= outage.noticed + _SLACK_S]
+    then = [each for each in explained.inputs if each.at <= outage.noticed + _SLACK_S]
     kept = barriers(vm, then[-1]) if then else ()
     return in_words([each for each in kept if each.node != outage.node])
 
@@ -118,10 +118,10 @@ async def _with_decision(
     told: Explanation,
     case: Case,
     doubts: list[str],
-    story: ExplainedTimeline,
+    explained: ExplainedTimeline,
 ) -> Explanation:
     """Add the scheduler's decision, and what would have prevented the outage."""
-    chain, inputs = told.chain, story.inputs
+    chain, inputs = told.chain, explained.inputs
     savings: list[Alternative] = []
     if case.is_harmed:
         slowest_s = slowest_copy_s(case.vm, inputs)
@@ -134,10 +134,10 @@ async def _with_decision(
                 continue
             if case.saved_by(own):
                 savings.append(Alternative(what_if.what, own))
-                elder, unknown = await find_origins(
-                    record, what_if.without, inputs, [*chain, *story.entries]
+                older_origins, unknown = await find_origins(
+                    record, what_if.without, inputs, [*chain, *explained.entries]
                 )
-                chain, doubts = (*elder, *chain), [*doubts, *unknown]
+                chain, doubts = (*older_origins, *chain), [*doubts, *unknown]
     return replace(
         told,
         chain=chain,
@@ -194,36 +194,36 @@ def recorded_until(inputs: Sequence[TransitionInput], at: float) -> Sequence[Tra
 
 
 async def _decisive(
-    record: ClusterHistory, vm: str, chain: CausalChain, story: ExplainedTimeline
+    record: ClusterHistory, vm: str, chain: CausalChain, explained: ExplainedTimeline
 ) -> tuple[Case | None, list[str]]:
     """The decision that harmed the VM, or else the first one that affected it: that on the event or
     on its effects, as far as it is known, or else one from the first cause to the last effect."""
     doubts: list[str] = []
     mildest: Case | None = None
-    for each in _candidates(vm, chain, story):
+    for each in _candidates(vm, chain, explained):
         try:
             actions = await record.decided(each)
         except VmferryError as error:
             doubts.append(f"{each.name}: {error.what}")
             continue
         own = [action for action in actions if action.resource == vm]
-        grave = next((action for action in own if action.kind in ENDS_GUEST), None)
-        if grave is not None:
-            return Case(vm, each, grave, actions), doubts
+        ending = next((action for action in own if action.kind in ENDS_GUEST), None)
+        if ending is not None:
+            return Case(vm, each, ending, actions), doubts
         if own and mildest is None:
             mildest = Case(vm, each, own[0], actions)
     return mildest, doubts
 
 
-def _candidates(vm: str, chain: CausalChain, story: ExplainedTimeline) -> list[TransitionInput]:
+def _candidates(vm: str, chain: CausalChain, explained: ExplainedTimeline) -> list[TransitionInput]:
     event = chain[-1]
-    known = [story.decision_on(each) for each in event.all() if each.vm == vm]
+    known = [explained.decision_on(each) for each in event.all() if each.vm == vm]
     found = [each for each in known if each is not None]
     if found:
         return sorted(found, key=lambda each: each.at)
     began = event.outage.noticed if event.outage is not None else chain[0].at
     last = max(each.at for each in event.all()) + _SLACK_S
-    recorded = [each for each in story.inputs if each.file is not None and each.at <= last]
+    recorded = [each for each in explained.inputs if each.file is not None and each.at <= last]
     later = [each for each in recorded if each.at >= began - _SLACK_S]
     if later and later[0].at <= began + _SLACK_S:  # it began with this input
         return later

@@ -25,7 +25,7 @@ ASK = (
 )
 _LINE = re.compile(rf"([^/:]+)\.log[^:]*:(?:{_ENDED}|{_SIGNALLED})")
 _OTHER_SENDER = re.compile(r"\((?!<unknown|.*virt).+\)")
-_FREED_S = 120.0
+_QEMU_ENDS_WITHIN_S = 120.0
 """QEMU has ended this long after the signal."""
 _LIVES_ON = frozenset({"migrated", "saved", "failed", "daemon"})
 """The guest has left the node, or had not begun there."""
@@ -82,7 +82,7 @@ def parse(node: str, answer: bytes) -> dict[str, list[GuestEnd]]:
         signal_at, sender = signals.pop(domain, (at, ""))
         if reason in _LIVES_ON:
             continue
-        if 0 <= at - signal_at <= _FREED_S:
+        if 0 <= at - signal_at <= _QEMU_ENDS_WITHIN_S:
             at, reason = signal_at, _KILLED if _OTHER_SENDER.search(sender) else reason
         found.setdefault(domain, []).append(GuestEnd(node, at, reason))
     return {domain: sorted(each, key=lambda end: end.at) for domain, each in found.items()}

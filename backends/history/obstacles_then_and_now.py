@@ -88,8 +88,8 @@ def _together_with(vm: str, then: TransitionInput) -> set[str]:
     """The resources that must run on the same node as the VM, also because others need them."""
     found, left = {vm}, [vm]
     while left:
-        company = then.cib.obstacles.company.get(left.pop(), ())
-        new = {each.other for each in company if not each.apart} - found
+        colocations = then.cib.obstacles.colocations_by_vm.get(left.pop(), ())
+        new = {each.other for each in colocations if not each.apart} - found
         found |= new
         left += new
     return found - {vm}

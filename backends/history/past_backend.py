@@ -58,7 +58,7 @@ class PastBackend(Backend):
         moment = await self.record.moment(at)
         cluster = await self.record.cluster(moment)
         self._moment = moment
-        stale = tuple(StaleSource("the record", node, at, why) for node, why in self._dark())
+        stale = tuple(StaleSource("the record", node, at, why) for node, why in self._unreachable())
         place = self.record.files.index(moment.decision.file) + 1 if moment.decision.file else 0
         then = HistoryPosition(at, moment.decision.at, place, len(self.record.files))
         self._states.publish(replace(cluster, history_position=then, stale=stale, taken_at=at))
@@ -70,7 +70,7 @@ class PastBackend(Backend):
         Raises `Refused` if nothing older is left, and what `go` raises.
         """
         while True:
-            files = self.record.telling
+            files = self.record.usable_files
             if towards > 0:
                 file = pe_files.after(files, self.at)
             else:
@@ -85,7 +85,7 @@ class PastBackend(Backend):
             except Unknown as error:
                 self.record.damaged[file] = error.what  # the next step skips it
                 raise
-            if file in self.record.telling:
+            if file in self.record.usable_files:
                 return True
 
     @property
@@ -93,8 +93,8 @@ class PastBackend(Backend):
         """The moment that is shown, in epoch seconds."""
         return self.moment.at
 
-    def _dark(self) -> Sequence[tuple[str, str]]:
-        return sorted(self.record.dark.items())
+    def _unreachable(self) -> Sequence[tuple[str, str]]:
+        return sorted(self.record.unreachable.items())
 
     @property
     def moment(self) -> Moment:

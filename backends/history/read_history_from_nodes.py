@@ -86,7 +86,7 @@ class NodeHistory(ClusterHistory):
         super().__init__(agents)
         self.site = site
         self._shown: OrderedDict[bytes, Status] = OrderedDict()
-        self._freed: dict[bytes, bool] = {}
+        self._skips_check: dict[bytes, bool] = {}
         self._decisions: dict[bytes, tuple[Action, ...]] = {}
         self._turn = 0
 
@@ -172,7 +172,7 @@ class NodeHistory(ClusterHistory):
                 answer = await self.site.ask(node, logged_times.command(since))
                 found.extend(logged_times.parse(node, answer.stdout, since))
 
-        await asyncio.gather(*(read(node) for node in self.nodes if node not in self.dark))
+        await asyncio.gather(*(read(node) for node in self.nodes if node not in self.unreachable))
         return found
 
     async def cluster(self, moment: Moment) -> Cluster:
@@ -193,7 +193,7 @@ class NodeHistory(ClusterHistory):
 
     async def _ask_status(self, moment: Moment) -> Status:
         shape, said = skip_crm_mon_validation.shape(moment.cib), ""
-        for form in skip_crm_mon_validation.forms(moment.cib, self._freed.get(shape)):
+        for form in skip_crm_mon_validation.forms(moment.cib, self._skips_check.get(shape)):
             packed = gzip.compress(form.text, compresslevel=6)
             answer = await self._ask_in_turn((*_SHOW, _NO_OPERATIONS), packed)
             if answer.exit_status == _USAGE_ERROR:
@@ -201,13 +201,13 @@ class NodeHistory(ClusterHistory):
             text = answer.stdout
             said = (errors_of(text) or "") if text else (_error_text(answer) or "no output")
             if not said:
-                self._freed[shape] = form.frees
+                self._skips_check[shape] = form.skips_next_check
                 return parse_status(text)
         raise _unreadable(moment, said)
 
     async def _ask_in_turn(self, argv: Sequence[str], stdin: bytes) -> CommandResult:
         """Ask another node each time, to share the load; any node if that one is unreachable."""
-        nodes = [node for node in self.nodes if node not in self.dark]
+        nodes = [node for node in self.nodes if node not in self.unreachable]
         self._turn += 1
         if nodes:
             with suppress(Unreachable):

@@ -30,31 +30,31 @@ _MAJOR_OF_3, _MAJOR_OF_2 = 4, 3
 
 
 class Form(Struct, frozen=True):
-    """A CIB as crm_mon gets it. `frees`: if this form conforms, other CIBs with the same
+    """A CIB as crm_mon gets it. `skips_next_check`: if this form conforms, other CIBs with the same
     configuration need no check."""
 
     text: bytes
-    frees: bool
+    skips_next_check: bool
 
 
-def forms(cib: bytes, freed: bool | None) -> tuple[Form, ...]:
+def forms(cib: bytes, skips_check: bool | None) -> tuple[Form, ...]:
     """The forms in which to give a CIB to crm_mon. If one does not conform, the next is tried.
 
-    `freed`: `Form.frees` of the form that conformed for the same configuration; `None` if there was
-    none. Raises `BadAnswer`.
+    `skips_check`: `Form.skips_next_check` of the form that conformed for the same configuration;
+    `None` if there was none. Raises `BadAnswer`.
     """
-    as_recorded = Form(cib, frees=False)
-    if freed is False:
+    as_recorded = Form(cib, skips_next_check=False)
+    if skips_check is False:
         return (as_recorded,)
-    if freed:
-        return (Form(_named(cib, _UNCHECKED), frees=True), as_recorded)
+    if skips_check:
+        return (Form(_named(cib, _UNCHECKED), skips_next_check=True), as_recorded)
     root = parse(cib, "a recorded input")
     major = schema_major(root)
     if major is None or major < _MAJOR_OF_2:
         return (as_recorded,)
     if major < _MAJOR_OF_3 and release_of(root).upgrades_older_schemas:
-        return (Form(_named(cib, _FIRST_OF_3), frees=True), as_recorded)
-    return (Form(cib, frees=True),)
+        return (Form(_named(cib, _FIRST_OF_3), skips_next_check=True), as_recorded)
+    return (Form(cib, skips_next_check=True),)
 
 
 def shape(cib: bytes) -> bytes:

@@ -85,7 +85,7 @@ def ungrouped_timeline(
 ) -> UngroupedTimeline:
     """The events between the first and the last of these inputs. `ends`: by VM, when its guest
     ended."""
-    everybodys, inputs = inputs, of_the_cluster(inputs)
+    all_inputs, inputs = inputs, of_the_cluster(inputs)
     if not inputs:
         return UngroupedTimeline()
     decided = [each.at for each in inputs]
@@ -101,7 +101,7 @@ def ungrouped_timeline(
     known = {entry.node for entry in told if entry.kind == FENCED}
     freed = [*decided, *(entry.at for entry in told if entry.kind == FENCED)]
     noted = [
-        replace(each, entry=_mark_cut_off(each.entry, everybodys))
+        replace(each, entry=_mark_cut_off(each.entry, all_inputs))
         for each in changed
         if each.entry.kind != FENCED or each.entry.node not in known
     ]
@@ -229,15 +229,15 @@ def _not_before(began: float, moments: Iterable[float]) -> float:
 def worst_first(entries: Iterable[Entry]) -> list[Entry]:
     """Sort for a summary: what rebooted guests or left them down first, then the worst, then the
     newest."""
-    return sorted(entries, key=lambda entry: (_gravity(entry), -entry.at))
+    return sorted(entries, key=lambda entry: (_severity_rank(entry), -entry.at))
 
 
-def gravest(effects: Iterable[Entry], most: int) -> list[Entry]:
+def most_severe(effects: Iterable[Entry], most: int) -> list[Entry]:
     """The effects that a summary shows, sorted by time."""
-    return sorted(sorted(effects, key=_gravity)[:most], key=lambda entry: entry.at)
+    return sorted(sorted(effects, key=_severity_rank)[:most], key=lambda entry: entry.at)
 
 
-def _gravity(entry: Entry) -> tuple[bool, int]:
+def _severity_rank(entry: Entry) -> tuple[bool, int]:
     return not unwanted_outages(entry), -list(Severity).index(entry.worst)
 
 

@@ -109,13 +109,13 @@ def fold(lines: Iterable[LogLine]) -> Sequence[FoldedLine]:
     last: dict[tuple[str, str], tuple[str, FoldedLine]] = {}
     for line in lines:
         # What Pacemaker adds after ` | `, such as the key of a transition, differs each time.
-        speaker, text = (line.node, line.program), line.text.partition(" | ")[0]
-        before = last.get(speaker)
+        sender, text = (line.node, line.program), line.text.partition(" | ")[0]
+        before = last.get(sender)
         if before is not None and before[0] == text:
             before[1].times += 1
             before[1].last_at = line.at
         else:
             entry = FoldedLine(line, last_at=line.at)
             folded.append(entry)
-            last[speaker] = text, entry
+            last[sender] = text, entry
     return folded

@@ -45,13 +45,13 @@ def move_together(places: Mapping[str, str]) -> Command:
     separate moves, the second would wait for the first. The constraints are those of `crm_resource
     --move`.
     """
-    wishes = "".join(
+    locations = "".join(
         f'<rsc_location id="cli-prefer-{escaped(vm)}" rsc="{escaped(vm)}" role="Started" '
         f'node="{escaped(node)}" score="INFINITY"/>'
         for vm, node in places.items()
     )
     told = ", ".join(f"{vm} on {node}" for vm, node in places.items())
-    text = f"<constraints>{wishes}</constraints>"
+    text = f"<constraints>{locations}</constraints>"
     return Command((*SET_CONSTRAINTS, text), f"tell Pacemaker to run {told}")
 
 

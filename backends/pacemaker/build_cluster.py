@@ -187,12 +187,12 @@ def in_flight(
             elif (
                 last is operation
                 and (came is None or came.pending)
-                and not _was_in_vain(operation, history)
+                and not _migrate_from_failed(operation, history)
             ):
                 yield Migration(vm, node, target, Phase.SWITCHING)
 
 
-def _was_in_vain(sent: Operation, history: Iterable[Operation]) -> bool:
+def _migrate_from_failed(sent: Operation, history: Iterable[Operation]) -> bool:
     """Whether the migrate_from that belongs to this migrate_to has failed. One that is older
     belongs to an earlier migration between the same nodes."""
     return any(

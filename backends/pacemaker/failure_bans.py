@@ -21,7 +21,7 @@ from backends.pacemaker.xml import number
 _Kept = tuple[str, Obstacle]
 
 _FAILURES, _LAST = "fail-count-", "last-failure-"
-_CURE = "`vmferry cleanup` clears the failure"
+_FIX = "`vmferry cleanup` clears the failure"
 
 _UNIMPLEMENTED, _NOT_CONFIGURED = 3, 6
 _EXIT_CODES = {
@@ -95,7 +95,7 @@ def threshold_reached(configured: ResolvedConfig, primitive: Primitive) -> Itera
             often = " as often as migration-threshold allows"
             if limit >= INFINITY:
                 often = ", and Pacemaker does not try again"
-            yield Obstacle(name, f"{tasks} failed there{often}: {_CURE}")
+            yield Obstacle(name, f"{tasks} failed there{often}: {_FIX}")
 
 
 def _is_over(
@@ -135,7 +135,7 @@ def _banned_by(
     configured: ResolvedConfig, primitive: Primitive, end: FinalFailure
 ) -> Iterator[Obstacle]:
     whose = "its" if end.resource == primitive.id else f"{end.resource}'s"
-    told = f"{whose} {end.task} on {end.node} ended with {end.said}: {_CURE}"
+    told = f"{whose} {end.task} on {end.node} ended with {end.said}: {_FIX}"
     for node in configured.nodes if end.everywhere else (end.node,):
         yield Obstacle(node, told)
 

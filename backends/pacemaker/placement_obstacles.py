@@ -29,7 +29,7 @@ class Obstacles(Struct, frozen=True):
     """`needs` and `capacity` are empty if the cluster ignores utilization."""
 
     on_nodes: Mapping[str, tuple[Obstacle, ...]] = field(default_factory=dict)
-    company: Mapping[str, tuple[Colocation, ...]] = field(default_factory=dict)
+    colocations_by_vm: Mapping[str, tuple[Colocation, ...]] = field(default_factory=dict)
     """The colocations of each VM."""
     nodes: tuple[str, ...] = ()
     needs: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
@@ -41,7 +41,11 @@ class Obstacles(Struct, frozen=True):
         """What keeps a VM from nodes. `places`: where each resource is active."""
         return (
             *self.on_nodes.get(vm, ()),
-            *(each for one in self.company.get(vm, ()) for each in self._with(one, places)),
+            *(
+                each
+                for one in self.colocations_by_vm.get(vm, ())
+                for each in self._with(one, places)
+            ),
             *self.without_room(vm, places),
         )
 
@@ -82,7 +86,11 @@ def obstacles(
             for vm, why in missing_tickets(root, members)
             for node in nodes
         ),
-        *((vm, each) for each in _ill(configured, health) for vm in _minding_health(configured)),
+        *(
+            (vm, each)
+            for each in _health_obstacles(configured, health)
+            for vm in _needing_healthy_nodes(configured)
+        ),
     ):
         found.setdefault(vm, []).append(obstacle)
     together: dict[str, list[Colocation]] = {}
@@ -104,13 +112,13 @@ def obstacles(
     )
 
 
-def _minding_health(configured: ResolvedConfig) -> Iterator[str]:
+def _needing_healthy_nodes(configured: ResolvedConfig) -> Iterator[str]:
     for primitive in configured.primitives():
         if truth(primitive.meta().get("allow-unhealthy-nodes")) is not True:
             yield primitive.id
 
 
-def _ill(configured: ResolvedConfig, health: Mapping[str, str]) -> Iterator[Obstacle]:
+def _health_obstacles(configured: ResolvedConfig, health: Mapping[str, str]) -> Iterator[Obstacle]:
     strategy = configured.options.get("node-health-strategy", "none")
     for node, colour in health.items():
         why = f"the node's health is {colour} (node-health-strategy is {strategy})"

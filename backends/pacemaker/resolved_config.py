@@ -112,16 +112,16 @@ def _with_template(own: etree._Element, template: etree._Element) -> etree._Elem
     whole.tag = "primitive"
     whole.tail = None
     whole.set("id", own.get("id", ""))
-    lent = whole.find("operations")
+    inherited = whole.find("operations")
     for child in own.iterchildren("*"):
         whole.append(deepcopy(child))
     operations = own.find("operations")
-    if lent is not None and operations is not None:
+    if inherited is not None and operations is not None:
         kept = {_op_key(op) for op in operations.iterchildren("*")}
         whole.findall("operations")[-1].extend(
-            deepcopy(op) for op in lent.iterchildren("*") if _op_key(op) not in kept
+            deepcopy(op) for op in inherited.iterchildren("*") if _op_key(op) not in kept
         )
-        whole.remove(lent)
+        whole.remove(inherited)
     return whole
 
 

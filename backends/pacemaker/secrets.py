@@ -13,7 +13,7 @@ from lxml import etree
 
 from backends.pacemaker.xml import parse
 
-STRUCK = "******"
+REDACTED = "******"
 
 _SECRET = re.compile(r"pass(w|phrase)|secret|token|credential|api_?key|private_?key", re.IGNORECASE)
 _A_TIME = r"[\w.-]{0,30}\s{0,9}[=:]\s{0,9}\d+\b"
@@ -66,14 +66,14 @@ def redact(cib: etree._Element) -> None:
     """Remove the secrets from a CIB, also where other values or exit reasons repeat them."""
     anywhere = _pattern(_found(cib))
     for pair in _pairs(cib):
-        pair.set("value", STRUCK)
+        pair.set("value", REDACTED)
     if anywhere is None:
         return
     for element in cib.iter(etree.Element):
         for key in map(str, element.attrib):
             value = element.get(key) or ""
             if anywhere.search(value):
-                element.set(key, anywhere.sub(STRUCK, value))
+                element.set(key, anywhere.sub(REDACTED, value))
 
 
 def masker(cib: bytes) -> Callable[[str], str]:
@@ -81,7 +81,7 @@ def masker(cib: bytes) -> Callable[[str], str]:
     anywhere = _pattern(_found(parse(cib, "cibadmin")))
     if anywhere is None:
         return masked
-    return lambda text: masked(anywhere.sub(STRUCK, text))
+    return lambda text: masked(anywhere.sub(REDACTED, text))
 
 
 def masked(text: str) -> str:
@@ -91,15 +91,15 @@ def masked(text: str) -> str:
         return text
     found = {match["secret"] for spelt in _SPELT for match in spelt.finditer(text)}
     anywhere = _pattern(found)
-    text = text if anywhere is None else anywhere.sub(STRUCK, text)
+    text = text if anywhere is None else anywhere.sub(REDACTED, text)
     for spelt in _SPELT:
-        text = spelt.sub(_struck, text)
+        text = spelt.sub(_redacted, text)
     return text
 
 
-def _struck(match: re.Match[str]) -> str:
+def _redacted(match: re.Match[str]) -> str:
     start, end = (place - match.start() for place in match.span("secret"))
-    return f"{match[0][:start]}{STRUCK}{match[0][end:]}"
+    return f"{match[0][:start]}{REDACTED}{match[0][end:]}"
 
 
 def _pairs(cib: etree._Element) -> Iterator[etree._Element]:

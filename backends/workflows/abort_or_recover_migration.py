@@ -185,9 +185,9 @@ async def rescue(
     predicted = await _predict(backend, vm, way)
     if way is RescueMode.ABORT and predicted.own:
         raise Refused(_begins_again(vm, predicted.own))
-    if surprised := [name for name in predicted.others if name not in confirmed]:
+    if unconfirmed := [name for name in predicted.others if name not in confirmed]:
         raise Refused(
-            f"Pacemaker would stop {', '.join(surprised)} because of it, which was not confirmed",
+            f"Pacemaker would stop {', '.join(unconfirmed)} because of it, which was not confirmed",
             fix="review the new plan; nothing was changed",
         )
     await require_permission(backend, vm_id, steps(backend.cluster, vm, way), report)

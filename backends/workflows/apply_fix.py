@@ -121,9 +121,9 @@ async def finish_fix(
                 fix="check the doctor's findings again",
             ) from error
         actions = await predict_side_effects(backend, [command])
-        report(sending(vm_id, Stage.CURING, command))
+        report(sending(vm_id, Stage.FIXING, command))
         try:
-            await send(backend, entry, Stage.CURING, command)
+            await send(backend, entry, Stage.FIXING, command)
         except (CommandFailed, NotPermitted):
             entry.close("refused by the cluster")
             raise
@@ -235,9 +235,9 @@ def _prove(
     }
     entry.note(Stage.PROVING, f"restarted: {', '.join(sorted(restarted)) or 'nothing'}")
     entry.close("cured")
-    if surprised := sorted(restarted - set(confirmed)):
+    if unconfirmed := sorted(restarted - set(confirmed)):
         raise WorkflowFailed(
-            f"{', '.join(surprised)} restarted unexpectedly during this change; "
+            f"{', '.join(unconfirmed)} restarted unexpectedly during this change; "
             f"{_standing(backend, entry.intent.vm)}",
             fix="the change itself has been made; check the failed actions for the reason",
         )

@@ -135,10 +135,10 @@ async def _carry_out(
     entry.close("done")
     if intent.kind in (ChangeKind.CLEANUP, ChangeKind.REFRESH):
         restarted.discard(intent.vm)  # the probe has found that its guest had ended
-    if surprised := sorted(restarted - {*confirmed, *intent.confirmed}):
+    if unconfirmed := sorted(restarted - {*confirmed, *intent.confirmed}):
         raise WorkflowFailed(
-            f"{', '.join(surprised)} restarted unexpectedly during this change",
-            fix=f"`vmferry why {surprised[0]}` says what happened",
+            f"{', '.join(unconfirmed)} restarted unexpectedly during this change",
+            fix=f"`vmferry why {unconfirmed[0]}` says what happened",
         )
     done = TEXTS[ChangeKind(intent.kind)].done.format(intent.vm or intent.source)
     report(Progress(intent.vm, Stage.DONE, done))

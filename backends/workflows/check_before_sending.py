@@ -83,9 +83,9 @@ async def wait_until_safe(
             continue
         predicted = await predict_side_effects(backend, [command])
         on_predicted(predicted)
-        surprised = [vm for vm in stopped_guests(cluster, predicted) if vm not in confirmed]
-        if surprised:
-            names = ", ".join(surprised)
+        unconfirmed = [vm for vm in stopped_guests(cluster, predicted) if vm not in confirmed]
+        if unconfirmed:
+            names = ", ".join(unconfirmed)
             raise Refused(f"Pacemaker would immediately stop {names}, which you did not confirm")
         live = {a.resource: a.target for a in predicted if a.kind is ActionKind.MIGRATE}
         await require_live(backend, live, report, confirmed)

@@ -63,7 +63,7 @@ async def end_standby(
     cluster = backend.cluster
     require_endable(cluster, node)
     predicted = await predict_end_of_standby(backend, node)
-    if stopped := _surprised(cluster, predicted, confirmed):
+    if stopped := _unconfirmed_stops(cluster, predicted, confirmed):
         raise Refused(f"Pacemaker would immediately stop and start {stopped}", where=node)
     needed = with_history_cleared([ending_standby(require_node(cluster, node))], cluster, predicted)
     await require_permission(backend, "", needed, report)
@@ -92,7 +92,9 @@ def require_endable(cluster: Cluster, node: str) -> None:
         )
 
 
-def _surprised(cluster: Cluster, predicted: Sequence[Action], confirmed: Collection[str]) -> str:
+def _unconfirmed_stops(
+    cluster: Cluster, predicted: Sequence[Action], confirmed: Collection[str]
+) -> str:
     """The names of the VMs whose guests would be stopped without a confirmation."""
     return ", ".join(sorted(set(stopped_guests(cluster, predicted)) - set(confirmed)))
 

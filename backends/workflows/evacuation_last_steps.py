@@ -142,10 +142,10 @@ async def follow(
                     report(progress)
             if silent:
                 continue
-            in_vain = await arrivals.find([vm.id for vm in vms])
+            endangered = await arrivals.find([vm.id for vm in vms])
             newest = backend.cluster  # `cluster` is old if guarding took a while
             here = [vm for vm in map(newest.vm, (vm.id for vm in vms)) if vm is not None]
-            lost = [vm for vm in here if copies.is_untracked(newest, vm) or vm.id in in_vain]
+            lost = [vm for vm in here if copies.is_untracked(newest, vm) or vm.id in endangered]
             unsafe = [vm for vm in lost if unprotected(newest, vm) is None]
             if unsafe:
                 await guard_all(backend, entry, unsafe, node, report)

@@ -28,11 +28,11 @@ class MigrationGuard:
     async def check(self, resources: Collection[str]) -> None:
         """Call it with each new state. If it guards a VM, it returns when that has ended. Raises
         `WorkflowFailed`."""
-        in_vain = await self._endangered.find(resources)
+        endangered = await self._endangered.find(resources)
         cluster = self._backend.cluster
         vms = [vm for vm in cluster.vms if vm.id in resources]
         lost = {vm.id for vm in vms if self._untracked.is_untracked(cluster, vm)}
-        await asyncio.gather(*map(self._guard, lost | in_vain))
+        await asyncio.gather(*map(self._guard, lost | endangered))
 
     async def _guard(self, vm: str) -> None:
         try:

@@ -23,7 +23,7 @@ from tui.cli.commands import evacuate as _loaded_as_root  # noqa: F401
 from tui.cli.markdown_report import code, plain
 
 
-def test_it_holds_the_picture_what_happened_and_why_the_doctor_and_what_was_sent(
+def test_it_holds_the_state_what_happened_and_why_the_doctor_and_what_was_sent(
     vmferry: Callable[..., Ended], tmp_path: Path
 ) -> None:
     backend = SimulatedBackend(4, 24, 1, 100, "night")

@@ -158,12 +158,12 @@ def test_what_is_only_believed_or_not_known_is_told_as_that(found: VM, told: str
     assert event.text == told
 
 
-def test_equal_pictures_have_no_events_whatever_the_time() -> None:
+def test_equal_states_have_no_events_whatever_the_time() -> None:
     assert changes(BASE, replace(BASE, taken_at=99.0)) == ()
     assert changes(BASE, BASE) == ()
 
 
-def test_the_first_picture_after_none_of_it_tells_all_of_it() -> None:
+def test_the_first_state_after_none_of_it_tells_all_of_it() -> None:
     kinds = [event.kind for event in changes(Cluster(), BASE)]
     assert kinds.count("node-added") == 3 and kinds.count("vm-added") == 1
 

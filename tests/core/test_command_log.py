@@ -6,7 +6,7 @@ from __future__ import annotations
 import pytest
 
 from backends.command_log import EACH_BYTES, CommandLog
-from backends.pacemaker.secrets import STRUCK, masked
+from backends.pacemaker.secrets import REDACTED, masked
 
 
 def said(log: CommandLog, stdout: bytes, stdin: bytes = b"") -> None:
@@ -69,13 +69,13 @@ def test_the_oldest_lose_what_they_said_and_none_is_lost() -> None:
     ],
 )
 def test_a_secret_is_never_shown(text: str) -> None:
-    assert STRUCK in masked(text) and "hunter2" not in masked(text)
+    assert REDACTED in masked(text) and "hunter2" not in masked(text)
 
 
 def test_a_secret_is_neither_in_the_text_nor_in_what_a_traceback_would_print() -> None:
     log = CommandLog()
     said(log, b'<nvpair name="passwd" value="hunter2"/>')
-    assert log.sent[0].stdout.text == f'<nvpair name="passwd" value="{STRUCK}"/>'
+    assert log.sent[0].stdout.text == f'<nvpair name="passwd" value="{REDACTED}"/>'
     assert "hunter2" not in repr(log.sent)
 
 

@@ -306,7 +306,7 @@ def test_an_end_is_foretold_only_where_there_is_one(
     assert eta_s(job) == eta
 
 
-def test_a_page_more_or_less_is_no_new_picture() -> None:
+def test_a_page_more_or_less_is_no_new_state() -> None:
     def used(extra: int) -> Cluster:
         full = view(domain())
         assert full.sample is not None

@@ -61,7 +61,7 @@ def test_it_is_not_lost_when_it_has_ended_well_or_badly() -> None:
         assert not copies.is_untracked(*at(vm("web1", history=(STARTED,)), "bravo"))
 
 
-def test_it_is_not_lost_while_somebody_keeps_pacemakers_hands_off_it() -> None:
+def test_it_is_not_lost_while_somebody_keeps_it_in_maintenance() -> None:
     copies = UntrackedCopies()
     copies.is_untracked(*copying())
     assert not copies.is_untracked(*copying("bravo", maintenance=True))

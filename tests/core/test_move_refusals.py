@@ -76,7 +76,7 @@ def test_what_need_not_be_asked_is_refused_with_the_reason(
     assert found.reasons[0].startswith(words)
 
 
-def test_where_nothing_can_be_foreseen_what_stands_against_it_anyway_is_said() -> None:
+def test_where_nothing_can_be_predicted_what_stands_against_it_anyway_is_said() -> None:
     old = replace(make_cluster(vm("web1")), pacemaker_version="1.1.18-2b07d5c5a9")
     unmanaged = vm_is(replace(vm("web1"), managed=False))(old)
     for cluster, words in (

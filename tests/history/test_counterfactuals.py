@@ -17,7 +17,7 @@ TIMED_OUT = operation("migrate_to", 1000, 30, rc=1, status=2, call=20, to="bravo
 FAILED = {("web", "alpha"): [operation("start", 900), TIMED_OUT]}
 RECOVER = Action(ActionKind.RECOVER, "web", "alpha", "alpha")
 MIGRATE = Action(ActionKind.MIGRATE, "web", "alpha", "bravo")
-STRUCK = Entry(
+REDACTED = Entry(
     1000, "migrate_to-timed-out", Severity.BAD, "it timed out", "web", "alpha", took_s=30.0
 )
 
@@ -25,7 +25,7 @@ STRUCK = Entry(
 def test_a_longer_timeout_is_asked_about_only_where_such_a_copy_has_arrived() -> None:
     case = Case("web", taken(cib(1031, FAILED), 1031), RECOVER)
     for took_s, wanted in ((None, 0), (20.0, 0), (41.0, 1)):
-        asked = [each.what for each in what_ifs(case, [STRUCK], took_s) if each.in_time]
+        asked = [each.what for each in what_ifs(case, [REDACTED], took_s) if each.in_time]
         assert len(asked) == wanted
         assert all("longer than 41 s" in each for each in asked)
 

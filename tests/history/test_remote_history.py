@@ -88,14 +88,14 @@ async def test_a_node_that_does_not_answer_is_dark_and_the_others_are_read(tmp_p
     archive = NodeHistory(site)
     await archive.index()
     assert len(archive.files) == 1
-    assert archive.dark == {"bravo": "no route to host"}
+    assert archive.unreachable == {"bravo": "no route to host"}
 
 
 async def test_a_node_without_the_directory_is_dark(site: Folders, tmp_path: Path) -> None:
     (tmp_path / "bravo").rmdir()
     archive = NodeHistory(site)
     await archive.index()
-    assert list(archive.dark) == ["bravo"]
+    assert list(archive.unreachable) == ["bravo"]
 
 
 async def test_a_planted_password_goes_no_further(site: Folders) -> None:
@@ -190,7 +190,7 @@ async def test_what_makes_no_small_question_is_fetched_one_by_one(site: Folders)
     assert max(map(len, fetched)) <= 2
 
 
-async def test_no_node_is_asked_for_every_picture(site: Folders) -> None:
+async def test_no_node_is_asked_for_every_state(site: Folders) -> None:
     for number in range(4):
         site.put("alpha", f"pe-input-{number}.bz2", cib(1000 + number * 100), 1000 + number * 100)
     async with PastBackend(NodeHistory(site), 1000) as past:

@@ -167,7 +167,7 @@ async def test_what_a_lost_node_had_decided_is_dark(calm: SimulatedBackend) -> N
     calm.world.kill("alpha")
     calm.world.advance(60)
     async with calm.record as record:
-        assert record.dark == {"alpha": "no route to host"}
+        assert record.unreachable == {"alpha": "no route to host"}
         assert {file.node for file in record.files} == {"bravo"}
         with pytest.raises(Unknown, match="alpha: no route to host"):
             await record.moment(record.files[0].at - 1)

@@ -51,7 +51,7 @@ def test_migrate_waits_for_the_proven_end(settled_lab: Lab, tmp_path: Path) -> N
     assert not list(tmp_path.glob("vmferry/acts/*.jsonl")), "the journal was left open"
 
 
-def test_status_tells_the_whole_picture(settled_lab: Lab, tmp_path: Path) -> None:
+def test_status_tells_the_whole_state(settled_lab: Lab, tmp_path: Path) -> None:
     done = vmferry(settled_lab, "status", "--json", state=tmp_path)
     assert done.returncode == 0, done.stderr
     status = json.loads(done.stdout)

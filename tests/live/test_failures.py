@@ -134,7 +134,7 @@ async def test_somebody_elses_migration_shows_the_same_progress(
         assert Phase.COPYING in phases and phases & {Phase.SWITCHING, Phase.STOPPING}
 
 
-async def test_nonsense_from_the_cluster_leaves_the_last_picture_and_marks_it(
+async def test_nonsense_from_the_cluster_leaves_the_last_state_and_marks_it(
     settled_lab: Lab, connect: Connect
 ) -> None:
     broken = "#!/bin/sh\necho '<pacemaker-result><nodes><node'\n"

@@ -119,7 +119,7 @@ async def test_a_status_that_was_read_before_a_change_is_read_again(tools_of: To
     assert heard.cib.version.num_updates == 2 and heard.cluster.version == heard.cib.version
 
 
-async def test_a_picture_that_cannot_be_proven_bears_the_older_version(tools_of: Tools) -> None:
+async def test_a_state_that_cannot_be_proven_bears_the_older_version(tools_of: Tools) -> None:
     tools_of(crm_mon=meanwhile(1000), cibadmin=CHANGING)
     heard = await reading()
     assert not heard.proven

@@ -89,7 +89,7 @@ async def test_time_goes_on_by_itself_at_its_speed() -> None:
         assert vm is not None and vm.constraints == ()
 
 
-async def test_while_nothing_changes_no_picture_comes() -> None:
+async def test_while_nothing_changes_no_state_comes() -> None:
     async with SimulatedBackend(vms=2, speed=0, scenario="calm") as backend:
         seen = []
 
@@ -116,7 +116,7 @@ async def test_what_did_not_change_is_the_same_object() -> None:
         assert same < 2000
 
 
-async def test_pictures_carry_the_clock_they_were_given() -> None:
+async def test_states_carry_the_clock_they_were_given() -> None:
     async with SimulatedBackend(speed=0, scenario="calm", clock=lambda: 1e9) as backend:
         assert backend.cluster.taken_at == 1e9
         await backend.advance(2)

@@ -52,7 +52,7 @@ def test_a_fenced_node_joins_again(world: World) -> None:
     assert world.cluster().stale == ()
 
 
-def test_the_dc_and_the_voice_move_on_when_their_node_dies(world: World) -> None:
+def test_the_dc_and_the_queried_node_change_when_their_node_dies(world: World) -> None:
     assert (world.cluster().dc, world.cluster().queried_node) == ("alpha", "alpha")
     world.kill("alpha")
     assert (world.cluster().dc, world.cluster().queried_node) == ("bravo", "bravo")
@@ -150,7 +150,7 @@ def test_a_vm_that_cannot_start_where_libvirt_is_down_starts_elsewhere(world: Wo
     assert [(f.task, f.node) for f in world.cluster().failures] == [("start", "bravo")]
 
 
-def test_a_silent_pacemaker_freezes_the_picture_and_says_so(world: World) -> None:
+def test_a_silent_pacemaker_freezes_the_state_and_says_so(world: World) -> None:
     before = world.cluster()
     world.advance(3)
     world.stop_pacemaker_answers("connection timed out")

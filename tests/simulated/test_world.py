@@ -126,7 +126,7 @@ def test_every_vm_comes_back_once_all_is_repaired(
 
 @settings(max_examples=40)
 @given(events=events)
-def test_a_picture_painted_from_the_one_before_equals_one_painted_anew(
+def test_a_state_built_from_the_one_before_equals_one_built_anew(
     events: list[tuple[Sequence[str], float]],
 ) -> None:
     world = World.of()
@@ -138,7 +138,7 @@ def test_a_picture_painted_from_the_one_before_equals_one_painted_anew(
 
 @settings(max_examples=25)
 @given(events=events, seed=st.integers(0, 1000), cut=st.floats(0.1, 3.0))
-def test_the_same_seed_and_commands_give_the_same_pictures_however_time_is_cut(
+def test_the_same_seed_and_commands_give_the_same_states_however_time_is_cut(
     events: list[tuple[Sequence[str], float]], seed: int, cut: float
 ) -> None:
     one, other = World.of(seed=seed), World.of(seed=seed)

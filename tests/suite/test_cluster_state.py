@@ -22,7 +22,7 @@ from waiting import PATIENCE_S
 
 
 @pytest.mark.short
-async def test_the_first_picture_is_complete(stage: Stage) -> None:
+async def test_the_first_state_is_complete(stage: Stage) -> None:
     cluster = stage.cluster
     assert len(cluster.nodes) >= 3
     assert {node.state for node in cluster.nodes} == {NodeState.ONLINE}
@@ -243,7 +243,7 @@ async def test_a_killed_node_is_lost_and_nothing_is_said_to_run_there(stage: Sta
 
 
 @pytest.mark.long
-async def test_another_node_speaks_when_the_voice_is_killed(stage: Stage) -> None:
+async def test_another_node_is_asked_when_the_queried_one_is_killed(stage: Stage) -> None:
     await stage.backend.settled(within_s=PATIENCE_S)
     queried_node = stage.cluster.queried_node
     assert queried_node is not None

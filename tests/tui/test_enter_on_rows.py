@@ -15,7 +15,7 @@ from tui.views.logs import LOGS
 from tui.views.queue import QUEUE
 from tui.views.registry import VIEWS
 from tui.views.vm_and_node_list import LIST
-from widgets.cluster_table_rows import SHEETS
+from widgets.cluster_table_rows import TABLE_SPECS
 from widgets.table import KeyedTable
 
 NO_TABLES = (BOARD.name, LIST.name, LOGS.name)
@@ -24,7 +24,7 @@ TABLES = [
     (tab.name, turns)
     for tab, _ in VIEWS
     if tab.name not in NO_TABLES
-    for turns in range(len(SHEETS) if tab.name == CLUSTER.name else 1)
+    for turns in range(len(TABLE_SPECS) if tab.name == CLUSTER.name else 1)
 ]
 SCENARIOS = {"fencing": "node-loss", "failures": "failed"}
 
@@ -47,7 +47,7 @@ async def go(operator: Operator, view: str, turns: int) -> KeyedTable:
 
 def standing(operator: Operator, table: KeyedTable) -> tuple[object, ...]:
     """All that Enter on a row may change."""
-    return len(operator.app.screen_stack), operator.main.switcher.in_sight, table.row_count
+    return len(operator.app.screen_stack), operator.main.switcher.current_name, table.row_count
 
 
 async def queue_some(operator: Operator) -> None:
@@ -63,7 +63,7 @@ async def queue_some(operator: Operator) -> None:
 
 @pytest.mark.parametrize(("view", "turns"), TABLES)
 async def test_enter_on_a_row_leads_somewhere(journal: Journal, view: str, turns: int) -> None:
-    sheet = list(SHEETS)[turns] if view == CLUSTER.name else ""
+    sheet = list(TABLE_SPECS)[turns] if view == CLUSTER.name else ""
     backend = SimulatedBackend(4, 12, 1, 0, SCENARIOS.get(sheet, "calm"))
     async with at_the_app(backend, journal, size=(140, 40)) as operator:
         if view == DOCTOR.name:
@@ -81,7 +81,7 @@ async def test_enter_on_a_row_leads_somewhere(journal: Journal, view: str, turns
 async def test_a_failure_leads_to_its_whole_reason_and_to_its_vm(journal: Journal) -> None:
     backend = SimulatedBackend(4, 12, 1, 0, "failed")
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
-        await go(operator, CLUSTER.name, list(SHEETS).index("failures"))
+        await go(operator, CLUSTER.name, list(TABLE_SPECS).index("failures"))
         [failure] = backend.cluster.failures
         await operator.press("enter")
 

@@ -23,7 +23,7 @@ async def all_at_once(operator: Operator, *keys: str) -> None:
 
 def where(operator: Operator) -> tuple[str, object, str]:
     """What a key would act on now, and what is on the screen beside what changes by itself."""
-    return operator.main.switcher.in_sight, operator.main.selection, str(operator.app.focused)
+    return operator.main.switcher.current_name, operator.main.selection, str(operator.app.focused)
 
 
 @pytest.mark.parametrize("key", KEYS)

@@ -12,13 +12,13 @@ from widgets.board.layout import Layout
 
 def cards_seen(operator: Operator) -> set[str]:
     """The VMs whose cards are wholly in sight."""
-    sight = operator.board.sight
+    viewport = operator.board.viewport
     found = set()
-    for number in sight.columns():
-        cards = sight.scene.columns[number].cards
-        for index in sight.cards(number):
-            place = sight.place(number, index)
-            if sight.clipped(place) == place:
+    for number in viewport.columns():
+        cards = viewport.scene.columns[number].cards
+        for index in viewport.cards(number):
+            place = viewport.place(number, index)
+            if viewport.clipped(place) == place:
                 found.add(cards[index].vm.id)
     return found
 
@@ -33,11 +33,11 @@ async def test_opening_details_moves_no_card_out_of_sight(
 ) -> None:
     backend = SimulatedBackend(nodes=4, vms=20, seed=1, speed=0, scenario="calm")
     async with at_the_app(backend, journal, size=size) as operator:
-        before, seen = operator.board.sight.layout, cards_seen(operator)
+        before, seen = operator.board.viewport.layout, cards_seen(operator)
         assert len(seen) == len(operator.backend.cluster.vms)
         await operator.press("i")
         await operator.until_sees("vCPU")
-        opened = operator.board.sight
+        opened = operator.board.viewport
         assert opened.view.width < size[0]
         assert cards_seen(operator) == seen
         assert opened.layout.pitch == before.pitch
@@ -45,16 +45,16 @@ async def test_opening_details_moves_no_card_out_of_sight(
         assert not operator.sees("m…"), "a number without its name rather than half a name"
         await operator.press("i")
         await operator.pilot.pause()
-        assert operator.board.sight.layout == before
+        assert operator.board.viewport.layout == before
 
 
 async def test_details_leave_as_many_columns_as_could_be_read(journal: Journal) -> None:
     backend = SimulatedBackend(nodes=4, vms=24, seed=1, speed=0, scenario="calm")
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
-        before = operator.board.sight
+        before = operator.board.viewport
         await operator.press("i")
         await operator.until_sees("vCPUs")
-        after = operator.board.sight
+        after = operator.board.viewport
         assert after.heads() == before.heads()
         assert after.layout.columns[0].width == before.layout.columns[0].width
 
@@ -63,14 +63,14 @@ async def test_where_details_take_half_the_lines_the_cursor_stays_in_sight(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
-        last = operator.board.sight.scene.columns[0].cards[-1].vm.id
+        last = operator.board.viewport.scene.columns[0].cards[-1].vm.id
         operator.board.select(last)
         await operator.pilot.pause()
-        before = operator.board.sight.layout
+        before = operator.board.viewport.layout
         await operator.press("i")
         await operator.pilot.pause()
         assert operator.board.size.height < 12
-        assert operator.board.sight.layout.pitch == before.pitch
+        assert operator.board.viewport.layout.pitch == before.pitch
         assert last in cards_seen(operator)
 
 
@@ -80,10 +80,10 @@ async def test_the_board_comes_back_as_it_was(
 ) -> None:
     """Also in the first frame: it is laid out before it has its size again."""
     async with at_the_app(backend, journal, size=(120, 40)) as operator:
-        before = operator.board.sight.layout
+        before = operator.board.viewport.layout
         await operator.press(view)
         await operator.pilot.pause()
         await operator.main.action_view("board")
-        assert operator.board.sight.layout == before
+        assert operator.board.viewport.layout == before
         await operator.pilot.pause()
-        assert operator.board.sight.layout == before
+        assert operator.board.viewport.layout == before

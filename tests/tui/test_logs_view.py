@@ -62,7 +62,7 @@ async def test_from_an_event_to_the_lines_around_it_and_back(journal: Journal) -
         assert chosen is not None and event is not None
         assert abs(chosen.line.at - event.at) < 10
         await operator.press("escape")
-        await operator.until(lambda: operator.main.switcher.in_sight == TIMELINE.name, "back")
+        await operator.until(lambda: operator.main.switcher.current_name == TIMELINE.name, "back")
         assert table.selected_key == key.value
         assert readers(backend) == 0
 
@@ -77,7 +77,7 @@ async def test_the_logs_of_a_vm_and_then_all(backend: SimulatedBackend, journal:
         await operator.press("escape")
         await operator.until_sees("and nobody here")
         await operator.press("escape")
-        await operator.until(lambda: operator.main.switcher.in_sight == "board", "back")
+        await operator.until(lambda: operator.main.switcher.current_name == "board", "back")
 
 
 async def test_text_of_a_log_is_text_and_repeats_are_folded(

@@ -142,7 +142,7 @@ async def test_what_is_picked_up_in_the_list_is_in_hand_on_the_board(
     async with at_the_app(backend, journal) as operator:
         await operator.press("2", "x", "down", "x", "m")
         await operator.until(lambda: len(operator.board.dragging) == 2, "both in hand")
-        await operator.until(lambda: operator.main.switcher.in_sight == "board", "the board")
+        await operator.until(lambda: operator.main.switcher.current_name == "board", "the board")
 
 
 async def test_escape_leaves_everything_as_it_is(
@@ -315,12 +315,12 @@ async def test_the_columns_in_sight_have_their_verdicts_before_the_others(
     backend = Slowly()
     async with at_the_app(backend, journal) as operator:
         board = operator.main.board
-        await operator.until(lambda: 0 < len(board.sight.nodes()) < 20, "a part is in sight")
+        await operator.until(lambda: 0 < len(board.viewport.nodes()) < 20, "a part is in sight")
         board.scroll_end(animate=False)
         await operator.until(
-            lambda: backend.cluster.nodes[-1].name in board.sight.nodes(), "the end is in sight"
+            lambda: backend.cluster.nodes[-1].name in board.viewport.nodes(), "the end is in sight"
         )
-        seen = set(board.sight.nodes())
+        seen = set(board.viewport.nodes())
         last = next(
             vm for vm in backend.cluster.vms if vm.node in seen and vm.live_migration.possible
         )
@@ -355,9 +355,9 @@ async def test_the_node_under_the_pointer_comes_first_and_the_rest_ends_with_the
     backend = Endless()
     async with at_the_app(backend, journal) as operator:
         board = operator.main.board
-        await operator.until(lambda: len(board.sight.nodes()) > 2, "a part is in sight")
-        *_, target = board.sight.heads()
-        first = board.sight.nodes()[0]
+        await operator.until(lambda: len(board.viewport.nodes()) > 2, "a part is in sight")
+        *_, target = board.viewport.heads()
+        first = board.viewport.nodes()[0]
         vm = next(
             vm for vm in backend.cluster.vms if vm.node == first and vm.live_migration.possible
         )

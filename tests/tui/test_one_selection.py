@@ -37,7 +37,7 @@ async def highlight(operator: Operator, view: str, about: Scope) -> bool:
             return (selection.node, selection.vm) == (NODE, None)
         return about.of(selection) == VM
 
-    if operator.main.switcher.in_sight != view:
+    if operator.main.switcher.current_name != view:
         await operator.press(next(tab.key for tab, _ in VIEWS if tab.name == view))
     if view not in ("board", "list", "cluster") or highlighted():
         return highlighted()
@@ -66,7 +66,7 @@ def answers(operator: Operator) -> list[str]:
     dialogs = [screen for screen in operator.app.screen_stack[1:] if isinstance(screen, Modal)]
     titles = [str(screen.query_one("#dialog").border_title) for screen in dialogs]
     said = [f"{note.title} {note.message}" for note in operator.app._notifications]
-    checklist = operator.main.switcher.in_sight == DOCTOR.name and not dialogs
+    checklist = operator.main.switcher.current_name == DOCTOR.name and not dialogs
     of = operator.main.query_one(DoctorView).selected_vm if checklist else None
     return [*titles, *said, *([of] if of else [])]
 
@@ -115,7 +115,7 @@ async def test_where_nothing_is_highlighted_no_key_does_anything(
             await operator.press(offer.key)
             await operator.pilot.pause()
             assert operator.app.screen is operator.main, offer.name
-            assert operator.main.switcher.in_sight == view, offer.name
+            assert operator.main.switcher.current_name == view, offer.name
 
 
 async def test_the_palette_acts_on_what_is_highlighted(

@@ -14,8 +14,8 @@ from backends.workflows.journal import Journal
 from console_font import IN_EVERY_FONT
 from tui.terminal.replace_missing_glyphs_and_colours import (
     CONSOLE_GLYPHS,
+    BoldErrorsAndWarnings,
     ConsoleGlyphs,
-    LoudTrouble,
 )
 from tui.themes import SIXTEEN_COLOURS
 from tui.views.registry import VIEWS
@@ -39,7 +39,7 @@ def test_states_stay_apart_in_the_glyphs_of_a_console(marks: dict[str, state_mar
 
 
 def test_without_colour_errors_are_louder_than_ordinary_text() -> None:
-    loud = LoudTrouble({"#ff0000"}, {"#ffff00"})
+    loud = BoldErrorsAndWarnings({"#ff0000"}, {"#ffff00"})
     line = [
         Segment("error", Style(color="#ff0000")),
         Segment("warning", Style(color="#ffff00")),

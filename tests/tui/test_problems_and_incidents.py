@@ -116,13 +116,15 @@ async def test_escape_leads_from_a_checklist_to_where_it_was_asked_for(
     async with at_the_app(backend, journal) as operator:
         operator.board.select("web1")
         await operator.press("v")
-        await operator.until(lambda: operator.main.switcher.in_sight == "doctor", "the checklist")
+        await operator.until(
+            lambda: operator.main.switcher.current_name == "doctor", "the checklist"
+        )
         await operator.press("escape")
-        await operator.until(lambda: operator.main.switcher.in_sight == "board", "back")
+        await operator.until(lambda: operator.main.switcher.current_name == "board", "back")
         assert operator.app.focused is operator.board
         await operator.press("5", "escape")
         await operator.pilot.pause()
-        assert operator.main.switcher.in_sight == "doctor", "nobody came from anywhere"
+        assert operator.main.switcher.current_name == "doctor", "nobody came from anywhere"
 
 
 async def test_a_filter_brings_what_it_finds_into_sight(journal: Journal) -> None:

@@ -46,7 +46,7 @@ def told(session_events: SessionEvents) -> list[str]:
 DONE = Progress(VM, Stage.DONE, f"{ARRIVED} (live, nothing was restarted)")
 
 
-async def test_somebody_elses_move_is_told_by_the_pictures(session_events: SessionEvents) -> None:
+async def test_somebody_elses_move_is_told_by_the_states(session_events: SessionEvents) -> None:
     await pass_by(session_events, await moving(session_events), 60)
     assert told(session_events) == [ARRIVED]
 
@@ -62,7 +62,7 @@ async def test_a_move_of_ours_is_told_by_its_act(session_events: SessionEvents) 
     assert told(session_events) == [DONE.text]
 
 
-async def test_also_when_its_act_was_faster_than_the_picture(session_events: SessionEvents) -> None:
+async def test_also_when_its_act_was_faster_than_the_state(session_events: SessionEvents) -> None:
     backend = await moving(session_events)
     session_events.reported(Progress(VM, Stage.FOLLOWING, "copying"))
     session_events.reported(DONE)
@@ -75,7 +75,7 @@ async def test_what_is_done_to_a_vm_beside_its_move_does_not_hide_where_it_went(
     session_events: SessionEvents,
 ) -> None:
     backend = await moving(session_events)
-    session_events.reported(Progress(VM, Stage.CURING, "set on-fail"))
+    session_events.reported(Progress(VM, Stage.FIXING, "set on-fail"))
     session_events.reported(Progress(VM, Stage.DONE, f"{VM} is cured"))
     await pass_by(session_events, backend, 60)
     assert told(session_events) == [ARRIVED]

@@ -26,7 +26,7 @@ async def test_enter_goes_to_a_vm_and_tells_all_of_another_resource(
         await operator.press("escape")
         await select(operator, "mail")
         await operator.press("enter")
-        assert operator.main.switcher.in_sight == "board"
+        assert operator.main.switcher.current_name == "board"
         assert operator.main.selection.vm == "mail"
 
 

@@ -56,10 +56,10 @@ async def test_a_drag_to_a_far_node_ends_where_it_began(key: str) -> None:
         assert hands.board.cursor_at is not None
 
 
-async def test_a_picture_that_comes_while_the_board_shrinks_leaves_the_cursor_in_sight() -> None:
+async def test_a_state_that_comes_while_the_board_shrinks_leaves_the_cursor_in_sight() -> None:
     async with on_board(make_cluster(vms=15), size=(80, 24)) as hands:
         board = hands.board
-        last = board.sight.scene.columns[0].cards[-1].vm.id
+        last = board.viewport.scene.columns[0].cards[-1].vm.id
         board.select(last)
         board.hold(True)
         board.styles.height = 9
@@ -67,11 +67,11 @@ async def test_a_picture_that_comes_while_the_board_shrinks_leaves_the_cursor_in
         board.screen._refresh_layout()
         board.show(board.cluster)
         await hands.pilot.pause()
-        sight = board.sight
-        assert sight.view.height == 9
-        spot = sight.scene.find(last)
+        viewport = board.viewport
+        assert viewport.view.height == 9
+        spot = viewport.scene.find(last)
         assert spot is not None
-        assert sight.clipped(sight.place(*spot)) == sight.place(*spot)
+        assert viewport.clipped(viewport.place(*spot)) == viewport.place(*spot)
 
 
 async def test_a_vanished_selection_leaves_its_neighbour_selected() -> None:
@@ -152,7 +152,7 @@ async def test_the_screen_is_always_what_a_full_repaint_would_draw() -> None:
             assert seen(hands) == shown
 
 
-async def test_an_equal_picture_repaints_nothing() -> None:
+async def test_an_equal_state_repaints_nothing() -> None:
     async with on_board(make_cluster(3, 30)) as hands:
         await hands.show(make_cluster(3, 30))
         hands.board._dirty_regions.clear()

@@ -202,16 +202,16 @@ async def test_the_filter_hides_and_counts() -> None:
 async def test_d_switches_between_one_line_and_two() -> None:
     async with on_board(make_cluster()) as hands:
         await hands.press("d")
-        assert hands.board.sight.layout.pitch == 1
+        assert hands.board.viewport.layout.pitch == 1
         await hands.press("d")
-        assert hands.board.sight.layout.pitch == 2
+        assert hands.board.viewport.layout.pitch == 2
 
 
 @pytest.mark.parametrize("size", [(80, 24), (120, 40), (250, 70), (30, 10), (10, 3)])
 @pytest.mark.parametrize(
     "cluster", [Cluster(), make_cluster(2, 0), eventful(), make_cluster(32, 2000)]
 )
-async def test_any_picture_fits_any_screen(cluster: Cluster, size: tuple[int, int]) -> None:
+async def test_any_state_fits_any_screen(cluster: Cluster, size: tuple[int, int]) -> None:
     async with on_board(cluster, size=size) as hands:
         for _ in range(3):
             assert all(

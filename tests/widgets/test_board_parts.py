@@ -52,7 +52,7 @@ def cells(what: ViewState) -> list[list[tuple[str, Style | None]]]:
 
 def repainted(before: ViewState, now: ViewState) -> list[Region]:
     painter = Painter(telling)
-    regions = dirty_regions(painter.paint_board(before), painter.paint_board(now), now.sight)
+    regions = dirty_regions(painter.paint_board(before), painter.paint_board(now), now.viewport)
     return [Region(0, 0, *SIZE)] if regions is None else regions
 
 
@@ -83,16 +83,16 @@ def test_only_the_style_is_a_change_too() -> None:
     assert list(changed_spans([plain, rest], [plain, rest])) == []
 
 
-def test_the_same_picture_is_not_painted_again() -> None:
+def test_the_same_state_is_not_painted_again() -> None:
     assert repainted(shown(make_cluster(3, 30)), shown(make_cluster(3, 30))) == []
 
 
 def test_of_a_number_that_changed_no_more_than_its_line_is_painted() -> None:
     cluster = make_cluster(3, 9)
     before, now = shown(cluster), shown(with_vm(cluster, vm("web01", "node01", cpu_percent=99)))
-    place = now.sight.scene.find("web01")
+    place = now.viewport.scene.find("web01")
     assert place is not None
-    card = now.sight.place(*place)
+    card = now.viewport.place(*place)
     found = repainted(before, now)
     assert found
     assert all(card.contains_region(region) for region in found)
@@ -179,7 +179,7 @@ def test_a_drop_says_what_is_wanted_and_unmarks() -> None:
 # The line in a head
 
 
-def test_loads_are_sampled_by_the_second_however_fast_pictures_come() -> None:
+def test_loads_are_sampled_by_the_second_however_fast_states_come() -> None:
     trends = Trends()
     for tenth in range(25):
         load = node("node01", cpu_percent=float(tenth))

@@ -26,12 +26,12 @@ def told(name: str, kind: VerdictKind = VerdictKind.LIVE, *reasons: str) -> Verd
 
 def holding(memory_bytes: int | None = 4 * GIB) -> DragSession:
     """A hand with web1 of alpha in it."""
-    hand, _ = DragSession().fed(drag.Lift(("web1",), frozenset({"alpha"})))
-    return hand.seen_in(Cluster(vms=(vm("web1", "alpha", memory_bytes=memory_bytes),)))
+    session, _ = DragSession().fed(drag.Lift(("web1",), frozenset({"alpha"})))
+    return session.seen_in(Cluster(vms=(vm("web1", "alpha", memory_bytes=memory_bytes),)))
 
 
-def names(hand: DragSession) -> list[str]:
-    return [target.node.name for target in targets(NODES, hand)]
+def names(session: DragSession) -> list[str]:
+    return [target.node.name for target in targets(NODES, session)]
 
 
 def test_the_better_verdict_comes_first_and_then_the_more_room() -> None:
@@ -54,8 +54,8 @@ def test_a_node_that_is_still_asked_comes_last_and_the_own_node_not_at_all() -> 
 
 
 def test_the_memory_told_is_that_after_the_move() -> None:
-    hand = holding(4 * GIB)
-    after = {each.name: hand.offer(each) for each in NODES}
+    session = holding(4 * GIB)
+    after = {each.name: session.offer(each) for each in NODES}
     used = {name: offer.used_after_bytes for name, offer in after.items() if offer is not None}
     assert used["bravo"] == 64 * GIB
     assert used["alpha"] == 6 * GIB, "it leaves"
@@ -97,10 +97,10 @@ async def test_the_list_is_there_by_itself_where_not_all_nodes_are_seen() -> Non
         await hands.press("m")
         assert not lines_with(hands, "targets, the best"), "all of them are seen"
     async with on_board(make_cluster(32, 64), size=(80, 24)) as hands:
-        before = hands.board.sight.layout
+        before = hands.board.viewport.layout
         await hands.press("m")
         assert lines_with(hands, "targets, the best")
-        assert hands.board.sight.layout == before, "nothing makes room for it"
+        assert hands.board.viewport.layout == before, "nothing makes room for it"
         await hands.press("tab")
         assert not lines_with(hands, "targets, the best")
         await hands.press("tab", "escape")
@@ -134,7 +134,7 @@ async def test_under_the_mouse_a_column_is_what_it_shows() -> None:
         at = hands.where("web01")
         await hands.mouse_down(at)
         for column in (1, 2):
-            place = hands.board.sight.layout.columns[column]
+            place = hands.board.viewport.layout.columns[column]
             there = Offset(place.x + place.width // 2, place.y + 9)
             await hands.hover(there)
             assert hands.board.target == f"node{column + 1:02}", "no list lies over it"
@@ -161,7 +161,7 @@ async def test_a_row_can_be_dropped_on_with_the_mouse() -> None:
 
 async def test_the_list_never_lies_over_what_is_carried() -> None:
     async with on_board(make_cluster(32, 96), size=(120, 40)) as hands:
-        seen = [hands.board.sight.scene.columns[i] for i in hands.board.sight.columns()]
+        seen = [hands.board.viewport.scene.columns[i] for i in hands.board.viewport.columns()]
         for column in seen:
             hands.board.select(column.cards[0].vm.id)
             await hands.press("m")

@@ -18,8 +18,8 @@ NARROW = (80, 24)
 
 def overview(hands: Hands) -> str:
     """The line below the columns."""
-    assert hands.board.sight.partial
-    return hands.board.render_line(hands.board.sight.view.height).text
+    assert hands.board.viewport.partial
+    return hands.board.render_line(hands.board.viewport.view.height).text
 
 
 def losing(cluster: Cluster, name: str) -> Cluster:
@@ -30,29 +30,29 @@ def losing(cluster: Cluster, name: str) -> Cluster:
 
 async def test_there_is_no_line_where_all_nodes_are_seen() -> None:
     async with on_board(make_cluster(3, 9)) as hands:
-        assert not hands.board.sight.partial
-        assert hands.board.sight.view == hands.board.size
+        assert not hands.board.viewport.partial
+        assert hands.board.viewport.view == hands.board.size
 
 
 @pytest.mark.parametrize("size", [NARROW, (100, 30), (160, 40)])
 async def test_the_nodes_that_are_not_seen_are_named(size: tuple[int, int]) -> None:
     async with on_board(make_cluster(32, 320), size=size) as hands:
-        seen = hands.board.sight.heads()
+        seen = hands.board.viewport.heads()
         following = f"node{len(seen) + 1:02}"
         assert 0 < len(seen) < 32
         assert f"{following} " in overview(hands)
         hands.board.select(None, "node32")
         await hands.pilot.pause()
-        assert "node01" not in hands.board.sight.heads()
+        assert "node01" not in hands.board.viewport.heads()
         assert "‹ " in overview(hands) or "↑ " in overview(hands)
 
 
 async def test_a_click_leads_to_a_node() -> None:
     async with on_board(make_cluster(32, 64), size=NARROW) as hands:
-        y = hands.board.sight.view.height
+        y = hands.board.viewport.view.height
         await hands.mouse_down((overview(hands).index("node04"), y))
         assert hands.board.selection.node == "node04"
-        assert "node04" in hands.board.sight.heads()
+        assert "node04" in hands.board.viewport.heads()
         cells = overview(hands).index("‹")
         assert cells >= 0
         first = (80 - 32) // 2
@@ -77,7 +77,7 @@ async def test_each_node_says_its_verdict_and_takes_a_drop() -> None:
         )  # fmt: skip
         await hands.pilot.pause()
         assert overview(hands).count("⊘") == 11
-        last = Offset(overview(hands).rindex("⊘"), hands.board.sight.view.height)
+        last = Offset(overview(hands).rindex("⊘"), hands.board.viewport.view.height)
         await hands.hover(last)
         assert hands.board.target == "node12"
         await hands.mouse_up(last)
@@ -90,9 +90,9 @@ async def test_a_lost_node_is_loud_and_the_board_stays_with_the_cursor() -> None
     """What a key acts on is in sight, whatever happens elsewhere."""
     cluster = make_cluster(12, 24)
     async with on_board(cluster, size=NARROW) as hands:
-        seen, selected = hands.board.sight.heads(), hands.board.selected_vm
+        seen, selected = hands.board.viewport.heads(), hands.board.selected_vm
         await hands.show(losing(cluster, "node09"))
-        assert hands.board.sight.heads() == seen
+        assert hands.board.viewport.heads() == seen
         assert hands.board.selected_vm == selected
         assert NODE_MARKS[NodeState.UNCLEAN].glyph in overview(hands)
         hands.board.select(None, "node09")
@@ -107,8 +107,8 @@ async def test_no_column_is_left_half_cut_by_a_jump_or_by_another_size(width: in
         for name in ("node07", "node12", "node02", "node09"):
             hands.board.select(None, name)
             await hands.pilot.pause()
-            assert len(hands.board.sight.heads()) == len(hands.board.sight.columns()), name
+            assert len(hands.board.viewport.heads()) == len(hands.board.viewport.columns()), name
         for size in ((width + 11, 24), (width, 16), (width - 5, 30)):
             await hands.pilot.resize_terminal(*size)
             await hands.pilot.pause()
-            assert len(hands.board.sight.heads()) == len(hands.board.sight.columns()), size
+            assert len(hands.board.viewport.heads()) == len(hands.board.viewport.columns()), size

@@ -67,7 +67,7 @@ async def stop(backend: SimulatedBackend) -> None:
 
 async def killed(backend: SimulatedBackend, fix: VmFix, journal: Journal) -> None:
     """Killed when its first command had been announced: whether it was sent is not known."""
-    await cut_short(at(Stage.CURING), apply_fix, backend, fix, journal, allow_reboot=True)
+    await cut_short(at(Stage.FIXING), apply_fix, backend, fix, journal, allow_reboot=True)
 
 
 def left(backend: SimulatedBackend, journal: Journal) -> JournalEntry:

@@ -150,7 +150,7 @@ def test_only_what_may_go_live_is_proposed_and_only_to_where_it_fits(cluster: Cl
 
 
 @given(states, st.randoms(use_true_random=False))
-def test_the_order_of_the_picture_changes_nothing(cluster: Cluster, dice: object) -> None:
+def test_the_order_of_the_state_changes_nothing(cluster: Cluster, dice: object) -> None:
     assert isinstance(dice, Random)
     nodes, vms = list(cluster.nodes), list(cluster.vms)
     dice.shuffle(nodes)

@@ -66,7 +66,7 @@ async def test_the_plan_of_a_large_node_takes_a_few_simulations() -> None:
 
 async def test_each_way_is_warned_of_with_what_holds_in_it(backend: SimulatedBackend) -> None:
     plan = await plan_evacuation(backend, "charlie")
-    by_move, by_standby = plan.mind(VM_BY_VM), plan.mind(STANDBY)
+    by_move, by_standby = plan.all_warnings(VM_BY_VM), plan.all_warnings(STANDBY)
     assert any("restarts the guest" in warning for warning in by_standby)
     assert any("a constraint or the target changes" in warning for warning in by_move)
     assert not any("constraint" in warning for warning in by_standby), "a standby sets none"

@@ -45,7 +45,7 @@ async def test_a_device_that_works_passes_and_the_audit_knows_since_when(
     ("device", "says"),
     [
         (FenceDevice.REFUSES, "the fence device does not work"),
-        (FenceDevice.LIES, "the fence device reports success, but does not cut the power"),
+        (FenceDevice.CUTS_NO_POWER, "the fence device reports success, but does not cut the power"),
     ],
 )
 async def test_a_device_that_refuses_or_lies_fails(

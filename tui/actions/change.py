@@ -37,7 +37,7 @@ from widgets.state_marks import Tone
 from widgets.what_is_selected import Selection
 
 _WORDS = {ChangeKind.STOP: "STOP", ChangeKind.POWER_OFF: "POWEROFF"}
-_GRAVE = (*STOPPING, ChangeKind.CONFIRM_FENCING)
+_DESTRUCTIVE = (*STOPPING, ChangeKind.CONFIRM_FENCING)
 _LIFETIMES = (("for 2 hours", 7200), ("for a day", 86400), ("until it is lifted", None))
 """How long a ban or a preference may last, in words and in seconds."""
 
@@ -55,7 +55,7 @@ def change_dialog(
     if predicted.objection is not None:
         return refused(predicted.objection)
     answer = Answer(texts.title.format(change.name), then)
-    stopped = bool(predicted.stopped) or change.kind in _GRAVE
+    stopped = bool(predicted.stopped) or change.kind in _DESTRUCTIVE
     return Confirmation(
         lines=(
             *_warning(cluster, change),
@@ -105,7 +105,7 @@ def _warning(cluster: Cluster, change: Change) -> Sequence[Line]:
     text = warning_of(cluster, change)
     if not text:
         return ()
-    return (point(text, Tone.BAD, "✖") if change.kind in _GRAVE else warning(text),)
+    return (point(text, Tone.BAD, "✖") if change.kind in _DESTRUCTIVE else warning(text),)
 
 
 def _undo(change: Change) -> Sequence[Line]:

@@ -198,10 +198,10 @@ class EndStandbyAction:
         workflow = partial(
             end_standby, self._runner.backend, node, self._runner.journal, confirmed=confirmed
         )
-        self._runner.carry_out(action, workflow, lambda: self._look_homeward(node))
+        self._runner.carry_out(action, workflow, lambda: self._start_offer_to_return(node))
 
-    def _look_homeward(self, node: str) -> None:
-        self._runner.ui.run_in_background("homeward", partial(self._offer_return, node))
+    def _start_offer_to_return(self, node: str) -> None:
+        self._runner.ui.run_in_background("offer to return", partial(self._offer_return, node))
 
     async def _offer_return(self, node: str) -> None:
         try:

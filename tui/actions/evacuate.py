@@ -72,9 +72,9 @@ def evacuation_dialog(
     way: EvacuationWay,
     ways: Sequence[Variant],
     then: Then,
-    curable: Collection[str] = (),
+    fixable: Collection[str] = (),
 ) -> Confirmation:
-    """The dialog for one variant of the plan; `o` switches to the next. `curable`: the VMs that the
+    """The dialog for one variant of the plan; `o` switches to the next. `fixable`: the VMs that the
     doctor could allow to migrate live."""
     stopped = plan.interrupted(way)
     step_by_step = way is EvacuationWay.VM_BY_VM
@@ -85,7 +85,7 @@ def evacuation_dialog(
     )
     can_enter = not stopped or (step_by_step and bool(plan.moves))
     return Confirmation(
-        lines=tuple(_lines(plan, way, curable)),
+        lines=tuple(_lines(plan, way, fixable)),
         enter=live if can_enter else None,
         typed=reboot if stopped else None,
         words=(WORD,),
@@ -96,7 +96,7 @@ def evacuation_dialog(
     )
 
 
-def _lines(plan: EvacuationPlan, way: EvacuationWay, curable: Collection[str]) -> Iterator[Line]:
+def _lines(plan: EvacuationPlan, way: EvacuationWay, fixable: Collection[str]) -> Iterator[Line]:
     name = _named(way, protect=bool(plan.protections))
     yield plain(f"{name[:1].upper()}{name[1:]}", Tone.STRONG)
     yield plain(_meaning(plan, way))
@@ -116,7 +116,7 @@ def _lines(plan: EvacuationPlan, way: EvacuationWay, curable: Collection[str]) -
         yield warning(_interrupted(stopped, optional))
         for limit in plan.shutdown_limits(way):
             yield warning(limit)
-        if could := [vm for vm in stopped if vm in curable]:
+        if could := [vm for vm in stopped if vm in fixable]:
             names, are = all_of(could), "are" if len(could) > 1 else "is"
             yield point(
                 f"{names} could move live, but {are} not allowed to: the doctor can change that "
@@ -130,14 +130,14 @@ def _lines(plan: EvacuationPlan, way: EvacuationWay, curable: Collection[str]) -
 
 
 def _risks(plan: EvacuationPlan, way: EvacuationWay) -> Iterator[Line]:
-    mind = plan.risks(way)
-    if mind or plan.eta_s is not None:
+    warnings = plan.risks(way)
+    if warnings or plan.eta_s is not None:
         yield heading("Risks")
     if plan.eta_s is not None:
         yield point(
             f"the live migrations take about {duration_text(plan.eta_s)} in total", Tone.MUTED
         )
-    for text in mind:
+    for text in warnings:
         yield warning(text)
     if plan.protections:
         yield point(_PROTECTED, Tone.OK, "✔")
@@ -269,11 +269,11 @@ class EvacuateAction:
                 self._runner.backend, node, self._doctor.report, protect=protect
             )
             plan = await audited_evacuation(self._runner.backend, plan, way, self._audits.audit)
-            return evacuation_dialog(plan, way, ways, self._evacuate, self._curable())
+            return evacuation_dialog(plan, way, ways, self._evacuate, self._fixable())
 
         self._runner.propose(f"Evacuate {node}", make)
 
-    def _curable(self) -> frozenset[str]:
+    def _fixable(self) -> frozenset[str]:
         report = self._doctor.report
         return frozenset(
             fix.vm

@@ -123,7 +123,9 @@ _BLOCKED = (
 )
 
 
-_VAIN = "Pacemaker would try a live migration, but that is expected to fail and stop a guest."
+_MIGRATION_WOULD_FAIL = (
+    "Pacemaker would try a live migration, but that is expected to fail and stop a guest."
+)
 
 
 _BESIDE = "The migration itself is live, but its side effects shut a guest down:"
@@ -138,7 +140,7 @@ def _verdict(plan: Plan) -> Iterator[Line]:
     verdict = plan.verdict
     _, tone, meaning = MEANINGS[verdict.kind]
     if verdict.kind is VerdictKind.REBOOT and _tried_live(plan):
-        meaning = _VAIN
+        meaning = _MIGRATION_WOULD_FAIL
     elif verdict.kind.rank < VerdictKind.FAILS.rank and plan.reboots:
         meaning = _BESIDE
     returns = f"to {verdict.returns_to}" if verdict.kind is VerdictKind.RETURNS else ""
@@ -210,7 +212,7 @@ class DragBoard(Protocol):
 
     def pick_up(self, vm: str) -> None: ...
 
-    def in_sight(self) -> Iterable[str]:
+    def visible_nodes(self) -> Iterable[str]:
         """The visible nodes, which get their verdicts first."""
 
     def show_verdicts(self, verdicts: Mapping[str, Verdict], best: str | None = None) -> None: ...
@@ -277,7 +279,7 @@ class MoveAction:
     async def _preview(self, vms: tuple[str, ...]) -> None:
         state = deciding_state(self._runner.backend.cluster)
         names = {node.name: None for node in self._runner.backend.cluster.nodes}
-        first = [name for name in self._board.in_sight() if name in names]
+        first = [name for name in self._board.visible_nodes() if name in names]
         nodes = list(dict.fromkeys([*first, *names]))
         verdicts: dict[str, Verdict] = {}
         try:

@@ -26,7 +26,7 @@ def record_document(record: ClusterHistory) -> Document:
     return {
         "recorded": len(record.files),
         "oldest": record.files[0].at if record.files else None,
-        "dark": [{"node": node, "reason": why} for node, why in sorted(record.dark.items())],
+        "dark": [{"node": node, "reason": why} for node, why in sorted(record.unreachable.items())],
         "damaged": list(record.damaged.values()),
     }
 

@@ -43,7 +43,7 @@ class Material(Struct, frozen=True):
     cluster: Cluster
     since: float
     entries: Sequence[Entry]
-    whys: Sequence[Explanation]
+    explanations: Sequence[Explanation]
     doctor: Report | None
     sent: Sequence[Sent]
     missing: Sequence[str] = ()
@@ -59,7 +59,7 @@ def report(material: Material) -> str:
         ["", f"## What happened since {moment(material.since)}", ""],
         [f"- Not known: {plain(each)}" for each in material.missing],
         _timeline(material.entries) if material.entries else ["Nothing was recorded."],
-        *(_why(each) for each in material.whys),
+        *(_why(each) for each in material.explanations),
         _doctor(material.doctor),
         _sent(material.sent),
     ]

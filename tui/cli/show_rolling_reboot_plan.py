@@ -39,7 +39,7 @@ def _show_turns(plan: RollingRebootPlan, *, err: bool) -> None:
         say(f"{turn.node}", Tone.STRONG, err=err)
         for text, tone in _fates(turn):
             say(f"  {text}", tone, err=err)
-        for warning in turn.evacuation.mind(WAY):
+        for warning in turn.evacuation.all_warnings(WAY):
             say(f"  warning: {warning}", Tone.WARNING, err=err)
         show_commands(turn.commands, err=err)
     if plan.last:
@@ -79,7 +79,7 @@ def plan_document(plan: RollingRebootPlan) -> dict[str, object]:
                     for each in turn.evacuation.vms
                 ],
                 "shut_down": list(turn.shut_down),
-                "warnings": list(turn.evacuation.mind(WAY)),
+                "warnings": list(turn.evacuation.all_warnings(WAY)),
             }
             for turn in plan.turns
         ],

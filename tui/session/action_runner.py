@@ -31,7 +31,7 @@ NO_VM = "Select a VM first."
 NO_NODE = "Select a node first."
 _LATEST = 4
 _BUG = "a bug in vmferry has interrupted this"
-_BUG_CURE = "it is in the journal: vmferry finishes it at its next start"
+_FIX_AFTER_BUG = "it is in the journal: vmferry finishes it at its next start"
 
 
 class RunningAction(Struct, frozen=True):
@@ -153,7 +153,7 @@ class ActionRunner:
         except VmferryError as failure:
             error = failure
         except Exception:
-            self._end(action, result, WorkflowFailed(_BUG, fix=_BUG_CURE))
+            self._end(action, result, WorkflowFailed(_BUG, fix=_FIX_AFTER_BUG))
             raise
         self._end(action, result, error)
         return error is None
@@ -172,8 +172,8 @@ class ActionRunner:
         if error is None and result is not None and result.partial:
             self.ui.notify(result.text, "Partly done", severity="warning")
         elif error is None:
-            whats = "; ".join(each.what for each in (action, *joined))
-            said = f"finished {whats}" if joined or result is None else result.text
+            descriptions = "; ".join(each.what for each in (action, *joined))
+            said = f"finished {descriptions}" if joined or result is None else result.text
             self.ui.notify(said, "Done" if joined else action.ended)
         elif not silent:
             vms = tuple(vm for each in (action, *joined) for vm in each.vms)

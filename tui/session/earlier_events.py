@@ -102,7 +102,7 @@ class SessionHistory:
         except VmferryError as error:
             self.is_reading, self._failure = False, error.what
             return
-        gaps = tuple(_dark(record, began))
+        gaps = tuple(_missing_records(record, began))
         last_viewed = self._session_events.last_viewed or began
         is_wanted = newest_or_serious(events.entries, RECENT, last_viewed)
         first = await explain_events(record, events, is_wanted)
@@ -137,9 +137,9 @@ class SessionHistory:
         except VmferryError:
             return  # the estimates stay, and say that they are estimates
         is_wanted = since_outages_that_ended(events.entries, restarted)
-        story = await explain_events(record, events, is_wanted)
+        explained = await explain_events(record, events, is_wanted)
         self._estimated_since = inf
-        self._session_events.correct_downtimes(_since(began, story.entries))
+        self._session_events.correct_downtimes(_since(began, explained.entries))
         self._runner.ui.redraw()
 
 
@@ -160,9 +160,9 @@ def _since(began: float, entries: Iterable[Entry]) -> tuple[Entry, ...]:
     return tuple(each for each in entries if each.at >= began)
 
 
-def _dark(record: ClusterHistory, began: float) -> Iterator[Entry]:
+def _missing_records(record: ClusterHistory, began: float) -> Iterator[Entry]:
     """The parts of the span for which there are no records."""
-    for node, why in sorted(record.dark.items()):
+    for node, why in sorted(record.unreachable.items()):
         text = f"no records from {node}: decisions that it made as DC are missing ({why})"
         yield Entry(began, "dark", Severity.WARNING, text, node=node)
     for why in record.damaged.values():

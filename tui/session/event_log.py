@@ -47,7 +47,7 @@ class EventLog:
         return self._count - len(self._events)
 
 
-_TOLD_BY_PICTURES = frozenset({Stage.FOLLOWING, Stage.MOVING, Stage.PROVING, Stage.CLEARING})
+_VISIBLE_IN_STATE = frozenset({Stage.FOLLOWING, Stage.MOVING, Stage.PROVING, Stage.CLEARING})
 """Steps of an action that are visible in the cluster's state anyway."""
 
 _WITH_IT = frozenset({Stage.MOVING, Stage.FOLLOWING})
@@ -192,7 +192,7 @@ class SessionEvents:
             self._ours.add(report.vm)
         if report.stage is Stage.ABORTING:
             self._aborted.add(report.vm)
-        if report.stage not in _TOLD_BY_PICTURES:
+        if report.stage not in _VISIBLE_IN_STATE:
             done = report.stage is Stage.DONE
             severity = Severity.GOOD if done else Severity.NEUTRAL
             severity = Severity.WARNING if report.partial else severity
@@ -206,8 +206,8 @@ class SessionEvents:
     def ended(self, vms: tuple[str, ...], error: VmferryError | None, *, wanted: bool) -> None:
         """Note why an action on these VMs failed; `wanted`: another action has ended it."""
         self._ours -= set(vms)
-        untold = [self._arrived.pop(vm) for vm in vms if vm in self._arrived]
-        self.note(untold)
+        unreported = [self._arrived.pop(vm) for vm in vms if vm in self._arrived]
+        self.note(unreported)
         if error is not None:
             self._aborted -= set() if wanted else set(vms)
             vm = next(iter(vms), "")

@@ -23,13 +23,13 @@ class ResourceSettingsService:
 
     def follow(self, cluster: Cluster) -> None:
         """Parse it if necessary. Only the open view calls this."""
-        if not self._reading and _edition(cluster) != self._read:
+        if not self._reading and _configuration_version(cluster) != self._read:
             self._reading = True
             self._runner.ui.run_in_background(GROUP, self._parse)
 
     async def _parse(self) -> None:
         backend = self._runner.backend
-        self._read = _edition(backend.cluster)
+        self._read = _configuration_version(backend.cluster)
         try:
             text = await backend.configuration()
             self.settings = await run_in_thread(_parse_cib, text)
@@ -40,7 +40,7 @@ class ResourceSettingsService:
         self._runner.ui.redraw()
 
 
-def _edition(cluster: Cluster) -> object:
+def _configuration_version(cluster: Cluster) -> object:
     """The version of the configuration. Changes of the status do not count."""
     version = cluster.version
     return version and (version.admin_epoch, version.epoch), cluster.history_position

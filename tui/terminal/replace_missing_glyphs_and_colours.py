@@ -14,10 +14,13 @@ from textual.color import Color
 from textual.filter import LineFilter
 from textual.theme import Theme
 
-_RICH = "●○◉◐◔◆△▽✖✔⚠⊘⊗‖⇄➜⇠⚑★◌◫◷▶▸▴▾✎…–╭╮╰╯━╸╌┏┓┗┛┃┠┨▁▂▃▅▆▇▏␣⇅‹›�↻"
-_POOR = "•o@%.♦^vx√!/X║↔→←¶*°≡t►►^v~.-┌┐└┘═─-╔╗╚╝║╟╢__▄▄██│_↕<>?↨"
+_MISSING_GLYPHS = "●○◉◐◔◆△▽✖✔⚠⊘⊗‖⇄➜⇠⚑★◌◫◷▶▸▴▾✎…–╭╮╰╯━╸╌┏┓┗┛┃┠┨▁▂▃▅▆▇▏␣⇅‹›�↻"
+_REPLACEMENTS = "•o@%.♦^vx√!/X║↔→←¶*°≡t►►^v~.-┌┐└┘═─-╔╗╚╝║╟╢__▄▄██│_↕<>?↨"
 _CONTROL_PICTURES = {0x2400 + code: "?" for code in range(0x22)}
-CONSOLE_GLYPHS = {**dict(zip(map(ord, _RICH), _POOR, strict=True)), **_CONTROL_PICTURES}
+CONSOLE_GLYPHS = {
+    **dict(zip(map(ord, _MISSING_GLYPHS), _REPLACEMENTS, strict=True)),
+    **_CONTROL_PICTURES,
+}
 """One cell for one cell."""
 
 
@@ -33,7 +36,7 @@ class ConsoleGlyphs(LineFilter):
         ]
 
 
-class LoudTrouble(LineFilter):
+class BoldErrorsAndWarnings(LineFilter):
     """Shows errors bold and reversed, and warnings bold, where there are no colours."""
 
     def __init__(self, errors: Collection[str], warnings: Collection[str]) -> None:
@@ -43,11 +46,11 @@ class LoudTrouble(LineFilter):
 
     def apply(self, segments: list[Segment], background: Color) -> list[Segment]:
         return [
-            Segment(segment.text, self._louder(segment.style), segment.control)
+            Segment(segment.text, self._emphasized(segment.style), segment.control)
             for segment in segments
         ]
 
-    def _louder(self, style: Style | None) -> Style | None:
+    def _emphasized(self, style: Style | None) -> Style | None:
         colour = style.color.name if style is not None and style.color is not None else None
         if colour in self._errors:
             return (style or Style()) + Style(bold=True, reverse=True)
@@ -62,7 +65,7 @@ def filters(
     if environment.get("TERM") == "linux":
         found.append(ConsoleGlyphs())
     if "NO_COLOR" in environment:
-        found.append(LoudTrouble(_colours("error", theme, variables),
+        found.append(BoldErrorsAndWarnings(_colours("error", theme, variables),
                                  _colours("warning", theme, variables)))  # fmt: skip
     return found
 

@@ -37,7 +37,7 @@ class BoardView:
 
     @property
     def found(self) -> int:
-        return sum(not card.arriving for card in self.widget.sight.scene.cards)
+        return sum(not card.arriving for card in self.widget.viewport.scene.cards)
 
     def filter(self, text: str) -> None:
         self.widget.filter_text = text

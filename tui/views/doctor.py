@@ -17,7 +17,7 @@ DOCTOR = Tab(
 )
 
 
-class DoctorsView(TableView[DoctorView]):
+class FindingsView(TableView[DoctorView]):
     def __init__(self, doctor: DoctorService, health_monitor: HealthMonitor) -> None:
         super().__init__(DoctorView(doctor.clock, id=DOCTOR.name))
         self._doctor = doctor

@@ -15,7 +15,7 @@ from widgets.what_is_selected import Selection
 QUEUE = Tab("7", "queue", "Queue", "Que", "The queue of moves: its order, and how long it takes")
 
 
-class QueuesView(TableView[QueueView]):
+class MoveQueueView(TableView[QueueView]):
     def __init__(self, queue: QueueService) -> None:
         super().__init__(QueueView(id=QUEUE.name))
         self._queue = queue

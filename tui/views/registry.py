@@ -10,9 +10,9 @@ from tui.views.audit import AUDIT, AuditView
 from tui.views.board import BOARD, BoardView
 from tui.views.cluster_tables import CLUSTER, ClusterView
 from tui.views.commands import COMMANDS, CommandsView
-from tui.views.doctor import DOCTOR, DoctorsView
+from tui.views.doctor import DOCTOR, FindingsView
 from tui.views.logs import LOGS, LogsView
-from tui.views.queue import QUEUE, QueuesView
+from tui.views.queue import QUEUE, MoveQueueView
 from tui.views.resources import RESOURCES, ResourcesView
 from tui.views.timeline import TIMELINE, TimelineView
 from tui.views.view import Tab, View
@@ -34,9 +34,9 @@ VIEWS = (
             services.session_events, services.session_history, services.health_monitor
         ),
     ),
-    RegisteredView(DOCTOR, lambda services: DoctorsView(services.doctor, services.health_monitor)),
+    RegisteredView(DOCTOR, lambda services: FindingsView(services.doctor, services.health_monitor)),
     RegisteredView(COMMANDS, lambda services: CommandsView(services.runner.backend.commands)),
-    RegisteredView(QUEUE, lambda services: QueuesView(services.queue)),
+    RegisteredView(QUEUE, lambda services: MoveQueueView(services.queue)),
     RegisteredView(AUDIT, lambda services: AuditView(services.audits)),
     RegisteredView(LOGS, lambda services: LogsView(services.logs)),
     RegisteredView(RESOURCES, lambda services: ResourcesView(services.resource_settings)),

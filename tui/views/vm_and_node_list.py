@@ -65,6 +65,6 @@ class ListView:
 
     def counts(self) -> tuple[Count, ...]:
         health = self._health_monitor.assessment.health
-        sick = {grade: sum(health.of_vm(vm) is grade for vm in health.vms) for grade in Grade}
-        shown = ((GRADE_MARKS[g], sick[g]) for g in (Grade.ERROR, Grade.WARNING) if sick[g])
+        by_grade = {grade: sum(health.of_vm(vm) is grade for vm in health.vms) for grade in Grade}
+        shown = ((GRADE_MARKS[g], by_grade[g]) for g in (Grade.ERROR, Grade.WARNING) if by_grade[g])
         return tuple((f"{mark.glyph}{count}", mark.tone) for mark, count in shown)

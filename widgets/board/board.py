@@ -63,7 +63,7 @@ class Board(ScrollView, can_focus=True):
         self._controller = BoardController(self._model, self.post_message)
         self._choosing = TargetListController(self._model, self._controller)
         self._mouse = Mouse(
-            self, self._controller, self._choosing, lambda: self.sight, self._look_at
+            self, self._controller, self._choosing, lambda: self.viewport, self._look_at
         )
         self._theme = ComponentStyles(self, "board", own_labels=True)
         self._painter = Painter(self._theme.style)
@@ -77,7 +77,7 @@ class Board(ScrollView, can_focus=True):
         VM that was in sight stays there, also on another node."""
         if not self._model.fits(self.size):
             self.on_resize()
-        before, seen = self.selection, self._controller.seen_in(self.sight) is not None
+        before, seen = self.selection, self._controller.seen_in(self.viewport) is not None
         self._controller.show(cluster, assessment or Assessment())
         self._place()
         vm, node = self.selection.vm, self.selection.node
@@ -115,22 +115,22 @@ class Board(ScrollView, can_focus=True):
         return self._model.cluster
 
     @property
-    def sight(self) -> Viewport:
+    def viewport(self) -> Viewport:
         """The visible part."""
         return Viewport(self._model.scene, self._model.layout, self._model.view, self.scroll_offset)
 
-    def in_sight(self) -> tuple[str, ...]:
+    def visible_nodes(self) -> tuple[str, ...]:
         """The nodes whose columns are visible, that under the pointer first."""
-        nodes = self.sight.nodes()
+        nodes = self.viewport.nodes()
         return tuple(sorted(nodes, key=lambda node: node != self.target))
 
     @property
     def cursor_at(self) -> Offset | None:
         """Where the selected card or header is on the screen; `None` if it is out of sight."""
-        spot = self._controller.seen_in(self.sight)
+        spot = self._controller.seen_in(self.viewport)
         if spot is None:
             return None
-        return self.content_region.offset + self.sight.place(*spot).offset + Offset(2, 0)
+        return self.content_region.offset + self.viewport.place(*spot).offset + Offset(2, 0)
 
     @property
     def selection(self) -> Selection:
@@ -182,21 +182,21 @@ class Board(ScrollView, can_focus=True):
                 self._mouse.let_go()
             if before.session.dragging and not session.dragging:
                 self._place()
-        sight = self.sight
-        ranking = self._choosing.update(sight)
-        self._shown = ViewState(sight, selection, session, self._mouse.pointer, ranking)
-        self._draw(before.sight)
+        viewport = self.viewport
+        ranking = self._choosing.update(viewport)
+        self._shown = ViewState(viewport, selection, session, self._mouse.pointer, ranking)
+        self._draw(before.viewport)
         if not selection.same_place(before.selection):
             self.post_message(self.SelectionChanged(selection.vm, selection.node))
 
     def _draw(self, before: Viewport) -> None:
         """Have Textual repaint the regions that differ."""
-        sight, painted = self._shown.sight, self._painted
+        viewport, painted = self._shown.viewport, self._painted
         self._painted = self._painter.paint_board(self._shown)
-        if painted is None or not sight.same_places(before):
+        if painted is None or not viewport.same_places(before):
             self.refresh()
             return
-        regions = dirty_regions(painted, self._painted, sight)
+        regions = dirty_regions(painted, self._painted, viewport)
         if regions is None:
             self.refresh()
         elif regions:
@@ -205,7 +205,7 @@ class Board(ScrollView, can_focus=True):
     def _look_at(self, spot: Position | None) -> None:
         """Scroll a region into view, and paint."""
         if spot is not None:
-            there = self.sight.to_see(*spot)
+            there = self.viewport.to_see(*spot)
             if there != self.scroll_offset:
                 self.scroll_to(*there, animate=False, immediate=True)
         self._renew()
@@ -221,8 +221,10 @@ class Board(ScrollView, can_focus=True):
 
     def _moved(self) -> None:
         """Everything has a new place: Textual asks for all lines."""
-        sight = self.sight
-        self._shown = replace(self._shown, sight=sight, ranking=self._choosing.update(sight))
+        viewport = self.viewport
+        self._shown = replace(
+            self._shown, viewport=viewport, ranking=self._choosing.update(viewport)
+        )
         self._painted = None
         self.refresh()
 
@@ -242,7 +244,7 @@ class Board(ScrollView, can_focus=True):
         self._looks_anew()
 
     def on_resize(self) -> None:
-        seen = self._controller.seen_in(self.sight)
+        seen = self._controller.seen_in(self.viewport)
         self._place()
         self._moved()
         self._look_at(seen)

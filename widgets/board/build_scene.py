@@ -67,7 +67,7 @@ class ColumnCards(Struct, frozen=True):
 class BoardCards(Struct, frozen=True):
     """All cards, and what besides the VMs they were made from."""
 
-    piles: Mapping[str | None, ColumnCards] = field(default_factory=dict)
+    by_node: Mapping[str | None, ColumnCards] = field(default_factory=dict)
     """By node; `None` has the VMs that run on no known node."""
     totals: Mapping[str | None, int] = field(default_factory=dict)
     """The number of VMs of each, hidden ones included."""
@@ -103,17 +103,24 @@ def build_cards(
     moving = {each.vm for each in (*cluster.migrations, *before.migrations)}
     moving.update(assessment.forecasts, before.assessment.forecasts)
     their_nodes = {vm.node if vm.node in cards_on else None for vm in map(cluster.vm, moving) if vm}
-    deck = _Deck(migrations, assessment, alike, moving, cluster.stale_pacemaker() is not None)
-    piles = {}
+    inputs = _CardInputs(
+        migrations, assessment, alike, moving, cluster.stale_pacemaker() is not None
+    )
+    by_node = {}
     for name, those in cards_on.items():
-        pile, stale = before.piles.get(name, ColumnCards()), name in silent
-        if not alike or name in their_nodes or pile.stale != stale or pile.cards_on != those:
-            pile = _pile(pile, those, stale, deck)
-        piles[name] = pile
-    return BoardCards(piles, totals, assessment, cluster.migrations)
+        column_cards, stale = before.by_node.get(name, ColumnCards()), name in silent
+        if (
+            not alike
+            or name in their_nodes
+            or column_cards.stale != stale
+            or column_cards.cards_on != those
+        ):
+            column_cards = _column_cards(column_cards, those, stale, inputs)
+        by_node[name] = column_cards
+    return BoardCards(by_node, totals, assessment, cluster.migrations)
 
 
-class _Deck(Struct, frozen=True):
+class _CardInputs(Struct, frozen=True):
     """What besides a VM decides what its card says."""
 
     migrations: Mapping[str, Migration]
@@ -124,8 +131,10 @@ class _Deck(Struct, frozen=True):
     stale: bool
 
 
-def _pile(before: ColumnCards, cards_on: list[Placed], stale: bool, deck: _Deck) -> ColumnCards:
-    alike = deck.alike and before.stale == stale
+def _column_cards(
+    before: ColumnCards, cards_on: list[Placed], stale: bool, inputs: _CardInputs
+) -> ColumnCards:
+    alike = inputs.alike and before.stale == stale
     known: Mapping[CardKey, Card] = {}
     cards = []
     worst = Grade.FINE
@@ -135,10 +144,12 @@ def _pile(before: ColumnCards, cards_on: list[Placed], stale: bool, deck: _Deck)
             known = known or {each.key: each for each in before.cards}
             card = known.get((vm.id, bool(migration)))
         if migration is not None:
-            card = _card(card, vm, migration, True, deck.stale)
-        elif not alike or card is None or card.vm is not vm or vm.id in deck.moving:
-            old = is_stale(vm, node_silent=stale, pacemaker_silent=deck.stale)
-            card = _card(card, vm, deck.migrations.get(vm.id), False, old, *deck.assessment.of(vm))
+            card = _card(card, vm, migration, True, inputs.stale)
+        elif not alike or card is None or card.vm is not vm or vm.id in inputs.moving:
+            old = is_stale(vm, node_silent=stale, pacemaker_silent=inputs.stale)
+            card = _card(
+                card, vm, inputs.migrations.get(vm.id), False, old, *inputs.assessment.of(vm)
+            )
         if card.grade is not Grade.FINE:
             worst = min(worst, card.grade, key=lambda grade: grade.rank)
         cards.append(card)
@@ -245,15 +256,19 @@ class Scene(Struct, frozen=True):
 
 
 def make_scene(
-    cluster: Cluster, dealt: BoardCards, trends: Mapping[str, Trend], *, filtered: bool = False
+    cluster: Cluster,
+    board_cards: BoardCards,
+    trends: Mapping[str, Trend],
+    *,
+    filtered: bool = False,
 ) -> Scene:
     stale = cluster.stale_pacemaker()
     old_libvirt = {entry.node: entry for entry in cluster.stale if entry.source == "libvirt"}
-    health = dealt.assessment.health
+    health = board_cards.assessment.health
     columns = []
     for node in _in_order(cluster.nodes):
-        pile, total = dealt.piles[node.name], dealt.totals[node.name]
-        if node.kind is NodeKind.GUEST and not total and not pile.cards:
+        column_cards, total = board_cards.by_node[node.name], board_cards.totals[node.name]
+        if node.kind is NodeKind.GUEST and not total and not column_cards.cards:
             continue
         entry = old_libvirt.get(node.name)
         libvirt_since = entry.since if entry else node.hypervisor.since
@@ -267,20 +282,22 @@ def make_scene(
         columns.append(
             Column(
                 node,
-                pile.cards,
+                column_cards.cards,
                 total,
                 trouble,
                 numbers_known and node.state not in SILENT,
                 bool(stale),
                 trends.get(node.name, ()),
                 grade,
-                min(grade, pile.worst, key=lambda each: each.rank),
-                node.name in dealt.assessment.emptied,
+                min(grade, column_cards.worst, key=lambda each: each.rank),
+                node.name in board_cards.assessment.emptied,
             )
         )
-    if nowhere := dealt.totals[None]:
-        pile = dealt.piles[None]
-        columns.append(Column(None, pile.cards, nowhere, stale=bool(stale), worst=pile.worst))
+    if nowhere := board_cards.totals[None]:
+        column_cards = board_cards.by_node[None]
+        columns.append(
+            Column(None, column_cards.cards, nowhere, stale=bool(stale), worst=column_cards.worst)
+        )
     if filtered:  # what was looked for comes first; the others stay, as targets of a drag
         columns.sort(key=lambda column: not column.cards)
     return Scene(tuple(columns), filtered, bool(stale))

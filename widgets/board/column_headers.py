@@ -214,7 +214,7 @@ def _counted(column: Column, filtered: bool) -> Span:
 def _verdict(node: Node, offer: DropVerdict, width: int, lines: int) -> list[_Spans]:
     """The verdict, the load that the node would have, and the reason; for a refused one only the
     reason."""
-    load: _Spans = ([(_burden(node, offer, width), Tone.TEXT)], [])
+    load: _Spans = ([(_load_text(node, offer, width), Tone.TEXT)], [])
     if offer.home:
         return [([("● here now", Tone.MUTED)], []), load]
     if offer.verdict is None:
@@ -228,7 +228,7 @@ def _verdict(node: Node, offer: DropVerdict, width: int, lines: int) -> list[_Sp
     return [*said, *(([(text, Tone.TEXT)], []) for text in why)]
 
 
-def _burden(node: Node, offer: DropVerdict, width: int) -> str:
+def _load_text(node: Node, offer: DropVerdict, width: int) -> str:
     """Memory now and after the move, and CPU: `mem 55→57/192 GiB  cpu 12%`, as much as fits."""
     memory = change_text(node.memory_used_bytes, offer.used_after_bytes, node.memory_bytes)
     cpu = percent_text(node.cpu_percent).strip()

@@ -26,7 +26,7 @@ class BoardModel:
         """The size of the widget without scrollbars."""
         self.pitch: int | None = None
         """Lines from card to card; `None`: the roomiest that fits."""
-        self._dealt = BoardCards()
+        self._board_cards = BoardCards()
         self._size = Size(0, 0)
         self._held: Layout | None = None
         self._placed: tuple[Size, tuple[int, ...], int | None, Layout | None] | None = None
@@ -50,9 +50,9 @@ class BoardModel:
         return self._filter.strip()
 
     def _compose(self) -> None:
-        self._dealt = build_cards(self.cluster, self._filter, self._dealt, self._judged)
+        self._board_cards = build_cards(self.cluster, self._filter, self._board_cards, self._judged)
         filtered = bool(self.text)
-        self.scene = make_scene(self.cluster, self._dealt, self._trends.of, filtered=filtered)
+        self.scene = make_scene(self.cluster, self._board_cards, self._trends.of, filtered=filtered)
 
     def hold(self, held: bool) -> None:
         """Keep pitch and columns a band as long as possible."""

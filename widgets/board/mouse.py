@@ -28,12 +28,12 @@ class Mouse:
         board: ScrollView,
         controller: BoardController,
         choosing: TargetListController,
-        sight: Callable[[], Viewport],
+        viewport: Callable[[], Viewport],
         look_at: Callable[[Position | None], None],
     ) -> None:
         self._board = board
         self._controller = controller
-        self._sight = sight
+        self._viewport = viewport
         self._look_at = look_at
         self._choosing = choosing
         self.edge = AutoScroll(board, self._dragged_on)
@@ -46,10 +46,10 @@ class Mouse:
 
     def _over(self, event: events.MouseEvent) -> tuple[Offset, Hit | None]:
         at = event.screen_offset - self._board.content_region.offset
-        return at, self._sight().hit(at)
+        return at, self._viewport().hit(at)
 
     def _node_at(self, at: Offset) -> str | None:
-        return self._choosing.node_at(at, self._sight())
+        return self._choosing.node_at(at, self._viewport())
 
     def down(self, event: events.MouseDown) -> None:
         """Select what is pressed; it may become a drag."""
@@ -83,7 +83,7 @@ class Mouse:
         self._board.post_message(ContextMenuRequested(event.screen_offset))
 
     def _take(self, event: events.MouseDown, hit: Hit, at: Offset) -> Position | None:
-        column = self._sight().scene.columns[hit.column]
+        column = self._viewport().scene.columns[hit.column]
         card = column.cards[hit.card] if hit.card is not None else None
         if card is not None and card.arriving:
             return self._controller.select(card.vm.id, None)
@@ -125,7 +125,7 @@ class Mouse:
         event.stop()
         at, hit = self._over(event)
         node = self._node_at(at)
-        if hit is not None and self._sight().node_at(at) is None:
+        if hit is not None and self._viewport().node_at(at) is None:
             self._controller.refuse(_NOWHERE)
         self._controller.feed(drag.Release(*at, node))
         self.let_go()

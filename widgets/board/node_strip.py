@@ -35,28 +35,28 @@ class _Piece(Struct, frozen=True):
     is_cell: bool = False
 
 
-def node_at(sight: Viewport, x: int) -> str | None:
+def node_at(viewport: Viewport, x: int) -> str | None:
     """The node that a click goes to."""
-    for piece in _pieces(sight, DragSession()):
+    for piece in _pieces(viewport, DragSession()):
         if piece.x <= x < piece.x + cell_len(piece.span[0]):
             return piece.node
     return None
 
 
 def paint_overview(
-    sight: Viewport, selected: str | None, session: DragSession, look: StyleLookup
+    viewport: Viewport, selected: str | None, session: DragSession, look: StyleLookup
 ) -> Line:
     """The line, as wide as the view. Visible nodes have a background of their own, and so has
     the `selected` one."""
-    seen = frozenset(sight.heads())
+    seen = frozenset(viewport.heads())
     line: Line = []
     x = 0
-    for piece in _pieces(sight, session):
+    for piece in _pieces(viewport, session):
         _write(line, " " * (piece.x - x), look(Tone.TEXT, Background.PLAIN))
         text, tone = piece.span
         _write(line, text, look(tone, _ground(piece, seen, selected, session)))
         x = piece.x + cell_len(text)
-    _write(line, " " * (sight.view.width - x), look(Tone.TEXT, Background.PLAIN))
+    _write(line, " " * (viewport.view.width - x), look(Tone.TEXT, Background.PLAIN))
     return line
 
 
@@ -80,15 +80,15 @@ def _ground(
     return Background.REFUSED if piece.node in seen else Background.PLAIN
 
 
-def _pieces(sight: Viewport, session: DragSession) -> Iterator[_Piece]:
+def _pieces(viewport: Viewport, session: DragSession) -> Iterator[_Piece]:
     """Hidden nodes to the left, all cells, hidden nodes to the right."""
-    nodes = [column for column in sight.scene.columns if column.node is not None]
-    width = sight.view.width
+    nodes = [column for column in viewport.scene.columns if column.node is not None]
+    width = viewport.view.width
     each = min(3, max(1, width // (2 * len(nodes)))) if nodes else 1
     cells = min(len(nodes), width) * each
     room = (width - cells) // 2 - 2
-    before, after = sight.beyond()
-    sideways = sight.layout.width > width
+    before, after = viewport.beyond()
+    sideways = viewport.layout.width > width
     yield from _beyond(before, "‹" if sideways else "↑", 1, room)
     start = (width - cells) // 2
     for number, column in enumerate(nodes[: cells // each]):

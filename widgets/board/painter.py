@@ -38,24 +38,28 @@ class PaintedBoard(Struct, frozen=True):
     """What lies above the columns."""
 
 
-def dirty_regions(before: PaintedBoard, now: PaintedBoard, sight: Viewport) -> list[Region] | None:
+def dirty_regions(
+    before: PaintedBoard, now: PaintedBoard, viewport: Viewport
+) -> list[Region] | None:
     """The regions that differ between two paintings of the same viewport.
 
     `None` if there are so many that drawing everything is faster.
     """
-    inks = [(spot, before.spots.get(spot), ink) for spot, ink in now.spots.items()]
-    others = [each for each in inks if each[1] is not each[2]]
+    spots = [(spot, before.spots.get(spot), painted) for spot, painted in now.spots.items()]
+    others = [each for each in spots if each[1] is not each[2]]
     if len(others) > MANY_REGIONS:
         return None
     regions = [
-        part for spot, known, ink in others for part in _lines(sight.place(*spot), known, ink)
+        part
+        for spot, known, painted in others
+        for part in _lines(viewport.place(*spot), known, painted)
     ]
     for column, frame in now.frames.items():
         if before.frames.get(column) != frame:
-            regions += sight.frame(column)
+            regions += viewport.frame(column)
     for one, other in ((before.overlays, now.overlays), (now.overlays, before.overlays)):
         regions += (overlay[0] for overlay in one if overlay not in other)
-    seen = [region for each in regions if (region := sight.clipped(each))]
+    seen = [region for each in regions if (region := viewport.clipped(each))]
     return seen if len(seen) <= MANY_REGIONS else None
 
 
@@ -71,7 +75,7 @@ def _lines(place: Region, before: Sequence[Line] | None, now: Sequence[Line]) ->
 class ViewState(Struct, frozen=True):
     """Everything that decides what is on screen."""
 
-    sight: Viewport = field(default_factory=Viewport)
+    viewport: Viewport = field(default_factory=Viewport)
     selection: Selection = field(default_factory=Selection)
     session: DragSession = field(default_factory=DragSession)
     pointer: Offset | None = None
@@ -104,17 +108,20 @@ class Painter:
         """Forget cards that are gone, once there are more than the scene has."""
         if len(self._cards) > sum(len(column.cards) for column in scene.columns):
             there = {card.key for card in scene.cards}
-            self._cards = {key: ink for key, ink in self._cards.items() if key in there}
+            self._cards = {key: painted for key, painted in self._cards.items() if key in there}
 
     def paint_board(self, shown: ViewState) -> PaintedBoard:
         """Paint everything that is visible."""
         self._begin(shown)
-        sight = shown.sight
+        viewport = shown.viewport
         spots: dict[Position, tuple[Line, ...]] = {}
-        columns = sight.columns()
+        columns = viewport.columns()
         for column in columns:
-            cards, widths = sight.scene.columns[column].cards, sight.layout.lane_widths(column)
-            for index in sight.cards(column):
+            cards, widths = (
+                viewport.scene.columns[column].cards,
+                viewport.layout.lane_widths(column),
+            )
+            for index in viewport.cards(column):
                 spots[column, index] = self._card_lines(cards[index], widths[index % len(widths)])
         spots.update({(column, None): self._head_lines(column) for column in columns})
         frames = {column: self._frame(column) for column in columns}
@@ -123,7 +130,7 @@ class Painter:
     def strip(self, shown: ViewState, y: int, width: int) -> Strip:
         """Line `y` of the view, `width` cells of it."""
         self._begin(shown)
-        left, top = shown.sight.scroll
+        left, top = shown.viewport.scroll
         strip = self._line(y + top, left, width).crop(left, left + width)
         for region, over in self._overlays:
             if y == region.y:
@@ -140,11 +147,11 @@ class Painter:
 
     def _line(self, y: int, left: int, width: int) -> Strip:
         """A line of the whole board, at least up to the right edge of the view."""
-        layout = self._shown.sight.layout
+        layout = self._shown.viewport.layout
         band = layout.band_at(y)
         if band is None:
             return Strip([self._blank(left + width)], left + width)
-        head_line = y - layout.head_top(band, self._shown.sight.scroll.y)
+        head_line = y - layout.head_top(band, self._shown.viewport.scroll.y)
         line: Line = []
         x = 0
         for column in range(band.first, band.last):
@@ -166,8 +173,8 @@ class Painter:
         return Segment(" " * width, self._look(Tone.TEXT, Background.PLAIN))
 
     def _body_line(self, column: int, line: int) -> Line:
-        layout = self._shown.sight.layout
-        region, content = layout.columns[column], self._shown.sight.scene.columns[column]
+        layout = self._shown.viewport.layout
+        region, content = layout.columns[column], self._shown.viewport.scene.columns[column]
         frame = self._frame(column)
         if line == region.height - 1:
             return frame.bottom(region.width, self._look)
@@ -186,15 +193,15 @@ class Painter:
         return body
 
     def _card_lines(self, card: Card, width: int) -> tuple[Line, ...]:
-        lines, ground = self._shown.sight.layout.card_lines, self._ground(card)
+        lines, ground = self._shown.viewport.layout.card_lines, self._ground(card)
         marked = card.vm.id in self._shown.selection.marked and not card.arriving
         drawn = (width, lines, ground, marked)
         known = self._cards.get(card.key)
         if known is not None and known[0] is card and known[1] == drawn:
             return known[2]
-        inked = paint_card(card, width, lines, self._look, ground, marked)
-        self._cards[card.key] = card, drawn, inked
-        return inked
+        painted = paint_card(card, width, lines, self._look, ground, marked)
+        self._cards[card.key] = card, drawn, painted
+        return painted
 
     def _ground(self, card: Card) -> Background:
         if card.arriving:
@@ -206,15 +213,15 @@ class Painter:
         return Background.MARKED if card.vm.id in self._shown.selection.marked else Background.PLAIN
 
     def _head_lines(self, column: int) -> tuple[Line, ...]:
-        sight, offer = self._shown.sight, self._offer(column)
-        content, frame = sight.scene.columns[column], self._frame(column)
-        width, lines = sight.layout.columns[column].width, sight.layout.head_lines
+        viewport, offer = self._shown.viewport, self._offer(column)
+        content, frame = viewport.scene.columns[column], self._frame(column)
+        width, lines = viewport.layout.columns[column].width, viewport.layout.head_lines
         on_head = self._is_selected(column) and self._shown.selection.vm is None
-        token = (content, width, lines, frame, on_head, offer, sight.scene.filtered)
+        token = (content, width, lines, frame, on_head, offer, viewport.scene.filtered)
         known = self._heads.get(column)
         if known is not None and known[0] == token:
             return known[1]
-        inked = paint_header(
+        painted = paint_header(
             content,
             width,
             lines,
@@ -223,41 +230,41 @@ class Painter:
             on_head=on_head,
             offer=offer,
             history=content.trend,
-            filtered=sight.scene.filtered,
+            filtered=viewport.scene.filtered,
         )
-        self._heads[column] = token, inked
-        return inked
+        self._heads[column] = token, painted
+        return painted
 
     def _is_selected(self, column: int) -> bool:
-        return self._shown.sight.scene.columns[column].name == self._shown.selection.node
+        return self._shown.viewport.scene.columns[column].name == self._shown.selection.node
 
     def _offer(self, column: int) -> DropVerdict | None:
-        return self._shown.session.offer(self._shown.sight.scene.columns[column].node)
+        return self._shown.session.offer(self._shown.viewport.scene.columns[column].node)
 
     def _frame(self, column: int) -> Frame:
         frame = self._frames.get(column)
         if frame is None:
-            content = self._shown.sight.scene.columns[column]
+            content = self._shown.viewport.scene.columns[column]
             frame = frame_of(content, self._is_selected(column), self._offer(column))
             self._frames[column] = frame
         return frame
 
     def _overview_line(self, shown: ViewState) -> Line:
-        inputs = (shown.sight, shown.selection.node, shown.session)
+        inputs = (shown.viewport, shown.selection.node, shown.session)
         if self._overview is None or self._overview[0] != inputs:
             self._overview = inputs, paint_overview(*inputs, self._look)
         return self._overview[1]
 
     def _above(self, shown: ViewState) -> list[tuple[Region, Line]]:
         """What lies above the columns, and the line below them."""
-        session, view, above = shown.session, shown.sight.view, list[tuple[Region, Line]]()
-        if shown.sight.partial:
+        session, view, above = shown.session, shown.viewport.view, list[tuple[Region, Line]]()
+        if shown.viewport.partial:
             above.append((Region(0, view.height, view.width, 1), self._overview_line(shown)))
         if session.dragging is None:
             return above
         verdict = session.verdicts.get(session.target or "")
         foot = paint_foot(session.dragging, verdict, view.width, self._look)
-        above += shown.ranking.ink(self._look) if shown.ranking is not None else ()
+        above += shown.ranking.painted(self._look) if shown.ranking is not None else ()
         above.append((Region(0, view.height - 1, view.width, 1), foot))
         if shown.pointer is not None:
             region = label_region(session.dragging, shown.pointer, view)

@@ -68,11 +68,11 @@ class BoardController:
     def _spot(self) -> Position | None:
         return spot_of(self._model.scene, self.selection)
 
-    def seen_in(self, sight: Viewport) -> Position | None:
+    def seen_in(self, viewport: Viewport) -> Position | None:
         """The position of the cursor, if it is visible."""
         spot = self._spot()
-        view = Region(0, 0, *sight.view)
-        return spot if spot is not None and view.overlaps(sight.place(*spot)) else None
+        view = Region(0, 0, *viewport.view)
+        return spot if spot is not None and view.overlaps(viewport.place(*spot)) else None
 
     def _follow(self, before: Position | None) -> None:
         spot = followed(self._model.scene, self.selection, before)

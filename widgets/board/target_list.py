@@ -33,9 +33,9 @@ _LONGEST_NAME = 16
 _TITLE = " targets, the best first "
 
 
-def place(sight: Viewport, count: int, *, left: bool) -> Region:
+def place(viewport: Viewport, count: int, *, left: bool) -> Region:
     """Where a list of so many targets lies, at one side of the view."""
-    view, top = sight.view, sight.layout.head_height
+    view, top = viewport.view, viewport.layout.head_height
     width = min(_WIDEST, view.width // 2)
     height = min(count * _lines_each(width) + 2, view.height - 1 - top)
     x = CELLS if left else view.width - width - CELLS
@@ -63,7 +63,7 @@ class TargetList(Struct, frozen=True):
         return max(0, self.region.height - 2)
 
     @property
-    def in_sight(self) -> tuple[Target, ...]:
+    def visible_targets(self) -> tuple[Target, ...]:
         """As many as fit, the target among them."""
         count = self._room // self._each
         aimed = next((i for i, each in enumerate(self.targets) if each.offer.target), 0)
@@ -73,20 +73,20 @@ class TargetList(Struct, frozen=True):
     def node_at(self, at: Offset) -> str | None:
         """The node of the row at this place; `None` on the frame."""
         line = at.y - self.region.y - 1
-        rows = self.in_sight
+        rows = self.visible_targets
         if not self.region.contains(*at) or not 0 <= line < len(rows) * self._each:
             return None
         return rows[line // self._each].node.name
 
-    def ink(self, look: StyleLookup) -> Iterator[tuple[Region, Line]]:
+    def painted(self, look: StyleLookup) -> Iterator[tuple[Region, Line]]:
         """Its lines, each with its place."""
         if not self._room:
             return
         x, y, width, _ = self.region
-        hidden = len(self.targets) - len(self.in_sight)
+        hidden = len(self.targets) - len(self.visible_targets)
         more = f" {hidden} more " if hidden else ""
         yield Region(x, y, width, 1), _border(width, look, "╭─", cut(_TITLE, width - 4), "╮")
-        lines = [line for target in self.in_sight for line in self._target(target, look)]
+        lines = [line for target in self.visible_targets for line in self._target(target, look)]
         for number, line in enumerate(lines, 1):
             yield Region(x, y + number, width, 1), line
         end = Region(x, y + len(lines) + 1, width, 1)
@@ -101,7 +101,7 @@ class TargetList(Struct, frozen=True):
         tone = mark.tone if mark is not None else Tone.MUTED
         name: Span = (f" {escape_control(target.node.name):<{names}}  ", Tone.STRONG)
         why = offer.why
-        load: list[Span] = [(f"{self._burden(target)} ", Tone.TEXT)]
+        load: list[Span] = [(f"{self._load_text(target)} ", Tone.TEXT)]
         if self._each == 2:
             yield self._row([name, (word, tone)], load, offer.target, look)
             yield self._row([(f"   {why}", Tone.MUTED)], [], offer.target, look)
@@ -118,7 +118,7 @@ class TargetList(Struct, frozen=True):
         line = row(self.region.width - 2, [sign, *left], right, look=look, ground=ground)
         return [edge, *line, edge]
 
-    def _burden(self, target: Target) -> str:
+    def _load_text(self, target: Target) -> str:
         node, after = target.node, target.offer.used_after_bytes
         cpu = percent_text(node.cpu_percent)
         if self.region.width < _ONE_LINE_FROM:
@@ -156,7 +156,7 @@ class TargetListController:
         """Show or hide it, whatever is visible."""
         self._wanted = self.ranking is None
 
-    def update(self, sight: Viewport) -> TargetList | None:
+    def update(self, viewport: Viewport) -> TargetList | None:
         """The list as it is now; `None` if it is hidden."""
         session = self._controller.session
         if session.dragging is None:
@@ -164,41 +164,41 @@ class TargetListController:
         elif self._wanted or (
             self._wanted is None
             and not session.by_mouse
-            and len(sight.heads()) < len(sight.scene.nodes)
+            and len(viewport.heads()) < len(viewport.scene.nodes)
         ):
-            self.ranking = self._rank(session, sight)
+            self.ranking = self._rank(session, viewport)
         else:
             self.ranking = None
         return self.ranking
 
-    def _rank(self, session: DragSession, sight: Viewport) -> TargetList:
+    def _rank(self, session: DragSession, viewport: Viewport) -> TargetList:
         """The order stays as long as the verdicts do: no row moves away under the cursor."""
-        nodes = [column.node for column in sight.scene.columns if column.node is not None]
+        nodes = [column.node for column in viewport.scene.columns if column.node is not None]
         ranked = {target.node.name: target for target in targets(nodes, session)}
         before = self._ranked
         if before is None or before.vms != session.vms:
-            self._left = self._hides(session, sight)
+            self._left = self._hides(session, viewport)
         if before is None or before.vms != session.vms or before.verdicts is not session.verdicts:
             self._order, self._ranked = tuple(ranked), session
         rank = {name: number for number, name in enumerate(self._order)}
         kept = sorted(ranked, key=lambda name: rank.get(name, len(rank)))
-        region = place(sight, len(kept), left=self._left)
+        region = place(viewport, len(kept), left=self._left)
         return TargetList(region, tuple(ranked[name] for name in kept))
 
-    def _hides(self, session: DragSession, sight: Viewport) -> bool:
+    def _hides(self, session: DragSession, viewport: Viewport) -> bool:
         """Whether the list would cover the dragged VMs if it stood at the right."""
-        spot = sight.scene.find(session.vms[0])
+        spot = viewport.scene.find(session.vms[0])
         if spot is None:
             return False
-        return sight.place(*spot).x >= place(sight, 0, left=False).x
+        return viewport.place(*spot).x >= place(viewport, 0, left=False).x
 
-    def node_at(self, at: Offset, sight: Viewport) -> str | None:
+    def node_at(self, at: Offset, viewport: Viewport) -> str | None:
         """The node at a place: in the overview, in the list, else in the column."""
-        if sight.partial and at.y == sight.view.height:
-            return node_strip.node_at(sight, at.x)
+        if viewport.partial and at.y == viewport.view.height:
+            return node_strip.node_at(viewport, at.x)
         if self.ranking is not None and self.ranking.region.contains(*at):
             return self.ranking.node_at(at)
-        return sight.node_at(at)
+        return viewport.node_at(at)
 
     def aim(self, way: Direction) -> Position | None:
         """Up and down: aim at the better or the worse node in the list; without a target, at the

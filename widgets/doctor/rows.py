@@ -135,7 +135,7 @@ class Entry(Struct, frozen=True):
         nodes = {finding.node for finding in self.findings}
         return nodes.pop() if len(nodes) == 1 else None
 
-    def curable(self, report: Report) -> bool:
+    def fixable(self, report: Report) -> bool:
         """Whether vmferry can apply a fix itself."""
         return bool(self.commands(report))
 

@@ -239,7 +239,7 @@ class DoctorView(Vertical):
             self.post_message(self.Useless("select a finding first"))
         elif entry.state not in TROUBLE:
             self.post_message(self.Useless(f"nothing to fix: it is {entry.state.value}"))
-        elif not entry.curable(report):
+        elif not entry.fixable(report):
             lines = [str(line) for line in fix_lines(report, entry.findings)]
             said = [_NOT_OURS, *lines] if lines else [_NO_FIX, entry.findings[0].why]
             self.post_message(self.Useless("\n".join(said)))

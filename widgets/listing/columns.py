@@ -142,7 +142,7 @@ def _present_problem(entry: Entry) -> Span:
     return f"{mark.glyph} {text}{also}", mark.tone
 
 
-def _sickness(entry: Entry) -> SortKey:
+def _problem_rank(entry: Entry) -> SortKey:
     first = entry.problems[0] if entry.problems else None
     return (
         float(min(entry.grade.rank, Grade.NOTE.rank)),
@@ -188,7 +188,7 @@ def _cpus(entry: Entry) -> float | None:
 
 
 _STATE = Column("state", _state, lambda e: (float(_state_rank(e)),), 11)
-_WRONG = Column("what is wrong", _problem, _sickness)
+_WRONG = Column("what is wrong", _problem, _problem_rank)
 _LOAD = Column("CPU", lambda e: _value(_cpu(e), percent_text(_cpu(e))), lambda e: _number(_cpu(e)),
                5, right=True, weight=3)  # fmt: skip
 

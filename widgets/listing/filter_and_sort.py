@@ -19,7 +19,7 @@ class QuickFilter(StrEnum):
     """What a quick filter shows."""
 
     ALL = "all"
-    SICK = "unhealthy"
+    UNHEALTHY = "unhealthy"
     MIGRATING = "migrating"
     MARKED = "marked"
 
@@ -29,7 +29,7 @@ class QuickFilter(StrEnum):
         return {"unhealthy": "!", "migrating": "~", "marked": "*"}.get(self.value, "")
 
 
-SICKEST = "what is wrong"
+PROBLEM_COLUMN = "what is wrong"
 """The column by which the list is sorted at first."""
 
 
@@ -37,7 +37,7 @@ class Order(Struct, frozen=True):
     """VMs or nodes, sort column and direction, and filters."""
 
     nodes: bool = False
-    column: str = SICKEST
+    column: str = PROBLEM_COLUMN
     reverse: bool = False
     only: QuickFilter = QuickFilter.ALL
     text: str = ""
@@ -91,7 +91,7 @@ def ordered(found: Sequence[Entry], order: Order, marked: Collection[str]) -> tu
 
 def _is_meant(entry: Entry, only: QuickFilter, marked: Collection[str]) -> bool:
     match only:
-        case QuickFilter.SICK:
+        case QuickFilter.UNHEALTHY:
             return entry.grade.rank < Grade.NOTE.rank or entry.reboot_unread
         case QuickFilter.MIGRATING:
             return entry.migration is not None

@@ -17,7 +17,7 @@ from backends.model.replace import replace
 from widgets.context_menu_request import MENU_BUTTON, ContextMenuRequested
 from widgets.fixed_width_lines import Background, Line, Span
 from widgets.listing.columns import Entry, aligned, fitting
-from widgets.listing.filter_and_sort import SICKEST, Order, QuickFilter, entries, ordered
+from widgets.listing.filter_and_sort import PROBLEM_COLUMN, Order, QuickFilter, entries, ordered
 from widgets.painted_list import PaintedList
 from widgets.state_marks import Tone
 from widgets.text import cut, escape_control
@@ -165,7 +165,7 @@ class Listing(PaintedList):
             return f"Nothing matches “{escape_control(text)}”. Esc shows all."
         if only is QuickFilter.ALL:
             return "There are no nodes." if self.order.nodes else "There are no VMs."
-        if only is QuickFilter.SICK and (worst := self._judged.health.worst) is not None:
+        if only is QuickFilter.UNHEALTHY and (worst := self._judged.health.worst) is not None:
             return f"None in this list, but {escape_control(worst.text)}"
         return f"Nothing is {only.value}. {only.key} or Esc shows all."
 
@@ -256,7 +256,9 @@ class Listing(PaintedList):
         self.change(replace(self.order, reverse=not self.order.reverse))
 
     def action_turn(self) -> None:
-        self.change(replace(self.order, nodes=not self.order.nodes, column=SICKEST, reverse=False))
+        self.change(
+            replace(self.order, nodes=not self.order.nodes, column=PROBLEM_COLUMN, reverse=False)
+        )
 
     def action_only(self, name: str) -> None:
         only = QuickFilter[name]

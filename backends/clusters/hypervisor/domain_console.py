@@ -53,11 +53,11 @@ async def domain_console(
         yield _DomainConsole(client, domain, read_only=read_only)
     finally:
         closing = asyncio.ensure_future(client.close_console(domain))
-        closing.add_done_callback(_forgive)
+        closing.add_done_callback(_ignore_error)
         await asyncio.wait({closing}, timeout=CLOSED_WITHIN_S)
 
 
-def _forgive(closing: asyncio.Future[None]) -> None:
+def _ignore_error(closing: asyncio.Future[None]) -> None:
     """It fails only if the whole connection is closed, which leaves no console open."""
     if not closing.cancelled():
         closing.exception()

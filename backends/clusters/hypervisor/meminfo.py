@@ -35,9 +35,9 @@ def parse(text: str) -> NodeMemory | None:
     told = {name: int(kib) for name, kib in _LINE.findall(text)}
     if not {"MemFree", "MemAvailable"} <= told.keys():
         return None
-    seeming = told["MemFree"] + told.get("Buffers", 0) + told.get("Cached", 0)
+    free_and_cached = told["MemFree"] + told.get("Buffers", 0) + told.get("Cached", 0)
     huge = sum(int(size) * int(count) for size, count in _HUGE.findall(text))
-    return NodeMemory((seeming - told["MemAvailable"]) * KiB, huge * KiB)
+    return NodeMemory((free_and_cached - told["MemAvailable"]) * KiB, huge * KiB)
 
 
 def corrected(sample: Sample, memory: NodeMemory | None) -> Sample:

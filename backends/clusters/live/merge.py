@@ -181,9 +181,9 @@ def _correct_stopped(
     """
     if vm.state is not VMState.STOPPED or vm.nodes:
         return vm
-    hands_off = vm.maintenance or not vm.managed
+    unmanaged = vm.maintenance or not vm.managed
     absent = {node for node in alive if vm.history and _is_absent(vm, node)}
-    open_ = [node for node in alive if hands_off or node not in absent]
+    open_ = [node for node in alive if unmanaged or node not in absent]
     states = {
         node: domain.state
         for node in open_
@@ -195,7 +195,7 @@ def _correct_stopped(
     places = running or list(states)  # a migration's target has a paused domain
     if len(places) == 1:
         return replace(vm, state=VMState.RUNNING, node=places[0])
-    asked = hands_off or any(operation.pending for operation in vm.history)
+    asked = unmanaged or any(operation.pending for operation in vm.history)
     silent = [n for n in open_ if n not in absent and (name is None or n not in sampled)]
     return replace(vm, state=VMState.UNKNOWN) if places or (asked and silent) else vm
 

@@ -21,7 +21,7 @@ from backends.pacemaker.vm_agents import Agents
 if TYPE_CHECKING:
     from backends.clusters.live.parse_pacemaker_state import PacemakerState
 
-UNEASY_AFTER_S = 1.4
+SILENT_AFTER_S = 1.4
 """The watch on the queried node prints a line each second. If none has come for this long, the
 state is read anyway, so that it is never more than 2 s old."""
 MOST_MISSED = 2
@@ -32,10 +32,10 @@ COALESCE_S = 0.002
 """One change may cause several lines: one read covers those that arrive together. Updates of the
 CIB that follow at once need no wait: the node first has to start several programs for the read."""
 SHORTEST_PAUSE_S = 0.5
-SUCCESSION_S = 10.0
+FAILOVER_S = 10.0
 """How long a request waits for another node to take over."""
-LONGEST_AUDITION = 3
-"""How many times `SUCCESSION_S` the answer of a node that is to take over may take, as long as more
+FAILOVER_MOST_TIMES = 3
+"""How many times `FAILOVER_S` the answer of a node that is to take over may take, as long as more
 of it arrives."""
 LONGEST_PAUSE_S = 5.0
 REST_FACTOR = 2.0
@@ -74,11 +74,11 @@ class PacemakerWatcher:
         self._reads = 0
 
     async def active_host(self) -> Host:
-        """The queried node. While another node takes over, wait for it up to `SUCCESSION_S`.
+        """The queried node. While another node takes over, wait for it up to `FAILOVER_S`.
 
         Raises `ClusterStopped`.
         """
-        end = time.monotonic() + SUCCESSION_S
+        end = time.monotonic() + FAILOVER_S
         while self._host is None and time.monotonic() < end:
             with suppress(TimeoutError):
                 async with asyncio.timeout(end - time.monotonic()):
@@ -138,7 +138,7 @@ class PacemakerWatcher:
         self._heard_at = time.monotonic()
         async with host.stream(poll_for_changes.COMMAND) as lines:
             await until_one_ends(
-                self._hear(host, lines), self._mistrust_silence(host), self._read_on_change(host)
+                self._hear(host, lines), self._read_if_silent(host), self._read_on_change(host)
             )
 
     async def _hear(self, host: Host, lines: AsyncIterator[str]) -> None:
@@ -166,11 +166,11 @@ class PacemakerWatcher:
         if told != self.reading.cib.version:
             self._changed.set()
 
-    async def _mistrust_silence(self, host: Host) -> None:
+    async def _read_if_silent(self, host: Host) -> None:
         missed, heard_at, answered_bytes = 0, self._heard_at, host.answered_bytes
         while True:
-            uneasy_in_s = self._heard_at + UNEASY_AFTER_S - time.monotonic()
-            if uneasy_in_s > 0 or self._heard_at != heard_at:
+            silent_in_s = self._heard_at + SILENT_AFTER_S - time.monotonic()
+            if silent_in_s > 0 or self._heard_at != heard_at:
                 missed = 0
             elif host.answering and host.answered_bytes != answered_bytes:
                 missed = max(0, missed - 1)  # its lines wait behind a large answer
@@ -180,16 +180,16 @@ class PacemakerWatcher:
             else:
                 missed += 1
             heard_at, answered_bytes = self._heard_at, host.answered_bytes
-            if uneasy_in_s <= 0:
+            if silent_in_s <= 0:
                 self._changed.set()
-                uneasy_in_s = UNEASY_AFTER_S
+                silent_in_s = SILENT_AFTER_S
                 self._say_how_old(host)
-            await asyncio.sleep(uneasy_in_s)
+            await asyncio.sleep(silent_in_s)
 
     def _say_how_old(self, host: Host) -> None:
         """Report a node that is not given up, but has sent no whole line or answer for too long."""
         behind_s = time.monotonic() - max(self._heard_at, self._read_at)
-        if behind_s > (MOST_MISSED + 1) * UNEASY_AFTER_S:
+        if behind_s > (MOST_MISSED + 1) * SILENT_AFTER_S:
             self._lost(TimedOut("its answer is still incomplete", where=host.name))
 
     async def _read_on_change(self, host: Host) -> None:
@@ -228,14 +228,14 @@ class PacemakerWatcher:
         reading = asyncio.create_task(self._read(host))
         try:
             answered_bytes = -1
-            for _ in range(LONGEST_AUDITION):
+            for _ in range(FAILOVER_MOST_TIMES):
                 if host.answered_bytes == answered_bytes:
                     break
                 answered_bytes = host.answered_bytes
-                if (await asyncio.wait({reading}, timeout=SUCCESSION_S))[0]:
+                if (await asyncio.wait({reading}, timeout=FAILOVER_S))[0]:
                     break
             if not reading.done():
-                raise TimedOut(f"no answer within {SUCCESSION_S:g} s", where=host.name)
+                raise TimedOut(f"no answer within {FAILOVER_S:g} s", where=host.name)
             return host, reading.result()
         finally:
             await cancel(reading)

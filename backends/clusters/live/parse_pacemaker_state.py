@@ -45,8 +45,8 @@ def parse_state(
 
     Raises `NotACluster`, `ClusterStopped`, `NotPermitted` or `BadAnswer`.
     """
-    unheard = CommandResult(None)
-    query, mon = (answers.get(tool, unheard) for tool in ("cibadmin", "crm_mon"))
+    no_answer = CommandResult(None)
+    query, mon = (answers.get(tool, no_answer) for tool in ("cibadmin", "crm_mon"))
     if mon.exit_status in (_INSUFFICIENT_PRIVILEGES, _NOT_FOUND):
         _check(mon, where, "crm_mon")  # cibadmin would only say that nothing runs
     # The CIB first: if ACLs hide parts of it, its error says so, while crm_mon only fails on it.
@@ -54,7 +54,7 @@ def parse_state(
     cib = parse_cib(query.stdout, agents=agents, before=before.cib if before else None)
     _check(mon, where, "crm_mon")
     status = parse_status(mon.stdout)
-    asked_at = cib_version(parse(answers.get("version", unheard).stdout, "cibadmin"))
+    asked_at = cib_version(parse(answers.get("version", no_answer).stdout, "cibadmin"))
     proven = asked_at == cib.version
     cib = replace(cib, version=asked_at)
     cluster = build_cluster(status, cib, agents)

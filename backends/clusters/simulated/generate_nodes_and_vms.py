@@ -51,11 +51,11 @@ _MORE = ("web", "app", "worker", "db", "build", "desktop", "cache", "proxy")
 
 def generate(nodes: int, vms: int, seed: int, now: float, names: Sequence[str] = ()) -> State:
     """A cluster in which nothing is under way. `names` replace the names of the first VMs."""
-    dice = random.Random(seed)
+    rng = random.Random(seed)
     hosts = {host.name: host for host in _hosts(nodes)}
-    guests = {guest.id: guest for guest in _guests(vms, dice, list(hosts), list(names))}
+    guests = {guest.id: guest for guest in _guests(vms, rng, list(hosts), list(names))}
     _settle_in(hosts, guests)
-    state = State("demo", now, dice, hosts, guests)
+    state = State("demo", now, rng, hosts, guests)
     state.clones["shared-storage"] = frozenset(hosts) - set(list(hosts)[3:4])
     for guest in guests.values():
         _remember(state, guest)
@@ -71,10 +71,10 @@ def _hosts(count: int) -> Iterator[Host]:
         )
 
 
-def _guests(count: int, dice: random.Random, hosts: list[str], names: list[str]) -> Iterator[Guest]:
+def _guests(count: int, rng: random.Random, hosts: list[str], names: list[str]) -> Iterator[Guest]:
     taken: set[str] = set()
     for index in range(count):
-        kind = _KINDS[index] if index < len(_KINDS) else _another(index, dice)
+        kind = _KINDS[index] if index < len(_KINDS) else _another(index, rng)
         name = names[index] if index < len(names) else kind.name
         guest = Guest(
             id=name,
@@ -91,11 +91,11 @@ def _guests(count: int, dice: random.Random, hosts: list[str], names: list[str])
         yield _with_special_settings(guest, kind.name, taken, hosts)
 
 
-def _another(index: int, dice: random.Random) -> _Kind:
+def _another(index: int, rng: random.Random) -> _Kind:
     name = f"{_MORE[index % len(_MORE)]}-{index + 1}"
-    memory = dice.choice((2, 4, 4, 8))
+    memory = rng.choice((2, 4, 4, 8))
     return _Kind(
-        name, dice.choice((1, 2, 2, 4)), memory, dice.randint(3, 45), memory * dice.randint(4, 30)
+        name, rng.choice((1, 2, 2, 4)), memory, rng.randint(3, 45), memory * rng.randint(4, 30)
     )
 
 

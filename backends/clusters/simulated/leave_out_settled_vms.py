@@ -16,7 +16,7 @@ class SettledVMs:
     def __init__(self, state: State, moving: Collection[str] = ()) -> None:
         self._state = state
         self._by_node = _settled(state, moving)
-        self._crowd = {
+        self._usage = {
             node: (len(guests), sum(each.memory_bytes for each in guests.values()))
             for node, guests in self._by_node.items()
         }
@@ -30,7 +30,7 @@ class SettledVMs:
         guests = {
             name: self._state.guests[name] for name in sorted(names, key=self._places.__getitem__)
         }
-        left_out = {node: each for node, each in self._crowd.items() if node not in except_on}
+        left_out = {node: each for node, each in self._usage.items() if node not in except_on}
         return replace(self._state, guests=guests, left_out=left_out).kept()
 
 

@@ -84,7 +84,7 @@ def fence_on_request(state: State, node: str) -> bool:
         return False
     kill(state, node)
     _fenced(state, host)
-    if host.fence_device is FenceDevice.LIES:
+    if host.fence_device is FenceDevice.CUTS_NO_POWER:
         host.alive = True
     elif not host.stays_off:
         host.next_at = state.now + BOOTING_S

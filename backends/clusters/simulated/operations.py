@@ -64,7 +64,7 @@ def _begin(state: State, guest: Guest, action: Action) -> None:
 
 def step(state: State, seconds: float) -> None:
     """Let that much time pass for every activity."""
-    crowd = _links(state)
+    links = _links(state)
     for vm in list(state.busy):
         guest = state.guests[vm]
         activity = guest.activity
@@ -72,7 +72,7 @@ def step(state: State, seconds: float) -> None:
             continue
         activity.left_s -= seconds
         if activity.stage is Stage.MIGRATE_TO:
-            _copy(state, guest, activity, seconds, crowd)
+            _copy(state, guest, activity, seconds, links)
         elif activity.stage is Stage.WAITING:
             _queue(state, guest, activity)
         elif activity.stage is Stage.HELD:
@@ -83,12 +83,12 @@ def step(state: State, seconds: float) -> None:
 
 def _links(state: State) -> Counter[str]:
     """How many memory copies share each node's link."""
-    crowd: Counter[str] = Counter()
+    links: Counter[str] = Counter()
     for vm in state.busy:
         activity = state.guests[vm].activity
         if activity is not None and activity.stage is Stage.MIGRATE_TO:
-            crowd.update(node for node in (activity.source, activity.target) if node)
-    return crowd
+            links.update(node for node in (activity.source, activity.target) if node)
+    return links
 
 
 def _enter(state: State, guest: Guest, activity: Activity, stage: Stage, seconds: float) -> None:
@@ -126,10 +126,10 @@ def _queue(state: State, guest: Guest, activity: Activity) -> None:
     """Begin, unless the migration-limit is reached or a VM that it depends on does not run."""
     if activity.kind is ActionKind.MIGRATE:
         activity.stage = Stage.WAITING
-        crowd = _links_with(state)
+        links = _links_with(state)
         limit = state.migration_limit
         ends = (activity.source, activity.target)
-        if limit is not None and any(crowd[node] >= limit for node in ends if node):
+        if limit is not None and any(links[node] >= limit for node in ends if node):
             state.touch(guest)
             return
         activity.copy = PreCopy(
@@ -151,16 +151,16 @@ def _queue(state: State, guest: Guest, activity: Activity) -> None:
 
 def _links_with(state: State) -> Counter[str]:
     """How many migrations each node takes part in, for the migration-limit."""
-    crowd: Counter[str] = Counter()
+    links: Counter[str] = Counter()
     for vm in state.busy:
         activity = state.guests[vm].activity
         if activity is not None and activity.in_flight:
-            crowd.update(node for node in (activity.source, activity.target) if node)
-    return crowd
+            links.update(node for node in (activity.source, activity.target) if node)
+    return links
 
 
 def _copy(
-    state: State, guest: Guest, activity: Activity, seconds: float, crowd: Counter[str]
+    state: State, guest: Guest, activity: Activity, seconds: float, links: Counter[str]
 ) -> None:
     copy, source, target = activity.copy, activity.source, activity.target
     if copy is None or source is None or target is None:
@@ -172,7 +172,7 @@ def _copy(
         fail_migration(state, guest, 1, _TIMED_OUT, "Process did not exit within specified timeout")
     elif state.now - activity.since > SETUP_S and not guest.job:
         link = min(
-            state.hosts[n].bandwidth_bytes_per_s / max(1, crowd[n]) for n in (source, target)
+            state.hosts[n].bandwidth_bytes_per_s / max(1, links[n]) for n in (source, target)
         )
         limit = guest.migration_speed_bytes_per_s or link
         activity.rate_bytes_per_s = min(link, limit)
@@ -212,8 +212,8 @@ def _arrive(state: State, guest: Guest, activity: Activity) -> None:
         activity.stage = Stage.HELD
     if not guest.managed or guest.maintenance or state.maintenance:
         return
-    wishes = scheduler.present(state)
-    asked = replace(wishes, places={**wishes.places, guest.id: source})
+    placement = scheduler.present(state)
+    asked = replace(placement, places={**placement.places, guest.id: source})
     if scheduler.place(state, asked)[guest.id] == target:
         _enter(state, guest, activity, Stage.MIGRATE_FROM, _MIGRATE_FROM_S)
     else:

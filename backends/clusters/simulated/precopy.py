@@ -9,7 +9,7 @@ from backends.model.replace import replace
 DEFAULT_DOWNTIME_S = 0.3
 """QEMU's default `downtime-limit`."""
 
-_HOPELESS_S = 3600.0
+_LONGEST_COPY_S = 3600.0
 
 
 @dataclass(slots=True)
@@ -66,11 +66,11 @@ class PreCopy:
         if bandwidth_bytes_per_s <= 0:
             return None
         ahead, eta_s, whole = replace(self), 0.0, float("inf")
-        while not ahead.done and eta_s <= _HOPELESS_S:
+        while not ahead.done and eta_s <= _LONGEST_COPY_S:
             step = ahead.remaining_bytes / bandwidth_bytes_per_s
             eta_s += step
             ahead.advance(step, bandwidth_bytes_per_s)
             if ahead.remaining_bytes >= whole and not ahead.halted:
                 return None
             whole = ahead.remaining_bytes
-        return eta_s if ahead.done and eta_s <= _HOPELESS_S else None
+        return eta_s if ahead.done and eta_s <= _LONGEST_COPY_S else None

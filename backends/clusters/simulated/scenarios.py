@@ -124,14 +124,14 @@ def _some_move(world: World) -> tuple[Guest, str] | None:
     """A random VM that is large enough to watch its migration, and the least loaded node for it."""
     state = world.state
     taken = {constraint.vm for constraint in state.constraints}
-    crowd = {h.name: 0.0 for h in state.hosts.values() if h.can_host and h.libvirt_down is None}
+    loads = {h.name: 0.0 for h in state.hosts.values() if h.can_host and h.libvirt_down is None}
     for guest in state.guests.values():
-        if guest.host in crowd:
-            crowd[guest.host] += guest.vcpus * guest.load_percent
-    by_load = sorted(crowd, key=crowd.__getitem__)
+        if guest.host in loads:
+            loads[guest.host] += guest.vcpus * guest.load_percent
+    by_load = sorted(loads, key=loads.__getitem__)
     movable = []
     for guest in state.guests.values():
-        if guest.host not in crowd or guest.activity is not None or guest.id in taken:
+        if guest.host not in loads or guest.activity is not None or guest.id in taken:
             continue
         if guest.colocated_with or guest.apart_from or guest.preferences or guest.paused:
             continue

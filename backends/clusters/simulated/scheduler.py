@@ -41,7 +41,7 @@ def _place(guest: Guest) -> str | None:
     return activity.target if activity.target is not None else guest.host
 
 
-def decide(state: State, wishes: Placement) -> list[Action]:
+def decide(state: State, placement: Placement) -> list[Action]:
     """The actions of one transition."""
     if state.maintenance:
         return []
@@ -49,12 +49,12 @@ def decide(state: State, wishes: Placement) -> list[Action]:
         return [
             Action(ActionKind.STOP, guest.id, here, None, "no quorum")
             for guest in state.guests.values()
-            if (here := wishes.places[guest.id]) is not None and is_free(state, guest, here)
+            if (here := placement.places[guest.id]) is not None and is_free(state, guest, here)
         ]
-    targets = place(state, wishes)
+    targets = place(state, placement)
     actions: dict[str, Action] = {}
     for guest in state.guests.values():
-        here, there = wishes.places[guest.id], targets[guest.id]
+        here, there = placement.places[guest.id], targets[guest.id]
         if here == there and not guest.failed and not guest.changed:
             continue
         if is_free(state, guest, here):
@@ -62,7 +62,7 @@ def decide(state: State, wishes: Placement) -> list[Action]:
             if action is not None and not (here is None and _is_frozen(state)):
                 actions[guest.id] = action
     for guest in _dependents(state):
-        _cascade(state, wishes, guest, actions)
+        _cascade(state, placement, guest, actions)
     return [*actions.values(), *_companions(state, actions.values())]
 
 
@@ -75,11 +75,11 @@ def _is_frozen(state: State) -> bool:
     return state.no_quorum_policy == "freeze" and not state.quorum
 
 
-def under_way(state: State, wishes: Placement) -> list[Action]:
+def under_way(state: State, placement: Placement) -> list[Action]:
     """The migrations under way that the next transition continues."""
     if state.maintenance or _stops_without_quorum(state):
         return []
-    targets = place(state, wishes)
+    targets = place(state, placement)
     return [
         Action(ActionKind.MIGRATE, guest.id, guest.host, activity.target)
         for guest in state.guests.values()
@@ -91,25 +91,27 @@ def under_way(state: State, wishes: Placement) -> list[Action]:
     ]
 
 
-def place(state: State, wishes: Placement) -> dict[str, str | None]:
+def place(state: State, placement: Placement) -> dict[str, str | None]:
     """The node where each VM should run; `None` if it should be stopped."""
-    scores = _scores(state, wishes.constraints)
+    scores = _scores(state, placement.constraints)
     able = {host.name for host in state.hosts.values() if host.can_host}
-    targets = dict(wishes.places)
-    crowd = _Crowd(state, wishes)
+    targets = dict(placement.places)
+    usage = _NodeUsage(state, placement)
     leaders = {guest.colocated_with for guest in state.guests.values()}
     anchored = []
     for guest in state.guests.values():
         if guest.colocated_with or guest.apart_from or guest.after:
             anchored.append(guest)
             continue
-        here = wishes.places[guest.id]
-        at_ease = guest.id not in scores and guest.id not in leaders and not guest.cannot_start_on
-        if not (at_ease and here in able and not has_to_stop(state, guest)):
-            targets[guest.id] = _best(state, guest, here, able, scores, targets, crowd)
+        here = placement.places[guest.id]
+        unconstrained = (
+            guest.id not in scores and guest.id not in leaders and not guest.cannot_start_on
+        )
+        if not (unconstrained and here in able and not has_to_stop(state, guest)):
+            targets[guest.id] = _best(state, guest, here, able, scores, targets, usage)
     for guest in anchored:
-        here = wishes.places[guest.id]
-        targets[guest.id] = _best(state, guest, here, able, scores, targets, crowd)
+        here = placement.places[guest.id]
+        targets[guest.id] = _best(state, guest, here, able, scores, targets, usage)
     return targets
 
 
@@ -125,15 +127,15 @@ def is_free(state: State, guest: Guest, here: str | None) -> bool:
     return activity is None or activity.stage in (Stage.REQUESTED, Stage.WAITING)
 
 
-class _Crowd:
+class _NodeUsage:
     """How many VMs each node has, and how much memory they take."""
 
-    def __init__(self, state: State, wishes: Placement) -> None:
+    def __init__(self, state: State, placement: Placement) -> None:
         self._state = state
         self.count = defaultdict(int, {node: count for node, (count, _) in state.left_out.items()})
         self.memory = defaultdict(int, {node: size for node, (_, size) in state.left_out.items()})
         for guest in state.guests.values():
-            node = wishes.places[guest.id]
+            node = placement.places[guest.id]
             if node is not None:
                 self.count[node] += 1
                 self.memory[node] += guest.memory_bytes
@@ -202,10 +204,10 @@ def _best(
     able: set[str],
     scores: Mapping[str, Mapping[str, int]],
     targets: Mapping[str, str | None],
-    crowd: _Crowd,
+    usage: _NodeUsage,
 ) -> str | None:
     if has_to_stop(state, guest) or any(targets.get(vm) is None for vm in guest.after):
-        crowd.move(guest, here, None)
+        usage.move(guest, here, None)
         return None
     own = scores.get(guest.id, {})
     # On equal scores, a migration under way goes on to its target.
@@ -219,7 +221,7 @@ def _best(
             and node not in guest.cannot_start_on
             and (guest.colocated_with is None or targets.get(guest.colocated_with) == node)
             and (guest.apart_from is None or targets.get(guest.apart_from) != node)
-            and (node == here or crowd.fits(guest, node))
+            and (node == here or usage.fits(guest, node))
         )
 
     def score(node: str) -> tuple[int, bool, bool]:
@@ -227,11 +229,11 @@ def _best(
         return own.get(node, 0) + stickiness, node == here, node == heading
 
     # Of nodes with equal scores, the one with the fewest VMs comes first.
-    nodes = sorted(state.hosts, key=crowd.count.__getitem__)
+    nodes = sorted(state.hosts, key=usage.count.__getitem__)
     if own or here in able or heading:
         nodes.sort(key=score, reverse=True)
     best = next(filter(may_run, nodes), None)
-    crowd.move(guest, here, best)
+    usage.move(guest, here, best)
     return best
 
 
@@ -267,11 +269,11 @@ def _dependents(state: State) -> Iterator[Guest]:
     return (guest for guest in state.guests.values() if guest.after)
 
 
-def _cascade(state: State, wishes: Placement, guest: Guest, actions: dict[str, Action]) -> None:
+def _cascade(state: State, placement: Placement, guest: Guest, actions: dict[str, Action]) -> None:
     cause = next(
         (vm for vm in guest.after if vm in actions and actions[vm].kind in _ENDS_THE_GUEST), None
     )
-    here = wishes.places[guest.id]
+    here = placement.places[guest.id]
     if cause is None or here is None or not is_free(state, guest, here):
         return
     planned = actions.get(guest.id)

@@ -54,7 +54,7 @@ class FenceDevice(StrEnum):
 
     WORKS = auto()
     REFUSES = auto()
-    LIES = auto()
+    CUTS_NO_POWER = auto()
     """It reports success, and the node keeps its power."""
 
 

@@ -36,7 +36,7 @@ class World:
         self._script = script
         self._script_at = state.now
         self._tick = 0
-        self._owed_s = 0.0
+        self._unsimulated_s = 0.0
         self._painter = SnapshotBuilder()
         self.decisions = TransitionLog()
         self.consoles: list[Callable[[], None]] = []
@@ -65,9 +65,9 @@ class World:
 
     def advance(self, seconds: float) -> None:
         """Let time pass, in steps of `TICK_S`."""
-        self._owed_s += seconds
-        while self._owed_s >= TICK_S - 1e-9:
-            self._owed_s -= TICK_S
+        self._unsimulated_s += seconds
+        while self._unsimulated_s >= TICK_S - 1e-9:
+            self._unsimulated_s -= TICK_S
             self._step()
 
     def _step(self) -> None:
@@ -93,12 +93,12 @@ class World:
         """Run a whole script now. Its pauses are skipped while nothing is under way."""
         for pause in script:
             end = self.state.now + pause
-            while self.state.now < end and self._restless:
+            while self.state.now < end and self._is_changing:
                 self._step()
             self.state.now = max(self.state.now, end)
 
     @property
-    def _restless(self) -> bool:
+    def _is_changing(self) -> bool:
         state = self.state
         nodes = any(host.next_at is not None for host in state.hosts.values())
         return self.busy or state.unsettled or nodes

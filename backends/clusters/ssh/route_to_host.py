@@ -98,12 +98,12 @@ def _known_hosts(login: Login, settings: Settings) -> KnownHosts:
     host, port = settings.get("hostname") or "", settings.get("port")
     name = settings.get("hostkeyalias") or (host if port == "22" else f"[{host}]:{port}")
     own = {"H": name, "I": "HOSTNAME", "t": "NONE", "f": "NONE", "K": "NONE"}
-    telling = replace(settings, tokens={**settings.tokens, **own})
+    with_tokens = replace(settings, tokens={**settings.tokens, **own})
     command = shlex.split(settings.get("knownhostscommand") or "")
     return KnownHosts.of(
         [login.known_hosts] if login.known_hosts else files("userknownhostsfile"),
         files("globalknownhostsfile"),
-        tuple(telling.expand(word) for word in command),
+        tuple(with_tokens.expand(word) for word in command),
         files("revokedhostkeys") or (),
     )
 

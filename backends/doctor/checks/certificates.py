@@ -131,7 +131,7 @@ def _judge(context: CheckContext, probe: Probe, vms: tuple[str, ...]) -> Iterato
                 seen,
                 _WHY,
                 node,
-                fixes=_fixes(daemon_of(context, node).name) if probe is PROBE else _OF_QEMU_CURES,
+                fixes=_fixes(daemon_of(context, node).name) if probe is PROBE else _QEMU_FIXES,
                 concerns=vms,
             )
             for state, seen in found
@@ -241,7 +241,7 @@ def _names_used(context: CheckContext, node: str) -> list[str]:
     return sorted({host_of(uri) for uri in uris if transport_of(uri) == TLS} - {""})
 
 
-_OF_QEMU_CURES = (
+_QEMU_FIXES = (
     Fix(("issue new ones from the same CA; QEMU reads them at each migration", f"see {_DOC}")),
 )
 

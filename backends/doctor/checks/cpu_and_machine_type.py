@@ -168,7 +168,7 @@ def _judge_target(
                 f"a migration of {vm} to {target} fails at the moment the guest resumes there",
                 target,
                 vm,
-                _CURES,
+                _FIXES,
                 effect=Effect.SENDING_FAILS,
                 paths=(MigrationPath(target=target),),
             )
@@ -178,7 +178,7 @@ def _judge_target(
             )
 
 
-_CURES = (
+_FIXES = (
     Fix(
         (
             "virsh hypervisor-cpu-baseline FILE, where FILE holds the output of `virsh "
@@ -278,7 +278,7 @@ def _judge_passthrough(context: CheckContext, vm: str, home: str, target: str) -
             "the guest may go on using instructions that the CPU there lacks, and crash",
             target,
             vm,
-            _CURES,
+            _FIXES,
             effect=Effect.HARMS if wrong else None,
             paths=(MigrationPath(target=target),),
         )

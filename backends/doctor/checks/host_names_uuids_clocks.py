@@ -138,7 +138,7 @@ def _judge_node(context: CheckContext, node: str) -> Iterator[Finding]:
         yield Finding(Topic.NAMES, "node names", State.OK, seen, node=node)
 
 
-_UNLED = (
+_NAME_NOT_USED = (
     "no VM uses this name for migrations now, but anything else that uses it does not find the node"
 )
 
@@ -150,7 +150,7 @@ def _judge_name(
     if found and not loops:
         return None
     users = _users(context, name, other)
-    led = bool(users or not context.vms) and node != other
+    is_used = bool(users or not context.vms) and node != other
     effect = Effect.SENDING_FAILS if users and node != other else None
     concerns = users if len(users) < len(context.vms) else ()
     paths = (MigrationPath(node, other),)
@@ -158,9 +158,9 @@ def _judge_name(
         return Finding(
             Topic.NAMES,
             "node names",
-            State.WRONG if led else State.WARNING,
+            State.WRONG if is_used else State.WARNING,
             f"{name} does not resolve",
-            f"no VM can be migrated from {node} to {other}" if led else _UNLED,
+            f"no VM can be migrated from {node} to {other}" if is_used else _NAME_NOT_USED,
             node,
             fixes=(Fix((f"{_address(context, name)} {name}",), "/etc/hosts"),),
             concerns=concerns,
@@ -169,14 +169,14 @@ def _judge_name(
         )
     if node == other:
         why = "the other nodes cannot reach a service that binds to this name"
-    elif led:
+    elif is_used:
         why = f"a migration from {node} to {other} goes to {node} itself, and fails"
     else:
-        why = _UNLED
+        why = _NAME_NOT_USED
     return Finding(
         Topic.NAMES,
         "node names",
-        State.WRONG if led else State.WARNING,
+        State.WRONG if is_used else State.WARNING,
         f"{name} resolves to {', '.join(loops)}",
         why,
         node,

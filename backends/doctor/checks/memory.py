@@ -163,11 +163,11 @@ def _judge_loss(
         for kind in set(pages.values())
     }
     sizes = {vm.id: memory_bytes(context, vm) for vm, _ in context.vms if vm.node == lost}
-    homeless = sorted(((size, vm) for vm, size in sizes.items() if size is not None), reverse=True)
-    if not homeless or not free.keys() - {lost}:
+    unplaced = sorted(((size, vm) for vm, size in sizes.items() if size is not None), reverse=True)
+    if not unplaced or not free.keys() - {lost}:
         return
     left_over: list[str] = []
-    for size, vm in homeless:
+    for size, vm in unplaced:
         room = left[pages[vm]]
         may_go = [node for node in context.targets(vm) if node in room]
         node = max(may_go, key=lambda name: room[name], default=None)
@@ -187,6 +187,6 @@ def _judge_loss(
             concerns=tuple(left_over),
         )
     else:
-        count = f"{len(homeless)} VM{'s' if len(homeless) > 1 else ''}"
+        count = f"{len(unplaced)} VM{'s' if len(unplaced) > 1 else ''}"
         seen = f"the other nodes have room for its {count}"
         yield Finding(Topic.MEMORY, "loss of the node", State.OK, seen, node=lost)

@@ -216,8 +216,8 @@ def _error(output: ProbeResult) -> str:
     that it failed."""
     lines = [line.strip() for line in output.stderr.splitlines()]
     errors = [line.removeprefix("error: ") for line in lines if line.startswith("error: ")]
-    telling = [line for line in errors if "failed to connect to the hypervisor" not in line]
-    return " ".join(telling) or output.said or f"virsh exited with {output.exit_status}"
+    specific = [line for line in errors if "failed to connect to the hypervisor" not in line]
+    return " ".join(specific) or output.said or f"virsh exited with {output.exit_status}"
 
 
 def _fixes(uri: str, target: str, output: ProbeResult) -> tuple[Fix, ...]:

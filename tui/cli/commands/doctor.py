@@ -78,10 +78,10 @@ async def _examine(backend: Backend, vm: str | None) -> tuple[Report, str | None
         if vm is not None:
             named_vm(backend, vm)
         report, cluster = await examine(backend), backend.cluster
-        return report, cluster.name, await _prospect(backend, vm, report) if vm else UNKNOWN
+        return report, cluster.name, await _mobility(backend, vm, report) if vm else UNKNOWN
 
 
-async def _prospect(backend: Backend, vm: str, report: Report) -> Mobility:
+async def _mobility(backend: Backend, vm: str, report: Report) -> Mobility:
     """How the VM can leave its node, according to the scheduler and the doctor's report.
 
     If the scheduler cannot be asked, the result is `UNKNOWN` with the reason.

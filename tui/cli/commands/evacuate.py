@@ -89,8 +89,8 @@ def evacuate(
     """
     backend, printer = given.connect(session, "evacuate")
     way = EvacuationWay.STANDBY if standby else EvacuationWay.VM_BY_VM
-    wish = partial(_plan, backend, node, protect=protect, at_once=at_once)
-    run(_evacuate(backend, printer, node, way, wish, given))
+    make_plan = partial(_plan, backend, node, protect=protect, at_once=at_once)
+    run(_evacuate(backend, printer, node, way, make_plan, given))
     return 0
 
 
@@ -99,7 +99,7 @@ async def _evacuate(
     printer: ProgressPrinter,
     node: str,
     way: EvacuationWay,
-    wish: Callable[[], Awaitable[EvacuationPlan]],
+    make_plan: Callable[[], Awaitable[EvacuationPlan]],
     given: ChangeOptions,
 ) -> None:
     async with backend:
@@ -110,7 +110,7 @@ async def _evacuate(
             printer.print_json("done", {"node": node, "state": NodeState.STANDBY.value, "vms": []})
             printer.print_text(f"{node} is in standby and empty: nothing to do")
             return
-        plan = await audited_evacuation(backend, await wish(), way)
+        plan = await audited_evacuation(backend, await make_plan(), way)
         _show(plan, way, allow_reboot=given.allow_reboot, err=given.err)
         document = _document(plan, way, allow_reboot=given.allow_reboot)
         printer.print_json("plan", document)
@@ -215,7 +215,7 @@ def _show(plan: EvacuationPlan, way: EvacuationWay, *, allow_reboot: bool, err: 
         needed, free = bytes_text(load.needed_bytes), bytes_text(load.free_bytes)
         words = f"{load.node}: {needed} needed, {free} free"
         say(f"  {words}", Tone.WARNING if load.fits is not True else None, err=err)
-    for warning in plan.mind(way):
+    for warning in plan.all_warnings(way):
         say(f"  warning: {warning}", Tone.WARNING, err=err)
     if plan.eta_s is not None:
         say(f"  takes about {span_text(plan.eta_s)}", err=err)
@@ -249,7 +249,7 @@ def _document(plan: EvacuationPlan, way: EvacuationWay, *, allow_reboot: bool) -
             {"node": load.node, "needed_bytes": load.needed_bytes, "free_bytes": load.free_bytes}
             for load in plan.loads(way)
         ],
-        "warnings": list(plan.mind(way)),
+        "warnings": list(plan.all_warnings(way)),
         "eta_s": plan.eta_s,
         "commands": [
             command_document(command) for command in plan.commands(way, allow_reboot=allow_reboot)

@@ -35,7 +35,7 @@ from tui.cli.output import say
 from tui.cli.time_argument import parse_time
 
 DEFAULT = "-12h"
-MOST_WHYS = 5
+MOST_EXPLANATIONS = 5
 
 
 @click.command(
@@ -96,12 +96,12 @@ def _private(path: str, flags: int) -> int:
 async def _gather(backend: Backend, began: float) -> str:
     async with backend:
         cluster = await backend.settled()
-        entries, whys, missing = await _past(backend, began)
+        entries, explanations, missing = await _past(backend, began)
         material = Material(
             cluster=cluster,
             since=began,
             entries=entries,
-            whys=whys,
+            explanations=explanations,
             doctor=await _examined(backend),
             sent=_sent(Journal.default(), cluster, began),
             missing=missing,
@@ -117,19 +117,23 @@ async def _past(
     record = backend.record
     await record.ready()
     inputs = await record.span(began)
-    story = await explain_timeline(record, inputs, await record.fencings())
-    entries = [entry for entry in story.entries if entry.at >= began]
-    return entries, await _whys(record, story, entries), tuple(missing_records(record, began))
+    explained = await explain_timeline(record, inputs, await record.fencings())
+    entries = [entry for entry in explained.entries if entry.at >= began]
+    return (
+        entries,
+        await _explanations(record, explained, entries),
+        tuple(missing_records(record, began)),
+    )
 
 
-async def _whys(
-    record: ClusterHistory, story: ExplainedTimeline, entries: Sequence[Entry]
+async def _explanations(
+    record: ClusterHistory, explained: ExplainedTimeline, entries: Sequence[Entry]
 ) -> Sequence[Explanation]:
-    """Explain the worst event of each incident, at most `MOST_WHYS`."""
+    """Explain the worst event of each incident, at most `MOST_EXPLANATIONS`."""
     worst = [found for entry in worst_first(entries) if (found := _worst_of(entry)) is not None]
     return [
-        await explain_in(record, story, each.vm or each.node or "", near=each.at)
-        for each in worst[:MOST_WHYS]
+        await explain_in(record, explained, each.vm or each.node or "", near=each.at)
+        for each in worst[:MOST_EXPLANATIONS]
     ]
 
 

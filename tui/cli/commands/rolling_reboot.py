@@ -55,7 +55,7 @@ _PAUSES = {
 _SUBJECT = "rolling reboot"
 
 
-class _Wish(Struct, frozen=True):
+class _RebootOptions(Struct, frozen=True):
     nodes: tuple[str, ...]
     outdated: bool
     command: tuple[str, ...]
@@ -164,8 +164,8 @@ def rolling_reboot(
         run(_resume(backend, printer, given, end=end))
         return 0
     pauses = _PAUSES.get(pause or "", ())
-    wish = _Wish(nodes, outdated, words, pauses, restarted, shut_down, protect)
-    run(_begin(backend, printer, wish, given))
+    requested = _RebootOptions(nodes, outdated, words, pauses, restarted, shut_down, protect)
+    run(_begin(backend, printer, requested, given))
     return 0
 
 
@@ -180,7 +180,7 @@ def _words(command: str) -> tuple[str, ...]:
 
 
 async def _begin(
-    backend: Backend, printer: ProgressPrinter, wish: _Wish, given: ChangeOptions
+    backend: Backend, printer: ProgressPrinter, requested: _RebootOptions, given: ChangeOptions
 ) -> None:
     async with backend:
         journal = Journal.default()
@@ -190,21 +190,23 @@ async def _begin(
                 fix=f"`{GO_ON}` resumes it, `{GIVE_UP}` abandons it",
             )
         await finish_interrupted(backend, journal, printer, yes=given.yes, dry_run=given.dry_run)
-        if wish.outdated:
-            found = await outdated_nodes(backend, wish.nodes)
+        if requested.outdated:
+            found = await outdated_nodes(backend, requested.nodes)
             for node, why in found.items():
                 say(f"{node}: {why}", err=given.err)
             if not found:
                 say("no node needs a reboot", err=given.err)
                 printer.print_json("done", _subject(backend, journal).state())
                 return
-            wish = replace(wish, nodes=tuple(found))
-        plan = await _plan(backend, wish)
+            requested = replace(requested, nodes=tuple(found))
+        plan = await _plan(backend, requested)
         if plan.undecided and given.allow_reboot:
             others = (vm for vms in plan.undecided.values() for vm in vms)
-            plan = await _plan(backend, replace(wish, restarted=(*wish.restarted, *others)))
+            plan = await _plan(
+                backend, replace(requested, restarted=(*requested.restarted, *others))
+            )
         elif plan.undecided and not given.yes and not given.dry_run and can_ask():
-            plan = await _plan(backend, await _decided(wish, plan.undecided))
+            plan = await _plan(backend, await _decided(requested, plan.undecided))
         show_plan(plan, err=given.err)
         printer.print_json("plan", plan_document(plan))
         if not plan.turns:
@@ -215,19 +217,21 @@ async def _begin(
         await run_workflow(printer, _subject(backend, journal), workflow, _interrupted)
 
 
-async def _plan(backend: Backend, wish: _Wish) -> RollingRebootPlan:
+async def _plan(backend: Backend, requested: _RebootOptions) -> RollingRebootPlan:
     return await plan_rolling_reboot(
         backend,
-        wish.nodes,
-        command=wish.command,
-        pauses=wish.pauses,
-        restarted=wish.restarted,
-        shut_down=wish.shut_down,
-        protect=wish.protect,
+        requested.nodes,
+        command=requested.command,
+        pauses=requested.pauses,
+        restarted=requested.restarted,
+        shut_down=requested.shut_down,
+        protect=requested.protect,
     )
 
 
-async def _decided(wish: _Wish, undecided: Mapping[str, Sequence[str]]) -> _Wish:
+async def _decided(
+    requested: _RebootOptions, undecided: Mapping[str, Sequence[str]]
+) -> _RebootOptions:
     """Ask what becomes of each VM that cannot migrate live."""
     for node, vms in undecided.items():
         for vm in vms:
@@ -236,10 +240,10 @@ async def _decided(wish: _Wish, undecided: Mapping[str, Sequence[str]]) -> _Wish
                 f"s: shut it down until {node} is back; Enter: leave {node} out: "
             )
             if given.lower() == "r":
-                wish = replace(wish, restarted=(*wish.restarted, vm))
+                requested = replace(requested, restarted=(*requested.restarted, vm))
             elif given.lower() == "s":
-                wish = replace(wish, shut_down=(*wish.shut_down, vm))
-    return wish
+                requested = replace(requested, shut_down=(*requested.shut_down, vm))
+    return requested
 
 
 async def _confirm_and_reboot(

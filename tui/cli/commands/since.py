@@ -11,7 +11,7 @@ import click
 from backends.history.cluster_history import ClusterHistory
 from backends.history.event_sentence import author
 from backends.history.explained_timeline import explain_timeline
-from backends.history.timeline import gravest, unwanted_outages, worst_first
+from backends.history.timeline import most_severe, unwanted_outages, worst_first
 from backends.model.quantities import clock_text
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
@@ -77,8 +77,8 @@ def since(session: Session, time_: str, as_json: bool, whole: bool) -> int:
 async def _query(record: ClusterHistory, began: float) -> tuple[Entry, ...]:
     async with record:
         inputs, fencings = await asyncio.gather(record.span(began), record.fencings())
-        story = await explain_timeline(record, inputs, fencings)
-    return tuple(entry for entry in story.entries if entry.at >= began)
+        explained = await explain_timeline(record, inputs, fencings)
+    return tuple(entry for entry in explained.entries if entry.at >= began)
 
 
 def print_missing_records(record: ClusterHistory, began: float) -> None:
@@ -89,7 +89,7 @@ def print_missing_records(record: ClusterHistory, began: float) -> None:
 
 def missing_records(record: ClusterHistory, began: float) -> Iterator[str]:
     """Which records of the time since `began` are missing, and why."""
-    for node, why in sorted(record.dark.items()):
+    for node, why in sorted(record.unreachable.items()):
         yield f"no records from {node}: decisions that it made as DC are missing ({why})"
     yield from record.damaged.values()
     if record.files and record.files[0].at > began:
@@ -101,7 +101,7 @@ def missing_records(record: ClusterHistory, began: float) -> Iterator[str]:
 
 def _print_entry(entry: Entry, depth: int = 0, *, whole: bool = False) -> None:
     say(f"{'  ' * depth}{clock_text(entry.at)}  {entry.text}{author(entry)}", TONE[entry.severity])
-    effects = entry.effects if whole else gravest(entry.effects, _EFFECTS)
+    effects = entry.effects if whole else most_severe(entry.effects, _EFFECTS)
     for effect in effects:
         _print_entry(effect, depth + 1, whole=whole)
     left = [each for each in entry.effects if each not in effects]
