@@ -15,7 +15,7 @@ import click
 
 from backends.clusters.hypervisor.node_watcher import CALM_EVERY_S
 from bench import audit, compare, doctor, drawing, flood, growth, live, opening, scheduler
-from bench.telling import Row, told, write
+from bench.result_row import Row, printed, write
 from tui.cli.garbage_collector import THRESHOLD
 
 PARTS = ("drawing", "flood", "growth", "opening", "doctor", "scheduler", "audit", *live.PARTS)
@@ -50,7 +50,7 @@ def main(
         against(commit, rounds, parts, sizes, examined, rest_s)
         return
     gc.set_threshold(THRESHOLD)  # as whoever starts vmferry has it
-    measured = list(told(rows(parts, sizes, examined, rest_s)))
+    measured = list(printed(rows(parts, sizes, examined, rest_s)))
     if to is not None:
         write(measured, to)
 

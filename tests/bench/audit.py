@@ -27,8 +27,8 @@ from backends.model.replace import replace
 from backends.pacemaker.quorum_votes import QUORUM
 from backends.workflows.audit_node_losses import audit
 from bench import drawing
+from bench.result_row import Row
 from bench.scheduler import SINGLE, PaperBackend
-from bench.telling import Row
 from pacemaker.large_clusters import at_rest, nodes
 from terminal import Terminal
 from tui.session.node_losses import AuditService

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
-from bench.telling import timed_s
+from bench.result_row import timed_s
 from terminal import Terminal
 
 COMMAND_VARIABLE = "VMFERRY_BENCH_COMMAND"

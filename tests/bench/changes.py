@@ -16,7 +16,7 @@ from lxml import etree
 from backends.clusters.live.backend import LiveBackend
 from backends.clusters.ssh import Login
 from bench import paper
-from bench.telling import Row, timed_s
+from bench.result_row import Row, timed_s
 from bench.wire import on_the_wire
 from lab import Lab
 

@@ -18,7 +18,7 @@ from backends.doctor.examine import examine
 from backends.model.findings import Report
 from backends.model.plan import Verdict
 from backends.workflows.evacuation_plan import plan_evacuation
-from bench.telling import Row
+from bench.result_row import Row
 
 SIZES = ((8, 100), (16, 300), (32, 1000), (32, 2000))
 LARGE = (32, 3200)

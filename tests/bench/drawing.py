@@ -19,10 +19,10 @@ from pathlib import Path
 import psutil
 
 from bench.board import VMFERRY
-from bench.telling import Row
+from bench.result_row import Row
 from terminal import Terminal
 
-TRIVIAL = Path(__file__).with_name("trivial.py")
+EMPTY_APP = Path(__file__).with_name("empty_app.py")
 KEYS = 200
 """With few keys, the 95th percentile would depend on the one or two slowest."""
 SETTLED_S = 12.0
@@ -44,7 +44,7 @@ def rows(nodes: int, vms: int, rest_s: float) -> Iterator[Row]:
     size = f"{nodes} nodes, {vms} VMs"
     with tempfile.TemporaryDirectory() as home:
         environment = {"PATH": os.environ["PATH"], "HOME": home}
-        empty = Terminal([sys.executable, str(TRIVIAL)], environment, columns=200, lines=50)
+        empty = Terminal([sys.executable, str(EMPTY_APP)], environment, columns=200, lines=50)
         board = Terminal(demo, environment, columns=200, lines=50)
         started = time.monotonic()
         with empty:

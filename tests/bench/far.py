@@ -15,8 +15,8 @@ from backends.clusters.ssh import Login
 from bench import paper, verdicts
 from bench.board import VMFERRY, board, command_s
 from bench.drawing import key
-from bench.line import thin
-from bench.telling import Row
+from bench.result_row import Row
+from bench.slow_line import slow_line
 from lab import Lab
 from lab.pace import held
 
@@ -42,7 +42,7 @@ def of_a_large_cluster(lab: Lab, home: Path) -> Iterator[Row]:
     """The far line, where the CIB and the status are large, and a copy is under way."""
     size = f"{len(paper.NODES)} nodes and {VMS} VMs on paper, 200 ms away"
     aliases = dict.fromkeys(paper.ON_PAPER, paper.STANDS_IN)
-    line = thin(lab, home, kbit_per_s=KBIT_PER_S, delay_s=FAR_S, loss=LOSS, aliases=aliases)
+    line = slow_line(lab, home, kbit_per_s=KBIT_PER_S, delay_s=FAR_S, loss=LOSS, aliases=aliases)
     with line as config, paper.on_paper(lab, VMS, moving=True) as cluster, held(lab, paper.MOVED):
         move = ("crm_resource", "--move", "-r", paper.MOVED, "--node", paper.NODES[1])
         lab.run(lab.nodes[0], *move)
@@ -117,9 +117,9 @@ def over(
         with board(config, home):
             return time.monotonic() - started
 
-    with thin(lab, home, kbit_per_s=KBIT_PER_S, delay_s=delay_s) as config:
+    with slow_line(lab, home, kbit_per_s=KBIT_PER_S, delay_s=delay_s) as config:
         lossless_s = command_s(status(config), home)
-    with thin(lab, home, kbit_per_s=KBIT_PER_S, delay_s=delay_s, loss=LOSS) as config:
+    with slow_line(lab, home, kbit_per_s=KBIT_PER_S, delay_s=delay_s, loss=LOSS) as config:
         ssh = ["ssh", "-F", str(config), lab.nodes[0], "crm_mon", "-1", "--output-as=xml"]
         took = [(command_s(status(config), home), command_s(ssh, home)) for _ in range(times)]
         ours, theirs = map(statistics.median, zip(*took, strict=True))

@@ -15,7 +15,7 @@ from backends.aio.race import cancel
 from backends.clusters.simulated import SimulatedBackend
 from backends.logs.log_line import LogRequest
 from backends.workflows.journal import Journal
-from bench.telling import Row
+from bench.result_row import Row
 
 LINES_PER_S = 10_000
 MEASURED_S = 15.0

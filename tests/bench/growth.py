@@ -9,7 +9,7 @@ from collections.abc import Iterator
 import psutil
 
 from bench.drawing import VMFERRY, drained
-from bench.telling import Row
+from bench.result_row import Row
 from terminal import Terminal
 
 NODES, VMS = 8, 200

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from bench import changes, far, past, verdicts, wire
 from bench.board import VMFERRY, board, command_s
-from bench.telling import Row
+from bench.result_row import Row
 from lab import Lab
 from lab.cib import MONITOR_S
 from terminal import Terminal

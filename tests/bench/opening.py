@@ -21,7 +21,7 @@ from textual.screen import ModalScreen
 from textual.widgets import Static
 
 from bench.board import VMFERRY
-from bench.telling import Row
+from bench.result_row import Row
 from terminal import Terminal
 
 ROUNDS = 15

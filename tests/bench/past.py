@@ -20,7 +20,7 @@ from backends.command_log import CommandLog
 from backends.history.past_backend import PastBackend
 from backends.history.pe_files import DIRECTORY
 from backends.history.read_history_from_nodes import NodeHistory
-from bench.telling import Row, timed_s
+from bench.result_row import Row, timed_s
 from bench.wire import node_ticks, on_the_wire
 from lab import Lab
 

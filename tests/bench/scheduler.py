@@ -23,7 +23,7 @@ from backends.clusters.ssh import Login
 from backends.clusters.ssh.local import LocalHost
 from backends.workflows.evacuation_plan import plan_evacuation
 from backends.workflows.explain_placement import explain_placement
-from bench.telling import Row, timed_s
+from bench.result_row import Row, timed_s
 from pacemaker.large_clusters import at_rest, nodes, vms
 
 SIZES = ((8, 60), (8, 200), (16, 500), (16, 1000), (16, 2000))

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from backends.clusters.live.backend import LiveBackend
 from backends.clusters.ssh import Login
-from bench.telling import Row, timed_s
+from bench.result_row import Row, timed_s
 from lab import Lab
 
 ROUNDS = 10

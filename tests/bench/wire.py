@@ -14,7 +14,7 @@ import psutil
 
 from bench.board import board
 from bench.drawing import settle
-from bench.telling import Row
+from bench.result_row import Row
 from lab import Lab
 from terminal import Terminal
 

@@ -27,17 +27,17 @@ class Row:
         return self.ours / self.theirs if self.theirs else None
 
     def __str__(self) -> str:
-        told = f"{self.what}: {self.ours:.3g} {self.unit}"
+        text = f"{self.what}: {self.ours:.3g} {self.unit}"
         if self.theirs is not None:
-            told += f"; {self.beside}: {self.theirs:.3g} {self.unit}"
+            text += f"; {self.beside}: {self.theirs:.3g} {self.unit}"
         if self.ratio is not None:
-            told += f"; ratio {self.ratio:.2g}"
+            text += f"; ratio {self.ratio:.2g}"
         if self.wanted:
-            told += f"  (wanted: {self.wanted})"
-        return f"{told}  [{self.limit}]" if self.limit else told
+            text += f"  (wanted: {self.wanted})"
+        return f"{text}  [{self.limit}]" if self.limit else text
 
 
-def told(rows: Iterable[Row]) -> Iterator[Row]:
+def printed(rows: Iterable[Row]) -> Iterator[Row]:
     """The same rows, each printed when it is there."""
     for row in rows:
         print(row, flush=True)

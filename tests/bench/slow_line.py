@@ -78,7 +78,7 @@ class Line:
 
 
 @contextmanager
-def thin(
+def slow_line(
     lab: Lab,
     home: Path,
     *,

@@ -18,10 +18,10 @@ class Number(Widget, can_focus=True):
         self.number += 1
 
 
-class Trivial(App[None]):
+class EmptyApp(App[None]):
     def compose(self) -> ComposeResult:
         yield Number()
 
 
 if __name__ == "__main__":
-    Trivial().run()
+    EmptyApp().run()
