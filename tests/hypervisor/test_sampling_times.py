@@ -8,7 +8,9 @@ import pytest
 
 from backends.clusters.hypervisor.node_watcher import (
     CALM_EVERY_S,
+    MEMORY_EVERY_S,
     SAMPLE_EVERY_S,
+    first_memory_pause_s,
     until_next_sample_s,
 )
 from tui.terminal.redraw_limit import GATHER_S
@@ -41,3 +43,9 @@ def test_a_change_of_the_interval_causes_no_early_sample():
         pause_s = until_next_sample_s(now, every_s, 0)
         assert pause_s == pytest.approx(every_s - 0.01)
         now += pause_s + 0.01
+
+
+def test_nodes_read_their_memory_one_after_the_other_and_none_later_than_promised():
+    pauses = sorted(first_memory_pause_s(position) for position in range(32))
+    assert min(later - earlier for earlier, later in pairwise(pauses)) >= 0.25
+    assert pauses[-1] <= MEMORY_EVERY_S

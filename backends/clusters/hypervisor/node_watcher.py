@@ -61,6 +61,7 @@ RATES_AFTER_S = SHORTEST_NS / 1e9 + 0.002
 MEMORY_EVERY_S = 60.0
 """How often the node's available memory is read. It is also read when domains come or go, because
 it depends on them."""
+_MEMORY_APART_S = 0.5
 _MEMORY_AND_WORKERS = ("sh", "-c", f"{meminfo.SCRIPT}\n{check_free_workers.SCRIPT}")
 """Both are needed before the first sample is shown. One command costs less than two."""
 _EXPLAINED_WITHIN_S = 2.0
@@ -82,6 +83,12 @@ def until_next_sample_s(now: float, every_s: float, position: int) -> float:
     The pause is never very short, because that would make the percentages noisy."""
     offset_s = position % _SLOTS * SAMPLED_WITHIN_S / _SLOTS
     return max(every_s - (now - offset_s) % SAMPLE_EVERY_S, SAMPLE_EVERY_S / 2)
+
+
+def first_memory_pause_s(position: int) -> float:
+    """Each node waits a little less than the one before it. A read opens an SSH session: if all
+    nodes did so at once, keys would have to wait."""
+    return MEMORY_EVERY_S - position * _MEMORY_APART_S % MEMORY_EVERY_S
 
 
 class Watcher:
@@ -239,10 +246,12 @@ class Watcher:
 
     async def _measure_memory(self) -> None:
         self._guests_changed.clear()
+        pause_s = first_memory_pause_s(self._position)
         while True:
             with suppress(TimeoutError):
-                async with asyncio.timeout(MEMORY_EVERY_S):
+                async with asyncio.timeout(pause_s):
                     await self._guests_changed.wait()
+            pause_s = MEMORY_EVERY_S
             self._guests_changed.clear()
             with suppress(VmferryError):
                 answer = await self._host.run(meminfo.COMMAND)
