@@ -21,6 +21,9 @@ from bench.wire import on_the_wire
 from lab import Lab
 
 SIZES = (200, 1000)
+CHANGES_BEFORE_HOLD = 3
+"""The hold is measured within the first minute. After each minute vmferry reads the nodes' memory,
+which is no part of a change."""
 CHANGES_FOR_HOLD = 3
 CHANGES_FOR_COST = 12
 """How often the cost is measured. A sample of all nodes may fall into the change or into the rest
@@ -61,24 +64,29 @@ async def measured(config: Path, on_paper: paper.Paper) -> tuple[Cost, float]:
     async with LiveBackend([paper.NODES[0]], Login(ssh_config=config)) as backend:
         await backend.settled()
         await asyncio.sleep(FOLLOWED_S)
-        costs = []
-        for _ in range(CHANGES_FOR_COST):
-            carried, cpu, started = on_the_wire(), time.process_time(), time.monotonic()
-            await changed(on_paper, backend)
-            carried, cpu = on_the_wire() - carried, time.process_time() - cpu
-            rest = await at_rest(time.monotonic() - started)
-            costs.append(Cost(carried - rest.wire_bytes, cpu - rest.cpu_s))
+        costs = [await cost_of_change(on_paper, backend) for _ in range(CHANGES_BEFORE_HOLD)]
         turns = asyncio.create_task(longest_turn_s())
         for _ in range(CHANGES_FOR_HOLD):
             await changed(on_paper, backend)
         turns.cancel()
         held_s = await turns
+        while len(costs) < CHANGES_FOR_COST:
+            costs.append(await cost_of_change(on_paper, backend))
     wire = statistics.fmean(cost.wire_bytes for cost in costs)
     return Cost(wire, statistics.fmean(cost.cpu_s for cost in costs)), held_s
 
 
+async def cost_of_change(on_paper: paper.Paper, backend: LiveBackend) -> Cost:
+    """Less what the same time costs at rest."""
+    carried, cpu, started = on_the_wire(), time.process_time(), time.monotonic()
+    await changed(on_paper, backend)
+    carried, cpu = on_the_wire() - carried, time.process_time() - cpu
+    rest = await at_rest(time.monotonic() - started)
+    return Cost(carried - rest.wire_bytes, cpu - rest.cpu_s)
+
+
 async def changed(on_paper: paper.Paper, backend: LiveBackend) -> None:
-    """Change it, and have it in the picture."""
+    """Change the cluster, and wait until the backend's state has the change."""
     updates = await asyncio.to_thread(on_paper.change)
     async for cluster in backend.states():
         if cluster.version is not None and cluster.version.num_updates == updates:
