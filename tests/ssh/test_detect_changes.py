@@ -9,10 +9,11 @@ import signal
 import subprocess
 import time
 from collections.abc import Iterator
+from types import SimpleNamespace
 
 import pytest
 
-from backends.clusters.live import poll_for_changes
+from backends.clusters.live import pacemaker_watcher, poll_for_changes
 from backends.clusters.live.backend import LiveBackend
 from backends.clusters.ssh import Login
 from backends.model.cluster import NodeState
@@ -82,6 +83,30 @@ async def test_a_change_is_noticed_by_a_stream_that_hangs(
             happens(site, updates, standby=state is NodeState.STANDBY)
             await shown(backend, state)
             assert backend.cluster.stale_pacemaker() is None
+
+
+async def test_one_slow_read_does_not_delay_the_next_change(site, alpha, monkeypatch):
+    """By the watcher's clock, the read of version 3 takes an hour."""
+    fetch_state, skipped_s = pacemaker_watcher.fetch_state, 0
+
+    async def fetch_slowly(*args):
+        nonlocal skipped_s
+        state = await fetch_state(*args)
+        if state.cib.version.num_updates == 3:
+            skipped_s = 3600
+        return state
+
+    clock = SimpleNamespace(monotonic=lambda: time.monotonic() + skipped_s)
+    monkeypatch.setattr(pacemaker_watcher, "time", clock)
+    monkeypatch.setattr(pacemaker_watcher, "fetch_state", fetch_slowly)
+    monkeypatch.setattr(pacemaker_watcher, "MOST_MISSED", NEVER)
+    happens(site, 1, standby=False)
+    cluster(site, "exit 1")
+    async with LiveBackend(["alpha"], Login(ssh_config=site.config)) as backend:
+        for updates, state in enumerate((NodeState.STANDBY, NodeState.ONLINE) * 2, start=2):
+            happens(site, updates, standby=state is NodeState.STANDBY)
+            await shown(backend, state)
+    assert skipped_s
 
 
 @pytest.fixture

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections import deque
 from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING
@@ -41,6 +42,9 @@ LONGEST_PAUSE_S = 5.0
 REST_FACTOR = 2.0
 """After a read that took t, the next one starts t times this later, to spare a large cluster.
 Of several attempts only one counts: the cluster is changing then, and its state must stay fresh."""
+RECENT_READS = 3
+"""The pause depends on the fastest of this many reads. After a change, vmferry's own questions to
+the scheduler slow down a read, and a longer pause would then delay the next change."""
 
 
 class PacemakerWatcher:
@@ -193,6 +197,7 @@ class PacemakerWatcher:
             self._lost(TimedOut("its answer is still incomplete", where=host.name))
 
     async def _read_on_change(self, host: Host) -> None:
+        took_s: deque[float] = deque(maxlen=RECENT_READS)
         while True:
             await self._changed.wait()
             await asyncio.sleep(COALESCE_S)
@@ -200,7 +205,8 @@ class PacemakerWatcher:
             started = time.monotonic()
             self._take(host, reading := await self._read(host))
             self._consider()
-            await asyncio.sleep(REST_FACTOR * (time.monotonic() - started) / reading.attempts)
+            took_s.append((time.monotonic() - started) / reading.attempts)
+            await asyncio.sleep(REST_FACTOR * min(took_s))
 
     async def _read(self, host: Host) -> PacemakerState:
         self._reads += 1
