@@ -40,7 +40,7 @@ FAILOVER_MOST_TIMES = 3
 of it arrives."""
 LONGEST_PAUSE_S = 5.0
 REST_FACTOR = 2.0
-"""After a read that took t, the next one starts t times this later, to spare a large cluster.
+"""The pause after a read, as a multiple of the fastest recent read. It spares a large cluster.
 Of several attempts only one counts: the cluster is changing then, and its state must stay fresh."""
 RECENT_READS = 3
 """The pause depends on the fastest of this many reads. After a change, vmferry's own questions to
