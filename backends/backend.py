@@ -22,7 +22,7 @@ from backends.analysis.others_stopped_if_migration_fails import also_stopped, po
 from backends.command_log import CommandLog
 from backends.model.build_commands import moves
 from backends.model.cluster import Cluster, HypervisorState, Node
-from backends.model.errors import Refused, Unknown, VmferryError
+from backends.model.errors import Refused, Unknown, VmferryError, WorkflowFailed
 from backends.model.plan import (
     Action,
     Command,
@@ -396,3 +396,27 @@ def _expected(node: Node) -> bool:
         measuring = node.memory_bytes is not None and node.memory_used_bytes is None
         return node.cpu_percent is None or measuring
     return node.can_host and libvirt.state is HypervisorState.UNKNOWN and libvirt.reason is None
+
+
+async def ticking(backend: Backend, every_s: float = 1.0) -> AsyncGenerator[Cluster]:
+    """Yield each new cluster state, and the newest again if nothing has changed for `every_s`.
+    Raises `WorkflowFailed` when the connection is closed."""
+    states = backend.states()
+    coming = asyncio.ensure_future(anext(states))
+    try:
+        while True:
+            done, _ = await asyncio.wait({coming}, timeout=every_s)
+            if not done:
+                yield backend.cluster
+                continue
+            try:
+                cluster = coming.result()
+            except StopAsyncIteration:
+                raise WorkflowFailed(
+                    "the connection to the cluster was closed meanwhile",
+                    fix="Pacemaker continues by itself; vmferry finishes this at its next start",
+                ) from None
+            coming = asyncio.ensure_future(anext(states))
+            yield cluster
+    finally:
+        coming.cancel()

@@ -12,7 +12,6 @@ from backends.model.cluster import Cluster, HypervisorState, Node
 from backends.model.findings import Report
 from backends.model.quantities import bytes_text, moment_text, percent_text
 from widgets.content_styles import heading, marked, styled
-from widgets.doctor.rows import MARKS
 from widgets.shared_detail_lines import (
     completed_text,
     failures_of,
@@ -20,7 +19,7 @@ from widgets.shared_detail_lines import (
     keyed,
     problems_of,
 )
-from widgets.state_marks import NODE_MARKS, Tone, last_known
+from widgets.state_marks import MARKS, NODE_MARKS, Tone, last_known
 from widgets.text import escape_control
 
 _TOLD_ELSEWHERE = frozenset({ProblemKind.NODE, ProblemKind.SOURCE, ProblemKind.FAILURE})

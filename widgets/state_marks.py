@@ -15,6 +15,7 @@ from backends.analysis.health_types import Grade
 from backends.analysis.migration_forecast import ForecastKind
 from backends.analysis.mobility import Mobility, MobilityKind
 from backends.model.cluster import VM, NodeState, VMState
+from backends.model.findings import State
 from backends.model.plan import VerdictKind
 
 
@@ -153,3 +154,12 @@ def load_tone(percent: float | None) -> Tone:
     if percent is None:
         return Tone.FAINT
     return Tone.BAD if percent >= 90 else Tone.WARN if percent >= 75 else Tone.OK
+
+
+MARKS = {
+    State.WRONG: Mark("✖", "error", Tone.BAD),
+    State.UNKNOWN: Mark("?", "unknown", Tone.WARN),
+    State.WARNING: Mark("⚠", "warning", Tone.WARN),
+    State.OK: Mark("✔", "ok", Tone.OK),
+    State.NOT_USED: Mark("·", "not used", Tone.MUTED),
+}

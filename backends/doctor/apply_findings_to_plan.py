@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from backends.analysis.assess_and_plan_move import make_plan
-from backends.analysis.evacuation import EvacuatedVM, EvacuationPlan, Outcome, with_risks
 from backends.analysis.shutdown_limits_text import shutdown_warnings
 from backends.model.cluster import VM, Cluster
 from backends.model.findings import Effect, Finding, Report, State
@@ -208,44 +207,3 @@ def _stopped(cluster: Cluster, vm: VM, action: Action, bad: tuple[Finding, ...])
         there = (each.id for each in cluster.vms if each.node == fenced)
         return tuple(dict.fromkeys((vm.id, *there)))
     return (vm.id,)
-
-
-def adjust_evacuation(
-    cluster: Cluster, plan: EvacuationPlan, report: Report, now: float
-) -> EvacuationPlan:
-    """Replace the live migrations of an evacuation that are expected to fail.
-
-    A VM whose failure Pacemaker would block stays on its node. One that Pacemaker would stop and
-    start again is restarted, which has to be confirmed like any reboot.
-    """
-    vms = tuple(_advised(cluster, plan.node, leaving, report) for leaving in plan.vms)
-    age = age_in_words(report, now) if vms != plan.vms else None
-    plan = replace(plan, vms=vms, warnings=(*plan.warnings, *([age] if age else [])))
-    return with_risks(cluster, plan)
-
-
-def _advised(cluster: Cluster, node: str, leaving: EvacuatedVM, report: Report) -> EvacuatedVM:
-    if leaving.target is not None and _verdict(cluster, leaving, node, leaving.target, report):
-        leaving = replace(leaving, target=None)
-    if leaving.by_standby is not Outcome.LIVE or leaving.standby_target is None:
-        return leaving
-    verdict = _verdict(cluster, leaving, node, leaving.standby_target, report)
-    if verdict is None:
-        return leaving
-    rebooted = verdict.kind is VerdictKind.REBOOT
-    return replace(
-        leaving,
-        by_standby=Outcome.REBOOT if rebooted else Outcome.STAY,
-        standby_target=leaving.standby_target if rebooted else None,
-        why=verdict.reasons[0],
-    )
-
-
-def _verdict(
-    cluster: Cluster, leaving: EvacuatedVM, source: str, target: str, report: Report
-) -> Verdict | None:
-    """The adjusted verdict if this migration is expected to fail, otherwise `None`."""
-    action = Action(ActionKind.MIGRATE, leaving.vm, source, target)
-    live = Verdict((leaving.vm,), target, VerdictKind.LIVE, actions=(action,))
-    advised = adjust_verdict(cluster, live, report)
-    return advised if advised != live else None

@@ -22,7 +22,7 @@ from backends.analysis.fixes_vmferry_can_apply import (
 )
 from backends.analysis.query_operation_history import Call, calls, was_started
 from backends.analysis.vm_state_text import standing_text
-from backends.backend import Backend
+from backends.backend import Backend, ticking
 from backends.model.errors import CommandFailed, NotPermitted, Refused, VmferryError, WorkflowFailed
 from backends.model.plan import Action, Command
 from backends.pacemaker.cib_after_command import effective_commands
@@ -38,7 +38,6 @@ from backends.workflows.shared_steps import (
     require_writer,
     send,
     sending,
-    ticking,
 )
 
 KIND = "cure"

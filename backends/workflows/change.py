@@ -12,7 +12,7 @@ from backends.analysis.change_took_effect import is_reached
 from backends.analysis.node_state_text import node_state_text
 from backends.analysis.query_operation_history import calls, was_started
 from backends.analysis.vm_state_text import standing_text
-from backends.backend import Backend
+from backends.backend import Backend, ticking
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import Cluster, VMState
 from backends.model.errors import CommandFailed, NotPermitted, Refused, WorkflowFailed
@@ -31,7 +31,6 @@ from backends.workflows.shared_steps import (
     require_writer,
     send,
     sending,
-    ticking,
 )
 
 __all__ = ["PredictedChange", "finish_change", "make_change", "predict_change"]

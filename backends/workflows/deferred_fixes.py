@@ -14,13 +14,12 @@ from pathlib import Path
 from msgspec import Struct
 
 from backends.analysis.fixes_vmferry_can_apply import When, in_short, is_fully_stopped
-from backends.backend import Backend
+from backends.backend import Backend, ticking
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError, WorkflowFailed
 from backends.model.plan import Command
 from backends.workflows.apply_fix import KIND, is_stopped_for_good
 from backends.workflows.journal import Intent, Journal, JournalEntry
-from backends.workflows.shared_steps import ticking
 
 
 class DeferredFix(Struct, frozen=True):

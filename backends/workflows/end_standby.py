@@ -14,7 +14,7 @@ from backends.analysis.workflow_preconditions import (
     ending_standby,
     standby_unended,
 )
-from backends.backend import Backend
+from backends.backend import Backend, ticking
 from backends.doctor.apply_findings_to_plan import adjust_verdict
 from backends.model import findings as doctor
 from backends.model.cluster import Cluster
@@ -33,7 +33,6 @@ from backends.workflows.shared_steps import (
     require_writer,
     send,
     sending,
-    ticking,
     wait_until_no_migration,
 )
 

@@ -22,7 +22,7 @@ from backends.analysis.vm_state_text import standing_text, state_text
 from backends.analysis.workflow_preconditions import (
     unprotected,
 )
-from backends.backend import Backend
+from backends.backend import Backend, ticking
 from backends.model import build_commands
 from backends.model.cluster import VM, Cluster, ConstraintKind, VMState
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
@@ -43,7 +43,6 @@ from backends.workflows.shared_steps import (
     require_vm,
     send,
     sending,
-    ticking,
     wait_for,
     wait_until_no_migration,
 )

@@ -10,10 +10,13 @@ from backends.analysis.assess_and_plan_move import refusal
 from backends.analysis.assign_targets_that_fit import targets_that_fit
 from backends.analysis.balance import best_target
 from backends.analysis.evacuation import (
+    EvacuatedVM,
     EvacuationPlan,
     EvacuationWay,
+    Outcome,
     make_evacuation_plan,
     on_node,
+    with_risks,
 )
 from backends.analysis.nodes_that_cannot_run_vms import why_cannot_host, why_no_libvirt
 from backends.analysis.pacemaker_too_old import why_unsupported
@@ -22,14 +25,17 @@ from backends.analysis.workflow_preconditions import (
     standby_unset,
 )
 from backends.backend import Backend
-from backends.doctor.apply_findings_to_plan import adjust_evacuation, adjust_verdict, failures
+from backends.doctor.apply_findings_to_plan import adjust_verdict, age_in_words, failures
 from backends.model import build_commands
 from backends.model import findings as doctor
 from backends.model.cluster import Cluster, NodeState
 from backends.model.errors import Refused
-from backends.model.plan import Action, ActionKind, VerdictKind
+from backends.model.findings import Report
+from backends.model.node_loss import Audit, PlannedMoves
+from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.workflows.check_before_sending import predict_side_effects
+from backends.workflows.node_losses_after_plan import audit_moves
 from backends.workflows.set_on_fail_block import protections, with_on_fail_block
 from backends.workflows.shared_steps import require_node, require_vm
 
@@ -166,3 +172,54 @@ async def _elsewhere(
         if (best := best_target(cluster, adjusted)) is not None:
             found[vm] = best
     return found
+
+
+def adjust_evacuation(
+    cluster: Cluster, plan: EvacuationPlan, report: Report, now: float
+) -> EvacuationPlan:
+    """Replace the live migrations of an evacuation that are expected to fail.
+
+    A VM whose failure Pacemaker would block stays on its node. One that Pacemaker would stop and
+    start again is restarted, which has to be confirmed like any reboot.
+    """
+    vms = tuple(_advised(cluster, plan.node, leaving, report) for leaving in plan.vms)
+    age = age_in_words(report, now) if vms != plan.vms else None
+    plan = replace(plan, vms=vms, warnings=(*plan.warnings, *([age] if age else [])))
+    return with_risks(cluster, plan)
+
+
+def _advised(cluster: Cluster, node: str, leaving: EvacuatedVM, report: Report) -> EvacuatedVM:
+    if leaving.target is not None and _verdict(cluster, leaving, node, leaving.target, report):
+        leaving = replace(leaving, target=None)
+    if leaving.by_standby is not Outcome.LIVE or leaving.standby_target is None:
+        return leaving
+    verdict = _verdict(cluster, leaving, node, leaving.standby_target, report)
+    if verdict is None:
+        return leaving
+    rebooted = verdict.kind is VerdictKind.REBOOT
+    return replace(
+        leaving,
+        by_standby=Outcome.REBOOT if rebooted else Outcome.STAY,
+        standby_target=leaving.standby_target if rebooted else None,
+        why=verdict.reasons[0],
+    )
+
+
+def _verdict(
+    cluster: Cluster, leaving: EvacuatedVM, source: str, target: str, report: Report
+) -> Verdict | None:
+    """The adjusted verdict if this migration is expected to fail, otherwise `None`."""
+    action = Action(ActionKind.MIGRATE, leaving.vm, source, target)
+    live = Verdict((leaving.vm,), target, VerdictKind.LIVE, actions=(action,))
+    advised = adjust_verdict(cluster, live, report)
+    return advised if advised != live else None
+
+
+async def audited_evacuation(
+    backend: Backend, plan: EvacuationPlan, way: EvacuationWay, before: Audit | None = None
+) -> EvacuationPlan:
+    """The plan, with a warning if another node must not fail while this one is in standby."""
+    places = {move.vm: move.node for move in plan.moves if way is EvacuationWay.VM_BY_VM}
+    planned = PlannedMoves(places, plan.commands(way, allow_reboot=True))
+    change = await audit_moves(backend, planned, before, f"with {plan.node} in standby")
+    return replace(plan, warnings=(*plan.warnings, *change.warnings))

@@ -12,10 +12,9 @@ from collections.abc import Callable, Iterator
 from contextlib import aclosing
 
 from backends.aio.race import cancel
-from backends.backend import Backend, Console
+from backends.backend import Backend, Console, ticking
 from backends.model.cluster import Cluster, Phase
 from backends.model.errors import Refused, VmferryError
-from backends.workflows.shared_steps import ticking
 
 LOOK_EVERY_S = 0.5
 RETRY_S = 1.0

@@ -18,7 +18,7 @@ from backends.analysis.vm_state_text import standing_text
 from backends.analysis.workflow_preconditions import (
     unprotected,
 )
-from backends.backend import Backend
+from backends.backend import Backend, ticking
 from backends.model import build_commands
 from backends.model.cluster import VM, Migration, Phase
 from backends.model.errors import Refused, WorkflowFailed
@@ -41,7 +41,6 @@ from backends.workflows.shared_steps import (
     require_writer,
     send,
     sending,
-    ticking,
     wait_for,
 )
 from backends.workflows.start_migration import open_entries, send_moves

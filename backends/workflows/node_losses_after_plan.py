@@ -5,13 +5,11 @@ from __future__ import annotations
 import asyncio
 
 from backends.aio.race import cancel
-from backends.analysis.evacuation import EvacuationPlan, EvacuationWay
 from backends.analysis.node_loss_text import audit_change
 from backends.backend import Backend
 from backends.model.errors import VmferryError
 from backends.model.node_loss import Audit, AuditChange, PlannedMoves
 from backends.model.plan import Plan
-from backends.model.replace import replace
 
 WITHIN_S = 10.0
 """How long a plan waits for the answer."""
@@ -45,13 +43,3 @@ async def audit_plan(backend: Backend, plan: Plan, before: Audit | None = None) 
     """Like `audit_moves`, for the plan of a move."""
     planned = PlannedMoves(dict.fromkeys(plan.vms, plan.node), plan.commands)
     return await audit_moves(backend, planned, before)
-
-
-async def audited_evacuation(
-    backend: Backend, plan: EvacuationPlan, way: EvacuationWay, before: Audit | None = None
-) -> EvacuationPlan:
-    """The plan, with a warning if another node must not fail while this one is in standby."""
-    places = {move.vm: move.node for move in plan.moves if way is EvacuationWay.VM_BY_VM}
-    planned = PlannedMoves(places, plan.commands(way, allow_reboot=True))
-    change = await audit_moves(backend, planned, before, f"with {plan.node} in standby")
-    return replace(plan, warnings=(*plan.warnings, *change.warnings))

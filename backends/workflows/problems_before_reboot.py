@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from backends.analysis.node_loss_text import reasons
 from backends.analysis.rolling_reboot import why_not_now
-from backends.backend import Backend
+from backends.backend import Backend, ticking
 from backends.doctor.apply_findings_to_plan import in_words
 from backends.model import findings as doctor
 from backends.model.confirmed_rolling_reboot import Problem
@@ -21,7 +21,6 @@ from backends.workflows.shared_steps import (
     ProgressCallback,
     Stage,
     report_until_no_migration,
-    ticking,
 )
 
 ASK_EVERY_S = 20.0

@@ -6,14 +6,14 @@ import re
 from contextlib import aclosing, suppress
 
 from backends.analysis.evacuation import on_node
-from backends.backend import Backend
+from backends.backend import Backend, ticking
 from backends.model.cluster import LOST, Cluster, HypervisorState
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.findings import Probe, ProbeResult
 from backends.model.quantities import span_text
 from backends.workflows.problems_before_reboot import let_pass
 from backends.workflows.prove_guest_absent import PROCESSES
-from backends.workflows.shared_steps import Progress, ProgressCallback, Stage, ticking
+from backends.workflows.shared_steps import Progress, ProgressCallback, Stage
 
 BOOT_ID = Probe.of("boot id", "cat", "/proc/sys/kernel/random/boot_id")
 GOES_DOWN_WITHIN_S = 300.0

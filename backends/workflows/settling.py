@@ -6,10 +6,9 @@ import time
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import aclosing
 
-from backends.backend import Backend
+from backends.backend import Backend, ticking
 from backends.model.cluster import Cluster, VMState
 from backends.model.errors import VmferryError, WorkflowFailed
-from backends.workflows.shared_steps import ticking
 
 SETTLED_WITHIN_S = 3600.0
 """Long, because a live migration of a large guest may follow."""

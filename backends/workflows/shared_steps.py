@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import asyncio
 import time
-from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import aclosing
 from enum import StrEnum
 
@@ -12,7 +11,7 @@ from msgspec import Struct
 
 from backends.analysis.deliberate_constraints import clear_command, removed_by_move
 from backends.analysis.vm_state_text import standing_text
-from backends.backend import Backend, Writer
+from backends.backend import Backend, Writer, ticking
 from backends.model.cluster import VM, Cluster, Migration, Node
 from backends.model.errors import Refused, Unknown, WorkflowFailed
 from backends.model.plan import Command
@@ -75,30 +74,6 @@ async def send_for(
     for entry in entries:
         entry.note(stage, command.purpose, command=str(command), node=command.node)
     await writer.send(command)
-
-
-async def ticking(backend: Backend, every_s: float = 1.0) -> AsyncGenerator[Cluster]:
-    """Yield each new cluster state, and the newest again if nothing has changed for `every_s`.
-    Raises `WorkflowFailed` when the connection is closed."""
-    states = backend.states()
-    coming = asyncio.ensure_future(anext(states))
-    try:
-        while True:
-            done, _ = await asyncio.wait({coming}, timeout=every_s)
-            if not done:
-                yield backend.cluster
-                continue
-            try:
-                cluster = coming.result()
-            except StopAsyncIteration:
-                raise WorkflowFailed(
-                    "the connection to the cluster was closed meanwhile",
-                    fix="Pacemaker continues by itself; vmferry finishes this at its next start",
-                ) from None
-            coming = asyncio.ensure_future(anext(states))
-            yield cluster
-    finally:
-        coming.cancel()
 
 
 async def wait_for(

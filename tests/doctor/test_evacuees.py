@@ -5,12 +5,11 @@ from __future__ import annotations
 import pytest
 
 from backends.analysis.evacuation import EvacuatedVM, EvacuationPlan, EvacuationWay, Outcome
-from backends.doctor.apply_findings_to_plan import adjust_evacuation
 from backends.doctor.examine import examine
 from backends.model.cluster import Cluster
 from backends.model.findings import Effect, Finding, MigrationPath, Report, State, Topic
 from backends.model.replace import replace
-from backends.workflows.evacuation_plan import plan_evacuation
+from backends.workflows.evacuation_plan import adjust_evacuation, plan_evacuation
 from doctor.cases import vm
 from faulty_cluster import Faulty
 

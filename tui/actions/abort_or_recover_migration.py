@@ -10,7 +10,7 @@ from backends.analysis.move_outcome import endangered
 from backends.analysis.move_queue import ItemState
 from backends.analysis.query_operation_history import runs_on_after_failure
 from backends.analysis.shutdown_limits_text import limits_of
-from backends.backend import Backend
+from backends.backend import Backend, ticking
 from backends.model.cluster import VM, Cluster, Migration, Phase, VMState
 from backends.model.errors import VmferryError
 from backends.workflows.abort_or_recover_migration import (
@@ -21,7 +21,7 @@ from backends.workflows.abort_or_recover_migration import (
     steps,
 )
 from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.shared_steps import ProgressCallback, ticking
+from backends.workflows.shared_steps import ProgressCallback
 from tui.action import ActionSpec, Scope
 from tui.actions.update_running_migration_dialog import following_migration
 from tui.dialogs.dialog_content import (

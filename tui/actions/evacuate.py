@@ -21,8 +21,7 @@ from backends.model.errors import VmferryError
 from backends.model.joined_names import all_of
 from backends.model.quantities import bytes_text, duration_text
 from backends.workflows.evacuation import Evacuation
-from backends.workflows.evacuation_plan import objection, plan_evacuation
-from backends.workflows.node_losses_after_plan import audited_evacuation
+from backends.workflows.evacuation_plan import audited_evacuation, objection, plan_evacuation
 from backends.workflows.set_on_fail_block import protections
 from tui.action import ActionSpec, Scope
 from tui.dialogs.dialog_content import (

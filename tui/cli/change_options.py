@@ -11,11 +11,12 @@ from msgspec import Struct
 
 from backends.backend import Backend
 from backends.model.errors import Refused
-from tui.cli.command_context import Session, takes_hosts
+from tui.cli.command_context import takes_hosts
 from tui.cli.configuration import Target
 from tui.cli.consent import consent
 from tui.cli.options import DRY_RUN
 from tui.cli.print_progress import ProgressPrinter
+from tui.cli.session import Session
 
 
 class ChangeOptions(Struct, frozen=True):

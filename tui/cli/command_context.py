@@ -1,54 +1,25 @@
-"""One run of the command line: its options, and how to connect."""
+"""Give a command its session, and run its coroutine."""
 
 from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Callable, Coroutine
 from functools import update_wrapper
-from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
+from typing import Any, TypeVar
 
 import click
-from msgspec import Struct, field
 
 from backends.model.replace import replace
 from tui.cli.completion import host_names
-from tui.cli.configuration import Target, resolve
+from tui.cli.configuration import Options
 from tui.cli.garbage_collector import end_loading
-from tui.cli.options import Options, options_everywhere
+from tui.cli.options import options_everywhere
 from tui.cli.output import discard_if_terminal_lost
-from tui.cli.own_log_file import log_to
+from tui.cli.session import given_options
 from tui.cli.signals import on_termination
 
-if TYPE_CHECKING:
-    from backends.backend import Backend
-    from backends.history.cluster_history import ClusterHistory
-
 T = TypeVar("T")
-
-Connect: TypeAlias = "Callable[[Target], Backend]"
-ConnectPast: TypeAlias = "Callable[[Target], ClusterHistory]"
-
-
-class Session(Struct, frozen=True):
-    connect: Connect
-    connect_past: ConnectPast
-    options: Options = field(default_factory=Options)
-
-    def prepare(self) -> Target:
-        """Read the configuration and start the log.
-
-        Raises `BadConfiguration`, and `click.UsageError` for options that contradict each other.
-        """
-        target = resolve(self.options)
-        log_to(target.log)
-        return target
-
-
-def given_options(parameters: Mapping[str, Any]) -> Options:
-    """The common options among the parameters of a command, with its HOST arguments."""
-    given = Options(**{name: parameters[name] for name in Options.__struct_fields__})
-    return replace(given, hosts=(*parameters.get("host_words", ()), *given.hosts))
 
 
 def takes_session(function: Callable[..., int | None]) -> Callable[..., int | None]:

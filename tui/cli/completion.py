@@ -27,8 +27,8 @@ from backends.model.errors import VmferryError
 from tui.cli.output import STDERR, STDOUT, discard_output
 
 if TYPE_CHECKING:
-    from tui.cli.command_context import Session
     from tui.cli.configuration import Target
+    from tui.cli.session import Session
 
 WAIT_S = 1.5
 """How long the shell waits for a cluster."""
@@ -80,8 +80,8 @@ def _matching(incomplete: str, names: Iterable[str]) -> list[str]:
 
 def _names(ctx: click.Context) -> Names:
     """The names of the cluster that the command line means; without one, of that seen last."""
-    from tui.cli.command_context import given_options
     from tui.cli.configuration import resolve
+    from tui.cli.session import given_options
 
     session: Session = ctx.obj
     options = session.options

@@ -40,10 +40,11 @@ from typing import Annotated, TypeVar
 import click
 import msgspec
 import platformdirs
+from msgspec import Struct
 
 from backends.model.errors import BadConfiguration
+from backends.model.replace import replace
 from backends.pacemaker.vm_agents import Agent
-from tui.cli.options import Options
 
 T = TypeVar("T")
 
@@ -300,3 +301,26 @@ def _in_words(what: str) -> str:
     if "matching regex" in what:
         return "an agent is named ocf:PROVIDER:TYPE"
     return "it is empty" if "of length >= 1" in what else what
+
+
+class Options(Struct, frozen=True):
+    """The options that were given; `None` or empty if they were not."""
+
+    hosts: tuple[str, ...] = ()
+    cluster: str | None = None
+    read_only: bool = False
+    config: Path | None = None
+    ssh_config: Path | None = None
+    known_hosts: Path | None = None
+    identity: Path | None = None
+    user: str | None = None
+    sudo: bool = False
+    log: Path | None = None
+
+    def after(self, earlier: Options) -> Options:
+        """Combine them with options given earlier. These win; hosts are added to the
+        earlier ones."""
+        values = {
+            name: getattr(self, name) or getattr(earlier, name) for name in self.__struct_fields__
+        }
+        return replace(Options(**values), hosts=(*earlier.hosts, *self.hosts))

@@ -8,8 +8,9 @@ import time
 import click
 
 from backends.model.errors import BadConfiguration
-from tui.cli.command_context import Session, takes_hosts
+from tui.cli.command_context import takes_hosts
 from tui.cli.options import Command
+from tui.cli.session import Session
 
 AT = click.option(
     "--at",

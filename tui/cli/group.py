@@ -10,11 +10,12 @@ from typing import Any
 import click
 
 from backends.model.errors import Unknown
-from tui.cli.command_context import Session, takes_session
+from tui.cli.command_context import takes_session
 from tui.cli.default_board_command import AT, board, open_board
 from tui.cli.exits import ExitCode
 from tui.cli.options import Command
 from tui.cli.output import STDERR, STDOUT, discard_if_terminal_lost, discard_output
+from tui.cli.session import Session
 from tui.cli.suggestions import corrected, intended_command, is_known_host
 
 SECTIONS = {

@@ -8,35 +8,10 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 import click
-from msgspec import Struct
 
-from backends.model.replace import replace
 from tui.cli.completion import cluster_names, host_names
 
 F = TypeVar("F", bound=Callable[..., Any])
-
-
-class Options(Struct, frozen=True):
-    """The options that were given; `None` or empty if they were not."""
-
-    hosts: tuple[str, ...] = ()
-    cluster: str | None = None
-    read_only: bool = False
-    config: Path | None = None
-    ssh_config: Path | None = None
-    known_hosts: Path | None = None
-    identity: Path | None = None
-    user: str | None = None
-    sudo: bool = False
-    log: Path | None = None
-
-    def after(self, earlier: Options) -> Options:
-        """Combine them with options given earlier. These win; hosts are added to the
-        earlier ones."""
-        values = {
-            name: getattr(self, name) or getattr(earlier, name) for name in self.__struct_fields__
-        }
-        return replace(Options(**values), hosts=(*earlier.hosts, *self.hosts))
 
 
 COMMON = "Common options"

@@ -19,7 +19,7 @@ from backends.workflows.change import PredictedChange, make_change, predict_chan
 from backends.workflows.journal import Journal
 from backends.workflows.shared_steps import Progress, ProgressCallback
 from tui.cli.change_options import ChangeOptions, takes_change_options
-from tui.cli.command_context import Session, run
+from tui.cli.command_context import run
 from tui.cli.completion import names_of
 from tui.cli.finish_interrupted import finish_interrupted
 from tui.cli.format_final_state import Subject, node_state_words, state_of, state_words
@@ -28,6 +28,7 @@ from tui.cli.options import Command
 from tui.cli.output import Tone, say
 from tui.cli.print_progress import ProgressPrinter
 from tui.cli.run_workflow import run_workflow
+from tui.cli.session import Session
 
 Choose = Callable[[Cluster], Change | str]
 """Returns the change, or why it is not possible now. Raises `Unknown`."""

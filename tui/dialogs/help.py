@@ -15,12 +15,13 @@ from textual.reactive import reactive
 from backends.analysis.migration_forecast import ForecastKind
 from tui.dialogs.help_text_widget import Chapter, Entry, HelpText
 from tui.dialogs.modal import Modal
-from widgets.doctor.rows import MARKS, MEANINGS, WAITS
+from widgets.doctor.rows import MEANINGS, WAITS
 from widgets.state_marks import (
     BADGES,
     BEST,
     FORECAST_MARKS,
     GUARDED,
+    MARKS,
     NODE_MARKS,
     STALE_GLYPH,
     VERDICT_MARKS,

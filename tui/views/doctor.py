@@ -8,8 +8,8 @@ from backends.model.findings import Report, State
 from tui.session.doctor import DoctorService
 from tui.session.health_and_mobility import HealthMonitor
 from tui.views.view import Count, Opened, Tab, TableView
-from widgets.doctor.rows import MARKS
 from widgets.doctor.view import DoctorView
+from widgets.state_marks import MARKS
 from widgets.what_is_selected import Selection
 
 DOCTOR = Tab(

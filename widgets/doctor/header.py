@@ -16,8 +16,8 @@ from backends.doctor.report_text import TROUBLE, total, verdict
 from backends.model.findings import Finding, State
 from backends.model.quantities import duration_text, moment_text
 from widgets.content_styles import styled
-from widgets.doctor.rows import MARKS, Examination
-from widgets.state_marks import MOBILITY_MARKS, Tone
+from widgets.doctor.rows import Examination
+from widgets.state_marks import MARKS, MOBILITY_MARKS, Tone
 
 
 class DoctorHead(Widget):

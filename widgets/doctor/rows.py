@@ -10,17 +10,10 @@ from backends.doctor.apply_findings_to_plan import FRESH_S
 from backends.doctor.pause_between_examinations import pause_after
 from backends.doctor.report_text import TROUBLE, group_findings, place, places
 from backends.model.findings import Finding, Report, State
-from widgets.state_marks import Mark, Tone
+from widgets.state_marks import MARKS, Mark, Tone
 from widgets.table import Cell, Row
 from widgets.text import cut, escape_control
 
-MARKS = {
-    State.WRONG: Mark("✖", "error", Tone.BAD),
-    State.UNKNOWN: Mark("?", "unknown", Tone.WARN),
-    State.WARNING: Mark("⚠", "warning", Tone.WARN),
-    State.OK: Mark("✔", "ok", Tone.OK),
-    State.NOT_USED: Mark("·", "not used", Tone.MUTED),
-}
 WAITS = Mark("◷", "waits", Tone.BUSY)
 """A confirmed fix that is applied when its VM stops."""
 MEANINGS = {

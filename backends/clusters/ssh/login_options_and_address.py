@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import re
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Self
 
@@ -59,3 +61,47 @@ class Address(Struct, frozen=True):
         user = f"{self.user}@" if self.user else ""
         port = f":{self.port}" if self.port else ""
         return f"{user}{self.host}{port}"
+
+
+_VARIABLE = re.compile(r"\$\{(\w+)\}")
+_TOKEN = re.compile(r"%(.)")
+
+
+class Settings(Struct, frozen=True):
+    """The settings of one host. Keywords are in lower case, as `ssh -G` prints them."""
+
+    values: Mapping[str, Sequence[str]]
+    tokens: Mapping[str, str]
+    """The values of `%h` and the other tokens, by their letters."""
+
+    def all(self, keyword: str) -> list[str]:
+        """All values of a keyword; empty if it is not set, or set to `none`."""
+        return [value for value in self.values.get(keyword, ()) if value.lower() != "none"]
+
+    def get(self, keyword: str) -> str | None:
+        """The value of a keyword that takes only one; `None` if it is not set."""
+        return next(iter(self.all(keyword)), None)
+
+    def is_on(self, keyword: str) -> bool:
+        """Whether a setting is `yes`."""
+        return self.get(keyword) in ("yes", "true")
+
+    def seconds(self, keyword: str) -> float | None:
+        """A duration in seconds; `None` if it is not set, or not a number."""
+        value = self.get(keyword) or ""
+        return float(value) if value.isdecimal() else None
+
+    def expand(self, value: str) -> str:
+        """Replace `%h`, `${HOME}` and the like by their values. Unknown ones stay as they are."""
+        value = _TOKEN.sub(lambda found: self.tokens.get(found[1], found[0]), value)
+        return _VARIABLE.sub(lambda found: os.environ.get(found[1], found[0]), value)
+
+    def paths(self, keyword: str) -> tuple[Path, ...]:
+        """The files of a keyword that takes one per line."""
+        return tuple(self.path(value) for value in self.all(keyword))
+
+    def path(self, value: str) -> Path:
+        """Expand `~`, tokens and environment variables in a path."""
+        if value == "~" or value.startswith("~/"):
+            value = self.tokens.get("d", "~") + value[1:]
+        return Path(self.expand(value)).expanduser()

@@ -10,8 +10,8 @@ from msgspec import Struct
 
 from backends.clusters.ssh.identities import Identities
 from backends.clusters.ssh.known_hosts import KnownHosts
-from backends.clusters.ssh.login_options_and_address import Address, Login
-from backends.clusters.ssh.ssh_config import Settings, read_settings, split_paths
+from backends.clusters.ssh.login_options_and_address import Address, Login, Settings
+from backends.clusters.ssh.ssh_config import read_settings, split_paths
 from backends.model.errors import BadConfiguration
 from backends.model.replace import replace
 

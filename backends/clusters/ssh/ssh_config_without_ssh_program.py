@@ -7,8 +7,7 @@ from pathlib import Path
 
 import asyncssh
 
-from backends.clusters.ssh.login_options_and_address import Address
-from backends.clusters.ssh.ssh_config import Settings
+from backends.clusters.ssh.login_options_and_address import Address, Settings
 from backends.model.errors import BadConfiguration
 
 _INSTALL_SSH = "install OpenSSH's client (ssh), which reads all of it"

@@ -25,7 +25,7 @@ from backends.workflows.abort_or_recover_steps import RescueMode
 from backends.workflows.journal import Journal
 from backends.workflows.shared_steps import Progress, ProgressCallback
 from tui.cli.change_options import ChangeOptions, takes_change_options
-from tui.cli.command_context import Session, run
+from tui.cli.command_context import run
 from tui.cli.completion import names_of
 from tui.cli.find_vm import named_vm
 from tui.cli.finish_interrupted import finish_interrupted
@@ -35,6 +35,7 @@ from tui.cli.options import Command
 from tui.cli.output import Tone, say
 from tui.cli.print_progress import ProgressPrinter, progress_words
 from tui.cli.run_workflow import run_workflow
+from tui.cli.session import Session
 
 
 @click.command(

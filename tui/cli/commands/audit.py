@@ -16,11 +16,12 @@ from backends.workflows.audit_node_losses import audit as ask
 from backends.workflows.audit_node_losses import with_authors
 from backends.workflows.fence_test import last_fencings
 from backends.workflows.journal import Journal
-from tui.cli.command_context import Session, run, takes_hosts
+from tui.cli.command_context import run, takes_hosts
 from tui.cli.exits import ExitCode
 from tui.cli.json_audit import audit_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, emit, say
+from tui.cli.session import Session
 
 
 @click.command(

@@ -7,10 +7,10 @@ import click
 from backends.analysis.plan_vm_node_or_cluster_change import plan_change
 from backends.model.change import ChangeKind
 from tui.cli.change_options import ChangeOptions
-from tui.cli.command_context import Session
 from tui.cli.completion import names_of
 from tui.cli.options import Command
 from tui.cli.run_change import run_change, takes_consent
+from tui.cli.session import Session
 from tui.cli.time_argument import duration_s
 
 

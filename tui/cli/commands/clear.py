@@ -23,7 +23,7 @@ from backends.workflows.migration import clear as carry_out
 from backends.workflows.resume import describe
 from backends.workflows.shared_steps import Progress, ProgressCallback
 from tui.cli.change_options import ChangeOptions, takes_change_options
-from tui.cli.command_context import Session, run
+from tui.cli.command_context import run
 from tui.cli.completion import names_of
 from tui.cli.find_vm import named_vm
 from tui.cli.finish_interrupted import finish_interrupted
@@ -33,6 +33,7 @@ from tui.cli.options import Command
 from tui.cli.output import Tone, say
 from tui.cli.print_progress import ProgressPrinter
 from tui.cli.run_workflow import run_workflow
+from tui.cli.session import Session
 
 
 @click.command(

@@ -16,9 +16,10 @@ import click
 from backends.clusters.simulated import SCENARIOS, SimulatedBackend
 from backends.model.replace import replace
 from backends.workflows.journal import Journal
-from tui.cli.command_context import Session, takes_session
+from tui.cli.command_context import takes_session
 from tui.cli.default_board_command import AT, moment_of, need_terminal
 from tui.cli.options import COMMON, Command
+from tui.cli.session import Session
 
 _PREFIX = "vmferry-demo-"
 _JUST_BEGUN_S = 60.0

@@ -20,13 +20,14 @@ from backends.doctor.report_text import (
 from backends.model.errors import VmferryError
 from backends.model.findings import Finding, Report, State
 from backends.workflows.assess_mobility import best_mobility
-from tui.cli.command_context import Session, run, takes_hosts
+from tui.cli.command_context import run, takes_hosts
 from tui.cli.completion import names_of
 from tui.cli.exits import ExitCode
 from tui.cli.find_vm import named_vm
 from tui.cli.json_doctor import report_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, emit, say
+from tui.cli.session import Session
 
 _TONE = {
     State.WRONG: Tone.BAD,

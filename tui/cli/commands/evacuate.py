@@ -22,12 +22,11 @@ from backends.model.joined_names import all_of
 from backends.model.quantities import bytes_text, span_text
 from backends.model.replace import replace
 from backends.workflows.evacuation import Evacuation
-from backends.workflows.evacuation_plan import objection, plan_evacuation
+from backends.workflows.evacuation_plan import audited_evacuation, objection, plan_evacuation
 from backends.workflows.journal import Journal
-from backends.workflows.node_losses_after_plan import audited_evacuation
 from backends.workflows.shared_steps import Progress, ProgressCallback
 from tui.cli.change_options import ChangeOptions, takes_change_options
-from tui.cli.command_context import Session, run
+from tui.cli.command_context import run
 from tui.cli.commands.preview import no_report_warning, report_or_error
 from tui.cli.completion import names_of
 from tui.cli.consent import ask, can_ask
@@ -38,6 +37,7 @@ from tui.cli.options import Command
 from tui.cli.output import Tone, say
 from tui.cli.print_progress import ProgressPrinter
 from tui.cli.run_workflow import run_workflow
+from tui.cli.session import Session
 
 _TONE = {
     Outcome.LIVE: Tone.GOOD,

@@ -16,13 +16,14 @@ from backends.model.errors import BadConfiguration
 from backends.model.quantities import moment_text
 from backends.model.replace import replace
 from backends.workflows.read_logs import LogPortion, read_logs, readable_nodes
-from tui.cli.command_context import Session, run, takes_session
+from tui.cli.command_context import run, takes_session
 from tui.cli.completion import names_of
 from tui.cli.configuration import Target
 from tui.cli.find_vm import named_vm
 from tui.cli.json_cluster_and_plan import SCHEMA
 from tui.cli.options import TimedCommand
 from tui.cli.output import Tone, emit, say
+from tui.cli.session import Session
 from tui.cli.time_argument import parse_time
 
 DEFAULT = "-1h"

@@ -20,7 +20,7 @@ from backends.workflows.shared_steps import (
     wait_until_no_migration,
 )
 from tui.cli.change_options import ChangeOptions, takes_change_options
-from tui.cli.command_context import Session, run
+from tui.cli.command_context import run
 from tui.cli.commands.preview import plan_exit_code, plan_with_advice, show_plan
 from tui.cli.completion import names_of
 from tui.cli.exits import ExitCode
@@ -31,6 +31,7 @@ from tui.cli.json_cluster_and_plan import plan_document
 from tui.cli.options import Command
 from tui.cli.print_progress import ProgressPrinter
 from tui.cli.run_workflow import run_workflow
+from tui.cli.session import Session
 
 
 @click.command(

@@ -22,12 +22,13 @@ from backends.model.quantities import span_text
 from backends.model.replace import replace
 from backends.workflows.node_losses_after_plan import audit_plan
 from backends.workflows.set_on_fail_block import protections, with_on_fail_block
-from tui.cli.command_context import Session, run, takes_hosts
+from tui.cli.command_context import run, takes_hosts
 from tui.cli.completion import names_of
 from tui.cli.exits import ExitCode
 from tui.cli.json_cluster_and_plan import plan_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, emit, say
+from tui.cli.session import Session
 
 _TONE = {
     VerdictKind.LIVE: Tone.GOOD,

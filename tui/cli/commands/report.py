@@ -26,12 +26,13 @@ from backends.model.findings import Report
 from backends.model.timeline import Entry, Severity
 from backends.pacemaker.secrets import masker
 from backends.workflows.journal import Journal
-from tui.cli.command_context import Session, run, takes_hosts
+from tui.cli.command_context import run, takes_hosts
 from tui.cli.commands.since import missing_records
 from tui.cli.markdown_report import Material, Sent
 from tui.cli.markdown_report import report as in_markdown
 from tui.cli.options import Command
 from tui.cli.output import say
+from tui.cli.session import Session
 from tui.cli.time_argument import parse_time
 
 DEFAULT = "-12h"

@@ -10,11 +10,12 @@ from backends.model.cluster import Cluster
 from backends.model.quantities import moment_text
 from backends.model.resources_and_dependencies import ResourceSettings
 from backends.pacemaker.parse_dependencies_and_fencing_and_options import parse_resource_settings
-from tui.cli.command_context import Session, run, takes_hosts
+from tui.cli.command_context import run, takes_hosts
 from tui.cli.commands.status import headline
 from tui.cli.json_resources import resources_document
 from tui.cli.options import Command
 from tui.cli.output import Cell, Tone, emit, say, table
+from tui.cli.session import Session
 
 _TONES = {
     ResourceState.RUNNING: Tone.GOOD,

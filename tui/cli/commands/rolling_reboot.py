@@ -31,7 +31,7 @@ from backends.workflows.rolling_reboot_plan import plan_rolling_reboot
 from backends.workflows.rolling_reboot_remaining import commands_to_end, plan_rest
 from backends.workflows.shared_steps import Progress, ProgressCallback
 from tui.cli.change_options import ChangeOptions
-from tui.cli.command_context import Session, run, takes_session
+from tui.cli.command_context import run, takes_session
 from tui.cli.completion import names_of
 from tui.cli.consent import ask, can_ask
 from tui.cli.finish_interrupted import finish_interrupted
@@ -40,6 +40,7 @@ from tui.cli.options import DRY_RUN, Command
 from tui.cli.output import Tone, say
 from tui.cli.print_progress import ProgressPrinter
 from tui.cli.run_workflow import run_workflow
+from tui.cli.session import Session
 from tui.cli.show_rolling_reboot_plan import (
     plan_document,
     show_commands,

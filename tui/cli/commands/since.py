@@ -15,10 +15,11 @@ from backends.history.timeline import most_severe, unwanted_outages, worst_first
 from backends.model.quantities import clock_text
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
-from tui.cli.command_context import Session, run, takes_hosts
+from tui.cli.command_context import run, takes_hosts
 from tui.cli.json_history import since_document
 from tui.cli.options import TimedCommand
 from tui.cli.output import Tone, emit, say
+from tui.cli.session import Session
 from tui.cli.time_argument import looks_like_time, parse_time
 
 DIGEST_LINES = 10

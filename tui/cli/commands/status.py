@@ -10,11 +10,12 @@ import click
 from backends.analysis.query_operation_history import in_words_where
 from backends.model.cluster import VM, Cluster, Node, NodeState, VMState
 from backends.model.quantities import UNKNOWN, bytes_text, clock_text, percent_text
-from tui.cli.command_context import Session, run, takes_hosts
+from tui.cli.command_context import run, takes_hosts
 from tui.cli.json_cluster_and_plan import status_document
 from tui.cli.options import Command
 from tui.cli.output import Cell, Tone, emit, say, table
 from tui.cli.print_progress import progress_words
+from tui.cli.session import Session
 
 if TYPE_CHECKING:
     from backends.backend import Backend

@@ -15,7 +15,7 @@ from backends.workflows.plan_undo_of_moves import MovesBack, plan_moves_back
 from backends.workflows.queue import MoveQueue
 from backends.workflows.shared_steps import ProgressCallback
 from tui.cli.change_options import ChangeOptions
-from tui.cli.command_context import Session, run
+from tui.cli.command_context import run
 from tui.cli.commands.preview import no_report_warning, report_or_error, show_plan
 from tui.cli.finish_interrupted import finish_interrupted
 from tui.cli.format_final_state import Subject, state_words, vm_subject
@@ -25,6 +25,7 @@ from tui.cli.output import Tone, emit, say
 from tui.cli.print_progress import ProgressPrinter
 from tui.cli.run_change import left_behind, show_and_change, takes_consent
 from tui.cli.run_workflow import run_workflow
+from tui.cli.session import Session
 
 _NONE = "you have changed nothing on this cluster with vmferry yet"
 

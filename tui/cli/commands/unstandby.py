@@ -28,7 +28,7 @@ from backends.workflows.evacuation import last_evacuees
 from backends.workflows.journal import Journal
 from backends.workflows.shared_steps import Progress, ProgressCallback, require_node
 from tui.cli.change_options import ChangeOptions, takes_change_options
-from tui.cli.command_context import Session, run
+from tui.cli.command_context import run
 from tui.cli.completion import names_of
 from tui.cli.finish_interrupted import finish_interrupted
 from tui.cli.format_final_state import Subject, node_state_words
@@ -37,6 +37,7 @@ from tui.cli.options import Command as CliCommand
 from tui.cli.output import Tone, say
 from tui.cli.print_progress import ProgressPrinter
 from tui.cli.run_workflow import run_workflow
+from tui.cli.session import Session
 
 
 @click.command(

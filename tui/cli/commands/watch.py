@@ -16,12 +16,13 @@ from backends.model.quantities import clock_text
 from backends.model.timeline import Severity
 from backends.workflows.journal import Journal
 from backends.workflows.recognize_planned_events import is_planned
-from tui.cli.command_context import Session, run, takes_hosts
+from tui.cli.command_context import run, takes_hosts
 from tui.cli.commands.status import headline, staleness
 from tui.cli.hooks import Hooks
 from tui.cli.json_cluster_and_plan import event_document, summary_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, emit, say
+from tui.cli.session import Session
 
 _TONE = {
     Severity.GOOD: Tone.GOOD,

@@ -21,12 +21,13 @@ from backends.model.timeline import Entry
 from backends.workflows.add_own_abort_to_explanation import with_own_abort
 from backends.workflows.explain_placement import explain_placement
 from backends.workflows.journal import Journal
-from tui.cli.command_context import Session, run, takes_hosts
+from tui.cli.command_context import run, takes_hosts
 from tui.cli.commands.since import TONE, print_missing_records
 from tui.cli.completion import names_of
 from tui.cli.json_history import why_document
 from tui.cli.options import TimedCommand
 from tui.cli.output import Tone, emit, say
+from tui.cli.session import Session
 from tui.cli.time_argument import parse_time
 
 LOOKS_BACK_S = 12 * 3600.0

@@ -1,0 +1,41 @@
+"""One run of the command line: its options, and how to connect."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, TypeAlias
+
+from msgspec import Struct, field
+
+from backends.model.replace import replace
+from tui.cli.configuration import Options, Target, resolve
+from tui.cli.own_log_file import log_to
+
+if TYPE_CHECKING:
+    from backends.backend import Backend
+    from backends.history.cluster_history import ClusterHistory
+
+
+Connect: TypeAlias = "Callable[[Target], Backend]"
+ConnectPast: TypeAlias = "Callable[[Target], ClusterHistory]"
+
+
+class Session(Struct, frozen=True):
+    connect: Connect
+    connect_past: ConnectPast
+    options: Options = field(default_factory=Options)
+
+    def prepare(self) -> Target:
+        """Read the configuration and start the log.
+
+        Raises `BadConfiguration`, and `click.UsageError` for options that contradict each other.
+        """
+        target = resolve(self.options)
+        log_to(target.log)
+        return target
+
+
+def given_options(parameters: Mapping[str, Any]) -> Options:
+    """The common options among the parameters of a command, with its HOST arguments."""
+    given = Options(**{name: parameters[name] for name in Options.__struct_fields__})
+    return replace(given, hosts=(*parameters.get("host_words", ()), *given.hosts))
