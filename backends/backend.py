@@ -16,12 +16,15 @@ from typing import TYPE_CHECKING, Self
 
 from msgspec import Struct
 
-from backends.aio.latest_value import Latest
-from backends.analysis.assess_and_plan_move import assess_move, make_plan, refusal
-from backends.analysis.others_stopped_if_migration_fails import also_stopped, possible_failures
+from backends.aio.latest import Latest
+from backends.analysis.moves.others_stopped_if_migration_fails import (
+    also_stopped,
+    possible_failures,
+)
+from backends.analysis.moves.verdict import assess_move, make_plan, refusal
 from backends.command_log import CommandLog
-from backends.model.build_commands import moves
 from backends.model.cluster import Cluster, HypervisorState, Node
+from backends.model.commands import moves
 from backends.model.errors import Refused, Unknown, VmferryError, WorkflowFailed
 from backends.model.plan import (
     Action,
@@ -32,12 +35,12 @@ from backends.model.plan import (
     Verdict,
 )
 from backends.model.replace import replace
-from backends.pacemaker.vm_agents import KNOWN, Agents
+from backends.pacemaker.agents import KNOWN, Agents
 
 if TYPE_CHECKING:
-    from backends.logs.log_line import LogRequest
+    from backends.model.audit import Loss, PlannedMoves
     from backends.model.findings import Facts, Probe
-    from backends.model.node_loss import Loss, PlannedMoves
+    from backends.model.logs import LogRequest
 
 
 FAILURES_S = 10.0

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
 from functools import partial
 
-from backends.aio.latest_value import Latest
+from backends.aio.latest import Latest
 from backends.model.plan import Excerpt, SentCommand
 from backends.model.replace import replace
 from backends.pacemaker.secrets import masked

@@ -18,7 +18,7 @@ from pathlib import Path
 from textual.pilot import Pilot
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
 from tui.app import VmferryApp
 from widgets.board import Board
 

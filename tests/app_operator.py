@@ -12,10 +12,10 @@ from textual.pilot import Pilot, WaitForScreenTimeout
 
 from backends.backend import Backend
 from backends.clusters.simulated import SimulatedBackend
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
 from tui.app import VmferryApp
-from tui.main_screen import MainScreen
-from tui.session_controller import Controller
+from tui.screens.controller import Controller
+from tui.screens.main import MainScreen
 from waiting import PATIENCE_S
 from widgets.board import Board
 

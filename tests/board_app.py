@@ -9,9 +9,9 @@ from textual.app import App, ComposeResult
 from textual.message import Message
 from textual.pilot import Pilot
 
-from backends.analysis.health_types import Assessment
-from backends.analysis.migration_forecast import CopyTrend, Forecast
-from backends.analysis.mobility import Mobility, MobilityKind
+from backends.analysis.health.problems import Assessment
+from backends.analysis.moves.forecast import CopyTrend, Forecast
+from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.model.cluster import Cluster
 from widgets.board import Board
 

@@ -5,7 +5,7 @@ import signal
 
 from hypothesis import HealthCheck, settings
 
-from tui.cli.garbage_collector import THRESHOLD
+from tui.cli.startup import THRESHOLD
 
 # Properties are never judged by the clock: this machine may be busy. They are seeded.
 settings.register_profile(

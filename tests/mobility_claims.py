@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Iterator, Mapping
 
-from backends.analysis.evacuation import EvacuationWay, Outcome, on_node
-from backends.analysis.health_types import Assessment, HealthInputs, ProblemKind
-from backends.analysis.judge_health import judge_health
-from backends.analysis.mobility import Mobility, MobilityKind
+from backends.analysis.health.assessment import judge_health
+from backends.analysis.health.problems import Assessment, HealthInputs, ProblemKind
+from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.backend import Backend
-from backends.doctor.report_text import verdict
+from backends.doctor.mobility import assess_mobility, best_mobility
+from backends.doctor.text import verdict
 from backends.model.cluster import VM, Cluster
 from backends.model.findings import Report
-from backends.workflows.assess_mobility import assess_mobility, best_mobility
-from backends.workflows.evacuation_plan import objection, plan_evacuation
-from widgets.details_pane import vm_lines
+from backends.operations.evacuation.plan import objection, plan_evacuation
+from backends.operations.evacuation.rules import EvacuationWay, Outcome, on_node
+from widgets.base.marks import MOBILITY_BADGES, MOBILITY_MARKS, VM_MARKS, badges
+from widgets.details.pane import vm_lines
 from widgets.listing.columns import VM_COLUMNS, Entry
-from widgets.state_marks import MOBILITY_BADGES, MOBILITY_MARKS, VM_MARKS, badges
 
 CLAIMS = {badge: kind.is_live for kind, badge in MOBILITY_BADGES.items()}
 LIST = {column.title: column for column in VM_COLUMNS}

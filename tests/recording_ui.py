@@ -10,19 +10,19 @@ from textual.content import Content
 
 from backends.aio.race import cancel
 from backends.backend import Backend
+from backends.journal.store import Journal
 from backends.model.cib_version import CibVersion
 from backends.model.plan import Verdict
-from backends.workflows.journal import Journal
-from tui.actions.apply_fixes import FixAction
+from tui.actions.fixes import FixAction
 from tui.actions.move import MoveAction
-from tui.dialogs.dialog_content import Confirmation, Make
-from tui.session.action_runner import ActionRunner
+from tui.dialogs.content import Confirmation, Make
+from tui.session.audit import AuditService
 from tui.session.doctor import DoctorService
-from tui.session.event_log import SessionEvents
-from tui.session.health_and_mobility import HealthMonitor
-from tui.session.migration_warnings import MigrationWarnings
-from tui.session.node_losses import AuditService
+from tui.session.events import SessionEvents
+from tui.session.forecasts import MigrationWarnings
+from tui.session.health import HealthMonitor
 from tui.session.queue import QueueService
+from tui.session.runner import ActionRunner
 from tui.ui import Severity
 from waiting import until
 

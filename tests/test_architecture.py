@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tui.actions.registry import ACTIONS
-from tui.keys import KEYS
+from tui.screens.keys import KEYS
 from tui.views.registry import VIEWS
 
 ROOT = Path(__file__).parent.parent

@@ -8,13 +8,13 @@ from contextlib import suppress
 from typing import Any
 
 from backends.backend import Backend
+from backends.journal.store import Journal, JournalEntry
 from backends.model.cluster import VM, Phase
 from backends.model.errors import VmferryError, WorkflowFailed
-from backends.workflows.journal import Journal, JournalEntry
-from backends.workflows.resume import find_interrupted, resume
-from backends.workflows.rolling_reboot import continue_rolling_reboot
-from backends.workflows.rolling_reboot_journal_entry import unfinished_reboot
-from backends.workflows.shared_steps import Progress, Stage
+from backends.operations.core.steps import Progress, Stage
+from backends.operations.reboot.progress import unfinished_reboot
+from backends.operations.reboot.run import continue_rolling_reboot
+from backends.operations.resume import find_interrupted, resume
 
 Workflow = Callable[..., Awaitable[None]]
 

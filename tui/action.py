@@ -10,8 +10,8 @@ from msgspec import Struct
 from textual.binding import Binding
 
 from backends.model.cluster import Cluster
-from tui.command_synonyms import words_for
-from widgets.what_is_selected import Selection
+from tui.synonyms import words_for
+from widgets.base.selection import Selection
 
 
 class Scope(Enum):

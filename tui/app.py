@@ -21,17 +21,15 @@ from textual.filter import LineFilter
 from textual.reactive import var
 from textual.worker import Worker
 
-from backends.analysis.cluster_events import Event
+from backends.analysis.health.events import Event
 from backends.backend import Backend
+from backends.journal.store import Journal
 from backends.model.cluster import Cluster
 from backends.model.errors import BadConfiguration, VmferryError
-from backends.workflows.journal import Journal
-from tui.connecting_screen import ConnectScreen
+from tui.dialogs.errors import report_worker_error
 from tui.dialogs.help import HelpScreen
 from tui.dialogs.modal import Modal
-from tui.dialogs.question_or_notice import Dialog
-from tui.history_navigation import HistoryNavigator
-from tui.main_screen import MainScreen
+from tui.dialogs.notice import Dialog
 from tui.messages import (
     ClusterUpdated,
     CommandsChanged,
@@ -40,19 +38,21 @@ from tui.messages import (
     HistoryRequested,
 )
 from tui.palette import ClusterCommands
-from tui.quit_dialog import GOES_ON, quit_dialog, reasons_to_stay
-from tui.terminal import desktop_notices_and_progress
-from tui.terminal.diff_output import DiffOutput
+from tui.screens.connecting import ConnectScreen
+from tui.screens.history import HistoryNavigator
+from tui.screens.main import MainScreen
+from tui.screens.quit import GOES_ON, quit_dialog, reasons_to_stay
+from tui.terminal import notifications
+from tui.terminal.diff import DiffOutput
+from tui.terminal.filters import filters
 from tui.terminal.key_queue import Acted, TypedAhead
-from tui.terminal.redraw_limit import RedrawLimiter
-from tui.terminal.replace_missing_glyphs_and_colours import filters
-from tui.terminal.stop_and_continue_signals import JobControlDriver
+from tui.terminal.signals import JobControlDriver
+from tui.terminal.throttle import RedrawLimiter
 from tui.themes import DARK, LIGHT, OURS, SIXTEEN_COLOURS
-from tui.worker_errors import report_worker_error
-from widgets.context_menu_request import ContextMenuRequested
-from widgets.status_line import StatusLine
-from widgets.text import escape_control
-from widgets.what_is_selected import Selection
+from widgets.bars.status import StatusLine
+from widgets.base.messages import ContextMenuRequested
+from widgets.base.selection import Selection
+from widgets.base.text import escape_control
 
 _MOUSE_MODES = (1000, 1003, 1015, 1006)
 """The terminal modes that Textual's drivers switch on: buttons, motion, urxvt and SGR
@@ -76,7 +76,7 @@ class VmferryApp(App[None]):
     """
 
     TITLE = "vmferry"
-    CSS_PATH: ClassVar = ["main_screen.tcss", ConnectScreen.CSS_PATH, Modal.CSS_PATH]
+    CSS_PATH: ClassVar = ["screens/main.tcss", ConnectScreen.CSS_PATH, Modal.CSS_PATH]
     # `CSS_PATH` names the CSS of all screens. Textual does not load that of a default screen. If it
     # loaded that of another screen later, it would parse all CSS again, and restyle every widget.
     COMMANDS: ClassVar[set[type[Provider] | Callable[[], type[Provider]]]] = {ClusterCommands}
@@ -120,7 +120,7 @@ class VmferryApp(App[None]):
         self._main.controller.session_events.on_incidents = self._report_incidents
         self.on_incident: Callable[[Event], None] = lambda _event: None
         """Called with the first event of each new incident."""
-        self._progress = desktop_notices_and_progress.NO_PROGRESS
+        self._progress = notifications.NO_PROGRESS
         self.showed_progress = False
         """Whether the terminal was ever told a progress."""
         self._last_viewed = journal.last_viewed
@@ -338,10 +338,7 @@ class VmferryApp(App[None]):
             self.on_incident(event)
         if not self.app_focus:
             more = f" (and {len(events) - 1} more)" if len(events) > 1 else ""
-            self.send(
-                "\a"
-                + desktop_notices_and_progress.desktop_notice(f"{events[0].text}{more}", os.environ)
-            )
+            self.send("\a" + notifications.desktop_notice(f"{events[0].text}{more}", os.environ))
 
     def report_hook_failure(self, what: str) -> None:
         """Show that a hook has failed. Called from its thread."""
@@ -351,10 +348,10 @@ class VmferryApp(App[None]):
 
     def _show_progress(self, cluster: Cluster) -> None:
         """Show on the tab of the terminal how far all migrations are."""
-        if not desktop_notices_and_progress.shows_progress(os.environ):
+        if not notifications.shows_progress(os.environ):
             return
         state = self._main.controller.queue.state
-        sequence = desktop_notices_and_progress.progress_of(cluster.migrations, state)
+        sequence = notifications.progress_of(cluster.migrations, state)
         if sequence != self._progress:
             self._progress, self.showed_progress = sequence, True
             self.send(sequence)

@@ -9,7 +9,7 @@ from textual.message import Message
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.plan import SentCommand
-from widgets.what_is_selected import Selection
+from widgets.base.selection import Selection
 
 
 @dataclass

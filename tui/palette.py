@@ -14,11 +14,11 @@ from textual.style import Style
 from backends.model.cluster import Cluster
 from tui.action import Scope
 from tui.actions.registry import ACTIONS
-from tui.main_screen import MainScreen
+from tui.screens.main import MainScreen
 from tui.themes import OURS
 from tui.views.registry import VIEWS
-from widgets.text import escape_control
-from widgets.what_is_selected import Selection
+from widgets.base.selection import Selection
+from widgets.base.text import escape_control
 
 MATCHED_AT_ONCE = 200
 """Candidates that are matched before others may run."""

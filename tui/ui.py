@@ -9,11 +9,11 @@ from textual.content import Content
 from textual.screen import Screen
 
 from backends.model.cib_version import CibVersion
-from tui.dialogs.confirm_dialog import ConfirmDialog
-from tui.dialogs.dialog_content import Make, Then
-from tui.dialogs.question_or_notice import Dialog, Shown
+from tui.dialogs.confirm import ConfirmDialog
+from tui.dialogs.content import Make, Then
+from tui.dialogs.notice import Dialog, Shown
 from tui.messages import Redraw
-from widgets.text import escape_control
+from widgets.base.text import escape_control
 
 _ERROR_S = 40.0
 """How long an error is shown, in seconds."""

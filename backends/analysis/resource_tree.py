@@ -9,8 +9,8 @@ from enum import StrEnum
 from msgspec import Struct
 
 from backends.model.cluster import VM, Cluster, Failure
-from backends.model.quantities import moment_text
-from backends.model.resources_and_dependencies import Dependency, Resource, ResourceSettings
+from backends.model.resources import Dependency, Resource, ResourceSettings
+from backends.model.text import moment_text
 
 INFINITY = 1_000_000
 _VM = "VM"

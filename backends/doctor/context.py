@@ -8,9 +8,9 @@ from functools import cached_property, wraps
 from typing import Any, TypeVar
 from weakref import WeakKeyDictionary
 
-from backends.analysis.deliberate_constraints import deliberate_bans
-from backends.analysis.nodes_that_cannot_run_vms import why_cannot_host
-from backends.doctor.cib_resources import CibResources, Resource
+from backends.analysis.constraints import deliberate_bans
+from backends.analysis.hosts import why_cannot_host
+from backends.doctor.resources import CibResources, Resource
 from backends.model.cluster import LOST, VM, Cluster, NodeKind
 from backends.model.findings import NO_ANSWER, Facts, Family, ProbeResult
 from backends.model.plan import Prediction

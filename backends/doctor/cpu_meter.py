@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 from typing import TypeVar
 
-from backends.aio.run_in_thread_and_trim_memory import run_in_thread
+from backends.aio.threads import run_in_thread
 
 T = TypeVar("T")
 

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 
 from lxml import etree
 
-from backends.doctor.common_probes import domains
 from backends.doctor.context import CheckContext
+from backends.doctor.probes import domains
 from backends.model.disks_and_interfaces import GuestDevices, GuestDisk, GuestInterface
 
 _SOURCES = ("file", "dev", "name", "volume", "dir", "bridge", "network", "path")

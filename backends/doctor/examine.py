@@ -7,40 +7,32 @@ import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 
-from backends.aio.run_in_thread_and_trim_memory import trim_memory
-from backends.analysis.node_state_text import node_state_text
+from backends.aio.threads import trim_memory
+from backends.analysis.states import node_state_text
 from backends.backend import Backend
-from backends.doctor import common_probes
-from backends.doctor.checks import (
-    agent_parameters,
-    certificates,
+from backends.doctor import probes as common_probes
+from backends.doctor.checks.guest import blockers, cpu, definitions, devices, jobs, memory
+from backends.doctor.checks.network import certificates, hosts, listener, transport
+from backends.doctor.checks.resource import (
     cluster,
-    cpu_and_machine_type,
-    domain_xml_file,
+    config,
+    constraints,
+    dependencies,
+    domain_file,
     fencing,
-    guest_blockers,
-    guest_shutdown,
-    host_names_uuids_clocks,
-    leftover_constraints,
-    libvirt_listener,
-    memory,
-    migration_timeouts,
-    networks_firmware_passthrough,
     on_fail,
-    persistent_domains,
-    restart_by_dependencies,
-    snapshots_and_jobs,
-    transport,
-    vm_resource_config,
+    parameters,
+    shutdown,
+    timeouts,
 )
 from backends.doctor.checks.storage import locking, suite
-from backends.doctor.cib_resources import parse_configuration
 from backends.doctor.context import CheckContext
 from backends.doctor.cpu_meter import CpuMeter
 from backends.doctor.disks_and_interfaces import guest_devices
-from backends.doctor.drop_irrelevant_findings import relevant
 from backends.doctor.keep_protective_bans import keep_protective_bans
-from backends.doctor.migration_uris import LOCAL_QEMU, hypervisor_of
+from backends.doctor.relevance import relevant
+from backends.doctor.resources import parse_configuration
+from backends.doctor.uris import LOCAL_QEMU, hypervisor_of
 from backends.model.errors import VmferryError
 from backends.model.findings import Finding, Probe, Report, State, Topic
 from backends.model.plan import Prediction
@@ -52,50 +44,50 @@ Judges = Callable[[CheckContext], Iterator[Finding]]
 
 FIRST: tuple[ProbeSource, ...] = (
     common_probes.probes,
-    libvirt_listener.probes,
+    listener.probes,
     certificates.probes,
     transport.probes,
-    host_names_uuids_clocks.probes,
-    agent_parameters.probes,
-    domain_xml_file.probes,
-    persistent_domains.probes,
-    migration_timeouts.probes,
-    snapshots_and_jobs.probes,
+    hosts.probes,
+    parameters.probes,
+    domain_file.probes,
+    definitions.probes,
+    timeouts.probes,
+    jobs.probes,
     memory.probes,
     suite.probes,
     locking.probes,
 )
 SECOND: tuple[ProbeSource, ...] = (
-    host_names_uuids_clocks.further_probes,
+    hosts.further_probes,
     transport.further_probes,
-    cpu_and_machine_type.further_probes,
-    networks_firmware_passthrough.further_probes,
+    cpu.further_probes,
+    devices.further_probes,
     suite.further_probes,
     locking.further_probes,
 )
 """Probes that depend on the answers of the first round."""
-OF_ANY_NODE = (common_probes.probes, host_names_uuids_clocks.probes)
+OF_ANY_NODE = (common_probes.probes, hosts.probes)
 """Probes that also run on nodes where no VM may run, to learn the login and the time there."""
 TOPICS: tuple[Judges, ...] = (
-    libvirt_listener.judge,
+    listener.judge,
     certificates.judge,
     transport.judge,
-    host_names_uuids_clocks.judge,
+    hosts.judge,
     cluster.judge,
     fencing.judge,
-    vm_resource_config.judge,
-    leftover_constraints.judge,
-    agent_parameters.judge,
-    domain_xml_file.judge,
-    persistent_domains.judge,
-    migration_timeouts.judge,
+    config.judge,
+    constraints.judge,
+    parameters.judge,
+    domain_file.judge,
+    definitions.judge,
+    timeouts.judge,
     on_fail.judge,
-    guest_shutdown.judge,
-    restart_by_dependencies.judge,
-    cpu_and_machine_type.judge,
-    networks_firmware_passthrough.judge,
-    guest_blockers.judge,
-    snapshots_and_jobs.judge,
+    shutdown.judge,
+    dependencies.judge,
+    cpu.judge,
+    devices.judge,
+    blockers.judge,
+    jobs.judge,
     memory.judge,
     suite.judge,
     locking.judge,
@@ -142,7 +134,7 @@ async def _predict(
 
     One VM at a time: while the queried node runs a long simulation, it answers nothing else.
     """
-    for vm, targets in restart_by_dependencies.to_ask(context).items():
+    for vm, targets in dependencies.to_ask(context).items():
         predictions[vm] = await backend.predict([vm], targets) if targets else {}
 
 

@@ -15,9 +15,9 @@ from functools import cached_property
 import msgspec
 
 from backends.model.cib_version import CibVersion
-from backends.model.resources_and_dependencies import FailCount, Resource
+from backends.model.resources import FailCount, Resource
 from backends.model.timeline import HistoryPosition
-from backends.model.vm_resource_edit_info import VMSettings
+from backends.model.vm_settings import VMSettings
 
 
 class NodeState(StrEnum):

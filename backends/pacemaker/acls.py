@@ -11,9 +11,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from lxml import etree
 from msgspec import Struct
 
-from backends.model.build_commands import SET_CONSTRAINTS, SET_OPERATION
+from backends.model.commands import SET_CONSTRAINTS, SET_OPERATION
 from backends.model.plan import Command
-from backends.model.shell_temporary_directory import TEMPORARY_DIRECTORY
+from backends.model.shell import TEMPORARY_DIRECTORY
 from backends.pacemaker.xml import parse, truth
 
 ASK = (

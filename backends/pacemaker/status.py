@@ -15,9 +15,9 @@ from msgspec import Struct
 
 from backends.model.cluster import Failure, Fencing, Node, NodeKind, NodeState
 from backends.model.errors import BadAnswer, ClusterStopped
-from backends.model.resources_and_dependencies import FailCount
+from backends.model.resources import FailCount
 from backends.pacemaker import xml_repair
-from backends.pacemaker.nvpairs import score_of
+from backends.pacemaker.config.nvpairs import score_of
 from backends.pacemaker.xml import flag, number, parse, truth
 
 NOT_CONNECTED = 102

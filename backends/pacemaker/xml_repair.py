@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator
 from io import BytesIO
 from itertools import islice
 
-from backends.model.escape_xml import escaped
+from backends.model.quoting import escaped
 
 _BYTE = re.compile(rb"\\(?:37777777([67][0-7]{2})|([23][0-7]{2}))")
 _OCTAL = re.compile(rb"(?:\\(?:37777777[67][0-7]{2}|[23][0-7]{2}))++")

@@ -13,10 +13,10 @@ from pathlib import Path
 
 import click
 
-from backends.clusters.hypervisor.node_watcher import CALM_EVERY_S
+from backends.clusters.hypervisor.watcher import CALM_EVERY_S
 from bench import audit, compare, doctor, drawing, flood, growth, live, opening, scheduler
 from bench.result_row import Row, printed, write
-from tui.cli.garbage_collector import THRESHOLD
+from tui.cli.startup import THRESHOLD
 
 PARTS = ("drawing", "flood", "growth", "opening", "doctor", "scheduler", "audit", *live.PARTS)
 FROM_OUTSIDE = ("drawing", "glass", "standby")

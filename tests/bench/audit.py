@@ -18,20 +18,20 @@ from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
-from backends.analysis.node_loss_text import summary
+from backends.audit.run import audit
+from backends.audit.text import summary
 from backends.backend import CommandResult
-from backends.clusters.live.simulations_and_probes import Queries
+from backends.clusters.live.queries import Queries
 from backends.model.cluster import HypervisorState, LibvirtStatus
 from backends.model.findings import Facts, Probe, ProbeResult
 from backends.model.replace import replace
-from backends.pacemaker.quorum_votes import QUORUM
-from backends.workflows.audit_node_losses import audit
+from backends.pacemaker.quorum import QUORUM
 from bench import drawing
 from bench.result_row import Row
 from bench.scheduler import SINGLE, PaperBackend
 from pacemaker.large_clusters import at_rest, nodes
 from terminal import Terminal
-from tui.session.node_losses import AuditService
+from tui.session.audit import AuditService
 
 NODES, VMS = 16, 300
 SIZE = f"{VMS} VMs on {NODES} nodes"
@@ -39,7 +39,7 @@ ROUNDS = 3
 GiB = 2**30
 WITH_MARK = "from tui.cli import main; main()"
 WITHOUT_MARK = (
-    "from tui.session.node_losses import AuditService as Service; "
+    "from tui.session.audit import AuditService as Service; "
     f"Service.begin = lambda _: None; Service.is_checking = False; {WITH_MARK}"
 )
 

@@ -13,11 +13,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.doctor.apply_findings_to_plan import adjust_verdict
+from backends.doctor.advice import adjust_verdict
 from backends.doctor.examine import examine
 from backends.model.findings import Report
 from backends.model.plan import Verdict
-from backends.workflows.evacuation_plan import plan_evacuation
+from backends.operations.evacuation.plan import plan_evacuation
 from bench.result_row import Row
 
 SIZES = ((8, 100), (16, 300), (32, 1000), (32, 2000))

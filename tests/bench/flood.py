@@ -13,8 +13,8 @@ from pathlib import Path
 from app_operator import at_the_app
 from backends.aio.race import cancel
 from backends.clusters.simulated import SimulatedBackend
-from backends.logs.log_line import LogRequest
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
+from backends.model.logs import LogRequest
 from bench.result_row import Row
 
 LINES_PER_S = 10_000

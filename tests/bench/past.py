@@ -14,12 +14,12 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from backends.clusters.live.node_access_for_history import SshHistorySource
+from backends.clusters.live.history import SshHistorySource
 from backends.clusters.ssh import HostPool, Login
 from backends.command_log import CommandLog
-from backends.history.past_backend import PastBackend
-from backends.history.pe_files import DIRECTORY
-from backends.history.read_history_from_nodes import NodeHistory
+from backends.history.backend import PastBackend
+from backends.history.inputs.pe_files import DIRECTORY
+from backends.history.remote import NodeHistory
 from bench.result_row import Row, timed_s
 from bench.wire import node_ticks, on_the_wire
 from lab import Lab

@@ -17,12 +17,12 @@ from typing import Any
 
 from backends.backend import CommandResult
 from backends.clusters.live.backend import LiveBackend
-from backends.clusters.live.parse_pacemaker_state import parse_state
-from backends.clusters.live.simulations_and_probes import Queries
+from backends.clusters.live.queries import Queries
+from backends.clusters.live.state import parse_state
 from backends.clusters.ssh import Login
 from backends.clusters.ssh.local import LocalHost
-from backends.workflows.evacuation_plan import plan_evacuation
-from backends.workflows.explain_placement import explain_placement
+from backends.history.why.placement import explain_placement
+from backends.operations.evacuation.plan import plan_evacuation
 from bench.result_row import Row, timed_s
 from pacemaker.large_clusters import at_rest, nodes, vms
 

@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 
 from backends.backend import Backend
-from backends.history.cluster_history import ClusterHistory
-from tui.cli.configuration import Target
+from backends.history.record import ClusterHistory
+from tui.cli.config import Target
 from tui.cli.entry import run_command_line
-from tui.cli.own_log_file import log_to
+from tui.cli.logfile import log_to
 
 
 @dataclass(frozen=True)

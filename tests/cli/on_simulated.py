@@ -6,7 +6,7 @@ import sys
 
 from backends.backend import Backend
 from backends.clusters.simulated import SimulatedBackend
-from tui.cli.configuration import Target
+from tui.cli.config import Target
 from tui.cli.entry import main
 
 

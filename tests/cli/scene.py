@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import build_commands
+from backends.model import commands
 from backends.model.cluster import Cluster
 
 
@@ -17,7 +17,7 @@ def copying(speed: float = 5.0) -> SimulatedBackend:
     backend = calm(speed)
     guest = backend.world.guest("web1")
     guest.dirty_rate_bytes_per_s, guest.migrate_to_timeout_s = 64e9, 3600.0
-    backend.world.execute(build_commands.move("web1", "bravo").argv)
+    backend.world.execute(commands.move("web1", "bravo").argv)
     backend.world.advance(5)
     return backend
 

@@ -7,7 +7,7 @@ from typing import Literal
 import msgspec
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import build_commands
+from backends.model import commands as build_commands
 from cli.conftest import Vmferry
 from cli.scene import calm, copying, end_of
 from cli.schema import CommandSchema, ProgressLine, Strict, VMStateSchema

@@ -7,11 +7,11 @@ from typing import Literal
 
 import msgspec
 
+from backends.audit.run import audit
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import build_commands
+from backends.model import commands
 from backends.model.errors import Unreachable
 from backends.model.replace import replace
-from backends.workflows.audit_node_losses import audit
 from cli.conftest import Vmferry
 from cli.schema import Strict
 from cli.still_backend import failing
@@ -168,6 +168,6 @@ async def test_the_audit_waits_for_the_memory_that_is_being_measured() -> None:
 async def test_a_ban_with_an_end_lets_an_audit_expire() -> None:
     async with healthy() as backend:
         assert not (await audit(backend)).may_expire
-        backend.world.execute(build_commands.ban("web2", "alpha", "PT2H").argv)
+        backend.world.execute(commands.ban("web2", "alpha", "PT2H").argv)
         await backend.refresh()
         assert (await audit(backend)).may_expire

@@ -8,7 +8,7 @@ import click
 import msgspec
 import pytest
 
-from backends.model import build_commands
+from backends.model import commands as build_commands
 from cli.conftest import Vmferry
 from cli.scene import calm, end_of
 from cli.schema import ActionSchema, CommandSchema, ProgressLine, Strict

@@ -6,7 +6,7 @@ import pytest
 
 from cli.conftest import Vmferry
 from cli.still_backend import StillBackend
-from tui.cli.configuration import Target
+from tui.cli.config import Target
 
 CONFIGURATION = """
 default = "prod"

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tui.cli import main, run_app
+from tui.cli import launcher, main
 from tui.cli.commands import demo
 from tui.cli.commands.demo import journal_directory
 
@@ -35,7 +35,7 @@ def test_no_hook_runs_for_a_simulated_cluster(
     config, shown = tmp_path / "config.toml", []
     config.write_text('[[hooks]]\ncommand = ["page-the-team"]\n')
     monkeypatch.setattr(demo, "need_terminal", lambda: None)
-    monkeypatch.setattr(run_app, "show_board", lambda _, target, *__, **___: shown.append(target))
+    monkeypatch.setattr(launcher, "show_board", lambda _, target, *__, **___: shown.append(target))
     monkeypatch.setattr("sys.argv", ["vmferry", "demo", "--config", str(config)])
     with pytest.raises(SystemExit):
         main()

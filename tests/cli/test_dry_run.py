@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import build_commands
-from backends.workflows.journal import Intent, Journal
+from backends.journal.store import Intent, Journal
+from backends.model import commands
 from cli.conftest import Vmferry
 from cli.scene import calm, copying
 from workflow_helpers import written
@@ -20,14 +20,14 @@ from workflow_helpers import written
 def moved() -> SimulatedBackend:
     """A move has left its constraint on `web1`."""
     backend = calm()
-    backend.world.execute(build_commands.move("web1", "bravo").argv)
+    backend.world.execute(commands.move("web1", "bravo").argv)
     backend.world.advance(600)
     return backend
 
 
 def in_standby() -> SimulatedBackend:
     backend = calm()
-    backend.world.execute(build_commands.standby("charlie", on=True).argv)
+    backend.world.execute(commands.standby("charlie", on=True).argv)
     backend.world.advance(600)
     return backend
 

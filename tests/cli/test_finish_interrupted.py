@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from backends.analysis.query_operation_history import calls
+from backends.analysis.op_history import calls
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import build_commands
-from backends.workflows.journal import Intent, Journal, JournalEntry
-from backends.workflows.journal_format import Entry
+from backends.journal.format import Entry
+from backends.journal.store import Intent, Journal, JournalEntry
+from backends.model import commands
 from cli.conftest import Vmferry
 from cli.scene import calm, end_of, on
 from cli.terminal import on_terminal
@@ -27,7 +27,7 @@ def leave_open(backend: SimulatedBackend, journal: Journal, vm_id: str, target: 
     assert vm is not None
     intent = Intent("move", "demo", vm_id, vm.node, target, False, time.time(), calls(vm))
     act = journal.create_entry(intent)
-    command = build_commands.move(vm_id, target)
+    command = commands.move(vm_id, target)
     act.note("moving", command.purpose, command=str(command))
     act.release()
     backend.world.execute(command.argv)

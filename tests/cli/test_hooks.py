@@ -7,7 +7,7 @@ from pathlib import Path
 
 import msgspec
 
-from backends.analysis.cluster_events import Event
+from backends.analysis.health.events import Event
 from backends.model.timeline import Severity
 from cli.conftest import Vmferry
 from cli.schema import HookDocument

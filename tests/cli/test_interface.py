@@ -14,16 +14,16 @@ import click
 import msgspec
 import pytest
 
-from backends.analysis.evacuation import EvacuationWay, Outcome
+from backends.journal.store import Journal
 from backends.model.cluster import NodeState, Phase, VMState
 from backends.model.findings import Effect, Family, State, Topic
 from backends.model.plan import ActionKind, VerdictKind
-from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.journal import Journal
-from backends.workflows.shared_steps import Stage
+from backends.operations.core.steps import Stage
+from backends.operations.evacuation.rules import EvacuationWay, Outcome
+from backends.operations.rescue.steps import RescueMode
 from cli.conftest import Vmferry
 from cli.still_backend import StillBackend
-from tui.cli.configuration import AgentEntry, ClusterEntry, Configuration
+from tui.cli.config import AgentEntry, ClusterEntry, Configuration
 from tui.cli.exits import ExitCode
 from tui.cli.group import NOT_YET
 from tui.cli.group import vmferry as group

@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.workflows.journal import Intent, Journal
+from backends.journal.store import Intent, Journal
 from cli.conftest import Vmferry
 from cli.scene import calm, end_of
 from cli.schema import (

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from pathlib import Path
 
-from tui.cli.own_log_file import log_to
+from tui.cli.logfile import log_to
 
 
 def test_it_has_the_commands_that_were_sent_without_their_passwords(home: Path) -> None:

@@ -14,13 +14,13 @@ from markdown_it import MarkdownIt
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.cib import FENCE_PASSWORD
+from backends.journal.store import Intent, Journal
 from backends.model.errors import Unreachable
-from backends.workflows.journal import Intent, Journal
 from cli.conftest import Ended
 from cli.still_backend import failing
 from core.test_journal import as_somebody_else
 from tui.cli.commands import evacuate as _loaded_as_root  # noqa: F401
-from tui.cli.markdown_report import code, plain
+from tui.cli.formats.markdown import code, plain
 
 
 def test_it_holds_the_state_what_happened_and_why_the_doctor_and_what_was_sent(

@@ -8,10 +8,10 @@ import json
 import pytest
 
 from backends.model.errors import BadConfiguration, Refused, VmferryError, WorkflowFailed
-from backends.workflows.shared_steps import Progress, ProgressCallback, RunWorkflow, Stage
-from tui.cli.format_final_state import Subject
-from tui.cli.print_progress import ProgressPrinter
-from tui.cli.run_workflow import run_workflow
+from backends.operations.core.steps import Progress, ProgressCallback, RunWorkflow, Stage
+from tui.cli.runner.progress import ProgressPrinter
+from tui.cli.runner.run import run_workflow
+from tui.cli.runner.subject import Subject
 
 SUBJECT = Subject({"vm": "web1"}, lambda: {"state": "running", "node": "alpha"}, lambda: "it runs")
 

@@ -10,7 +10,7 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.cib import FENCE_PASSWORD
-from backends.history.cluster_history import ClusterHistory
+from backends.history.record import ClusterHistory
 from cli.conftest import Ended
 from cli.schema import SinceSchema, WhySchema
 

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import build_commands
+from backends.model import commands as build_commands
 from cli.conftest import Vmferry
 from cli.scene import calm, end_of, on
 from cli.schema import ActionSchema, CommandSchema, ProgressLine, Strict, VMStateSchema

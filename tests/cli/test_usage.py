@@ -228,15 +228,15 @@ def test_status_loads_no_screen_and_no_ssh() -> None:
 
 
 def test_status_loads_no_workflow() -> None:
-    unused = {"backends.workflows", "backends.model.node_loss"}
+    unused = {"backends.operations", "backends.model.audit"}
     assert loaded("import tui.cli.commands.status, backends.clusters.live.backend", unused) == "[]"
 
 
 def test_status_of_a_live_cluster_loads_what_reads_answers_while_it_waits_for_them() -> None:
     later = {
         "libvirt",
-        "backends.history.read_history_from_nodes",
-        "backends.pacemaker.build_cluster",
+        "backends.history.remote",
+        "backends.pacemaker.cluster",
         "textual",
     }
     assert loaded("import backends.clusters.live.backend", later) == "[]"
@@ -244,4 +244,4 @@ def test_status_of_a_live_cluster_loads_what_reads_answers_while_it_waits_for_th
 
 def test_the_board_is_in_sight_before_the_doctor_is_loaded() -> None:
     later = {"backends.doctor.examine", "cryptography", "asyncssh", "libvirt"}
-    assert loaded("import tui.cli.run_app", later) == "[]"
+    assert loaded("import tui.cli.launcher", later) == "[]"

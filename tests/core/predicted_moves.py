@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from backends.analysis.assess_and_plan_move import assess_move, make_plan
+from backends.analysis.moves.verdict import assess_move, make_plan
 from backends.model.cib_version import CibVersion
 from backends.model.cluster import Cluster, HypervisorState, LibvirtStatus
 from backends.model.plan import Action, ActionKind, Plan, Prediction, Verdict

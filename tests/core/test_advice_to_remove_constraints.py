@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from backends.analysis.drop_harmful_constraint_advice import advisable
-from backends.analysis.placement_reasons import of_vm
+from backends.analysis.placement import of_vm
+from backends.history.why.advice import advisable
 from backends.model.cluster import Migration, Phase
 from backends.model.explanation import Explanation, Remainder
 from backends.model.replace import replace

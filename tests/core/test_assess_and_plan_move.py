@@ -6,14 +6,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backends.analysis.assess_and_plan_move import assess_move, make_plan
+from backends.analysis.moves.verdict import assess_move, make_plan
 from backends.model.cib_version import CibVersion
 from backends.model.cluster import HypervisorState, NodeState
 from backends.model.plan import Action, ActionKind, Prediction, Verdict, VerdictKind
 from backends.model.replace import replace
 from core.clusters import NODES, GiB, make_cluster, vm
 from core.predicted_moves import MIGRATES, PICTURE, action, plan, verdict, with_libvirt
-from tui.cli.json_cluster_and_plan import plan_document
+from tui.cli.formats.cluster import plan_document
 
 LIVE, SIDE_EFFECTS = VerdictKind.LIVE, VerdictKind.SIDE_EFFECTS
 RETURNS = VerdictKind.RETURNS

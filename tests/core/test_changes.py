@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backends.analysis.cluster_events import changes
+from backends.analysis.health.events import changes
 from backends.clusters.simulated import SCENARIOS, SimulatedBackend
 from backends.model.cluster import (
     VM,

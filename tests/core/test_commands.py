@@ -8,9 +8,9 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 from lxml import etree
 
-from backends.model import build_commands
-from backends.model.escape_xml import escaped
+from backends.model import commands
 from backends.model.plan import Command
+from backends.model.quoting import escaped
 
 AWKWARD = st.text(
     st.one_of(
@@ -43,13 +43,11 @@ def test_what_xml_can_carry_is_not_refused(text: str) -> None:
 
 @given(AWKWARD, AWKWARD)
 def test_no_name_adds_anything_to_what_is_sent(vm: str, node: str) -> None:
-    wishes = parsed(build_commands.move_together({vm: node, "web2": node}).argv[-1])
+    wishes = parsed(commands.move_together({vm: node, "web2": node}).argv[-1])
     assert [(each.get("rsc"), each.get("node")) for each in wishes] == [(vm, node), ("web2", node)]
-    primitive = parsed(
-        build_commands.set_operation(vm, {"id": node, "name": "migrate_to"}).argv[-1]
-    )
+    primitive = parsed(commands.set_operation(vm, {"id": node, "name": "migrate_to"}).argv[-1])
     assert [each.tag for each in primitive.iter()] == ["primitive", "operations", "op"]
-    operation = parsed(build_commands.block_on_failure(vm, node).argv[-1])
+    operation = parsed(commands.block_on_failure(vm, node).argv[-1])
     assert operation.items() == [("id", node), ("on-fail", "block")]
 
 
@@ -62,13 +60,13 @@ def test_a_command_is_shown_as_a_shell_would_take_it(words: list[str]) -> None:
 @given(st.text(min_size=1), st.text(min_size=1))
 def test_no_name_becomes_more_than_one_word(name: str, node: str) -> None:
     for command in (
-        build_commands.move(name, node),
-        build_commands.clear(name),
-        build_commands.set_maintenance(name),
-        build_commands.restore_maintenance(name, None),
-        build_commands.standby(node, on=True),
-        build_commands.abort_job(name, node),
-        build_commands.set_downtime(name, node, 500),
+        commands.move(name, node),
+        commands.clear(name),
+        commands.set_maintenance(name),
+        commands.restore_maintenance(name, None),
+        commands.standby(node, on=True),
+        commands.abort_job(name, node),
+        commands.set_downtime(name, node, 500),
     ):
         assert shlex.split(str(command)) == list(command.argv)
-    assert build_commands.move(name, node).argv[-4:] == ("--resource", name, "--node", node)
+    assert commands.move(name, node).argv[-4:] == ("--resource", name, "--node", node)

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from backends.analysis.assess_and_plan_move import assess_move, make_plan, refusal
-from backends.analysis.deliberate_constraints import (
+from backends.analysis.constraints import (
     SEAPATH,
     deliberate_removed_by_move,
     left_over,
     removed_by_move,
     why_on_purpose,
 )
+from backends.analysis.moves.verdict import assess_move, make_plan, refusal
 from backends.model.cluster import VM, Constraint, ConstraintKind, Operation
 from backends.model.plan import Action, ActionKind, Prediction, VerdictKind
 from backends.model.replace import replace

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from backends.analysis.cluster_events import Event
-from backends.analysis.incidents import Incident, with_event
-from backends.analysis.observed_restarts import RESTARTED, RestartWatch
+from backends.analysis.health.events import Event
+from backends.analysis.health.incidents import Incident, with_event
+from backends.analysis.health.restarts import RESTARTED, RestartWatch
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.cluster import VM, Cluster, VMState
 from backends.model.replace import replace

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from backends.analysis.deliberate_constraints import left_over
-from backends.analysis.health_types import Grade, Health, HealthInputs
-from backends.analysis.judge_health import HealthAssessor, judge_health
-from backends.analysis.migration_forecast import Forecast, ForecastKind
-from backends.analysis.mobility import Mobility, MobilityKind
-from backends.analysis.move_queue import Move, QueueItem, QueueState
+from backends.analysis.constraints import left_over
+from backends.analysis.health.assessment import HealthAssessor, judge_health
+from backends.analysis.health.problems import Grade, Health, HealthInputs
+from backends.analysis.moves.forecast import Forecast, ForecastKind
+from backends.analysis.moves.mobility import Mobility, MobilityKind
+from backends.analysis.moves.queue import Move, QueueItem, QueueState
 from backends.clusters.simulated import SCENARIOS, SimulatedBackend
 from backends.model.cluster import (
     Cluster,

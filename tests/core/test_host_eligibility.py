@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from backends.analysis.assess_and_plan_move import assess_move, refusal
-from backends.analysis.evacuation import EvacuationWay, Outcome, make_evacuation_plan
-from backends.analysis.mobility import by_standby
+from backends.analysis.moves.mobility import by_standby
+from backends.analysis.moves.verdict import assess_move, refusal
 from backends.model.cluster import VM, Cluster, Node, NodeKind, NodeState, Operation
 from backends.model.plan import Action, ActionKind, Prediction, VerdictKind
 from backends.model.replace import replace
+from backends.operations.evacuation.rules import EvacuationWay, Outcome, make_evacuation_plan
 from core.clusters import NODES, make_cluster, vm
 
 GUEST = Node("inside", "inside", NodeState.ONLINE, NodeKind.GUEST)

@@ -16,16 +16,16 @@ from tempfile import TemporaryDirectory
 import msgspec
 import pytest
 
-from backends.analysis.fixes_vmferry_can_apply import When
+from backends.journal import store as module
+from backends.journal.fingerprint import Fingerprint
+from backends.journal.format import Header
+from backends.journal.store import Closed, Evacuee, Intent, Journal, JournalEntry, Note
 from backends.model.cluster import Cluster
-from backends.model.confirmed_rolling_reboot import RollingReboot
 from backends.model.errors import BadConfiguration
-from backends.model.vm_resource_edit_info import BlockedOperation
-from backends.workflows import journal as module
-from backends.workflows.cluster_identity import Fingerprint
-from backends.workflows.journal import Closed, Evacuee, Intent, Journal, JournalEntry, Note
-from backends.workflows.journal_format import Header
-from backends.workflows.resume import KINDS
+from backends.model.reboot import RollingReboot
+from backends.model.vm_settings import BlockedOperation
+from backends.operations.fixes.rules import When
+from backends.operations.resume import KINDS
 
 INTENT = Intent(
     kind="move",
@@ -111,7 +111,7 @@ def test_an_act_under_way_is_not_abandoned(journal: Journal) -> None:
 CHILD = """
 import os, sys, time
 from pathlib import Path
-from backends.workflows.journal import Intent, Journal
+from backends.journal.store import Intent, Journal
 act = Journal(Path(sys.argv[1])).create_entry(
     Intent("move", "lab", "web1", "alpha", "bravo", False, time.time())
 )

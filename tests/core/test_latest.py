@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from backends.aio.latest_value import Latest
+from backends.aio.latest import Latest
 from backends.aio.race import cancel, first_success, until_one_ends
 from backends.command_log import CommandLog
 

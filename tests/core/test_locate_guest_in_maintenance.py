@@ -6,11 +6,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from backends.model import build_commands
+from backends.model import commands
 from backends.model.cluster import NodeState, Operation
 from backends.model.replace import replace
-from backends.workflows import locate_guest_in_maintenance
-from backends.workflows.locate_guest_in_maintenance import probe_commands
+from backends.operations.rescue import location
+from backends.operations.rescue.location import probe_commands
 from core.clusters import NODES, make_cluster, vm
 
 STARTED = Operation("alpha", "start", 3, 0, 0, 1.0)
@@ -19,7 +19,7 @@ VM = vm("web1", history=(STARTED, LEFT))
 
 
 def test_all_nodes_at_once() -> None:
-    assert probe_commands(make_cluster(VM), VM) == (build_commands.reprobe("web1"),)
+    assert probe_commands(make_cluster(VM), VM) == (commands.reprobe("web1"),)
 
 
 def test_node_by_node_where_one_would_not_answer() -> None:
@@ -29,8 +29,8 @@ def test_node_by_node_where_one_would_not_answer() -> None:
     )
     told = probe_commands(replace(make_cluster(VM), nodes=nodes), VM, {"charlie"})
     assert told == (
-        build_commands.reprobe("web1", "alpha"),
-        build_commands.reprobe("web1", "charlie"),
+        commands.reprobe("web1", "alpha"),
+        commands.reprobe("web1", "charlie"),
     )
     assert str(told[0]) == "crm_resource --refresh --resource web1 --node alpha --force"
 
@@ -51,9 +51,9 @@ async def test_a_migration_that_ends_after_its_history_was_deleted_is_looked_at_
     async def in_maintenance(*_: object) -> None:
         pass
 
-    monkeypatch.setattr(locate_guest_in_maintenance, "_look_anew", look_anew)
-    monkeypatch.setattr(locate_guest_in_maintenance, "require_maintenance", in_maintenance)
+    monkeypatch.setattr(location, "_look_anew", look_anew)
+    monkeypatch.setattr(location, "require_maintenance", in_maintenance)
     backend = SimpleNamespace(cluster=make_cluster(running))
     entry = SimpleNamespace(intent=SimpleNamespace(vm="web1", source="alpha"))
-    await locate_guest_in_maintenance.locate_guest(backend, entry, (), lambda _: None, ends=False)
+    await location.locate_guest(backend, entry, (), lambda _: None, ends=False)
     assert not answers

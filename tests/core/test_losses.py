@@ -6,12 +6,11 @@ import time
 
 import pytest
 
-from backends.analysis.add_memory_to_audit import with_memory
-from backends.analysis.can_be_fenced import why_unfenced
-from backends.analysis.judge_node_loss import judge_loss, without_fencing
-from backends.analysis.node_loss_text import day_text, reasons, summary
-from backends.model.cluster import Failure, Fencing, HypervisorState, LibvirtStatus, NodeState
-from backends.model.node_loss import (
+from backends.audit.fencing import why_unfenced
+from backends.audit.memory import with_memory
+from backends.audit.rules import judge_loss, without_fencing
+from backends.audit.text import day_text, reasons, summary
+from backends.model.audit import (
     Audit,
     Barrier,
     Fate,
@@ -21,9 +20,10 @@ from backends.model.node_loss import (
     LossReport,
     VMFate,
 )
+from backends.model.cluster import Failure, Fencing, HypervisorState, LibvirtStatus, NodeState
 from backends.model.plan import BLOCKED, Action, ActionKind
 from backends.model.replace import replace
-from backends.model.resources_and_dependencies import Resource
+from backends.model.resources import Resource
 from core.clusters import NODES, GiB, make_cluster, vm
 
 ALPHA = Loss(("alpha",))

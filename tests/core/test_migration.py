@@ -10,13 +10,13 @@ import pytest
 
 from backends.backend import CommandResult, Writer
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import build_commands
+from backends.journal.store import Journal
+from backends.model import commands
 from backends.model.cluster import Phase, VMState
 from backends.model.errors import CommandFailed, Refused, WorkflowFailed
 from backends.model.plan import Command, VerdictKind
-from backends.workflows.journal import Journal
-from backends.workflows.migration import clear, complete_migration, migrate
-from backends.workflows.shared_steps import Progress, Stage
+from backends.operations.core.steps import Progress, Stage
+from backends.operations.move.run import clear, complete_migration, migrate
 from waiting import until
 from workflow_helpers import (
     at,
@@ -49,7 +49,7 @@ def elsewhere(backend: SimulatedBackend, name: str) -> str:
 
 
 def moves(name: str, node: str) -> list[str]:
-    return [str(build_commands.move(name, node)), str(build_commands.clear(name))]
+    return [str(commands.move(name, node)), str(commands.clear(name))]
 
 
 class Between(Writer):
@@ -107,7 +107,7 @@ async def test_the_constraint_stands_until_the_source_has_let_go(
         migration = backend.cluster.migration(LIVE)
         if migration is not None:
             phases.add(migration.phase)
-            assert str(build_commands.clear(LIVE)) not in written(backend), migration.phase
+            assert str(commands.clear(LIVE)) not in written(backend), migration.phase
             if migration.phase is not Phase.WAITING:
                 assert found(backend, LIVE).constraints, migration.phase
         if progress.stage is Stage.CLEARING:
@@ -187,7 +187,7 @@ async def test_a_failed_migration_that_blocks_leaves_all_as_it_is_and_says_so(
     assert f"on {source}" in str(error), "where the guest still runs"
     assert found(backend, LIVE).state is VMState.BLOCKED
     assert backend.world.guest(LIVE).boots == boots
-    assert written(backend) == [str(build_commands.move(LIVE, target))]
+    assert written(backend) == [str(commands.move(LIVE, target))]
 
 
 async def test_a_cluster_that_has_changed_since_the_plan_is_not_touched(
@@ -283,7 +283,7 @@ async def test_walking_away_leaves_the_migration_running_and_the_act_open(
     with pytest.raises(asyncio.CancelledError):
         await moving
     assert backend.cluster.migration(LIVE) is not None
-    assert written(backend) == [str(build_commands.move(LIVE, target))]
+    assert written(backend) == [str(commands.move(LIVE, target))]
     (act,) = journal.interrupted()
     reports = await carry_out(complete_migration, backend, act)
     assert reports[-1].text == f"{LIVE} is on {target} (live, nothing was restarted)"
@@ -334,7 +334,7 @@ async def test_nothing_is_settled_while_no_node_answers(
             backend.world.stop_pacemaker_answers("no route to host")
         if "no node answers" in progress.text:
             silent.append(progress.text)
-            assert str(build_commands.clear(LIVE)) not in written(backend)
+            assert str(commands.clear(LIVE)) not in written(backend)
             asyncio.get_running_loop().call_later(0.5, backend.world.resume_pacemaker_answers)
 
     await migrate(backend, plan, journal, fall_silent)

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from backends.model.cluster import VM, Cluster, Migration, NodeState, Operation, Phase, VMState
 from backends.model.replace import replace
-from backends.workflows.detect_migrations_that_would_restart import (
-    UntrackedCopies,
-)
+from backends.operations.rescue.hazards import UntrackedCopies
 from core.clusters import NODES, make_cluster, vm
 
 PENDING = Operation("alpha", "migrate_to", -1, 193, -1, 5.0, source="alpha", target="bravo")

@@ -9,7 +9,7 @@ from itertools import pairwise
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backends.analysis.move_batches_and_commands import Trip, batches
+from backends.analysis.moves.batches import Trip, batches
 
 NODES = ("alpha", "bravo", "charlie", "delta")
 names = st.sampled_from("abcdefgh")

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backends.analysis.move_outcome import MoveOutcome, endangered, outcome_so_far
-from backends.analysis.query_operation_history import (
+from backends.analysis.moves.outcome import MoveOutcome, endangered, outcome_so_far
+from backends.analysis.op_history import (
     calls,
     in_words_where,
     only_possible_node,

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from backends.analysis.assess_and_plan_move import make_plan, refusal
+from backends.analysis.moves.verdict import make_plan, refusal
 from backends.model.cluster import (
     VM,
     Cluster,

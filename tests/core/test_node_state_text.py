@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from backends.analysis import placement_reasons
-from backends.analysis.assess_and_plan_move import refusal
-from backends.analysis.node_state_text import why_no_vm_starts
+from backends.analysis import placement
+from backends.analysis.moves.verdict import refusal
+from backends.analysis.states import why_no_vm_starts
+from backends.audit.obstacles import Configured
+from backends.model.audit import Fate, Loss, LossReport, VMFate
 from backends.model.cluster import NodeState
-from backends.model.node_loss import Fate, Loss, LossReport, VMFate
 from backends.model.replace import replace
-from backends.pacemaker.obstacles_after_node_loss import Configured
-from backends.pacemaker.placement_obstacles import Obstacles
+from backends.pacemaker.cib.obstacles import Obstacles
 from core.clusters import NODES, make_cluster, vm
 
 
@@ -25,9 +25,9 @@ def test_a_move_a_placement_and_an_audit_give_the_same_reason(state: NodeState) 
     refused = refusal(cluster, ("web1",), "bravo")
     assert refused is not None and refused.reasons[0] == f"bravo cannot take it: {why}"
 
-    of_node = placement_reasons.of_node(cluster, bravo)
+    of_node = placement.of_node(cluster, bravo)
     assert of_node.reasons[0] == f"{why}: nothing is started there"
-    of_vm = placement_reasons.of_vm(cluster, cluster.vms[0], None)
+    of_vm = placement.of_vm(cluster, cluster.vms[0], None)
     assert [place.reasons for place in of_vm.places] == [(why,)]
 
     report = LossReport(Loss(("alpha",)), (VMFate("web1", "alpha", Fate.LOST),))

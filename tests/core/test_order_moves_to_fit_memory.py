@@ -7,8 +7,8 @@ from random import Random
 
 import pytest
 
-from backends.analysis.assign_targets_that_fit import targets_that_fit
-from backends.analysis.order_moves_to_fit_memory import Wave, order_that_fits
+from backends.analysis.moves.assign_targets_that_fit import targets_that_fit
+from backends.analysis.moves.memory import Wave, order_that_fits
 from backends.model.cluster import Cluster, Node, NodeState
 from backends.model.replace import replace
 from core.clusters import make_cluster, vm

@@ -4,13 +4,7 @@ from __future__ import annotations
 
 from backends.analysis.resource_tree import ResourceState, resource_tree
 from backends.model.cluster import VM, Cluster, Failure, VMState
-from backends.model.resources_and_dependencies import (
-    Dependency,
-    FailCount,
-    Resource,
-    ResourceKind,
-    ResourceSettings,
-)
+from backends.model.resources import Dependency, FailCount, Resource, ResourceKind, ResourceSettings
 
 
 def member(name: str, *nodes: str, parent: str = "mail", role: str = "Started") -> Resource:

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import psutil
 import pytest
 
-from backends.aio.run_in_thread_and_trim_memory import WORTH_IT_S, run_in_thread, trim_memory
+from backends.aio.threads import WORTH_IT_S, run_in_thread, trim_memory
 
 MiB = 1 << 20
 WORK_BYTES = 48 * MiB

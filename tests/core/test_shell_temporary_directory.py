@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from backends.model.shell_temporary_directory import TEMPORARY_DIRECTORY
+from backends.model.shell import TEMPORARY_DIRECTORY
 
 
 @pytest.mark.parametrize("shell", ["dash", "bash"])

@@ -9,7 +9,7 @@ import threading
 
 import pytest
 
-from backends.aio.worker_thread import WorkerThread
+from backends.aio.worker import WorkerThread
 from waiting import PATIENCE_S
 
 
@@ -34,7 +34,7 @@ async def test_calls_are_made_one_by_one_and_answer_their_callers() -> None:
 def test_a_call_that_blocks_keeps_no_process_alive() -> None:
     program = """
 import asyncio, threading
-from backends.aio.worker_thread import WorkerThread
+from backends.aio.worker import WorkerThread
 
 async def main():
     asyncio.ensure_future(WorkerThread("test").call(threading.Event().wait))

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
-from backends.doctor.cib_resources import CibResources, ConfiguredOperation, Resource
 from backends.doctor.context import CheckContext
+from backends.doctor.resources import CibResources, ConfiguredOperation, Resource
 from backends.model.cluster import VM, Cluster, Node, NodeState, VMState
 from backends.model.findings import Facts, Finding, ProbeResult, State
 from backends.model.plan import Prediction
-from backends.pacemaker.effective_resource_and_cluster_options import fences
-from backends.pacemaker.release_differences import Release
+from backends.pacemaker.config.options import fences
+from backends.pacemaker.releases import Release
 
 GiB = 1 << 30
 Text = ProbeResult | str

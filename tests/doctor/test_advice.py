@@ -6,15 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backends.analysis.assess_and_plan_move import make_plan
-from backends.analysis.move_queue import Move, confirmed
-from backends.doctor.apply_findings_to_plan import (
-    FRESH_S,
-    adjust_plan,
-    adjust_verdict,
-    failures,
-    remarks,
-)
+from backends.analysis.moves.queue import Move, confirmed
+from backends.analysis.moves.verdict import make_plan
+from backends.doctor.advice import FRESH_S, adjust_plan, adjust_verdict, failures, remarks
 from backends.model.cluster import VM, Cluster
 from backends.model.findings import Effect, Finding, MigrationPath, Report, State, Topic
 from backends.model.plan import Action, ActionKind, Verdict, VerdictKind

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from backends.doctor.checks import agent_parameters
+from backends.doctor.checks.resource import parameters as agent_parameters
 from backends.doctor.context import CheckContext
 from backends.doctor.examine import FIRST, probes_by_node
 from backends.model.findings import Effect, Finding, State

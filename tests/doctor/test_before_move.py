@@ -7,8 +7,8 @@ from collections.abc import AsyncIterator
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.doctor.before_move import check_migrations, migration_blockers
 from backends.doctor.examine import examine
+from backends.doctor.recheck import check_migrations, migration_blockers
 from backends.model.findings import State
 
 VM, SOURCE, TARGET = "web1", "alpha", "bravo"

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backends.doctor.checks.certificates import judge, probes, store_of
+from backends.doctor.checks.network.certificates import judge, probes, store_of
 from backends.doctor.context import CheckContext
 from backends.model.findings import ProbeResult, State
 from doctor.cases import Text, found, make, resource, vm

@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backends.doctor.checks import cpu_and_machine_type, memory
-from backends.doctor.common_probes import domain
-from backends.doctor.common_probes import probes as shared_probes
+from backends.doctor.checks.guest import cpu, memory
 from backends.doctor.context import CheckContext
+from backends.doctor.probes import domain
+from backends.doctor.probes import probes as shared_probes
 from backends.model.cluster import Node, NodeState
 from backends.model.findings import Effect, Facts, MigrationPath, Probe, ProbeResult, State
 from backends.model.replace import replace
@@ -50,11 +50,7 @@ SUPERSET = "The CPU provided by hypervisor on the host is a superset of CPU desc
 
 
 def compared(context: CheckContext, node: str) -> Probe:
-    (probe,) = [
-        each
-        for each in cpu_and_machine_type.further_probes(context, node)
-        if each.name.startswith("cpu")
-    ]
+    (probe,) = [each for each in cpu.further_probes(context, node) if each.name.startswith("cpu")]
     return probe
 
 
@@ -66,12 +62,12 @@ def machines(
         "alpha": {"domains": domain, "capabilities": CAPABILITIES},
         "bravo": {"domains": "", "capabilities": CAPABILITIES},
     }
-    asked = list(cpu_and_machine_type.further_probes(make(first), "bravo"))
+    asked = list(cpu.further_probes(make(first), "bravo"))
     first["bravo"].update({p.name: bravo for p in asked if p.name.startswith("cpu ")})
     first["bravo"]["emulators"] = "/usr/bin/qemu-system-x86_64\n"
     first["bravo"].update(changed)
     context = make(first)
-    return context, found(cpu_and_machine_type.judge, context)
+    return context, found(cpu.judge, context)
 
 
 class TestCpu:
@@ -83,7 +79,7 @@ class TestCpu:
         script = compared(context, "bravo").script
         assert "EPYC-Rome" in script and "x2apic" in script
         assert "--virttype kvm" in script and "--machine pc-q35-7.2" in script
-        assert not list(cpu_and_machine_type.further_probes(context, "alpha"))
+        assert not list(cpu.further_probes(context, "alpha"))
 
     def test_guests_of_one_kind_are_compared_once(self) -> None:
         other = DOMAIN.replace("web1", "web2")
@@ -94,7 +90,7 @@ class TestCpu:
     def test_one_that_cannot_run_there_says_what_is_lacking(self) -> None:
         context, findings = machines(INCOMPATIBLE)
         assert findings == [(State.WRONG, "bravo", "web1")]
-        assert "avx512f, hle" in only(cpu_and_machine_type.judge, context, "cpu").seen
+        assert "avx512f, hle" in only(cpu.judge, context, "cpu").seen
 
     @pytest.mark.parametrize(
         "output", [ProbeResult(), ProbeResult(1, "", "error: unknown command")]
@@ -112,7 +108,7 @@ class TestCpu:
 
     def test_a_machine_type_that_is_not_there(self) -> None:
         context, _ = machines(capabilities=CAPABILITIES.replace("7.2", "6.2"))
-        assert only(cpu_and_machine_type.judge, context, "machine type").node == "bravo"
+        assert only(cpu.judge, context, "machine type").node == "bravo"
 
     @pytest.mark.parametrize(
         ("there", "why"), [("6.2.0", "is older"), ("10.0.2", "is newer"), ("7.2.9", "not know")]
@@ -124,14 +120,12 @@ class TestCpu:
             **{"storage qemu": version.format(there)},
         )
         home = Facts("alpha", {"storage qemu": ProbeResult(0, version.format("7.2.1"))})
-        finding = only(
-            cpu_and_machine_type.judge, context.with_facts({"alpha": home}), "machine type"
-        )
+        finding = only(cpu.judge, context.with_facts({"alpha": home}), "machine type")
         assert why in finding.why
 
     def test_no_kvm_there(self) -> None:
         context, _ = machines(capabilities=CAPABILITIES.replace("<domain type='kvm'/>", ""))
-        assert only(cpu_and_machine_type.judge, context, "virtualisation").state is State.WRONG
+        assert only(cpu.judge, context, "virtualisation").state is State.WRONG
 
     def test_another_emulator(self) -> None:
         assert machines(emulators="")[1] == [(State.WRONG, "bravo", "web1")]
@@ -155,7 +149,7 @@ class TestCpu:
     def test_what_becomes_of_a_migration_there(
         self, context: CheckContext, effect: Effect | None
     ) -> None:
-        (finding,) = cpu_and_machine_type.judge(context)
+        (finding,) = cpu.judge(context)
         assert finding.effect is effect
         assert finding.affects("web1", "alpha", "bravo")
         assert finding.affects("web1", "alpha", "charlie") is (effect is None)
@@ -167,7 +161,7 @@ class TestCpu:
         less = CAPABILITIES.replace("<feature name='vaes'/>", "")
         context, findings = machines(domain=PASSTHROUGH, capabilities=less)
         assert findings == [(State.WRONG, "bravo", "web1")]
-        assert "lacks vaes" in only(cpu_and_machine_type.judge, context, "cpu").seen
+        assert "lacks vaes" in only(cpu.judge, context, "cpu").seen
 
     def test_the_host_s_own_cpu_on_one_that_has_more_is_a_warning(self) -> None:
         more = CAPABILITIES.replace("<feature", "<feature name='avx512f'/><feature")
@@ -190,11 +184,11 @@ class TestCpu:
                 "emulators": "/usr/bin/qemu-system-x86_64\n",
             },
         }
-        assert only(cpu_and_machine_type.judge, make(outputs), "cpu").state is state
+        assert only(cpu.judge, make(outputs), "cpu").state is state
 
     def test_no_answer_from_where_it_runs_is_unknown(self) -> None:
         context = make({"alpha": {"domains": ProbeResult()}, "bravo": {}})
-        assert found(cpu_and_machine_type.judge, context) == [(State.UNKNOWN, "alpha", "web1")]
+        assert found(cpu.judge, context) == [(State.UNKNOWN, "alpha", "web1")]
 
     def test_a_domain_with_another_name_than_its_vm_is_found_by_its_config_file(self) -> None:
         pairs = [(replace(vm("shop"), domain=None), resource("shop"))]
@@ -210,7 +204,7 @@ class TestCpu:
     def test_whatever_virsh_prints(self, text: str) -> None:
         context = make({"alpha": {"domains": DOMAIN + text}})
         assert domain(context, "web1") is not None
-        list(cpu_and_machine_type.judge(context))
+        list(cpu.judge(context))
 
 
 def meminfo(gib: float) -> str:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from backends.doctor.checks import domain_xml_file, memory
-from backends.doctor.cib_resources import parse_configuration
+from backends.doctor.checks.guest import memory
+from backends.doctor.checks.resource import domain_file
 from backends.doctor.context import CheckContext
-from backends.doctor.drop_irrelevant_findings import relevant
 from backends.doctor.examine import judge
+from backends.doctor.relevance import relevant
+from backends.doctor.resources import parse_configuration
 from backends.model.findings import Effect, Finding, MigrationPath, ProbeResult, State, Topic
 from backends.model.replace import replace
 from doctor.cases import GiB, found, make, resource, vm
@@ -172,8 +173,8 @@ def test_a_config_file_is_missed_only_where_it_is_needed() -> None:
     sums = {"config files": f"{'a' * 64}  /vm/web1.xml\n"}
     none = {"config files": ProbeResult(0, "")}
     context = make({"alpha": sums, "bravo": sums, "quorum": none}, nodes=NODES)
-    assert (State.WRONG, "quorum", "web1") in found(domain_xml_file.judge, context)
-    assert found(domain_xml_file.judge, kept(context, web1="quorum")) == [(State.OK, None, "web1")]
+    assert (State.WRONG, "quorum", "web1") in found(domain_file.judge, context)
+    assert found(domain_file.judge, kept(context, web1="quorum")) == [(State.OK, None, "web1")]
 
 
 def test_room_counts_only_where_a_vm_may_go() -> None:

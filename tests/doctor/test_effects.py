@@ -6,18 +6,11 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from backends.analysis.mobility import Mobility, MobilityKind
-from backends.doctor.checks import (
-    domain_xml_file,
-    host_names_uuids_clocks,
-    libvirt_listener,
-    migration_timeouts,
-    restart_by_dependencies,
-    transport,
-    vm_resource_config,
-)
+from backends.analysis.moves.mobility import Mobility, MobilityKind
+from backends.doctor.checks.network import hosts, listener, transport
+from backends.doctor.checks.resource import config, dependencies, domain_file, timeouts
 from backends.doctor.context import CheckContext
-from backends.doctor.report_text import verdict
+from backends.doctor.text import verdict
 from backends.model.findings import Effect, Finding, ProbeResult, State
 from backends.model.plan import Action, ActionKind, Prediction
 from doctor.cases import GiB, Text, make, vm
@@ -90,42 +83,42 @@ EVERY = {(a, b) for a in NODES for b in NODES if a != b}
             {("alpha", "bravo")},
         ),
         (
-            libvirt_listener.judge,
+            listener.judge,
             on("bravo", capabilities=NO_LIBVIRT),
             "daemon",
             SENDING,
             WITH_BRAVO,
         ),
         (
-            host_names_uuids_clocks.judge,
+            hosts.judge,
             on("alpha", names=ALL.replace("10.0.0.2", "127.0.1.1"), hostname="alpha\n"),
             "node names",
             SENDING,
             {("alpha", "bravo")},
         ),
         (
-            host_names_uuids_clocks.judge,
+            hosts.judge,
             on("alpha", names=ALL.replace("10.0.0.2 STREAM\n", ""), hostname="alpha\n"),
             "node names",
             SENDING,
             {("alpha", "bravo")},
         ),
         (
-            host_names_uuids_clocks.judge,
+            hosts.judge,
             on("bravo", names=ALL, hostname="localhost.localdomain\n"),
             "host name",
             SENDING,
             TO_BRAVO,
         ),
         (
-            host_names_uuids_clocks.judge,
+            hosts.judge,
             uuids(alpha="1", bravo="1", charlie="2"),
             "host UUID",
             SENDING,
             {("alpha", "bravo"), ("bravo", "alpha")},
         ),
         (
-            domain_xml_file.judge,
+            domain_file.judge,
             make(
                 {"*": {"config files": SUM}, "bravo": {"config files": ""}},
                 nodes=NODES,
@@ -135,21 +128,21 @@ EVERY = {(a, b) for a in NODES for b in NODES if a != b}
             WITH_BRAVO,
         ),
         (
-            vm_resource_config.judge,
+            config.judge,
             make(nodes=NODES, vms=[(vm(), own(parameters={"migration_transport": "udp"}))]),
             "migration_transport",
             SENDING,
             EVERY,
         ),
         (
-            vm_resource_config.judge,
+            config.judge,
             make(nodes=NODES, vms=[(vm(), own(meta={}))]),
             "allow-migrate",
             RESTARTS,
             EVERY,
         ),
         (
-            migration_timeouts.judge,
+            timeouts.judge,
             make(
                 {"alpha": {"link speeds": "bravo 100\ncharlie 10000\n"}},
                 nodes=NODES,
@@ -160,7 +153,7 @@ EVERY = {(a, b) for a in NODES for b in NODES if a != b}
             {("alpha", "bravo"), ("charlie", "bravo")},
         ),
         (
-            migration_timeouts.judge,
+            timeouts.judge,
             make(
                 nodes=NODES,
                 vms=[
@@ -206,9 +199,9 @@ def test_what_works_or_is_not_known_has_no_effect() -> None:
     context = make({"*": {"config files": SUM, "names": ALL}}, nodes=NODES)
     for judge in (
         transport.judge,
-        host_names_uuids_clocks.judge,
-        domain_xml_file.judge,
-        migration_timeouts.judge,
+        hosts.judge,
+        domain_file.judge,
+        timeouts.judge,
     ):
         found = [each for each in judge(context) if each.state is not State.WRONG]
         assert found and not any(each.effect for each in found)
@@ -233,9 +226,7 @@ def test_a_name_that_only_others_use_stops_them_alone() -> None:
         nodes=NODES,
         vms=[(vm(), own()), (vm("web2"), by_suffix)],
     )
-    (finding,) = [
-        each for each in host_names_uuids_clocks.judge(context) if "bravo-mig does not" in each.seen
-    ]
+    (finding,) = [each for each in hosts.judge(context) if "bravo-mig does not" in each.seen]
     assert finding.concerns == ("web2",) and finding.effect is SENDING
 
 
@@ -250,7 +241,7 @@ def predicted(**kinds: ActionKind) -> Finding:
             }
         },
     )
-    (finding,) = restart_by_dependencies.judge(context)
+    (finding,) = dependencies.judge(context)
     return finding
 
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from backends.analysis.evacuation import EvacuatedVM, EvacuationPlan, EvacuationWay, Outcome
 from backends.doctor.examine import examine
 from backends.model.cluster import Cluster
 from backends.model.findings import Effect, Finding, MigrationPath, Report, State, Topic
 from backends.model.replace import replace
-from backends.workflows.evacuation_plan import adjust_evacuation, plan_evacuation
+from backends.operations.evacuation.plan import adjust_evacuation, plan_evacuation
+from backends.operations.evacuation.rules import EvacuatedVM, EvacuationPlan, EvacuationWay, Outcome
 from doctor.cases import vm
 from faulty_cluster import Faulty
 

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 
 import pytest
 
-from backends.doctor.checks import fencing
-from backends.doctor.cib_resources import Resource
+from backends.doctor.checks.resource import fencing
 from backends.doctor.context import CheckContext
+from backends.doctor.resources import Resource
 from backends.model.findings import State
 from backends.model.replace import replace
 from doctor.cases import make, vm

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from backends.doctor.checks import guest_blockers
+from backends.doctor.checks.guest import blockers
 from backends.model.findings import Effect, State
 from doctor.cases import make
 
@@ -36,7 +36,7 @@ def domain(inside: str) -> str:
     ],
 )
 def test_it_cannot_leave(check: str, inside: str) -> None:
-    (finding,) = guest_blockers.judge(make({"alpha": {"domains": domain(inside)}}))
+    (finding,) = blockers.judge(make({"alpha": {"domains": domain(inside)}}))
     assert (finding.check, finding.state, finding.vm) == (check, State.WRONG, "web1")
     assert finding.effect is Effect.SENDING_FAILS
 
@@ -54,7 +54,7 @@ def test_it_cannot_leave(check: str, inside: str) -> None:
     ],
 )
 def test_it_can_leave(inside: str) -> None:
-    assert guest_blockers.blockers_of(etree.fromstring(domain(inside))) == ()
+    assert blockers.blockers_of(etree.fromstring(domain(inside))) == ()
 
 
 @pytest.mark.parametrize(("release", "state"), [(9, State.WRONG), (11, State.UNKNOWN)])
@@ -65,5 +65,5 @@ def test_virtiofs_is_a_matter_of_the_release(release: int, state: State) -> None
     )
     told = f"Using library: libvirt {release}.0.0\n"
     outputs = {"alpha": {"domains": domain(inside), "storage qemu": told}}
-    (finding,) = guest_blockers.judge(make(outputs))
+    (finding,) = blockers.judge(make(outputs))
     assert finding.state is state

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from backends.doctor.checks import guest_shutdown
+from backends.doctor.checks.resource import shutdown
 from backends.model.findings import Finding, State
 from doctor.cases import found, lines, make, only, resource, vm
 
@@ -12,7 +12,7 @@ from doctor.cases import found, lines, make, only, resource, vm
 def judged(parameters: dict[str, str], timeout: str | None = "180s") -> list[Finding]:
     operations = {"stop": {"id": "web1-stop", "timeout": timeout}} if timeout else {}
     own = resource(parameters=parameters, operations=operations)
-    return list(guest_shutdown.judge(make(vms=[(vm(), own)])))
+    return list(shutdown.judge(make(vms=[(vm(), own)])))
 
 
 @pytest.mark.parametrize(
@@ -48,7 +48,7 @@ def test_a_guest_that_is_saved_needs_no_time() -> None:
 
 def test_another_agent_has_rules_of_its_own() -> None:
     context = make(vms=[(vm(), resource(agent="ocf:alteeve:server"))])
-    assert found(guest_shutdown.judge, context) == []
+    assert found(shutdown.judge, context) == []
 
 
 @pytest.mark.parametrize(
@@ -72,5 +72,5 @@ def test_the_agent_reads_shutdown_mode_by_another_name(
 
 def test_the_fix_sets_what_the_agent_reads() -> None:
     own = resource(parameters={"shutdown_mode": "agent"})
-    finding = only(guest_shutdown.judge, make(vms=[(vm(), own)]), "shutdown_mode")
+    finding = only(shutdown.judge, make(vms=[(vm(), own)]), "shutdown_mode")
     assert "CRM_shutdown_mode" in lines(finding)[0] and finding.fixes[0].restarts

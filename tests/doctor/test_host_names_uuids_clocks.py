@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backends.doctor.checks.host_names_uuids_clocks import further_probes, judge, probes, resolved
+from backends.doctor.checks.network.hosts import further_probes, judge, probes, resolved
 from backends.doctor.context import CheckContext
 from backends.model.findings import Effect, ProbeResult, State
 from backends.model.replace import replace

@@ -6,12 +6,7 @@ import subprocess
 
 import pytest
 
-from backends.doctor.checks.networks_firmware_passthrough import (
-    Needs,
-    further_probes,
-    judge,
-    needs_of,
-)
+from backends.doctor.checks.guest.devices import Needs, further_probes, judge, needs_of
 from backends.doctor.context import CheckContext
 from backends.model.findings import Effect, Finding, MigrationPath, ProbeResult, State
 from backends.pacemaker.xml import parse

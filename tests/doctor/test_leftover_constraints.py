@@ -7,8 +7,8 @@ import shlex
 
 from lxml import etree
 
-from backends.analysis.deliberate_constraints import SEAPATH, describe
-from backends.doctor.checks import leftover_constraints
+from backends.analysis.constraints import SEAPATH, describe
+from backends.doctor.checks.resource import constraints as leftover_constraints
 from backends.model.cluster import VM, Constraint, ConstraintKind, Operation
 from backends.model.findings import State
 from backends.model.replace import replace

@@ -5,14 +5,14 @@ from __future__ import annotations
 
 import pytest
 
-from backends.doctor.checks.libvirt_listener import (
+from backends.doctor.checks.network.listener import (
     daemon_of,
     judge,
     listening,
     restart_of,
     settings_of,
 )
-from backends.doctor.cib_resources import Resource
+from backends.doctor.resources import Resource
 from backends.model.findings import Effect, Family, ProbeResult, State
 from doctor.cases import Text, found, lines, make, only, resource, vm
 

@@ -6,8 +6,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from backends.doctor.cpu_meter import CpuMeter
-from backends.doctor.migration_uris import routes
-from backends.doctor.pause_between_examinations import SHARE, pause_after
+from backends.doctor.throttle import SHARE, pause_after
+from backends.doctor.uris import routes
 from backends.model.findings import Finding, Report, State, Topic
 from doctor.cases import make, resource, vm
 from widgets.doctor.rows import Examination

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from backends.doctor.checks.migration_timeouts import judge, link_bytes_per_s, probes
+from backends.doctor.checks.resource.timeouts import judge, link_bytes_per_s, probes
 from doctor.cases import GiB, make, only, resource, vm
 
 ROUTE = "10.0.0.2 dev br0 src 10.0.0.1 uid 0 \\    cache "

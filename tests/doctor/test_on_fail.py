@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from backends.doctor.checks import on_fail
-from backends.doctor.cib_resources import parse_configuration
+from backends.doctor.checks.resource import on_fail
 from backends.doctor.context import CheckContext
+from backends.doctor.resources import parse_configuration
 from backends.model.findings import Finding, State
 from doctor.cases import make, only, resource, vm
 from pacemaker.cibs import cib

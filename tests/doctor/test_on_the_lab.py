@@ -9,8 +9,8 @@ import pytest
 
 from backends.clusters.live.backend import LiveBackend
 from backends.clusters.ssh import Login
-from backends.doctor.before_move import migration_blockers
 from backends.doctor.examine import examine
+from backends.doctor.recheck import migration_blockers
 from backends.model.findings import State
 from backends.model.plan import VerdictKind
 from doctor.breaking import changed_file, covered, hidden, libvirtd, places, spare, wrong

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from backends.doctor.checks.persistent_domains import judge, parse_defined
+from backends.doctor.checks.guest.definitions import judge, parse_defined
 from backends.model.findings import Effect, Finding, MigrationPath, ProbeResult, State
 from doctor.cases import found, make
 

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from backends.clusters.ssh.local import LocalHost
 from backends.command_log import CommandLog
-from backends.doctor import probe_script as one_round
+from backends.doctor import script as one_round
 from backends.model.findings import Probe, ProbeResult
 from waiting import until
 

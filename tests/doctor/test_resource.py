@@ -4,20 +4,20 @@ from __future__ import annotations
 
 import pytest
 
-from backends.doctor.checks import (
+from backends.doctor.checks.resource import (
     cluster,
-    domain_xml_file,
+    config,
+    dependencies,
+    domain_file,
     fencing,
-    migration_timeouts,
-    restart_by_dependencies,
-    vm_resource_config,
+    timeouts,
 )
-from backends.doctor.cib_resources import Resource, parse_configuration
+from backends.doctor.resources import Resource, parse_configuration
 from backends.model.cluster import Cluster, Node, NodeState
 from backends.model.findings import ProbeResult, State
 from backends.model.plan import Action, ActionKind, Prediction
 from backends.model.replace import replace
-from backends.pacemaker.release_differences import Release
+from backends.pacemaker.releases import Release
 from doctor.cases import GiB, found, make, only, vm
 from doctor.cases import resource as configured
 
@@ -27,14 +27,14 @@ LINKS = {"*": {"link speeds": "alpha 10000\nbravo 10000\n"}}
 
 class TestAllowMigrate:
     def test_allowed(self) -> None:
-        assert only(vm_resource_config.judge, make(), "allow-migrate").state is State.OK
+        assert only(config.judge, make(), "allow-migrate").state is State.OK
 
     @pytest.mark.parametrize(
         ("meta", "seen"), [({}, "is not set"), ({"allow-migrate": "no"}, "is no")]
     )
     def test_not_allowed_is_a_warning_with_a_command(self, meta: dict[str, str], seen: str) -> None:
         context = make(vms=[(vm(), configured(meta=meta))])
-        finding = only(vm_resource_config.judge, context, "allow-migrate")
+        finding = only(config.judge, context, "allow-migrate")
         assert finding.state is State.WARNING and seen in finding.seen
         assert finding.fixes[0].command is not None and not finding.fixes[0].restarts
 
@@ -43,17 +43,17 @@ class TestTransportParameter:
     @pytest.mark.parametrize("name", ["tcp", "ssh", "tls", "libssh2"])
     def test_known(self, name: str) -> None:
         own = configured(parameters={"migration_transport": name})
-        finding = only(vm_resource_config.judge, make(vms=[(vm(), own)]), "migration_transport")
+        finding = only(config.judge, make(vms=[(vm(), own)]), "migration_transport")
         assert finding.state is State.OK
 
     def test_unset_means_tls(self) -> None:
         own = configured(parameters={})
-        finding = only(vm_resource_config.judge, make(vms=[(vm(), own)]), "migration_transport")
+        finding = only(config.judge, make(vms=[(vm(), own)]), "migration_transport")
         assert finding.state is State.OK and "TLS" in finding.seen
 
     def test_a_misspelt_one_is_wrong_and_its_fix_says_that_it_restarts(self) -> None:
         own = configured(parameters={"migration_transport": "shh"})
-        finding = only(vm_resource_config.judge, make(vms=[(vm(), own)]), "migration_transport")
+        finding = only(config.judge, make(vms=[(vm(), own)]), "migration_transport")
         assert finding.state is State.WRONG
         assert [fix.restarts for fix in finding.fixes] == [True]
 
@@ -65,40 +65,38 @@ class TestTransportParameter:
 def test_target_role(role: str, states: list[State]) -> None:
     own = configured(meta={"allow-migrate": "true", "target-role": role})
     context = make(vms=[(vm(), own)])
-    assert [
-        state for state, _, _ in found(vm_resource_config.judge, context, "target-role")
-    ] == states
+    assert [state for state, _, _ in found(config.judge, context, "target-role")] == states
 
 
 def test_what_is_not_recorded_while_it_goes_on_is_a_warning() -> None:
     told = {"migrate_to": {"record-pending": "false"}, "stop": {"record-pending": "true"}}
     context = make(vms=[(vm(), configured(operations=told))])
-    finding = only(vm_resource_config.judge, context, "record-pending")
+    finding = only(config.judge, context, "record-pending")
     assert finding.state is State.WARNING and finding.seen.endswith("false for migrate_to")
-    assert found(vm_resource_config.judge, make(), "record-pending") == []
+    assert found(config.judge, make(), "record-pending") == []
 
 
 def test_newer_releases_record_a_copy_whatever_they_are_told() -> None:
     told = {"migrate_to": {"record-pending": "false"}, "stop": {"record-pending": "false"}}
     context = make(vms=[(vm(), configured(operations=told))])
     newer = replace(context, configuration=replace(context.configuration, release=Release(2, 1, 8)))
-    assert only(vm_resource_config.judge, newer, "record-pending").seen.endswith("false for stop")
+    assert only(config.judge, newer, "record-pending").seen.endswith("false for stop")
 
 
 def test_an_agent_that_looks_like_a_vm_is_named() -> None:
     context = make(others=[Resource("dom", "ocf:heartbeat:Xen"), FENCING])
-    finding = only(vm_resource_config.judge, context, "agent")
+    finding = only(config.judge, context, "agent")
     assert finding.state is State.WARNING and "dom is run by ocf:heartbeat:Xen" in finding.seen
 
 
 def test_a_cluster_without_vms() -> None:
-    assert only(vm_resource_config.judge, make(vms=()), "agent").state is State.NOT_USED
+    assert only(config.judge, make(vms=()), "agent").state is State.NOT_USED
 
 
 def test_utilization_counts_only_where_pacemaker_looks_at_it() -> None:
-    assert only(vm_resource_config.judge, make(), "utilization").state is State.NOT_USED
+    assert only(config.judge, make(), "utilization").state is State.NOT_USED
     context = make(options={"placement-strategy": "balanced"})
-    assert found(vm_resource_config.judge, context, "utilization") == [
+    assert found(config.judge, context, "utilization") == [
         (State.WARNING, "alpha", None),
         (State.WARNING, "bravo", None),
         (State.WARNING, None, "web1"),
@@ -111,7 +109,7 @@ class TestTimeouts:
         operations = {"migrate_to": {"timeout": timeout} if timeout else {}}
         own = configured(parameters=parameters, operations=operations)
         context = make(LINKS, vms=[(vm(memory_bytes=int(memory_gib * GiB)), own)])
-        return only(migration_timeouts.judge, context, "timeout of migrate_to").state
+        return only(timeouts.judge, context, "timeout of migrate_to").state
 
     @pytest.mark.parametrize(
         ("timeout", "memory_gib", "speed", "state"),
@@ -134,7 +132,7 @@ class TestTimeouts:
     def test_the_fix_is_a_timeout_that_would_do(self) -> None:
         own = configured(operations={"migrate_to": {"id": "op7", "timeout": "5s"}})
         context = make(LINKS, vms=[(vm(memory_bytes=200 * GiB), own)])
-        (fix,) = only(migration_timeouts.judge, context, "timeout of migrate_to").fixes
+        (fix,) = only(timeouts.judge, context, "timeout of migrate_to").fixes
         assert fix.command is not None
         assert 'id="op7"' in fix.command.argv[-1] and 'timeout="690s"' in fix.command.argv[-1]
 
@@ -143,9 +141,7 @@ class TestTimeouts:
     )
     def test_what_is_not_known_is_not_judged(self, memory: int | None, links: str) -> None:
         context = make({"*": {"link speeds": links}}, vms=[(vm(memory_bytes=memory), configured())])
-        assert (
-            only(migration_timeouts.judge, context, "timeout of migrate_to").state is State.UNKNOWN
-        )
+        assert only(timeouts.judge, context, "timeout of migrate_to").state is State.UNKNOWN
 
     def test_the_slowest_link_counts(self) -> None:
         links = "bravo 10000\ncharlie 100\n"
@@ -155,23 +151,20 @@ class TestTimeouts:
             nodes=["alpha", "bravo", "charlie"],
             vms=[(vm(memory_bytes=8 * GiB), own)],
         )
-        assert only(migration_timeouts.judge, context, "timeout of migrate_to").state is State.WRONG
+        assert only(timeouts.judge, context, "timeout of migrate_to").state is State.WRONG
 
     def test_migrate_from_on_the_default_is_a_warning(self) -> None:
-        finding = only(migration_timeouts.judge, make(LINKS), "timeout of migrate_from")
+        finding = only(timeouts.judge, make(LINKS), "timeout of migrate_from")
         assert finding.state is State.WARNING and "monitor_scripts" not in finding.why
         scripted = configured(parameters={"monitor_scripts": "/usr/local/bin/is-up"})
         context = make(LINKS, vms=[(vm(), scripted)])
-        assert (
-            "monitor_scripts"
-            in only(migration_timeouts.judge, context, "timeout of migrate_from").why
-        )
+        assert "monitor_scripts" in only(timeouts.judge, context, "timeout of migrate_from").why
         own = configured(operations={"migrate_from": {"timeout": "60s"}})
         context = make(LINKS, vms=[(vm(), own)])
-        assert found(migration_timeouts.judge, context, "timeout of migrate_from") == []
+        assert found(timeouts.judge, context, "timeout of migrate_from") == []
 
     def test_a_vm_that_never_migrates_needs_no_time(self) -> None:
-        assert found(migration_timeouts.judge, make(vms=[(vm(), configured(meta={}))])) == []
+        assert found(timeouts.judge, make(vms=[(vm(), configured(meta={}))])) == []
 
 
 class TestConfigFile:
@@ -185,7 +178,7 @@ class TestConfigFile:
             for node, text in texts.items()
         }
         context = make(outputs, nodes=list(texts), vms=[(vm(node=home), configured())])
-        return found(domain_xml_file.judge, context)
+        return found(domain_file.judge, context)
 
     def test_equal(self) -> None:
         assert self.sums(alpha="1", bravo="1") == [(State.OK, None, "web1")]
@@ -205,10 +198,10 @@ class TestConfigFile:
 
     def test_no_answer_is_unknown(self) -> None:
         context = make({"alpha": {"config files": f"1  {self.FILE}"}, "bravo": {}})
-        assert (State.UNKNOWN, "bravo", None) in found(domain_xml_file.judge, context)
+        assert (State.UNKNOWN, "bravo", None) in found(domain_file.judge, context)
 
     def test_names_that_sha256sum_escapes(self) -> None:
-        assert domain_xml_file.sums("\\abc  /vm/a\\\\b\\nc\n") == {"/vm/a\\b\nc": "abc"}
+        assert domain_file.sums("\\abc  /vm/a\\\\b\\nc\n") == {"/vm/a\\b\nc": "abc"}
 
 
 class TestCluster:
@@ -286,24 +279,24 @@ class TestDependencies:
     )
 
     def test_only_vms_that_depend_on_something_are_asked_about(self) -> None:
-        assert restart_by_dependencies.to_ask(make()) == {}
-        assert restart_by_dependencies.to_ask(make(dependent=["web1"])) == {"web1": ("bravo",)}
+        assert dependencies.to_ask(make()) == {}
+        assert dependencies.to_ask(make(dependent=["web1"])) == {"web1": ("bravo",)}
         standby = Node("bravo", "2", NodeState.STANDBY)
         context = make(dependent=["web1"], nodes=["alpha", standby, "charlie"])
-        assert restart_by_dependencies.to_ask(context) == {"web1": ("charlie",)}
+        assert dependencies.to_ask(context) == {"web1": ("charlie",)}
 
     def test_one_that_migrates(self) -> None:
         context = make(dependent=["web1"], predictions={"web1": {"bravo": self.MIGRATES}})
-        assert only(restart_by_dependencies.judge, context, "dependencies").state is State.OK
+        assert only(dependencies.judge, context, "dependencies").state is State.OK
 
     def test_one_that_would_be_restarted(self) -> None:
         context = make(dependent=["web1"], predictions={"web1": {"bravo": self.RESTARTS}})
-        finding = only(restart_by_dependencies.judge, context, "dependencies")
+        finding = only(dependencies.judge, context, "dependencies")
         assert finding.state is State.WARNING
         assert "bravo" in finding.seen and "together with ip" in finding.seen
 
     def test_a_scheduler_that_did_not_say(self) -> None:
-        finding = only(restart_by_dependencies.judge, make(dependent=["web1"]), "dependencies")
+        finding = only(dependencies.judge, make(dependent=["web1"]), "dependencies")
         assert finding.state is State.UNKNOWN
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from backends.doctor.checks import snapshots_and_jobs
-from backends.doctor.checks.snapshots_and_jobs import NAME
+from backends.doctor.checks.guest import jobs
+from backends.doctor.checks.guest.jobs import NAME
 from backends.model.findings import Effect, Finding, ProbeResult, State
 from doctor.cases import lines, make
 
@@ -28,7 +28,7 @@ def told(
 
 
 def judged(answer: str | ProbeResult) -> list[Finding]:
-    return list(snapshots_and_jobs.judge(make({"alpha": {NAME: answer}, "bravo": {}})))
+    return list(jobs.judge(make({"alpha": {NAME: answer}, "bravo": {}})))
 
 
 def test_a_guest_that_is_left_alone_may_go() -> None:

@@ -7,8 +7,8 @@ import subprocess
 
 import pytest
 
-from backends.doctor.checks.transport import further_probes, judge, probes
-from backends.doctor.migration_uris import host_of, memory_host, remote_uri, transport_of
+from backends.doctor.checks.network.transport import further_probes, judge, probes
+from backends.doctor.uris import host_of, memory_host, remote_uri, transport_of
 from backends.model.cluster import Cluster, HypervisorState, LibvirtStatus, Migration, Phase
 from backends.model.findings import ProbeResult, State
 from backends.model.replace import replace

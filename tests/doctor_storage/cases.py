@@ -7,9 +7,9 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from backends.doctor.checks.storage import locking
-from backends.doctor.cib_resources import CibResources, Resource
-from backends.doctor.common_probes import VERSION
 from backends.doctor.context import CheckContext
+from backends.doctor.probes import VERSION
+from backends.doctor.resources import CibResources, Resource
 from backends.model.cluster import VM, Cluster, Node, NodeState, VMState
 from backends.model.findings import Facts, Finding, ProbeResult, State
 

@@ -16,7 +16,7 @@ from backends.doctor.checks.storage.cluster_filesystems import (
     parse_o2cb,
 )
 from backends.doctor.checks.storage.disks import PLACES
-from backends.doctor.cib_resources import Resource
+from backends.doctor.resources import Resource
 from backends.model.findings import Family, Finding, ProbeResult, State
 from doctor_storage.cases import Outputs, answer, bad, context, disk, place, places
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 
 import pytest
 
-from backends.doctor.checks.storage import clustered_lvm, suite
-from backends.doctor.checks.storage.clustered_lvm import parse_groups, parse_locks, parse_volumes
+from backends.doctor.checks.storage import lvm, suite
 from backends.doctor.checks.storage.disks import PLACES
+from backends.doctor.checks.storage.lvm import parse_groups, parse_locks, parse_volumes
 from backends.model.findings import Finding, ProbeResult, State
 from doctor_storage.cases import Outputs, answer, bad, block, context, disk, places
 
@@ -101,7 +101,7 @@ def test_what_is_not_below_a_guest_may_be_exclusive() -> None:
 
 def test_a_lock_manager_that_does_not_say_is_unknown() -> None:
     good = seeing(answer("vgs-shared.json"))
-    silent = {**good, clustered_lvm.LOCKS.name: ProbeResult()}
+    silent = {**good, lvm.LOCKS.name: ProbeResult()}
     (finding,) = bad(found(good, silent))
     assert (finding.state, finding.node) == (State.UNKNOWN, "bravo")
 
@@ -113,7 +113,7 @@ def test_two_groups_of_one_name_are_not_one() -> None:
 
 
 def test_a_node_that_does_not_say_is_unknown() -> None:
-    silent: Outputs = {clustered_lvm.GROUPS.name: ProbeResult()}
+    silent: Outputs = {lvm.GROUPS.name: ProbeResult()}
     findings = bad(found(seeing(answer("vgs-shared.json")), silent))
     assert (State.UNKNOWN, "bravo") in {(each.state, each.node) for each in findings}
 
@@ -125,10 +125,10 @@ def seeing(
     locks: str = "lvmlockctl-shared",
 ) -> Outputs:
     return {
-        clustered_lvm.GROUPS.name: groups,
-        clustered_lvm.SHARED.name: groups if shared is None else shared,
-        clustered_lvm.VOLUMES.name: volumes or answer("lvs-shared.json"),
-        clustered_lvm.LOCKS.name: answer(locks),
+        lvm.GROUPS.name: groups,
+        lvm.SHARED.name: groups if shared is None else shared,
+        lvm.VOLUMES.name: volumes or answer("lvs-shared.json"),
+        lvm.LOCKS.name: answer(locks),
     }
 
 

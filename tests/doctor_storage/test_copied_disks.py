@@ -7,7 +7,7 @@ import pytest
 from backends.doctor.checks.storage import suite
 from backends.doctor.checks.storage.disks import PLACES
 from backends.doctor.checks.storage.domain_disks import Disk, is_copied
-from backends.doctor.cib_resources import Resource
+from backends.doctor.resources import Resource
 from backends.model.findings import Effect, Finding, State
 from backends.model.replace import replace
 from doctor_storage.cases import bad, block, context, disk, place, places

@@ -10,12 +10,12 @@ from hypothesis import strategies as st
 
 from backends.doctor.checks.storage import (
     cluster_filesystems,
-    clustered_lvm,
     drbd_config,
     drbd_status,
     iscsi,
     locking,
-    path_info,
+    lvm,
+    paths,
     sanlock,
     suite,
 )
@@ -52,8 +52,8 @@ ANSWERS: list[tuple[Parser, str]] = [
     ),
     (partial(of_output, iscsi.parse_sessions), answer("iscsiadm-sessions")),
     (partial(of_output, iscsi.parse_records), answer("iscsiadm-records")),
-    (clustered_lvm.parse_groups, answer("vgs-shared.json")),
-    (clustered_lvm.parse_volumes, answer("lvs-exclusive.json")),
+    (lvm.parse_groups, answer("vgs-shared.json")),
+    (lvm.parse_volumes, answer("lvs-exclusive.json")),
     (partial(of_output, cluster_filesystems.parse_cluster_mounts), answer("findmnt-gfs2.json")),
     (cluster_filesystems.parse_lockspaces, answer("dlm-ls-stopped")),
     (cluster_filesystems.parse_dlm, answer("dlm-status")),
@@ -61,7 +61,7 @@ ANSWERS: list[tuple[Parser, str]] = [
     (partial(of_output, sanlock.parse_status), answer("sanlock-status")),
     (sanlock.parse_hosts, answer("sanlock-hosts")),
     (locking.parse_settings, SETTINGS),
-    (path_info.parse, LOOK),
+    (paths.parse, LOOK),
 ]
 PIECES = st.text(max_size=4) | st.sampled_from(
     [
@@ -123,9 +123,9 @@ def test_the_examination_outlives_any_answer(
         CONFIGURED.name: answer("drbdadm-9-dump-xml.xml"),
         iscsi.SESSIONS.name: answer("iscsiadm-sessions"),
         iscsi.RECORDS.name: answer("iscsiadm-records"),
-        clustered_lvm.GROUPS.name: answer("vgs-shared.json"),
-        clustered_lvm.SHARED.name: answer("vgs-shared.json"),
-        clustered_lvm.VOLUMES.name: answer("lvs-exclusive.json"),
+        lvm.GROUPS.name: answer("vgs-shared.json"),
+        lvm.SHARED.name: answer("vgs-shared.json"),
+        lvm.VOLUMES.name: answer("lvs-exclusive.json"),
         cluster_filesystems.MOUNTS.name: answer("findmnt-gfs2.json"),
         cluster_filesystems.DLM.name: answer("dlm-status"),
         cluster_filesystems.LOCKSPACES.name: answer("dlm-ls"),

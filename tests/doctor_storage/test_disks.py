@@ -6,9 +6,9 @@ import pytest
 
 from backends.doctor.checks.storage import suite
 from backends.doctor.checks.storage.disks import PLACES
-from backends.doctor.checks.storage.path_info import Sharing, logical_volume, parse_devices, sharing
-from backends.doctor.checks.storage.path_info import parse as parse_places
-from backends.doctor.common_probes import VERSION
+from backends.doctor.checks.storage.paths import Sharing, logical_volume, parse_devices, sharing
+from backends.doctor.checks.storage.paths import parse as parse_places
+from backends.doctor.probes import VERSION
 from backends.model.findings import Effect, Finding, MigrationPath, ProbeResult, State
 from backends.model.replace import replace
 from doctor_storage.cases import (

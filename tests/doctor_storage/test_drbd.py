@@ -16,7 +16,7 @@ from backends.doctor.checks.storage.drbd_status import (
     parse_status,
     series,
 )
-from backends.doctor.cib_resources import Resource
+from backends.doctor.resources import Resource
 from backends.model.findings import Effect, Finding, State
 from doctor_storage.cases import Outputs, answer, bad, block, context, disk, places
 

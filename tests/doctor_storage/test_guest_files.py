@@ -6,7 +6,7 @@ import pytest
 
 from backends.doctor.checks.storage import suite
 from backends.doctor.checks.storage.disks import PLACES
-from backends.doctor.common_probes import VERSION
+from backends.doctor.probes import VERSION
 from backends.model.findings import Effect, Finding, ProbeResult, State
 from doctor_storage.cases import QEMU, Outputs, bad, brief, context, place, places
 

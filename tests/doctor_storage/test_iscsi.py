@@ -7,7 +7,7 @@ import pytest
 from backends.doctor.checks.storage import iscsi, suite
 from backends.doctor.checks.storage.disks import PLACES, Storage
 from backends.doctor.checks.storage.iscsi import Session, parse_records, parse_sessions
-from backends.doctor.cib_resources import Resource
+from backends.doctor.resources import Resource
 from backends.model.errors import BadAnswer
 from backends.model.findings import Family, Finding, ProbeResult, State
 from doctor_storage.cases import Outputs, answer, block, context, disk, place, places

@@ -10,7 +10,7 @@ import pytest
 
 from backends.clusters.live.backend import LiveBackend
 from backends.clusters.ssh import Login
-from backends.doctor.checks.storage.clustered_lvm import GROUPS, parse_groups
+from backends.doctor.checks.storage.lvm import GROUPS, parse_groups
 from backends.doctor.checks.storage.sanlock import LEASES, LIBVIRT
 from backends.model.findings import Effect, Finding, State, Topic
 from doctor_report import examined

@@ -12,15 +12,15 @@ from functools import partial
 from pathlib import Path
 
 from backends.backend import Backend
-from backends.model import build_commands
+from backends.journal.store import Journal
+from backends.model import commands
 from backends.model.cluster import Migration, VMState
 from backends.model.errors import WorkflowFailed
-from backends.workflows.abort_or_recover_migration import rescue
-from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.journal import Journal
-from backends.workflows.migration import migrate
-from backends.workflows.resume import interrupted, resume
-from backends.workflows.shared_steps import Progress
+from backends.operations.core.steps import Progress
+from backends.operations.move.run import migrate
+from backends.operations.rescue.run import rescue
+from backends.operations.rescue.steps import RescueMode
+from backends.operations.resume import interrupted, resume
 from lab import Lab
 from waiting import PATIENCE_S, until
 from workflow_helpers import carry_out, found
@@ -106,7 +106,7 @@ def to_and_fro(lab: Lab, vms: Sequence[str], *nodes: str) -> None:
         return all(placement.get(vm) == node for vm in vms) and lab.cluster.is_idle()
 
     for node in nodes:
-        lab.run("bravo", *build_commands.moves(dict.fromkeys(vms, node)).argv)
+        lab.run("bravo", *commands.moves(dict.fromkeys(vms, node)).argv)
         lab.wait(partial(arrived, node), PATIENCE_S, f"{' and '.join(vms)} on {node}")
     for vm in vms:
         lab.run("bravo", "crm_resource", "--clear", "--resource", vm)

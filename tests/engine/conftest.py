@@ -10,7 +10,7 @@ import pytest
 
 from backends.clusters.live.backend import LiveBackend
 from backends.clusters.ssh import Login
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
 from engine.aftermath import Aftermath
 from engine.tally import Tally
 from lab import Lab

@@ -21,7 +21,8 @@ from typing import Any
 from backends.backend import CommandResult
 from backends.clusters.live.writer import LiveWriter
 from backends.model.plan import Command
-from backends.workflows import fence_test, prove_reboot
+from backends.operations import fence_test
+from backends.operations.reboot import boot_id
 from lab import Lab
 from tui import cli
 
@@ -99,8 +100,8 @@ class CommandLine:
 def main() -> None:
     point, impatient = sys.argv.pop(1), sys.argv.pop(1)
     if impatient == str(True):
-        prove_reboot.GOES_DOWN_WITHIN_S = fence_test.CUT_WITHIN_S = SHORT_S
-        prove_reboot.BOOTS_WITHIN_S = 6 * SHORT_S
+        boot_id.GOES_DOWN_WITHIN_S = fence_test.CUT_WITHIN_S = SHORT_S
+        boot_id.BOOTS_WITHIN_S = 6 * SHORT_S
     when, _, pattern = point.partition(" ")
     send = LiveWriter.send
 

@@ -15,14 +15,14 @@ from pathlib import Path
 from backends.backend import Backend, CommandResult, Writer
 from backends.clusters.live.backend import LiveBackend
 from backends.clusters.ssh import Login
+from backends.journal.store import Journal
 from backends.model.plan import Command
-from backends.workflows.abort_or_recover_migration import rescue
-from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.journal import Journal
-from backends.workflows.migration import migrate
-from backends.workflows.rolling_reboot import rolling_reboot
-from backends.workflows.rolling_reboot_plan import plan_rolling_reboot
-from backends.workflows.shared_steps import Progress, Stage
+from backends.operations.core.steps import Progress, Stage
+from backends.operations.move.run import migrate
+from backends.operations.reboot.plan import plan_rolling_reboot
+from backends.operations.reboot.run import rolling_reboot
+from backends.operations.rescue.run import rescue
+from backends.operations.rescue.steps import RescueMode
 from engine.acting import copied
 from workflow_helpers import carry_out
 

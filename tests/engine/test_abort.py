@@ -7,13 +7,13 @@ import asyncio
 import pytest
 
 from backends.backend import Backend
+from backends.journal.store import Journal
 from backends.model.cluster import VMState
 from backends.model.errors import Refused, WorkflowFailed
-from backends.workflows.abort_or_recover_migration import rescue
-from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.journal import Journal
-from backends.workflows.migration import clear
-from backends.workflows.shared_steps import Progress, Stage
+from backends.operations.core.steps import Progress, Stage
+from backends.operations.move.run import clear
+from backends.operations.rescue.run import rescue
+from backends.operations.rescue.steps import RescueMode
 from engine.acting import copied, foreign_move, modify, moving, to_and_fro
 from engine.aftermath import Aftermath
 from engine.conftest import Connect

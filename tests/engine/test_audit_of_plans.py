@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from backends.model.node_loss import PlannedMoves
-from backends.workflows.audit_node_losses import audit
-from backends.workflows.journal import Journal
-from backends.workflows.migration import migrate
-from backends.workflows.node_losses_after_plan import audit_plan
+from backends.audit.impact import audit_plan
+from backends.audit.run import audit
+from backends.journal.store import Journal
+from backends.model.audit import PlannedMoves
+from backends.operations.move.run import migrate
 from engine.conftest import Connect
 from engine.test_losses import is_measured
 from lab import Lab

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from backends.journal.store import Journal
 from backends.model.errors import WorkflowFailed
-from backends.workflows.journal import Journal
-from backends.workflows.resume import interrupted, resume
+from backends.operations.resume import interrupted, resume
 from engine.acting import foreign_move, killed
 from engine.aftermath import Aftermath
 from engine.conftest import Connect

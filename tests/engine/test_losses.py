@@ -13,10 +13,10 @@ from contextlib import ExitStack
 
 import pytest
 
-from backends.analysis.node_loss_text import reasons
+from backends.audit.run import audit
+from backends.audit.text import reasons
+from backends.model.audit import Fate, LossReport
 from backends.model.cluster import Cluster
-from backends.model.node_loss import Fate, LossReport
-from backends.workflows.audit_node_losses import audit
 from engine.conftest import new_backend
 from engine.loss_twists import Scene, chosen
 from lab import VMS, Lab

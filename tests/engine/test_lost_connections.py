@@ -11,14 +11,14 @@ from enum import StrEnum
 import pytest
 
 from backends.backend import Backend
+from backends.journal.store import Journal
 from backends.model.cluster import NodeState
 from backends.model.errors import VmferryError
-from backends.workflows.abort_or_recover_migration import rescue
-from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.journal import Journal
-from backends.workflows.resume import interrupted, resume
-from backends.workflows.set_on_fail_block import set_on_fail_block
-from backends.workflows.shared_steps import Progress, Stage
+from backends.operations.core.protection import set_on_fail_block
+from backends.operations.core.steps import Progress, Stage
+from backends.operations.rescue.run import rescue
+from backends.operations.rescue.steps import RescueMode
+from backends.operations.resume import interrupted, resume
 from engine.acting import copied, is_warned, moving, recover
 from engine.aftermath import Aftermath
 from engine.conftest import Connect

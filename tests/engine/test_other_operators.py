@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from backends.journal.store import Journal
 from backends.model.errors import Refused, WorkflowFailed
-from backends.workflows.abort_or_recover_migration import rescue
-from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.journal import Journal
-from backends.workflows.migration import migrate
+from backends.operations.move.run import migrate
+from backends.operations.rescue.run import rescue
+from backends.operations.rescue.steps import RescueMode
 from engine.acting import copied, foreign_move, moving, to_and_fro
 from engine.aftermath import Aftermath
 from engine.conftest import Connect

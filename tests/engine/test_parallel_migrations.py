@@ -8,17 +8,17 @@ from contextlib import AsyncExitStack, asynccontextmanager
 
 import pytest
 
-from backends.analysis.move_queue import ItemState, Move
+from backends.analysis.moves.queue import ItemState, Move
 from backends.backend import Backend
+from backends.journal.store import Journal
 from backends.model.cluster import Phase
 from backends.model.errors import Refused, VmferryError
-from backends.workflows.abort_or_recover_migration import rescue
-from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.journal import Journal
-from backends.workflows.migration import clear
-from backends.workflows.queue import MoveQueue
-from backends.workflows.set_on_fail_block import set_on_fail_block
-from backends.workflows.shared_steps import Progress
+from backends.operations.core.protection import set_on_fail_block
+from backends.operations.core.steps import Progress
+from backends.operations.move.queue import MoveQueue
+from backends.operations.move.run import clear
+from backends.operations.rescue.run import rescue
+from backends.operations.rescue.steps import RescueMode
 from engine.acting import copied, foreign_move, moving, to_and_fro
 from engine.aftermath import Aftermath
 from engine.conftest import Connect

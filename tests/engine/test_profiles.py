@@ -11,16 +11,14 @@ from pathlib import Path
 import pytest
 from _pytest.mark import ParameterSet
 
-from backends.analysis.workflow_preconditions import (
-    unprotected,
-)
+from backends.analysis.preconditions import unprotected
 from backends.backend import Backend
+from backends.journal.store import Journal
 from backends.model.errors import Refused, WorkflowFailed
-from backends.workflows.abort_or_recover_migration import rescue
-from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.journal import Journal
-from backends.workflows.migration import clear
-from backends.workflows.resume import interrupted, resume
+from backends.operations.move.run import clear
+from backends.operations.rescue.run import rescue
+from backends.operations.rescue.steps import RescueMode
+from backends.operations.resume import interrupted, resume
 from engine.acting import move, moving, recover
 from engine.aftermath import Aftermath
 from engine.conftest import Connect

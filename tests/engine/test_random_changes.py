@@ -12,17 +12,17 @@ from functools import partial
 
 import pytest
 
-from backends.analysis.move_queue import confirmed
-from backends.analysis.plan_vm_node_or_cluster_change import NODE_CHANGES, plan_change
+from backends.analysis.moves.queue import confirmed
 from backends.backend import Backend
+from backends.journal.store import Journal
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import VMState
 from backends.model.plan import Plan, VerdictKind
-from backends.workflows.change import make_change, predict_change
-from backends.workflows.journal import Journal
-from backends.workflows.past_actions import PastAction, past_actions
-from backends.workflows.plan_undo_of_moves import plan_moves_back
-from backends.workflows.queue import MoveQueue
+from backends.operations.change.rules import NODE_CHANGES, plan_change
+from backends.operations.change.run import make_change, predict_change
+from backends.operations.move.queue import MoveQueue
+from backends.operations.plan_undo_of_moves import plan_moves_back
+from backends.operations.undo import PastAction, past_actions
 from engine.acting import to_and_fro
 from engine.aftermath import Aftermath, configuration
 from engine.conftest import Connect

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from backends.model import build_commands
+from backends.model import commands
 from engine.acting import modify
 from engine.aftermath import Aftermath, configuration
 from engine.interrupted_command import CommandLine, Result
@@ -145,7 +145,7 @@ def test_a_round_stops_at_a_node_that_stays_up_one_that_stays_down_and_short_mem
         assert f"has stopped at {third}" in stopped.said
         # By the plan if the memory was read again since, or else by the check before the move.
         assert "not fit" in stopped.said or "has 0.0 GiB free" in stopped.said
-        assert stopped.sent[-1] == str(build_commands.unmark_for_reboot(second))
+        assert stopped.sent[-1] == str(commands.unmark_for_reboot(second))
         vmferry.run(*CONTINUE)
 
 
@@ -173,7 +173,7 @@ def test_no_second_node_goes_into_standby_after_a_colleagues(
 ) -> None:
     def standby() -> None:
         lab.wait_for_vm("app1", "bravo")
-        lab.run("bravo", *build_commands.standby("alpha", on=True).argv)
+        lab.run("bravo", *commands.standby("alpha", on=True).argv)
 
     wish = '<rsc_location id="then-bravo" rsc="app1" node="bravo" score="10"/>'
     modify(lab, f"<constraints>{wish}</constraints>")
@@ -182,7 +182,7 @@ def test_no_second_node_goes_into_standby_after_a_colleagues(
         stopped = vmferry.run(*BEGIN, "charlie", at="after --move", then=standby, code=FAILED)
         assert "alpha is in standby, and only one node may be out of service" in stopped.said
         lab.wait(lab.cluster.is_idle, PATIENCE_S, "rest")
-        lab.run("bravo", *build_commands.delete_standby("alpha").argv)
+        lab.run("bravo", *commands.delete_standby("alpha").argv)
         vmferry.run(*CONTINUE)
 
 

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from backends.model import build_commands
+from backends.journal.store import Journal
+from backends.model import commands
 from backends.model.errors import WorkflowFailed
-from backends.workflows import fence_test
-from backends.workflows.fence_test import objection, plan_fence_test, prove_fencing
-from backends.workflows.journal import Journal
+from backends.operations import fence_test
+from backends.operations.fence_test import objection, plan_fence_test, prove_fencing
 from engine.acting import killed
 from engine.aftermath import Aftermath
 from engine.conftest import Connect
@@ -50,7 +50,7 @@ async def test_a_fence_device_is_believed_only_with_a_new_boot_id(
 ) -> None:
     monkeypatch.setattr(fence_test, "CUT_WITHIN_S", 15.0)
     with hurried(lab):
-        lab.run("bravo", *build_commands.standby("charlie", on=True).argv)
+        lab.run("bravo", *commands.standby("charlie", on=True).argv)
         lab.wait(lambda: "charlie" not in lab.cluster.placement().values(), PATIENCE_S, "empty")
     async with connect("bravo") as backend:
 

@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
 from engine.acting import copied, moving
 from engine.aftermath import Aftermath
 from engine.conftest import Connect

@@ -6,10 +6,10 @@ import asyncio
 
 import pytest
 
+from backends.journal.store import Journal
 from backends.model.errors import WorkflowFailed
-from backends.workflows.abort_or_recover_migration import rescue
-from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.journal import Journal
+from backends.operations.rescue.run import rescue
+from backends.operations.rescue.steps import RescueMode
 from engine.acting import copied, is_warned, modify, moving, recover
 from engine.aftermath import Aftermath
 from engine.conftest import Connect

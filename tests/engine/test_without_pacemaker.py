@@ -6,15 +6,15 @@ import asyncio
 
 import pytest
 
-from backends.analysis.query_operation_history import calls
-from backends.model import build_commands
+from backends.analysis.op_history import calls
+from backends.journal.format import Intent
+from backends.journal.store import Journal
+from backends.model import commands
 from backends.model.cluster import VMState
 from backends.model.errors import WorkflowFailed
-from backends.workflows import locate_guest_in_maintenance
-from backends.workflows.journal import Journal
-from backends.workflows.journal_format import Intent
-from backends.workflows.resume import interrupted, resume
-from backends.workflows.shared_steps import Stage
+from backends.operations.core.steps import Stage
+from backends.operations.rescue import location
+from backends.operations.resume import interrupted, resume
 from engine.aftermath import Aftermath
 from engine.conftest import Connect
 from lab import Lab
@@ -31,13 +31,13 @@ async def test_a_guest_that_pacemaker_finds_nowhere_is_not_started_a_second_time
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """An abort was interrupted after it had set maintenance, and is finished meanwhile."""
-    monkeypatch.setattr(locate_guest_in_maintenance, "PROBED_WITHIN_S", 15.0)
+    monkeypatch.setattr(location, "PROBED_WITHIN_S", 15.0)
     async with connect("charlie") as backend:
         vm = found(backend, "web1")
         home = vm.node or ""
         begun = Intent("abort", backend.cluster.name, "web1", home, "bravo", False, 0.0, calls(vm))
         entry = journal.create_entry(begun, backend.cluster)
-        maintenance = build_commands.set_maintenance("web1")
+        maintenance = commands.set_maintenance("web1")
         entry.note(Stage.GUARDING, maintenance.purpose, command=str(maintenance))
         entry.release()
         lab.run("charlie", *maintenance.argv)

@@ -6,11 +6,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from backends.model import build_commands
+from backends.journal.store import Journal
+from backends.model import commands
 from backends.model.errors import Refused
-from backends.workflows.abort_or_recover_migration import rescue
-from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.journal import Journal
+from backends.operations.rescue.run import rescue
+from backends.operations.rescue.steps import RescueMode
 from engine.acting import copied, move, moving
 from engine.aftermath import Aftermath
 from engine.conftest import Connect
@@ -22,9 +22,9 @@ from workflow_helpers import carry_out, found
 
 @pytest.fixture
 def without_probes(settled_lab: Lab) -> Iterator[None]:
-    settled_lab.run("alpha", *build_commands.set_option("enable-startup-probes", "false").argv)
+    settled_lab.run("alpha", *commands.set_option("enable-startup-probes", "false").argv)
     yield
-    settled_lab.run("alpha", *build_commands.set_option("enable-startup-probes", "true").argv)
+    settled_lab.run("alpha", *commands.set_option("enable-startup-probes", "true").argv)
 
 
 @pytest.mark.usefixtures("without_probes")

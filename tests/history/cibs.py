@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from backends.history.pe_files import PeFile
-from backends.history.transition_input import TransitionInput, read_input
+from backends.history.inputs.pe_files import PeFile
+from backends.history.inputs.transition import TransitionInput, read_input
 
 NODES = ("alpha", "bravo", "charlie")
 

@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from backends.backend import CommandResult
-from backends.history import pe_files
-from backends.history.read_history_from_nodes import HistorySource
+from backends.history.inputs import pe_files
+from backends.history.remote import HistorySource
 from backends.model.errors import Unreachable
 
 

@@ -18,12 +18,12 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from backends.history.decision_reasons import reason_of
-from backends.history.pe_files import PeFile
-from backends.history.transition_input import read_input
+from backends.history.inputs.pe_files import PeFile
+from backends.history.inputs.transition import read_input
+from backends.history.why.reasons import reason_of
 from backends.model.plan import Action, ActionKind
-from backends.pacemaker import simulate_moves
-from backends.pacemaker.vm_agents import Agent, Agents
+from backends.pacemaker.agents import Agent, Agents
+from backends.pacemaker.scheduler import moves
 
 INPUTS = sorted(Path(os.environ["VMFERRY_SCHEDULER_INPUTS"]).glob("*.xml"))
 _OF_VMS = frozenset(
@@ -51,11 +51,11 @@ def actions_on(root: etree._Element, decision: tuple[Action, ...]) -> Iterator[A
 def test_each_action_has_a_reason_in_words(path: Path) -> None:
     data = path.read_bytes()
     root = etree.fromstring(data)
-    argv, stdin = simulate_moves.commands_request(data, ())
+    argv, stdin = moves.commands_request(data, ())
     done = subprocess.run(argv, input=stdin, capture_output=True, check=True)
     if b"#vmferry 78" in done.stdout:
         pytest.xfail("written for a newer release than this one")
-    decision = simulate_moves.parse_single(done.stdout, done.stderr, 0)
+    decision = moves.parse_single(done.stdout, done.stderr, 0)
     parts = ("class", "provider", "type")
     names = {
         ":".join(filter(None, map(each.get, parts))) for each in root.iter("primitive", "template")

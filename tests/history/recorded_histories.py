@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from backends.backend import CommandResult
-from backends.history.read_history_from_nodes import NodeHistory
+from backends.history.remote import NodeHistory
 from history.folders import Folders
 
 SAMPLES = Path(__file__).parents[1] / "samples/pasts"

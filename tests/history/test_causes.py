@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from backends.history.explain import EventRef, chain_of, recorded_until
-from backends.history.fencings import entry as fencing
-from backends.history.timeline import build_timeline
+from backends.history.inputs.fencings import entry as fencing
+from backends.history.timeline.builder import build_timeline
+from backends.history.why.explain import EventRef, chain_of, recorded_until
 from backends.model.timeline import Entry
 from history.cibs import cib, operation, taken
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from backends.history.explain import explain
-from backends.history.read_history_from_nodes import NodeHistory
+from backends.history.remote import NodeHistory
+from backends.history.why.explain import explain
 from backends.model.explanation import Explanation
 from history.cibs import cib, operation
 from history.folders import Folders

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from backends.history.correct_outages_from_logs import exact
-from backends.history.event_sentence import doubts_about
-from backends.history.guest_ends import GuestEnd, end_of
-from backends.history.logged_times import parse
+from backends.history.inputs.guest_ends import GuestEnd, end_of
+from backends.history.inputs.logged_times import parse
+from backends.history.timeline.correct_outages_from_logs import exact
+from backends.history.why.text import doubts_about
 from backends.model.timeline import Entry, Outage, OutageKind, Severity
 
 TOKEN = (

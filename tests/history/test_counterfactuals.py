@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from backends.history.what_would_have_helped import (
+from backends.history.why.counterfactuals import (
     Case,
     slowest_copy_s,
     what_ifs,

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from backends.history.decision_reasons import reason_of
-from backends.history.transition_input import TransitionInput
+from backends.history.inputs.transition import TransitionInput
+from backends.history.why.reasons import reason_of
 from backends.model.plan import Action, ActionKind
 from history.cibs import cib, operation, taken
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from backends.history.explain import chain_of
+from backends.history.why.explain import chain_of
 from backends.model.timeline import Entry, Severity
 
 STARTED = Entry(1004, "started", Severity.NEUTRAL, "web was started", "web", "bravo")

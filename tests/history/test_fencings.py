@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from backends.history.fencings import parse_history
-from backends.history.timeline import build_timeline
+from backends.history.inputs.fencings import parse_history
+from backends.history.timeline.builder import build_timeline
 from history.cibs import cib, operation, taken
 
 ANSWER = b"""<pacemaker-result api-version="2.25" request="stonith_admin --history *">

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from backends.history.guest_ends import GuestEnd, parse
-from backends.history.timeline import build_timeline, ungrouped_timeline
+from backends.history.inputs.guest_ends import GuestEnd, parse
+from backends.history.timeline.builder import build_timeline, ungrouped_timeline
 from backends.model.timeline import OutageKind, outages
 from history.cibs import cib, operation, taken
 

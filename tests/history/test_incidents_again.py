@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from backends.history.event_sentence import summary
-from backends.history.explain import chain_of
-from backends.history.timeline import build_timeline
+from backends.history.timeline.builder import build_timeline
+from backends.history.why.explain import chain_of
+from backends.history.why.text import summary
 from backends.model.explanation import Explanation
 from incidents.saved_incident import Kept
-from tui.cli.json_history import why_document
+from tui.cli.formats.history import why_document
 
 SAMPLES = Path(__file__).parents[1] / "samples/incidents"
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from backends.history.cib_between_inputs import cib_at
-from backends.history.transition_input import TransitionInput
+from backends.history.inputs.interpolation import cib_at
+from backends.history.inputs.transition import TransitionInput
 from backends.model.cluster import NodeState
-from backends.pacemaker.cib import parse_cib
+from backends.pacemaker.cib.parser import parse_cib
 from history.cibs import cib, operation, taken
 
 BEFORE = taken(cib(990, {("web", "alpha"): [operation("start", 900)]}), 990)

@@ -10,12 +10,12 @@ from itertools import pairwise
 
 import pytest
 
-from backends.clusters.live.node_access_for_history import SshHistorySource
+from backends.clusters.live.history import SshHistorySource
 from backends.clusters.ssh import HostPool, Login
 from backends.command_log import CommandLog
-from backends.history.past_backend import PastBackend
-from backends.history.read_history_from_nodes import NodeHistory
-from backends.history.timeline import build_timeline
+from backends.history.backend import PastBackend
+from backends.history.remote import NodeHistory
+from backends.history.timeline.builder import build_timeline
 from backends.model.timeline import Entry
 from history.witness import NEAR_S, Seen, as_seen, calm, seen
 from lab.lab import Lab

@@ -11,11 +11,11 @@ from typing import Any
 
 import pytest
 
-from backends.history.explained_timeline import explain_events, newest_or_serious, read_events
+from backends.history.why.attribution import explain_events, newest_or_serious, read_events
 from cli.conftest import Ended, home, vmferry  # noqa: F401
 from history.recorded_histories import SAMPLES, Past
 from pacemaker.conftest import tools  # noqa: F401
-from tui.session.events_since_last_viewed import missed_events
+from tui.session.unread import missed_events
 
 pytestmark = [pytest.mark.lab, pytest.mark.usefixtures("tools")]
 

@@ -11,18 +11,18 @@ from collections.abc import Sequence
 import pytest
 
 from backends.backend import CommandResult
-from backends.clusters.live.node_access_for_history import SshHistorySource
+from backends.clusters.live.history import SshHistorySource
 from backends.clusters.ssh import HostPool, Login
 from backends.command_log import CommandLog
-from backends.history.cluster_history import Moment
-from backends.history.read_history_from_nodes import NodeHistory
-from backends.history.transition_input import read_input
+from backends.history.inputs.transition import read_input
+from backends.history.record import Moment
+from backends.history.remote import NodeHistory
 from backends.model.errors import Unknown
-from backends.pacemaker.build_cluster import build_cluster
-from backends.pacemaker.cib import parse_cib
+from backends.pacemaker.agents import KNOWN
+from backends.pacemaker.cib.parser import parse_cib
+from backends.pacemaker.cluster import build_cluster
 from backends.pacemaker.dates import Clock
 from backends.pacemaker.status import parse_status
-from backends.pacemaker.vm_agents import KNOWN
 from backends.pacemaker.xml import parse
 from lab.lab import Lab
 

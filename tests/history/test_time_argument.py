@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 import pytest
 
 from backends.model.errors import BadConfiguration
-from tui.cli.time_argument import looks_like_time, parse_time
+from tui.cli.times import looks_like_time, parse_time
 
 NOW = datetime(2026, 11, 28, 9, 0, 0, tzinfo=UTC)
 

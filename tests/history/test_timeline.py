@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from backends.history.timeline import build_timeline, worst_first
+from backends.history.timeline.builder import build_timeline, worst_first
 from backends.model.timeline import Entry, Severity
 from history.cibs import cib, operation, taken
 

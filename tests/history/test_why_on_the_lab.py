@@ -6,11 +6,11 @@ from __future__ import annotations
 import asyncio
 import time
 
-from backends.clusters.live.node_access_for_history import SshHistorySource
+from backends.clusters.live.history import SshHistorySource
 from backends.clusters.ssh import HostPool, Login
 from backends.command_log import CommandLog
-from backends.history.explain import explain
-from backends.history.read_history_from_nodes import NodeHistory
+from backends.history.remote import NodeHistory
+from backends.history.why.explain import explain
 from backends.model.explanation import Explanation
 from backends.model.plan import ActionKind
 from lab.lab import Lab

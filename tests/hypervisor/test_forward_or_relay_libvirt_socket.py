@@ -9,11 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from backends.clusters.hypervisor.forward_or_relay_libvirt_socket import (
-    LibvirtDown,
-    choose_relay,
-    libvirt_socket,
-)
+from backends.clusters.hypervisor.tunnel import LibvirtDown, choose_relay, libvirt_socket
 from backends.clusters.ssh import LocalHost
 from backends.command_log import CommandLog
 from backends.model.errors import NotPermitted

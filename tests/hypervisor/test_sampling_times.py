@@ -6,14 +6,14 @@ from itertools import pairwise
 
 import pytest
 
-from backends.clusters.hypervisor.node_watcher import (
+from backends.clusters.hypervisor.watcher import (
     CALM_EVERY_S,
     MEMORY_EVERY_S,
     SAMPLE_EVERY_S,
     first_memory_pause_s,
     until_next_sample_s,
 )
-from tui.terminal.redraw_limit import GATHER_S
+from tui.terminal.throttle import GATHER_S
 
 
 def sampled_at(began, every_s, position):

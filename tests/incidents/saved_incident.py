@@ -13,9 +13,9 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Self
 
-from backends.history.fencings import HISTORY, parse_history
-from backends.history.pe_files import DIRECTORY, PeFile
-from backends.history.transition_input import TransitionInput, read_input
+from backends.history.inputs.fencings import HISTORY, parse_history
+from backends.history.inputs.pe_files import DIRECTORY, PeFile
+from backends.history.inputs.transition import TransitionInput, read_input
 from backends.model.timeline import Entry
 from incidents.truth import Link, Truth
 from lab import Lab

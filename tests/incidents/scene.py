@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from backends.history.pe_files import DIRECTORY
+from backends.history.inputs.pe_files import DIRECTORY
 from incidents.guest_watch import GuestWatch
 from incidents.saved_incident import keep
 from incidents.truth import NEAR_S, Answer, Truth, errors_s, outages_in

@@ -7,8 +7,8 @@ import time
 
 import pytest
 
-from backends.analysis.cluster_events import Event
-from backends.analysis.observed_restarts import RestartWatch
+from backends.analysis.health.events import Event
+from backends.analysis.health.restarts import RestartWatch
 from backends.clusters.live.backend import LiveBackend
 from backends.clusters.ssh import Login
 from backends.model.cluster import VMState

@@ -8,8 +8,8 @@ from contextlib import contextmanager
 
 import pytest
 
-from backends.history.past_backend import PastBackend
-from backends.history.read_history_from_nodes import NodeHistory
+from backends.history.backend import PastBackend
+from backends.history.remote import NodeHistory
 from history.test_on_the_lab import site
 from history.witness import Seen, as_seen, calm, seen
 from incidents.scene import Scene

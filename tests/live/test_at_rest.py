@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from backends.clusters.live import poll_for_changes
+from backends.clusters.live import polling
 from lab import Lab
 
 pytestmark = pytest.mark.lab
@@ -25,6 +25,6 @@ rm -r "$tools"
 def test_who_has_seen_the_version_does_not_ask_for_it_again(settled_lab: Lab, shell: str) -> None:
     """The asking itself makes the daemon work, the last of it behind the answer: taken for
     somebody else's doing, it had the version asked for again and again, at three looks a beat."""
-    said = settled_lab.run("alpha", "sh", "-c", COUNTED, "counted", poll_for_changes.SCRIPT, shell)
+    said = settled_lab.run("alpha", "sh", "-c", COUNTED, "counted", polling.SCRIPT, shell)
     beats, asked = map(int, said.split())
     assert beats / 6 <= asked <= beats * 2 / 3

@@ -12,9 +12,9 @@ from textual.pilot import Pilot
 
 import screen_text
 from backends.clusters.live.backend import LiveBackend
+from backends.journal.store import Journal
 from backends.model.cluster import Phase
 from backends.model.timeline import Severity
-from backends.workflows.journal import Journal
 from engine.acting import modify
 from engine.aftermath import Aftermath
 from engine.tally import Tally

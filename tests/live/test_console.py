@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from app_operator import at_the_app
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
 from engine.acting import move
 from lab import Lab
 from live.conftest import Connect

@@ -13,8 +13,8 @@ from textual.pilot import Pilot
 
 import screen_text
 from backends.clusters.live.backend import LiveBackend
+from backends.journal.store import Journal
 from backends.model.cluster import Cluster
-from backends.workflows.journal import Journal
 from lab import Lab
 from lab.pace import hurried, slowed
 from tui.app import VmferryApp

@@ -10,7 +10,7 @@ import pytest
 from backends.clusters.live.backend import LiveBackend
 from backends.model.cluster import Cluster, HypervisorState, NodeState, Phase, VMState
 from backends.model.errors import NotACluster, TimedOut
-from backends.pacemaker import read_domain_names_and_hugepages
+from backends.pacemaker import domains
 from lab import Lab
 from lab.pace import slowed
 from waiting import PATIENCE_S, until
@@ -192,7 +192,7 @@ async def test_a_standby_and_a_constraint_are_noticed_where_nothing_tells_of_the
     which: str,
 ) -> None:
     """No other node needs to take over for that, which takes longer than it may."""
-    monkeypatch.setattr("backends.clusters.live.pacemaker_watcher.MOST_MISSED", NEVER)
+    monkeypatch.setattr("backends.clusters.live.watcher.MOST_MISSED", NEVER)
     async with watched(connect("alpha")) as backend:
         there = ("alpha", "pgrep", "-f", which)
         await until(lambda: settled_lab.run(*there, check=False), "somebody listens")
@@ -221,7 +221,7 @@ async def test_domain_files_that_could_not_be_read_are_read_with_the_next_state(
     def known(cluster: Cluster) -> bool:
         return any(vm.on_huge_pages is not None for vm in cluster.vms)
 
-    monkeypatch.setattr(read_domain_names_and_hugepages, "command", unanswered)
+    monkeypatch.setattr(domains, "command", unanswered)
     async with connect("alpha") as backend:
         await backend.refresh()
         assert not known(backend.cluster)

@@ -8,7 +8,7 @@ from collections.abc import Callable
 import pytest
 
 from backends.clusters.hypervisor.client import LibvirtClient
-from backends.clusters.hypervisor.node_watcher import LATE_AFTER_S
+from backends.clusters.hypervisor.watcher import LATE_AFTER_S
 from backends.clusters.live.backend import LiveBackend
 from backends.model.cluster import HypervisorState
 from backends.model.findings import Probe

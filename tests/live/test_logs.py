@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from backends.logs.log_line import LogRequest
-from backends.logs.merged_log import MergedLog
-from backends.workflows.read_logs import read_logs
+from backends.logs.merge import MergedLog
+from backends.logs.reader import read_logs
+from backends.model.logs import LogRequest
 from engine.acting import to_and_fro
 from lab import Lab
 from lab.system import call

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from backends.clusters.hypervisor.forward_or_relay_libvirt_socket import LibvirtDown, libvirt_socket
+from backends.clusters.hypervisor.tunnel import LibvirtDown, libvirt_socket
 from backends.clusters.live.backend import LiveBackend
 from backends.clusters.ssh import HostPool, Login
 from backends.command_log import CommandLog

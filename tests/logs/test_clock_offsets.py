@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from backends.analysis.clock_offsets import CLOCK, ClockOffset, clock_offset, likely_offsets
+from backends.analysis.clocks import CLOCK, ClockOffset, clock_offset, likely_offsets
 from backends.model.findings import Facts, ProbeResult
 
 

@@ -1,7 +1,7 @@
 from __future__ import annotations
 
-from backends.logs.log_line import Level, LogLine, Source
-from backends.logs.merged_log import HeldBack, LogFilter, MergedLog, fold
+from backends.logs.merge import HeldBack, LogFilter, MergedLog, fold
+from backends.model.logs import Level, LogLine, Source
 
 
 def line(

@@ -7,8 +7,8 @@ from datetime import UTC, datetime
 
 import pytest
 
-from backends.logs.log_line import Gap, Level, LogLine, Source
-from backends.logs.parse_lines import LineParser
+from backends.logs.parser import LineParser
+from backends.model.logs import Gap, Level, LogLine, Source
 
 NAMES = {"web1": "web1", "web1-domain": "web1", "mail server": "mail server"}
 NOW = datetime(2026, 12, 24, 14, 0, tzinfo=UTC).timestamp()

@@ -9,12 +9,13 @@ from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 
-from backends.analysis.deliberate_constraints import ids_kept_by_moves
+from backends.analysis.constraints import ids_kept_by_moves
 from backends.backend import Backend, CommandResult
-from backends.clusters.live.parse_pacemaker_state import parse_state
+from backends.clusters.live.state import parse_state
 from backends.model.findings import Facts, Probe
 from backends.model.plan import Action, Command, FailedOperation, Prediction
-from backends.pacemaker import simulate_failed_migration, simulate_moves
+from backends.pacemaker.scheduler import failures as simulate_failed_migration
+from backends.pacemaker.scheduler import moves
 
 CRM_MON = ("crm_mon", "-1", "--inactive", "--exclude=operations", "--output-as=xml")
 
@@ -94,14 +95,14 @@ class RecordedCluster(Backend):
 
     async def predict(self, vms: Sequence[str], nodes: Sequence[str]) -> Mapping[str, Prediction]:
         kept = ids_kept_by_moves(self.cluster, vms)
-        question = simulate_moves.moves_question(self._cib, vms, kept)
+        question = moves.moves_question(self._cib, vms, kept)
         answer = self._tools.ask(*question.about(nodes))
         return question.parse(answer.stdout, answer.stderr, nodes)
 
     async def simulate(self, commands: Sequence[Command]) -> tuple[Action, ...]:
-        argv, stdin = simulate_moves.commands_request(self._cib, commands)
+        argv, stdin = moves.commands_request(self._cib, commands)
         answer = self._tools.ask(argv, stdin)
-        return simulate_moves.parse_single(answer.stdout, answer.stderr, answer.exit_status)
+        return moves.parse_single(answer.stdout, answer.stderr, answer.exit_status)
 
     async def simulate_failures(
         self, commands: Sequence[Command], failures: Sequence[FailedOperation]

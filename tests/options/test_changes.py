@@ -7,14 +7,14 @@ from collections.abc import Sequence
 import pytest
 from lxml import etree
 
-from backends.analysis.evacuation import EvacuationWay
-from backends.analysis.guests_stopped_by_actions import stopped_guests
-from backends.model import build_commands
+from backends.analysis.stops import stopped_guests
+from backends.model import commands as build_commands
 from backends.model.errors import Refused
 from backends.model.plan import Command
-from backends.pacemaker.cib_after_command import apply_commands
-from backends.workflows.check_before_sending import predict_side_effects
-from backends.workflows.evacuation_plan import plan_evacuation
+from backends.operations.core.preflight import predict_side_effects
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.rules import EvacuationWay
+from backends.pacemaker.cib.edits import apply_commands
 from options.clusters import Options, cluster
 from options.comparison import question, vms_of
 from options.recorded_cluster import RecordedCluster, Tools

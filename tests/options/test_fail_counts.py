@@ -1,7 +1,7 @@
 """Fail counts are read although crm_mon is told to leave out the operations."""
 
-from backends.clusters.live.fetch_pacemaker_state import COMMAND, split_answers
-from backends.model.resources_and_dependencies import FailCount
+from backends.clusters.live.fetch import COMMAND, split_answers
+from backends.model.resources import FailCount
 from backends.pacemaker.status import parse_status
 from pacemaker.cibs import cib, history, nvpairs, op, vm
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from backends.model.node_loss import Loss, PlannedMoves
-from backends.pacemaker import simulate_losses
-from backends.pacemaker.simulate_moves import parse_actions
+from backends.model.audit import Loss, PlannedMoves
+from backends.pacemaker.scheduler import losses
+from backends.pacemaker.scheduler.moves import parse_actions
 from options.clusters import Options, cluster
 from options.comparison import question
 from options.recorded_cluster import Tools
@@ -35,9 +35,9 @@ def test_the_scheduler_responds_as_to_its_own_option(
         words = ("sh", "-c", INJECTED, "sh", f"--quorum={int(loss.quorum)}")
         theirs = parse_actions(tools.ask((*words, *failing), cib).stdout)
         for planned in (False, True):
-            stdin = simulate_losses.prepare(cib, PlannedMoves({}, ()) if planned else None)
-            ran = tools.ask(simulate_losses.argv([loss], planned=planned), stdin)
-            ours = simulate_losses.parse(ran.stdout, ran.stderr, [loss], planned=planned)
+            stdin = losses.prepare(cib, PlannedMoves({}, ()) if planned else None)
+            ran = tools.ask(losses.argv([loss], planned=planned), stdin)
+            ours = losses.parse(ran.stdout, ran.stderr, [loss], planned=planned)
             assert ours[loss] == theirs, (seed, planned)
         compared += len(theirs)
     assert compared

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 from lxml import etree
 
-from backends.model import build_commands
+from backends.model import commands
 from backends.pacemaker import acls
 from options.recorded_cluster import Tools
 from options.test_small_clusters import node
@@ -23,10 +23,10 @@ ACLS = """<acls>
 <acl_target id="games"><role id="watcher"/></acl_target>
 <acl_target id="man"><role id="mover"/></acl_target>
 </acls>"""
-MOVE, CLEAR = build_commands.move("vm1", "bravo"), build_commands.clear("vm1")
-HANDS_OFF, PROBE = build_commands.set_maintenance("vm1"), build_commands.reprobe("vm1")
-STANDBY, ABORT = build_commands.standby("alpha", on=True), build_commands.abort_job("vm1", "alpha")
-BAN, MAINTAIN = build_commands.ban("vm1", "bravo"), build_commands.set_node_maintenance("alpha")
+MOVE, CLEAR = commands.move("vm1", "bravo"), commands.clear("vm1")
+HANDS_OFF, PROBE = commands.set_maintenance("vm1"), commands.reprobe("vm1")
+STANDBY, ABORT = commands.standby("alpha", on=True), commands.abort_job("vm1", "alpha")
+BAN, MAINTAIN = commands.ban("vm1", "bravo"), commands.set_node_maintenance("alpha")
 ALL = (MOVE, CLEAR, BAN, HANDS_OFF, PROBE, STANDBY, MAINTAIN, ABORT)
 
 
@@ -40,7 +40,7 @@ ALL = (MOVE, CLEAR, BAN, HANDS_OFF, PROBE, STANDBY, MAINTAIN, ABORT)
     ],
 )
 def test_what_acls_forbid_is_known_before_anything_is_sent(
-    tools: Tools, user: str, forbidden: tuple[build_commands.Command, ...] | None
+    tools: Tools, user: str, forbidden: tuple[commands.Command, ...] | None
 ) -> None:
     """Nobody has given lp any permission, so that this user does not see the ACLs either."""
     status = node(1, "alpha", "vm1") + node(2, "bravo", others=("vm1",))

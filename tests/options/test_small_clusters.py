@@ -8,18 +8,18 @@ from collections.abc import Mapping
 import pytest
 from lxml import etree
 
-from backends.analysis.mobility import MobilityKind
-from backends.model import build_commands
+from backends.analysis.moves.mobility import MobilityKind
+from backends.doctor.mobility import assess_mobility
+from backends.history.why.placement import explain_placement
+from backends.model import commands
 from backends.model.errors import Refused
 from backends.model.findings import Report
 from backends.model.plan import ActionKind, VerdictKind
-from backends.pacemaker.cib import parse_cib
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.rescue.run import also_stopped
+from backends.operations.rescue.steps import RescueMode
+from backends.pacemaker.cib.parser import parse_cib
 from backends.pacemaker.dates import Clock
-from backends.workflows.abort_or_recover_migration import also_stopped
-from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.assess_mobility import assess_mobility
-from backends.workflows.evacuation_plan import plan_evacuation
-from backends.workflows.explain_placement import explain_placement
 from incidents.saved_incident import Kept
 from options.recorded_cluster import RecordedCluster, Tools
 from pacemaker.cibs import SAMPLES, cib, history, nvpairs, op, vm
@@ -167,9 +167,9 @@ async def test_what_is_advised_against_a_stickiness_of_infinity_lets_the_vm_move
     data = cib(vm("vm1", LIVE), status=status, rsc_defaults=sticky, schema=tools.schema)
     async with RecordedCluster(tools, data) as backend:
         refused = (await backend.preview(["vm1"], ["bravo"]))["bravo"]
-        lower = build_commands.set_meta("vm1", "resource-stickiness", "1000")
+        lower = commands.set_meta("vm1", "resource-stickiness", "1000")
         assert refused.kind is VerdictKind.REFUSED and str(lower) in refused.reasons[0]
-        (moved,) = await backend.simulate([lower, build_commands.move("vm1", "bravo")])
+        (moved,) = await backend.simulate([lower, commands.move("vm1", "bravo")])
         assert (moved.kind, moved.target) == (ActionKind.MIGRATE, "bravo")
 
 

@@ -6,8 +6,8 @@ import subprocess
 from collections.abc import Sequence
 
 from backends.model.plan import Action, Prediction
-from backends.pacemaker import simulate_moves
-from backends.pacemaker.simulate_all_targets_in_one_run import moves_together
+from backends.pacemaker.scheduler import moves
+from backends.pacemaker.scheduler.batch import moves_together
 from pacemaker.generated_clusters import Cluster
 
 
@@ -23,9 +23,9 @@ def with_a_part(asked: Cluster) -> dict[str, Prediction]:
 
 def with_the_whole(asked: Cluster, nodes: Sequence[str]) -> dict[str, Prediction]:
     """Without what the cluster would do anyway."""
-    question = simulate_moves.moves_question(asked.cib, asked.vms)
+    question = moves.moves_question(asked.cib, asked.vms)
     found = question.parse(*run(*question.about(nodes)), nodes)
-    anyway = simulate_moves.parse_single(*run(*simulate_moves.commands_request(asked.cib, ())), 0)
+    anyway = moves.parse_single(*run(*moves.commands_request(asked.cib, ())), 0)
     return {node: each.without(anyway, asked.vms) for node, each in found.items()}
 
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from backends.doctor.cib_resources import parse_configuration
+from backends.doctor.resources import parse_configuration
 from backends.model.cluster import Cluster, VMState
-from backends.pacemaker.build_cluster import build_cluster
-from backends.pacemaker.cib import parse_cib
+from backends.pacemaker.agents import ALTEEVE_SERVER, KNOWN, Agent, Agents
+from backends.pacemaker.cib.parser import parse_cib
+from backends.pacemaker.cluster import build_cluster
 from backends.pacemaker.status import parse_status
-from backends.pacemaker.vm_agents import ALTEEVE_SERVER, KNOWN, Agent, Agents
 from pacemaker.cibs import cib, history, op, vm
 
 XCAT = "ocf:ccni:xcatVirtualDomain"

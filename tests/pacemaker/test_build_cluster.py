@@ -11,8 +11,8 @@ import pytest
 
 from backends.model.cluster import Cluster, Migration, NodeState, Operation, Phase, VMState
 from backends.model.replace import replace
-from backends.pacemaker.build_cluster import build_cluster, in_flight
-from backends.pacemaker.cib import parse_cib
+from backends.pacemaker.cib.parser import parse_cib
+from backends.pacemaker.cluster import build_cluster, in_flight
 from backends.pacemaker.status import parse_status
 from pacemaker.cibs import answer, cib, history, op, sample, vm
 

@@ -7,7 +7,7 @@ import pytest
 from backends.model.cib_version import CibVersion
 from backends.model.cluster import Constraint, ConstraintKind
 from backends.model.errors import BadAnswer, NotPermitted
-from backends.pacemaker.cib import VMResource, parse_cib
+from backends.pacemaker.cib.parser import VMResource, parse_cib
 from pacemaker.cibs import answer, cib, op, sample, vm
 
 MIGRATE_TO = '<op id="m" name="migrate_to" interval="0" {}/>'

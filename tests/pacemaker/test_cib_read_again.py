@@ -10,10 +10,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from backends.backend import CommandResult
-from backends.clusters.live.parse_pacemaker_state import PacemakerState, parse_state
+from backends.clusters.live.state import PacemakerState, parse_state
 from backends.model.errors import VmferryError
-from backends.pacemaker.cib import Cib, parse_cib
-from backends.pacemaker.vm_agents import KNOWN
+from backends.pacemaker.agents import KNOWN
+from backends.pacemaker.cib.parser import Cib, parse_cib
 from pacemaker.cibs import answer, cib, history, op, sample, vm
 from pacemaker.mutations import mutated
 

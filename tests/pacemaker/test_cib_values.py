@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from backends.pacemaker.cib import VMResource, parse_cib
+from backends.pacemaker.cib.parser import VMResource, parse_cib
 from pacemaker.cibs import cib, nvpairs, vm
 from pacemaker.test_cib import MIGRATE_TO, only
 

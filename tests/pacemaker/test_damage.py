@@ -15,11 +15,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from backends.doctor.cib_resources import parse_configuration
+from backends.doctor.resources import parse_configuration
 from backends.model.errors import BadAnswer, VmferryError
-from backends.pacemaker import simulate_moves, xml
-from backends.pacemaker.build_cluster import build_cluster
-from backends.pacemaker.cib import parse_cib
+from backends.pacemaker import xml
+from backends.pacemaker.cib.parser import parse_cib
+from backends.pacemaker.cluster import build_cluster
+from backends.pacemaker.scheduler import moves
 from backends.pacemaker.status import parse_status
 from pacemaker.cibs import answer, cib, op, sample, vm
 from pacemaker.mutations import mutated
@@ -31,9 +32,9 @@ ANSWERS: list[tuple[Parser, bytes]] = [
     (parse_status, answer("crm_mon-2.0.2")),
     (parse_cib, sample("cib-during")),
     (parse_cib, answer("cib-everything")),
-    (simulate_moves.parse_actions, sample("simulate-sim")),
+    (moves.parse_actions, sample("simulate-sim")),
 ]
-PARSERS = [parse_status, parse_cib, simulate_moves.parse_actions]
+PARSERS = [parse_status, parse_cib, moves.parse_actions]
 MUTATED = int(os.environ.get("VMFERRY_TEST_MUTATIONS", "300"))
 """How many mutated answers are tried; a hundred thousand take some minutes."""
 NASTY = st.sampled_from([b'"', b"<", b">", b"&", b"&#0;", b"]]>", b"\x00", b"\xff", b"\x1b[2J"])
@@ -119,7 +120,7 @@ def test_whatever_becomes_of_an_answer_it_is_parsed_or_refused(
         elif parser is parse_cib:
             build_cluster(parse_status(sample("crm_mon-during")), parse_cib(data))
             parse_configuration(data)
-            simulate_moves.moves_question(data, ["vm1"])
+            moves.moves_question(data, ["vm1"])
     except VmferryError as error:
         assert str(error)
 
@@ -127,7 +128,7 @@ def test_whatever_becomes_of_an_answer_it_is_parsed_or_refused(
 TAKES = """
 import re, sys
 from backends.model.errors import VmferryError
-from backends.pacemaker.cib import parse_cib
+from backends.pacemaker.cib.parser import parse_cib
 from backends.pacemaker.status import parse_status
 
 def peak():

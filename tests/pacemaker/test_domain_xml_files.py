@@ -7,17 +7,15 @@ from pathlib import Path
 
 import pytest
 
-from backends.pacemaker import read_domain_names_and_hugepages
-from backends.pacemaker.cib import parse_cib
+from backends.pacemaker import domains
+from backends.pacemaker.cib.parser import parse_cib
 from pacemaker.cibs import cib, vm
 
 
 def ask(*files: Path) -> dict[str, str]:
     names = [str(file) for file in files]
-    done = subprocess.run(
-        read_domain_names_and_hugepages.command(names), capture_output=True, check=True
-    )
-    return read_domain_names_and_hugepages.parse(done.stdout)
+    done = subprocess.run(domains.command(names), capture_output=True, check=True)
+    return domains.parse(done.stdout)
 
 
 def write(path: Path, text: str) -> Path:
@@ -64,14 +62,12 @@ def test_a_file_tells_whether_its_domain_is_on_huge_pages(tmp_path: Path) -> Non
     plain = str(write(tmp_path / "plain.xml", DOMAIN.format("<name>plain</name>")))
     nameless = str(write(tmp_path / "nameless.xml", "<hugepages/>"))
     files = [huge, str(tmp_path / "missing.xml"), nameless, plain]
-    done = subprocess.run(
-        read_domain_names_and_hugepages.command(files), capture_output=True, check=True
-    )
-    assert read_domain_names_and_hugepages.on_huge_pages(done.stdout) == {
+    done = subprocess.run(domains.command(files), capture_output=True, check=True)
+    assert domains.on_huge_pages(done.stdout) == {
         huge: True,
         plain: False,
     }
-    assert read_domain_names_and_hugepages.parse(done.stdout) == {
+    assert domains.parse(done.stdout) == {
         huge: "huge",
         plain: "plain",
     }
@@ -95,5 +91,5 @@ def test_a_name_that_the_configuration_gives_outweighs_a_file() -> None:
             + vm("c", parameters={"config": "/c.xml"})
         )
     )
-    names = read_domain_names_and_hugepages.by_vm(found.vms, {"/a.xml": "guest-a"})
+    names = domains.by_vm(found.vms, {"/a.xml": "guest-a"})
     assert names == {"a": "guest-a", "b": "srv-b"}

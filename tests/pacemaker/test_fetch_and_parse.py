@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from backends.clusters.live.fetch_pacemaker_state import fetch_state
-from backends.clusters.live.parse_pacemaker_state import PacemakerState
+from backends.clusters.live.fetch import fetch_state
+from backends.clusters.live.state import PacemakerState
 from backends.clusters.ssh import LocalHost
 from backends.command_log import CommandLog
 from backends.model.errors import BadAnswer, ClusterStopped, NotPermitted, VmferryError

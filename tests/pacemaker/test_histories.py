@@ -11,8 +11,8 @@ from lxml import etree
 
 from backends.model.cluster import Operation
 from backends.model.errors import BadAnswer
-from backends.pacemaker import operation_histories
-from backends.pacemaker.cib import parse_cib
+from backends.pacemaker.cib import op_history
+from backends.pacemaker.cib.parser import parse_cib
 from backends.pacemaker.xml import number, parse
 from pacemaker.cibs import answer, cib, history, op, sample
 from pacemaker.mutations import mutated
@@ -25,8 +25,8 @@ CIBS = [
 HEAD = b'<node_state id="9" uname="%s"'
 
 
-def told(text: bytes, known: operation_histories.HistoryCache = ()):
-    return operation_histories.parse_with_histories(text, "cibadmin", known).told
+def told(text: bytes, known: op_history.HistoryCache = ()):
+    return op_history.parse_with_histories(text, "cibadmin", known).told
 
 
 def in_the_whole(text: bytes) -> list[tuple[str, str, int]]:
@@ -42,7 +42,7 @@ def in_the_whole(text: bytes) -> list[tuple[str, str, int]]:
 def cut_out(text: bytes, known=()) -> list[tuple[str, str, int]]:
     return sorted(
         (operation.node, resource, operation.call_id)
-        for resource, operations in operation_histories.operations(told(text, known)).items()
+        for resource, operations in op_history.operations(told(text, known)).items()
         for operation in operations
     )
 
@@ -50,7 +50,7 @@ def cut_out(text: bytes, known=()) -> list[tuple[str, str, int]]:
 @pytest.mark.parametrize("text", CIBS, ids=["during", "everything", "by hand"])
 def test_nothing_is_left_behind(text: bytes) -> None:
     assert cut_out(text) == in_the_whole(text) != []
-    root = operation_histories.parse_with_histories(text, "cibadmin", ()).root
+    root = op_history.parse_with_histories(text, "cibadmin", ()).root
     assert not list(root.iter("lrm_resource"))
     whole = etree.fromstring(text)
     for resources in whole.iter("lrm_resources"):

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from backends.model import build_commands
-from backends.pacemaker.cib import parse_cib
-from backends.pacemaker.cib_after_command import apply_commands
-from backends.pacemaker.resolved_config import ResolvedConfig
+from backends.model import commands
+from backends.pacemaker.cib.edits import apply_commands
+from backends.pacemaker.cib.parser import parse_cib
+from backends.pacemaker.config.resolver import ResolvedConfig
 from pacemaker.cibs import cib, vm
 
 HALVES = ("migrate_to", "migrate_from")
@@ -49,7 +49,7 @@ def test_what_blocks_a_failed_migration_keeps_all_other_options(
     text, file = cib(resources), tmp_path / "cib.xml"
     own = parse_cib(text).vms[0].settings
     assert own.migrate_to is not None and own.migrate_from is not None
-    command = build_commands.block_failed_migrations("vm1", [own.migrate_to, own.migrate_from])
+    command = commands.block_failed_migrations("vm1", [own.migrate_to, own.migrate_from])
     file.write_bytes(text)
     environment = {**os.environ, "CIB_file": str(file)}
     subprocess.run(command.argv, env=environment, check=True, capture_output=True)

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from backends.doctor.examine import examine
-from backends.history.past_backend import PastBackend
-from backends.history.read_history_from_nodes import NodeHistory
+from backends.history.backend import PastBackend
+from backends.history.remote import NodeHistory
 from history.folders import Folders
 from mobility_claims import contradictions
 

@@ -8,14 +8,14 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from backends.model import build_commands
+from backends.model import commands as build_commands
+from backends.model.audit import NO_LOSS, FenceDevice, Loss, PlannedMoves
 from backends.model.errors import CommandFailed
-from backends.model.node_loss import NO_LOSS, FenceDevice, Loss, PlannedMoves
 from backends.model.plan import Action, ActionKind
-from backends.pacemaker import simulate_losses
-from backends.pacemaker.fence_devices import fence_devices, fence_levels
-from backends.pacemaker.quorum_votes import majority, parse_votes
-from backends.pacemaker.resolved_config import ResolvedConfig
+from backends.pacemaker.cib.fencing import fence_devices, fence_levels
+from backends.pacemaker.config.resolver import ResolvedConfig
+from backends.pacemaker.quorum import majority, parse_votes
+from backends.pacemaker.scheduler import losses as simulate_losses
 from pacemaker.large_clusters import at_rest
 
 CIB = (Path(__file__).parents[1] / "samples/cib-before.xml").read_bytes()

@@ -6,7 +6,7 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from backends.pacemaker.resolved_config import ResolvedConfig
+from backends.pacemaker.config.resolver import ResolvedConfig
 from pacemaker.cibs import cib, nvpairs
 
 

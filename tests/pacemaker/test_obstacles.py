@@ -9,12 +9,12 @@ from datetime import UTC, datetime
 
 import pytest
 
-from backends.analysis.assess_and_plan_move import assess_move
+from backends.analysis.moves.verdict import assess_move
 from backends.model.plan import ActionKind, Prediction, VerdictKind
-from backends.pacemaker.build_cluster import build_cluster
-from backends.pacemaker.cib import parse_cib
+from backends.pacemaker.cib.parser import parse_cib
+from backends.pacemaker.cluster import build_cluster
 from backends.pacemaker.dates import Clock
-from backends.pacemaker.simulate_moves import parse_actions
+from backends.pacemaker.scheduler.moves import parse_actions
 from backends.pacemaker.status import parse_status
 from pacemaker.cibs import cib, history, nvpairs, op, vm
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from backends.analysis.assess_and_plan_move import assess_move
-from backends.analysis.placement_reasons import of_vm
+from backends.analysis.moves.verdict import assess_move
+from backends.analysis.placement import of_vm
 from backends.model.cluster import VM, Cluster
 from backends.model.plan import Prediction, VerdictKind
-from backends.pacemaker.build_cluster import build_cluster
-from backends.pacemaker.cib import parse_cib
-from backends.pacemaker.simulate_moves import parse_actions
+from backends.pacemaker.cib.parser import parse_cib
+from backends.pacemaker.cluster import build_cluster
+from backends.pacemaker.scheduler.moves import parse_actions
 from backends.pacemaker.status import parse_status
 from pacemaker.cibs import cib, nvpairs, vm
 from pacemaker.test_obstacles import MON, status

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from backends.pacemaker.cib import VMResource, parse_cib
+from backends.pacemaker.cib.parser import VMResource, parse_cib
+from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.dates import Clock
-from backends.pacemaker.resolved_config import ResolvedConfig
 from pacemaker.cibs import cib, nvpairs, vm
 
 RELEASES = ("2.1.5", "3.0.0", "3.0.3")

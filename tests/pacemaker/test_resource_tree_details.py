@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from backends.pacemaker.cluster_option_defaults import SET_BY_TOOLS, changed_options, default_of
-from backends.pacemaker.parse_dependencies_and_fencing_and_options import parse_resource_settings
-from backends.pacemaker.release_differences import Release
+from backends.pacemaker.cib.resource_settings import parse_resource_settings
+from backends.pacemaker.config.defaults import SET_BY_TOOLS, changed_options, default_of
+from backends.pacemaker.releases import Release
 
 METADATA = Path(__file__).parents[1] / "options/metadata"
 OLDEST = Release(2, 1, 5)

@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from backends.model import build_commands
+from backends.model import commands as build_commands
 from backends.model.plan import Command
-from backends.pacemaker.cib import parse_cib
-from backends.pacemaker.cib_after_command import apply_commands
-from backends.pacemaker.restore_on_fail import blocked_by, restoring
+from backends.pacemaker.cib.edits import apply_commands
+from backends.pacemaker.cib.on_fail import blocked_by, restoring
+from backends.pacemaker.cib.parser import parse_cib
 from pacemaker.cibs import cib, vm
 
 TEMPLATE = (

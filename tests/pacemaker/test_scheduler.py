@@ -12,9 +12,9 @@ from hypothesis import HealthCheck, assume, given, seed, settings
 from hypothesis import strategies as st
 from lxml import etree
 
-from backends.pacemaker.cib import VMResource, parse_cib
+from backends.pacemaker.cib.parser import VMResource, parse_cib
+from backends.pacemaker.config.resolver import Primitive, ResolvedConfig
 from backends.pacemaker.dates import Clock
-from backends.pacemaker.resolved_config import Primitive, ResolvedConfig
 from lab import releases
 from pacemaker.generated import SOURCE, TARGET, VALUES, cibs
 from pacemaker.generated_rules import NOW

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from backends.model.errors import BadAnswer, CommandFailed
-from backends.pacemaker.placement_scores import parse_scores, request
+from backends.pacemaker.scheduler.scores import parse_scores, request
 from pacemaker.large_clusters import at_rest
 
 SAID = b"""\

@@ -12,11 +12,11 @@ from xml.sax.saxutils import quoteattr
 
 import pytest
 
-from backends.model import build_commands
+from backends.model import commands
 from backends.model.cib_version import CibVersion
 from backends.model.errors import BadAnswer, CommandFailed
 from backends.model.plan import Action, ActionKind, Prediction
-from backends.pacemaker import simulate_moves
+from backends.pacemaker.scheduler import moves
 from pacemaker.cibs import cib, history, nvpairs, op, sample, vm
 from waiting import until
 
@@ -28,7 +28,7 @@ STICKY = nvpairs("meta_attributes", "sticky", {"resource-stickiness": "100"})
 def ask(
     text: bytes, vms: Sequence[str], nodes: Sequence[str], temporary: Path | None = None
 ) -> dict[str, Prediction]:
-    question = simulate_moves.moves_question(text, vms)
+    question = moves.moves_question(text, vms)
     argv, stdin = question.about(nodes)
     environment = dict(os.environ) | ({"TMPDIR": str(temporary)} if temporary else {})
     done = subprocess.run(argv, input=stdin, capture_output=True, env=environment)
@@ -155,8 +155,8 @@ class TestTheScheduler:
     def test_the_state_of_the_cluster_does_not_come_back(self) -> None:
         text = at_home(*(f"vm{number}" for number in range(200)))
         for argv, stdin in (
-            simulate_moves.moves_question(text, ["vm1"]).about(["bravo", "charlie"]),
-            simulate_moves.commands_request(text, [build_commands.move("vm1", "bravo")]),
+            moves.moves_question(text, ["vm1"]).about(["bravo", "charlie"]),
+            moves.commands_request(text, [commands.move("vm1", "bravo")]),
         ):
             done = subprocess.run(argv, input=stdin, capture_output=True, check=True)
             assert b"vm1" in done.stdout
@@ -171,9 +171,7 @@ class TestTheScheduler:
         asyncio.run(until(lambda: not since & in_memory(), "nothing of it is left"))
 
     def test_a_signal_leaves_nothing_behind_either(self, tmp_path: Path) -> None:
-        argv, stdin = simulate_moves.moves_question(sample("cib-before"), ["vm1"]).about(
-            ["bravo"] * 200
-        )
+        argv, stdin = moves.moves_question(sample("cib-before"), ["vm1"]).about(["bravo"] * 200)
         before = in_memory()
         with subprocess.Popen(
             argv,
@@ -199,15 +197,13 @@ def in_memory() -> set[Path]:
 
 def test_more_vms_and_nodes_than_a_command_line_holds() -> None:
     vms = [f"a-vm-with-quite-a-long-name-{number:03}" for number in range(200)]
-    argv, stdin = simulate_moves.moves_question(at_home(*vms), vms).about(
-        [f"node{n}" for n in range(32)]
-    )
+    argv, stdin = moves.moves_question(at_home(*vms), vms).about([f"node{n}" for n in range(32)])
     assert sum(map(len, argv)) < 4 << 10
     assert stdin.count(b"<rsc_location ") == 200 * 32
 
 
 def test_the_real_sample_is_read() -> None:
-    assert seen(simulate_moves.parse_actions(sample("simulate-sim"))) == [
+    assert seen(moves.parse_actions(sample("simulate-sim"))) == [
         (MIGRATE, "vm1", "alpha", "bravo"),
         (MOVE, "vm3", "bravo", "alpha"),
     ]
@@ -215,7 +211,7 @@ def test_the_real_sample_is_read() -> None:
 
 def test_a_cib_without_its_sections_cannot_be_simulated() -> None:
     with pytest.raises(BadAnswer, match="constraints"):
-        simulate_moves.moves_question(b'<cib admin_epoch="0" epoch="1" num_updates="1"/>', ["vm1"])
+        moves.moves_question(b'<cib admin_epoch="0" epoch="1" num_updates="1"/>', ["vm1"])
 
 
 def test_fencing_and_blocked_actions_are_told() -> None:
@@ -226,7 +222,7 @@ def test_fencing_and_blocked_actions_are_told() -> None:
         b'<rsc_action action="frobnicate" resource="vm2" node="alpha"/>'
         b"</actions></pacemaker-result>"
     )
-    fence, stop, odd = simulate_moves.parse_actions(text)
+    fence, stop, odd = moves.parse_actions(text)
     assert (fence.kind, fence.source) == (ActionKind.FENCE, "bravo")
     assert str(fence) == "fence bravo"
     assert (stop.kind, stop.target) == (ActionKind.STOP, None)
@@ -303,11 +299,11 @@ def test_what_the_scheduler_says_reads_as_plain_english(
     attributes: str, action: str, reason: str | None
 ) -> None:
     text = f'<pacemaker-result><actions><rsc_action resource="vm1" {attributes}/></actions>'
-    (found,) = simulate_moves.parse_actions(f"{text}</pacemaker-result>".encode())
+    (found,) = moves.parse_actions(f"{text}</pacemaker-result>".encode())
     assert (str(found), found.reason) == (action, reason)
 
 
 def test_an_answer_for_fewer_nodes_is_no_answer_and_says_what_was_said() -> None:
-    question = simulate_moves.moves_question(at_home("vm1"), ["vm1"])
+    question = moves.moves_question(at_home("vm1"), ["vm1"])
     with pytest.raises(BadAnswer, match="No space left"):
         question.parse(b"", b"mktemp: No space left on device", ["bravo"])

@@ -6,7 +6,7 @@ import os
 
 import pytest
 
-from backends.pacemaker.simulate_all_targets_in_one_run import moves_together
+from backends.pacemaker.scheduler.batch import moves_together
 from pacemaker.cibs import cib, history, nvpairs, op, vm
 from pacemaker.generated_clusters import cluster
 from pacemaker.moves_with_less import run, same_with_less

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from backends.backend import CommandResult
-from backends.clusters.live.simulations_and_probes import Queries
+from backends.clusters.live.queries import Queries
 from backends.clusters.ssh.local import LocalHost
 from backends.command_log import CommandLog
 from backends.model.errors import Unreachable

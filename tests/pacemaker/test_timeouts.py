@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
-from backends.pacemaker.cib import parse_cib
+from backends.pacemaker.cib.parser import parse_cib
 from backends.pacemaker.dates import parse_duration
 from pacemaker.cibs import cib, history, nvpairs, op, vm
 

@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 
 from backends.model.errors import BadAnswer
 from backends.pacemaker import xml
-from backends.pacemaker.cib import parse_cib
-from backends.pacemaker.simulate_moves import SCRIPT, moves_question
+from backends.pacemaker.cib.parser import parse_cib
+from backends.pacemaker.scheduler.moves import SCRIPT, moves_question
 from backends.pacemaker.status import parse_status
 from pacemaker.cibs import cib, history, op, vm
 

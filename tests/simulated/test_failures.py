@@ -7,9 +7,9 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.cluster import VMState
 from backends.model.plan import Plan
-from backends.workflows.abort_or_recover_migration import objection
-from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.evacuation_plan import plan_evacuation
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.rescue.run import objection
+from backends.operations.rescue.steps import RescueMode
 
 
 async def said(backend: SimulatedBackend, vm: str, node: str) -> tuple[Plan, str]:

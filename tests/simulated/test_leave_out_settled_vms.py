@@ -3,7 +3,7 @@
 import pytest
 
 from backends.clusters.simulated import SCENARIOS, scenarios
-from backends.clusters.simulated.leave_out_settled_vms import SettledVMs
+from backends.clusters.simulated.excerpt import SettledVMs
 from backends.clusters.simulated.world import World
 
 

@@ -4,12 +4,13 @@ from itertools import combinations
 
 import pytest
 
-from backends.clusters.simulated import SimulatedBackend, leave_out_settled_vms, predict_losses
+from backends.audit.run import audit
+from backends.clusters.simulated import SimulatedBackend, excerpt
+from backends.clusters.simulated import losses as predict_losses
 from backends.clusters.simulated.scenarios import SCENARIOS
-from backends.model import build_commands
+from backends.model import commands
+from backends.model.audit import Loss
 from backends.model.cluster import Phase
-from backends.model.node_loss import Loss
-from backends.workflows.audit_node_losses import audit
 
 
 @pytest.mark.parametrize("scenario", sorted(SCENARIOS))
@@ -21,7 +22,7 @@ def test_the_actions_are_those_for_the_whole_cluster(scenario, monkeypatch):
         losses = [Loss(nodes, len(up) - n >= 3) for n in (1, 2) for nodes in combinations(up, n)]
         predicted = dict(predict_losses.responses(world.state, losses))
         with monkeypatch.context() as patch:
-            patch.setattr(leave_out_settled_vms, "_settled", lambda *_: {})
+            patch.setattr(excerpt, "_settled", lambda *_: {})
             assert predicted == dict(predict_losses.responses(world.state, losses))
         assert any(predicted.values())
 
@@ -33,7 +34,7 @@ async def test_no_moment_of_a_migration_looks_like_a_lost_guest():
         target = next(
             n.name for n in backend.cluster.nodes if n.name != backend.cluster.vm("web1").node
         )
-        backend.world.execute(build_commands.move("web1", target).argv)
+        backend.world.execute(commands.move("web1", target).argv)
         phases = set()
         while backend.cluster.vm("web1").nodes != (target,) or backend.cluster.migrations:
             await backend.advance(0.25)

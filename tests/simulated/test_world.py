@@ -9,11 +9,11 @@ from itertools import pairwise
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
-from backends.analysis.assess_and_plan_move import assess_move, refusal
+from backends.analysis.moves.verdict import assess_move, refusal
 from backends.clusters.simulated import World
 from backends.clusters.simulated.snapshot import SnapshotBuilder
 from backends.clusters.simulated.state import Guest
-from backends.history.pe_files import PeFile
+from backends.history.inputs.pe_files import PeFile
 from backends.model.cluster import Cluster, VMState
 from backends.model.plan import ActionKind, VerdictKind
 

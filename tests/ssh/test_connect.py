@@ -10,7 +10,7 @@ from contextlib import asynccontextmanager
 import pytest
 
 from backends.clusters.ssh import Host, dial
-from backends.clusters.ssh.login_options_and_address import Address
+from backends.clusters.ssh.login import Address
 from backends.model.errors import (
     BadConfiguration,
     ClusterStopped,

@@ -13,7 +13,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from backends.clusters.live import pacemaker_watcher, poll_for_changes
+from backends.clusters.live import polling, watcher
 from backends.clusters.live.backend import LiveBackend
 from backends.clusters.ssh import Login
 from backends.model.cluster import NodeState
@@ -74,7 +74,7 @@ async def test_a_change_is_noticed_by_a_stream_that_hangs(
     site: Site, alpha: Server, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Long before it is given up, which in this test is never."""
-    monkeypatch.setattr("backends.clusters.live.pacemaker_watcher.MOST_MISSED", NEVER)
+    monkeypatch.setattr("backends.clusters.live.watcher.MOST_MISSED", NEVER)
     happens(site, 1, standby=False)
     cluster(site, "exit 1")
     site.program("sleep", "exec /bin/sleep 1000")
@@ -87,7 +87,7 @@ async def test_a_change_is_noticed_by_a_stream_that_hangs(
 
 async def test_one_slow_read_does_not_delay_the_next_change(site, alpha, monkeypatch):
     """By the watcher's clock, the read of version 3 takes an hour."""
-    fetch_state, skipped_s = pacemaker_watcher.fetch_state, 0
+    fetch_state, skipped_s = watcher.fetch_state, 0
 
     async def fetch_slowly(*args):
         nonlocal skipped_s
@@ -97,9 +97,9 @@ async def test_one_slow_read_does_not_delay_the_next_change(site, alpha, monkeyp
         return state
 
     clock = SimpleNamespace(monotonic=lambda: time.monotonic() + skipped_s)
-    monkeypatch.setattr(pacemaker_watcher, "time", clock)
-    monkeypatch.setattr(pacemaker_watcher, "fetch_state", fetch_slowly)
-    monkeypatch.setattr(pacemaker_watcher, "MOST_MISSED", NEVER)
+    monkeypatch.setattr(watcher, "time", clock)
+    monkeypatch.setattr(watcher, "fetch_state", fetch_slowly)
+    monkeypatch.setattr(watcher, "MOST_MISSED", NEVER)
     happens(site, 1, standby=False)
     cluster(site, "exit 1")
     async with LiveBackend(["alpha"], Login(ssh_config=site.config)) as backend:
@@ -203,7 +203,7 @@ def test_a_change_that_no_counter_tells_is_told_within_four_seconds(site: Site) 
     happens(site, 1, standby=False)
     cluster(site, "exec sleep 1000")
     with subprocess.Popen(
-        poll_for_changes.COMMAND,
+        polling.COMMAND,
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         text=True,

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from backends.clusters.ssh import Host, LocalHost
-from backends.clusters.ssh.stream_as_local_socket import LONGEST_PATH_BYTES, socket_directory
+from backends.clusters.ssh.relay import LONGEST_PATH_BYTES, socket_directory
 from backends.command_log import CommandLog
 from backends.model.errors import BadAnswer, CommandFailed, TimedOut, Unreachable
 from ssh.sshd import Server

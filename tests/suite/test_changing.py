@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from backends.analysis.plan_vm_node_or_cluster_change import plan_change
+from backends.journal.store import Journal
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import VMState
-from backends.workflows.change import make_change, predict_change
-from backends.workflows.journal import Journal
+from backends.operations.change.rules import plan_change
+from backends.operations.change.run import make_change, predict_change
 from suite.stage import Stage
 from workflow_helpers import carry_out
 

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from backends.history.has_history import HasHistory
-from backends.history.past_backend import PastBackend
+from backends.audit.run import audit
+from backends.history.backend import PastBackend
+from backends.history.protocol import HasHistory
 from backends.model.cluster import (
     VM,
     Cluster,
@@ -16,7 +17,6 @@ from backends.model.cluster import (
     VMState,
 )
 from backends.model.replace import replace
-from backends.workflows.audit_node_losses import audit
 from suite.stage import Stage
 from waiting import PATIENCE_S
 

@@ -6,7 +6,7 @@ import asyncio
 import re
 
 from backends.aio.race import cancel
-from backends.workflows.guest_console import GuestConsole
+from backends.console import GuestConsole
 from suite.stage import Stage
 
 

@@ -8,18 +8,18 @@ from pathlib import Path
 
 import pytest
 
-from backends.analysis.fixes_vmferry_can_apply import VmFix, When, guests_stopped, vm_fixes
 from backends.doctor.examine import examine
-from backends.model import build_commands
+from backends.journal.store import Journal, JournalEntry
+from backends.model import commands
 from backends.model.cluster import Cluster, VMState
 from backends.model.errors import Refused
 from backends.model.plan import ActionKind
-from backends.workflows.apply_fix import apply_fix
-from backends.workflows.check_before_sending import predict_side_effects
-from backends.workflows.deferred_fixes import due_fixes, waiting
-from backends.workflows.journal import Journal, JournalEntry
-from backends.workflows.resume import interrupted, resume
-from backends.workflows.shared_steps import Stage as Step
+from backends.operations.core.preflight import predict_side_effects
+from backends.operations.core.steps import Stage as Step
+from backends.operations.fixes.deferred import due_fixes, waiting
+from backends.operations.fixes.rules import VmFix, When, guests_stopped, vm_fixes
+from backends.operations.fixes.run import apply_fix
+from backends.operations.resume import interrupted, resume
 from suite.stage import Stage
 from workflow_helpers import carry_out, written
 
@@ -133,7 +133,7 @@ async def test_a_restart_that_was_confirmed_is_carried_to_its_end(
 ) -> None:
     journal, vm = Journal(tmp_path), stage.rebooting
     before = await boots(stage)
-    command = build_commands.set_parameter(vm, "migration_transport", "libssh2")
+    command = commands.set_parameter(vm, "migration_transport", "libssh2")
     fix = VmFix(vm, (command,), True, ("migration_transport",))
     predicted = await predict_side_effects(stage.backend, fix.commands)
     reports = await carry_out(

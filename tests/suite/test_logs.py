@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import asyncio
 
-from backends.logs.log_line import LogLine, LogRequest, Source
-from backends.logs.merged_log import MergedLog
-from backends.workflows.read_logs import LogPortion, read_logs, readable_nodes
+from backends.logs.merge import MergedLog
+from backends.logs.reader import LogPortion, read_logs, readable_nodes
+from backends.model.logs import LogLine, LogRequest, Source
 from suite.stage import Stage
 from waiting import until
 

@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from backends.model import build_commands
+from backends.journal.store import Journal
+from backends.model import commands
 from backends.model.cluster import Cluster, NodeState, VMState
 from backends.model.errors import CommandFailed, Unknown
 from backends.model.plan import Command, Verdict, VerdictKind
-from backends.workflows import shared_steps
-from backends.workflows.journal import Journal
-from backends.workflows.migration import migrate
+from backends.operations.core import steps
+from backends.operations.move.run import migrate
 from suite.stage import Build, Stage
 from workflow_helpers import carry_out
 
@@ -86,7 +86,7 @@ async def test_what_is_not_there_is_unknown(stage: Stage) -> None:
         await stage.backend.preview([stage.migratable], ["no-such-node"])
 
 
-async def move(stage: Stage, vm: str, node: str, journal: Path) -> list[shared_steps.Progress]:
+async def move(stage: Stage, vm: str, node: str, journal: Path) -> list[steps.Progress]:
     plan = await stage.backend.plan([vm], node)
     return await carry_out(migrate, stage.backend, plan, Journal(journal))
 
@@ -99,7 +99,7 @@ async def test_a_move_is_carried_to_its_proven_end_and_leaves_nothing_behind(
     boots = await stage.boots(vm)
     with stage.unhurried(vm):
         reports = await move(stage, vm, target, tmp_path)
-    assert reports[-1].stage is shared_steps.Stage.DONE
+    assert reports[-1].stage is steps.Stage.DONE
     copied = [r.migration.percent for r in reports if r.migration and r.migration.percent]
     assert len(copied) > 2
     moved = stage.vm(vm)
@@ -117,7 +117,7 @@ async def test_a_confirmed_reboot_is_carried_to_its_end_too(stage: Stage, tmp_pa
     target = stage.elsewhere(vm)
     boots = await stage.boots(vm)
     reports = await move(stage, vm, target, tmp_path)
-    assert reports[-1].stage is shared_steps.Stage.DONE
+    assert reports[-1].stage is steps.Stage.DONE
     moved = stage.vm(vm)
     assert (moved.state, moved.nodes, moved.constraints) == (VMState.RUNNING, (target,), ())
     assert await stage.boots(vm) == boots + 1
@@ -129,7 +129,7 @@ async def test_the_commands_are_recorded(stage: Stage) -> None:
     vm, node = stage.migratable, stage.elsewhere(stage.migratable)
     await stage.backend.preview([vm], [node])
     with pytest.raises(CommandFailed, match="105"):
-        await writer.send(build_commands.move("no-such-vm", node))
+        await writer.send(commands.move("no-such-vm", node))
     await writer.send(Command(("crm_standby", "--node", node, "--update", "off"), "no standby"))
     sent = stage.backend.commands.sent
     assert [entry.number for entry in sent] == sorted({entry.number for entry in sent})

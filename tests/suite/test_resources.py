@@ -6,12 +6,12 @@ from pathlib import Path
 
 import pytest
 
-from backends.analysis.plan_vm_node_or_cluster_change import plan_change
 from backends.analysis.resource_tree import ResourceState, TreeItem, resource_tree
+from backends.journal.store import Journal
 from backends.model.change import Change, ChangeKind
-from backends.pacemaker.parse_dependencies_and_fencing_and_options import parse_resource_settings
-from backends.workflows.change import make_change, predict_change
-from backends.workflows.journal import Journal
+from backends.operations.change.rules import plan_change
+from backends.operations.change.run import make_change, predict_change
+from backends.pacemaker.cib.resource_settings import parse_resource_settings
 from suite.stage import Stage
 from workflow_helpers import carry_out
 

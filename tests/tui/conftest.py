@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
 
 
 @pytest.fixture

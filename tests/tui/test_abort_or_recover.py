@@ -20,7 +20,7 @@ from app_scene import (
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.scenarios import guest_link
 from backends.clusters.simulated.state import MiB
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
 
 
 def stubborn(backend: SimulatedBackend, vm: str, timeout_s: float = 60.0) -> None:

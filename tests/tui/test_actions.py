@@ -7,21 +7,21 @@ from collections.abc import AsyncIterator
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
 from backends.model.cluster import NodeState
-from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.journal import Journal
+from backends.operations.rescue.steps import RescueMode
 from recording_ui import Table
-from tui.actions.abort_or_recover_migration import RescueAction, abort_or_recover
 from tui.actions.balance import BalanceAction
-from tui.actions.clear_constraints import ClearAction
-from tui.actions.end_standby import EndStandbyAction
-from tui.actions.evacuate import EvacuateAction
-from tui.actions.show_migration_blockers import ChecklistAction
-from tui.actions.tune_migration import TuneAction, downtime_dialog
-from tui.dialogs.dialog_content import Confirmation
-from tui.session.migration_warnings import MigrationWarnings
+from tui.actions.checklist import ChecklistAction
+from tui.actions.clear import ClearAction
+from tui.actions.evacuation import EvacuateAction
+from tui.actions.rescue import RescueAction, abort_or_recover
+from tui.actions.tuning import TuneAction, downtime_dialog
+from tui.actions.unstandby import EndStandbyAction
+from tui.dialogs.content import Confirmation
+from tui.session.forecasts import MigrationWarnings
 from waiting import until
-from widgets.what_is_selected import Selection
+from widgets.base.selection import Selection
 from workflow_helpers import found
 from workflows.scene import boots, calm, place, typed
 

@@ -7,7 +7,7 @@ import pytest
 
 from app_operator import Operator, at_the_app
 from app_scene import arrived, boots, writes
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
 from faulty_cluster import Faulty
 
 SEEN = "qemu+ssh://bravo/system"

@@ -7,14 +7,14 @@ import asyncio
 import pytest
 
 from app_operator import at_the_app
+from backends.audit import run
 from backends.backend import Backend
 from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
+from backends.model.audit import Audit
 from backends.model.cluster import Cluster, Fencing
 from backends.model.errors import TimedOut
-from backends.model.node_loss import Audit
-from backends.workflows import audit_node_losses
-from backends.workflows.journal import Journal
-from tui.session import node_losses
+from tui.session import audit as node_losses
 from waiting import until
 
 
@@ -66,7 +66,7 @@ async def test_no_verdict_outlives_a_lost_node(
     backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Neither before the scheduler is asked again, nor while it works."""
-    asked, answer, audit = asyncio.Event(), asyncio.Event(), audit_node_losses.ask_scheduler
+    asked, answer, audit = asyncio.Event(), asyncio.Event(), run.ask_scheduler
 
     async def slow(backend: Backend, cluster: Cluster) -> tuple[Cluster, Audit]:
         asked.set()
@@ -75,7 +75,7 @@ async def test_no_verdict_outlives_a_lost_node(
 
     async with at_the_app(backend, journal, size=(160, 40)) as operator:
         await operator.until_sees("✔ can lose any node")
-        monkeypatch.setattr(audit_node_losses, "ask_scheduler", slow)
+        monkeypatch.setattr(run, "ask_scheduler", slow)
         backend.world.kill("charlie")
         await backend.refresh()
         assert operator.controller.audits.audit is None

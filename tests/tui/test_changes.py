@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from app_operator import at_the_app
-from backends.analysis.move_queue import Move
+from backends.analysis.moves.queue import Move
 from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
 from backends.model.cluster import VMState
-from backends.workflows.journal import Journal
 from tui.actions.change import CHANGES
-from widgets.what_is_selected import Selection
+from widgets.base.selection import Selection
 from workflow_helpers import found, written
 
 

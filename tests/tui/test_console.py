@@ -9,7 +9,7 @@ from textual.containers import VerticalScroll
 from app_operator import Operator, at_the_app
 from app_scene import arrived, colleague_moves
 from backends.clusters.simulated import SimulatedBackend
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
 from tui.dialogs.console import ConsoleScreen
 
 

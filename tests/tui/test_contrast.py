@@ -9,7 +9,7 @@ from rich.style import Style
 
 from app_operator import Operator, at_the_app
 from backends.clusters.simulated import SimulatedBackend
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
 from tui.themes import DARK, LIGHT
 from tui.views.registry import VIEWS
 

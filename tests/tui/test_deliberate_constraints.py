@@ -5,8 +5,8 @@ from __future__ import annotations
 from app_operator import Operator, at_the_app
 from app_scene import vm_of, writes
 from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
 from backends.model.cluster import ConstraintKind, Operation
-from backends.workflows.journal import Journal
 
 KEPT_FROM = ("delta", "echo")
 MOVE = "crm_resource --move --resource web1 --node charlie"

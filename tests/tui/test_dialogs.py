@@ -11,9 +11,9 @@ from textual.widgets import Static
 from app_operator import at_the_app
 from app_scene import writes
 from backends.clusters.simulated import SimulatedBackend
-from backends.workflows.journal import Journal
-from tui.dialogs.confirm_dialog import ConfirmDialog
-from tui.dialogs.dialog_content import Answer, Confirmation, Switch, plain
+from backends.journal.store import Journal
+from tui.dialogs.confirm import ConfirmDialog
+from tui.dialogs.content import Answer, Confirmation, Switch, plain
 from tui.dialogs.modal import Modal
 
 

@@ -16,7 +16,7 @@ from textual._compositor import ChopsUpdate, LayoutUpdate
 from textual.geometry import Region
 from textual.strip import Strip
 
-from tui.terminal.diff_output import DiffOutput
+from tui.terminal.diff import DiffOutput
 
 WIDTH, LINES = 24, 3
 MIXED = (

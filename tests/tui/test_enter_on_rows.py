@@ -7,16 +7,16 @@ import pytest
 from app_operator import Operator, at_the_app
 from app_scene import at_the_doctor, colleague_moves, confirm
 from backends.clusters.simulated import SimulatedBackend
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
 from tui.views.board import BOARD
-from tui.views.cluster_tables import CLUSTER
+from tui.views.cluster import CLUSTER
 from tui.views.doctor import DOCTOR
+from tui.views.listing import LIST
 from tui.views.logs import LOGS
 from tui.views.queue import QUEUE
 from tui.views.registry import VIEWS
-from tui.views.vm_and_node_list import LIST
-from widgets.cluster_table_rows import TABLE_SPECS
-from widgets.table import KeyedTable
+from widgets.base.table import KeyedTable
+from widgets.tables.cluster_table_rows import TABLE_SPECS
 
 NO_TABLES = (BOARD.name, LIST.name, LOGS.name)
 """The Enter of the first two opens the details, that of the logs the whole line."""

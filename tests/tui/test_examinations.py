@@ -9,9 +9,9 @@ import pytest
 from app_operator import at_the_app
 from app_scene import at_the_doctor, tell
 from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
 from backends.model.errors import Unreachable
-from backends.workflows.journal import Journal
-from tui.session.node_losses import AuditService
+from tui.session.audit import AuditService
 
 
 @pytest.fixture(autouse=True)

@@ -9,7 +9,7 @@ import pytest
 
 from app_operator import at_the_app
 from backends.clusters.simulated import SimulatedBackend
-from backends.workflows.journal import Intent, Journal
+from backends.journal.store import Intent, Journal
 
 
 def left_open(journal: Journal, backend: SimulatedBackend) -> Path:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from app_operator import Operator, at_the_app
 from backends.clusters.simulated import SimulatedBackend
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
+from tui.dialogs.chapters import Chapter, Entry, lines, matching_chapters
 from tui.dialogs.help import HelpScreen
-from tui.dialogs.help_text_widget import Chapter, Entry, lines, matching_chapters
 
 
 async def open_help(operator: Operator) -> None:

@@ -9,11 +9,11 @@ import pytest
 from app_operator import Operator, at_the_app
 from app_scene import simulated, tell
 from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
 from backends.model.cluster import Cluster
-from backends.workflows.journal import Journal
-from tui.main_screen import MainScreen
-from widgets.indented_text import IndentedText
-from widgets.timeline import Timeline
+from tui.screens.main import MainScreen
+from widgets.base.indented_text import IndentedText
+from widgets.tables.timeline import Timeline
 
 
 @pytest.fixture

@@ -12,7 +12,7 @@ from app_operator import STRIDE_S, at_the_app
 from app_scene import at_the_doctor, confirm, written
 from backends.clusters.simulated import SimulatedBackend
 from tui.messages import HistoryRequested
-from tui.session_controller import Controller
+from tui.screens.controller import Controller
 
 
 def small(scenario, journal):

@@ -7,9 +7,9 @@ import pytest
 from app_operator import at_the_app
 from app_scene import vm_of
 from backends.clusters.simulated import SimulatedBackend
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
 from tui.dialogs.help import HelpScreen
-from widgets.key_bar import KeyBar
+from widgets.bars.keys import KeyBar
 
 
 @pytest.mark.parametrize("size", [(80, 24), (200, 50)])

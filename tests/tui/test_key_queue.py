@@ -8,7 +8,7 @@ from textual import events
 from app_operator import Operator, at_the_app
 from app_scene import writes
 from backends.clusters.simulated import SimulatedBackend
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
 from tui.views.registry import VIEWS
 
 KEYS = [tab.key for tab, _ in VIEWS]

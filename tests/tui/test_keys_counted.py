@@ -7,8 +7,8 @@ import pytest
 from app_operator import Operator, at_the_app
 from app_scene import arrived, boots, colleague_moves, until_copying
 from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
 from backends.model.cluster import NodeState
-from backends.workflows.journal import Journal
 from tui.views.registry import VIEWS
 from widgets.board import Board
 

@@ -6,7 +6,7 @@ import pytest
 
 from app_operator import Operator, at_the_app
 from backends.clusters.simulated import SimulatedBackend
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
 from widgets.board.layout import Layout
 
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from app_operator import Operator, at_the_app
 from backends.clusters.simulated import SimulatedBackend
-from backends.logs.log_line import Level, Source
-from backends.model import build_commands
-from backends.workflows.journal import Journal
-from tui.main_screen import MainScreen
+from backends.journal.store import Journal
+from backends.model import commands
+from backends.model.logs import Level, Source
+from tui.screens.main import MainScreen
 from tui.views.logs import LOGS
 from tui.views.timeline import TIMELINE
-from widgets.log_view import LogView
-from widgets.timeline import Timeline
+from widgets.tables.logs import LogView
+from widgets.tables.timeline import Timeline
 
 
 def readers(backend: SimulatedBackend) -> int:
@@ -36,7 +36,7 @@ async def test_new_lines_appear_and_no_reader_is_left_when_it_is_closed(
         assert readers(backend) == 0
         await operator.press(LOGS.key)
         await operator.until(lambda: readers(backend) == 3, "each node is read")
-        backend.world.execute(build_commands.move("web1", "bravo").argv)
+        backend.world.execute(commands.move("web1", "bravo").argv)
         await operator.until_sees("Requesting local execution of migrate_to operation for web1")
         await operator.press("1")
         await operator.until(lambda: readers(backend) == 0, "none is read")

@@ -11,8 +11,8 @@ import pytest
 from app_operator import BARS, at_the_app
 from app_scene import arrived, confirm, vm_of, writes
 from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
 from backends.model.plan import Prediction
-from backends.workflows.journal import Journal
 
 
 async def test_a_vm_dragged_with_the_mouse_arrives_and_leaves_no_constraint(
@@ -96,7 +96,7 @@ async def test_a_large_cluster_is_asked_for_its_verdicts_a_few_nodes_at_a_time(
 async def test_no_vm_is_shown_as_movable_while_libvirt_on_its_node_is_down(
     backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("tui.session.health_and_mobility.REST_FACTOR", 0.0)
+    monkeypatch.setattr("tui.session.health.REST_FACTOR", 0.0)
     async with at_the_app(backend, journal) as operator:
         health = operator.controller.health_monitor
 

@@ -7,7 +7,7 @@ import pytest
 from app_operator import Operator, at_the_app
 from app_scene import colleague_moves, until_copying, writes
 from backends.clusters.simulated import SimulatedBackend
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
 
 THERE, NEEDED = "Pacemaker 2.0.5 cannot", "2.1.0"
 

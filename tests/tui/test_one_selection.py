@@ -9,14 +9,14 @@ from textual.widgets import Input
 
 from app_operator import BARS, Operator, at_the_app
 from backends.clusters.simulated import SimulatedBackend
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
 from tui.action import ActionSpec, Scope
 from tui.actions.menu import ActionMenu
 from tui.actions.registry import ACTIONS
 from tui.dialogs.modal import Modal
 from tui.views.doctor import DOCTOR
 from tui.views.registry import VIEWS
-from widgets.details_pane import Details
+from widgets.details.pane import Details
 from widgets.doctor.view import DoctorView
 
 KEYED = sorted(

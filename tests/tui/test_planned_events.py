@@ -10,11 +10,11 @@ import pytest
 
 from backends.aio.race import cancel
 from backends.backend import Backend
-from backends.model import build_commands
-from backends.workflows.fence_test import plan_fence_test, prove_fencing
-from backends.workflows.journal import Journal
-from backends.workflows.migration import migrate
-from tui.session.event_log import SessionEvents
+from backends.journal.store import Journal
+from backends.model import commands
+from backends.operations.fence_test import plan_fence_test, prove_fencing
+from backends.operations.move.run import migrate
+from tui.session.events import SessionEvents
 from waiting import until
 from workflow_helpers import carry_out
 from workflows.scene import calm, running_on
@@ -40,7 +40,7 @@ async def notified(backend: Backend, journal: Journal) -> AsyncIterator[list]:
 
 
 async def empty(backend: Backend, node: str) -> None:
-    backend.world.execute(build_commands.standby(node, on=True).argv)
+    backend.world.execute(commands.standby(node, on=True).argv)
     await until(
         lambda: not running_on(backend, node) and not backend.world.state.busy, "it is empty"
     )
@@ -53,7 +53,7 @@ async def test_the_reboot_of_a_guest(journal: Journal, planned: bool) -> None:
         if planned:
             await carry_out(migrate, backend, await backend.plan(["legacy-erp"], "alpha"), journal)
         else:
-            backend.world.execute(build_commands.move("legacy-erp", "alpha").argv)
+            backend.world.execute(commands.move("legacy-erp", "alpha").argv)
     assert len(told) == (not planned)
 
 
@@ -62,9 +62,9 @@ async def test_the_reboot_of_a_node(journal: Journal, planned: bool) -> None:
     async with calm() as backend:
         await empty(backend, "charlie")
         if planned:
-            await backend.writer.send(build_commands.mark_for_reboot("charlie", "somebody"))
+            await backend.writer.send(commands.mark_for_reboot("charlie", "somebody"))
         async with notified(backend, journal) as told:
-            await backend.writer.send(build_commands.reboot("charlie", ["reboot"]))
+            await backend.writer.send(commands.reboot("charlie", ["reboot"]))
     assert len(told) == (not planned)
 
 

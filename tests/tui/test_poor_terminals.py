@@ -10,16 +10,12 @@ from textual.color import Color
 
 from app_operator import Operator, at_the_app
 from backends.clusters.simulated import SimulatedBackend
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
 from console_font import IN_EVERY_FONT
-from tui.terminal.replace_missing_glyphs_and_colours import (
-    CONSOLE_GLYPHS,
-    BoldErrorsAndWarnings,
-    ConsoleGlyphs,
-)
+from tui.terminal.filters import CONSOLE_GLYPHS, BoldErrorsAndWarnings, ConsoleGlyphs
 from tui.themes import SIXTEEN_COLOURS
 from tui.views.registry import VIEWS
-from widgets import state_marks
+from widgets.base import marks as state_marks
 
 BLACK = Color.parse("black")
 

@@ -6,8 +6,8 @@ import pytest
 
 from app_operator import at_the_app
 from backends.clusters.simulated import SimulatedBackend
-from backends.workflows.journal import Journal
-from widgets.details_pane import Details
+from backends.journal.store import Journal
+from widgets.details.pane import Details
 
 
 def troubled(scenario: str) -> SimulatedBackend:

@@ -13,9 +13,9 @@ from app_scene import (
     vm_of,
     writes,
 )
-from backends.analysis.move_queue import ItemState
+from backends.analysis.moves.queue import ItemState
 from backends.clusters.simulated import SimulatedBackend
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
 
 FOUR = ("build-7", "gitlab", "db-replica", "web1")
 """Each goes to bravo by itself."""

@@ -10,7 +10,7 @@ from backends.model.cib_version import CibVersion
 from backends.model.cluster import Cluster, Migration, NodeState, Phase, VMState
 from backends.model.replace import replace
 from sample_clusters import make_cluster, migrating, node, vm, with_node, with_vm
-from tui.terminal.redraw_limit import COPY_S, FIRST_LOAD_S, GATHER_S, LOADS_S, RedrawLimiter
+from tui.terminal.throttle import COPY_S, FIRST_LOAD_S, GATHER_S, LOADS_S, RedrawLimiter
 
 
 class Screen:

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
 from backends.model.errors import WorkflowFailed
-from backends.workflows.journal import Journal
-from backends.workflows.shared_steps import Progress, Stage
-from tui.session.event_log import SessionEvents
+from backends.operations.core.steps import Progress, Stage
+from tui.session.events import SessionEvents
 
 VM = "web1"
 ARRIVED = f"{VM} is on charlie"

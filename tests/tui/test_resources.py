@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from app_operator import Operator, at_the_app
 from backends.clusters.simulated import SimulatedBackend
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
 from tui.views.resources import RESOURCES
-from widgets.resource_table import ResourceTable
+from widgets.tables.resources import ResourceTable
 
 
 async def select(operator: Operator, name: str) -> None:

@@ -8,12 +8,12 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import MiB
-from backends.workflows import prove_reboot
-from backends.workflows.journal import Journal
+from backends.journal.store import Journal
+from backends.operations.reboot import boot_id
 from recording_ui import Table
-from tui.actions.rolling_reboot import RollingRebootAction
-from tui.dialogs.dialog_content import Confirmation
-from widgets.what_is_selected import Selection
+from tui.actions.reboot import RollingRebootAction
+from tui.dialogs.content import Confirmation
+from widgets.base.selection import Selection
 from workflows.scene import living
 
 
@@ -73,7 +73,7 @@ async def test_each_option_is_turned_on_by_itself_and_the_plan_follows(
 async def test_it_is_confirmed_once_and_goes_on_after_a_node_that_stayed_off(
     backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(prove_reboot, "BOOTS_WITHIN_S", 60.0)
+    monkeypatch.setattr(boot_id, "BOOTS_WITHIN_S", 60.0)
     table = Table(backend, journal)
     action = RollingRebootAction(table.runner, table.queue)
     action.begin(Selection())

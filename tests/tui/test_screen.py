@@ -9,16 +9,16 @@ import pytest
 from app_operator import Operator, at_the_app
 from backends.backend import Backend
 from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
 from backends.model.errors import BadConfiguration, HostKeyUnknown
 from backends.model.plan import Prediction
-from backends.workflows.journal import Journal
 from tui.app import VmferryApp
-from tui.connecting_screen import ConnectScreen
 from tui.dialogs.help import HelpScreen, own_bindings
-from tui.main_screen import MainScreen
+from tui.screens.connecting import ConnectScreen
+from tui.screens.main import MainScreen
 from widgets.board import Board
-from widgets.cluster_tables import ClusterTables
 from widgets.doctor.view import DoctorView
+from widgets.tables.cluster import ClusterTables
 
 
 class Unwilling(SimulatedBackend):

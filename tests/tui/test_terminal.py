@@ -13,7 +13,7 @@ import pytest
 
 from console_font import IN_EVERY_FONT
 from terminal import Terminal
-from tui.terminal.replace_missing_glyphs_and_colours import CONSOLE_GLYPHS
+from tui.terminal.filters import CONSOLE_GLYPHS
 
 Start = Callable[..., Terminal]
 

@@ -7,7 +7,7 @@ import asyncio
 from app_operator import STRIDE_S, at_the_app
 from app_scene import confirm, tell
 from backends.clusters.simulated import SimulatedBackend
-from tui.dialogs.dialog_content import Answer, Confirmation, plain
+from tui.dialogs.content import Answer, Confirmation, plain
 
 
 async def test_the_cursor_stays_on_a_node_that_is_emptied(backend, journal):

@@ -5,8 +5,8 @@ from __future__ import annotations
 from app_operator import at_the_app
 from backends.backend import CommandResult, Writer
 from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
 from backends.model.plan import Command
-from backends.workflows.journal import Journal
 from workflow_helpers import unfinished
 
 

@@ -8,16 +8,16 @@ from __future__ import annotations
 
 import pytest
 
-from backends.analysis.evacuation import EvacuationWay
 from backends.doctor.examine import examine
+from backends.journal.store import Journal
 from backends.model.findings import State
 from backends.model.plan import VerdictKind
-from backends.workflows.abort_or_recover_migration import rescue
-from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.evacuation import evacuate
-from backends.workflows.evacuation_plan import plan_evacuation
-from backends.workflows.journal import Journal
-from backends.workflows.shared_steps import Stage
+from backends.operations.core.steps import Stage
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.evacuation.run import evacuate
+from backends.operations.rescue.run import rescue
+from backends.operations.rescue.steps import RescueMode
 from engine.acting import copied, move, moving
 from engine.aftermath import Aftermath
 from lab import Lab

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from textual.app import App, ComposeResult
 
-from backends.analysis.health_types import Assessment
+from backends.analysis.health.problems import Assessment
 from backends.model.cluster import Migration
 from backends.model.replace import replace
 from board_app import forecasts, on_board
 from sample_clusters import make_cluster, migrating
-from widgets.details_pane import Details
+from widgets.details.pane import Details
 
 
 class DetailsApp(App[None]):

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from backends.analysis.health_types import Assessment
-from backends.analysis.migration_forecast import Forecast, ForecastKind
+from backends.analysis.health.problems import Assessment
+from backends.analysis.moves.forecast import Forecast, ForecastKind
 from backends.model.cluster import (
     Cluster,
     HypervisorState,
@@ -15,11 +15,11 @@ from backends.model.cluster import (
     StaleSource,
     VMState,
 )
-from backends.model.quantities import clock_text
 from backends.model.replace import replace
+from backends.model.text import clock_text
 from board_app import on_board
 from sample_clusters import eventful, make_cluster, migrating, node, vm, with_node, with_vm
-from widgets.state_marks import NODE_MARKS, VM_MARKS
+from widgets.base.marks import NODE_MARKS, VM_MARKS
 
 
 async def test_a_node_shows_state_load_and_counts() -> None:

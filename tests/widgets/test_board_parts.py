@@ -10,24 +10,23 @@ from rich.style import Style
 from textual.geometry import Offset, Region, Size
 from textual.message import Message
 
-from backends.analysis.health_types import Assessment
+from backends.analysis.health.problems import Assessment
 from backends.model.cluster import Cluster
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
 from sample_clusters import make_cluster, node, vm, with_node, with_vm
-from widgets import drag
-from widgets.board import messages
-from widgets.board.current_scene import BoardModel
+from widgets.base.diff_painted_lines import changed_spans
+from widgets.base.lines import Background
+from widgets.base.marks import Tone
+from widgets.base.selection import Selection
+from widgets.board import drag, messages
+from widgets.board.controller import BoardController
+from widgets.board.model import BoardModel
 from widgets.board.navigation import Direction
-from widgets.board.node_load_trends import KEPT, Trends
 from widgets.board.painter import Painter, ViewState, dirty_regions
-from widgets.board.selection_and_drag import BoardController
+from widgets.board.targets import DragSession
+from widgets.board.trends import KEPT, Trends
 from widgets.board.viewport import Viewport
-from widgets.diff_painted_lines import changed_spans
-from widgets.drop_targets import DragSession
-from widgets.fixed_width_lines import Background
-from widgets.state_marks import Tone
-from widgets.what_is_selected import Selection
 
 SIZE = Size(120, 40)
 

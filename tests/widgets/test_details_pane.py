@@ -6,14 +6,14 @@ import re
 
 from textual.app import App, ComposeResult
 
-from backends.analysis.health_types import Assessment, HealthInputs
-from backends.analysis.judge_health import judge_health
+from backends.analysis.health.assessment import judge_health
+from backends.analysis.health.problems import Assessment, HealthInputs
 from backends.clusters.simulated import SimulatedBackend
 from backends.doctor.examine import examine
 from backends.model.cluster import Cluster, Constraint, ConstraintKind, Failure, VMState
 from backends.model.replace import replace
 from sample_clusters import make_cluster, migrating, vm, with_vm
-from widgets.details_pane import Details
+from widgets.details.pane import Details
 
 BAN = Constraint("cli-ban-web01-on-node02", "web01", "node02", ConstraintKind.BAN)
 

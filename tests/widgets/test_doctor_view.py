@@ -9,8 +9,8 @@ from textual.app import App, ComposeResult
 from textual.message import Message
 from textual.pilot import Pilot
 
-from backends.analysis.mobility import Mobility, MobilityKind
-from backends.doctor.apply_findings_to_plan import FRESH_S
+from backends.analysis.moves.mobility import Mobility, MobilityKind
+from backends.doctor.advice import FRESH_S
 from backends.model.findings import Effect, Family, Finding, Fix, Report, State, Topic
 from backends.model.plan import Command
 from backends.model.replace import replace

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from widgets.drag import (
+from widgets.board.drag import (
     ERASE,
     Aim,
     Changed,

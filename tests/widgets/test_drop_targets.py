@@ -9,9 +9,8 @@ from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
 from board_app import Hands, on_board
 from sample_clusters import GIB, make_cluster, node, vm, with_vm
-from widgets import drag
-from widgets.board import Board
-from widgets.drop_targets import DragSession, targets
+from widgets.board import Board, drag
+from widgets.board.targets import DragSession, targets
 
 HOME = node("alpha", memory_bytes=100 * GIB, memory_used_bytes=10 * GIB)
 FULLER = node("bravo", memory_bytes=100 * GIB, memory_used_bytes=60 * GIB)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from textual.app import App, ComposeResult
 
 import screen_text
-from backends.analysis.cluster_events import Event
+from backends.analysis.health.events import Event
 from backends.model.timeline import Severity
-from widgets.event_strip import EventStrip
+from widgets.bars.events import EventStrip
 
 NOW = 1000.0
 LONG = "a long text " * 20

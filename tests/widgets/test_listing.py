@@ -10,8 +10,8 @@ from textual import on
 from textual.app import App, ComposeResult
 from textual.pilot import Pilot
 
-from backends.analysis.health_types import Assessment, HealthInputs
-from backends.analysis.judge_health import judge_health
+from backends.analysis.health.assessment import judge_health
+from backends.analysis.health.problems import Assessment, HealthInputs
 from backends.model.cluster import Cluster, Migration, NodeState, Phase, VMState
 from backends.model.replace import replace
 from core.clusters import NODES, make_cluster, vm

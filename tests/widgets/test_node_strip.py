@@ -10,8 +10,8 @@ from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
 from board_app import Hands, on_board
 from sample_clusters import make_cluster, with_node
+from widgets.base.marks import NODE_MARKS
 from widgets.board import Board
-from widgets.state_marks import NODE_MARKS
 
 NARROW = (80, 24)
 

@@ -8,14 +8,14 @@ from textual.app import App, ComposeResult
 import screen_text
 from app_operator import Operator
 from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
+from backends.model.audit import Audit, Fate, Loss, LossReport, VMFate
 from backends.model.cluster import Cluster, Migration, NodeState, Phase, StaleSource
-from backends.model.node_loss import Audit, Fate, Loss, LossReport, VMFate
-from backends.model.quantities import clock_text
 from backends.model.replace import replace
-from backends.workflows.journal import Journal
+from backends.model.text import clock_text
 from core.clusters import NODES, make_cluster, vm
 from tui.app import VmferryApp
-from widgets.status_line import StatusLine
+from widgets.bars.status import StatusLine
 
 NOW = 1000.0
 

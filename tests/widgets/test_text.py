@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from rich.cells import cell_len
 
-from backends.analysis.mobility import Mobility, MobilityKind, from_configuration
+from backends.analysis.moves.mobility import Mobility, MobilityKind, from_configuration
 from backends.model.cluster import (
     Constraint,
     ConstraintKind,
@@ -20,7 +20,8 @@ from backends.model.cluster import (
     VMState,
 )
 from backends.model.plan import Verdict, VerdictKind
-from backends.model.quantities import (
+from backends.model.replace import replace
+from backends.model.text import (
     bytes_short,
     bytes_text,
     duration_text,
@@ -28,14 +29,13 @@ from backends.model.quantities import (
     percent_text,
     rate_text,
 )
-from backends.model.replace import replace
 from sample_clusters import node, vm
-from widgets.board.build_scene import Card, Column
+from widgets.base.lines import Background, plain_look, text_of
+from widgets.base.text import cut, escape_control, fit, gauge_parts, sparkline, wrap
 from widgets.board.cards import paint_card
-from widgets.board.column_headers import Frame, paint_header
-from widgets.drop_targets import DropVerdict
-from widgets.fixed_width_lines import Background, plain_look, text_of
-from widgets.text import cut, escape_control, fit, gauge_parts, sparkline, wrap
+from widgets.board.headers import Frame, paint_header
+from widgets.board.scene import Card, Column
+from widgets.board.targets import DropVerdict
 
 nasty = st.one_of(
     st.text(max_size=60),

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from textual.app import App, ComposeResult
 
-from backends.analysis.cluster_events import Event
+from backends.analysis.health.events import Event
 from backends.model.timeline import Severity
-from widgets.timeline import Timeline
+from widgets.tables.timeline import Timeline
 
 
 class TimelineApp(App[None]):

@@ -6,9 +6,9 @@ from backends.model.cluster import VMState
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
 from sample_clusters import make_cluster, migrating, node, vm
-from widgets import drag
-from widgets.drop_targets import DragSession, DropVerdict, draggable
-from widgets.what_is_selected import Selection
+from widgets.base.selection import Selection
+from widgets.board import drag
+from widgets.board.targets import DragSession, DropVerdict, draggable
 
 FIRST, SECOND, THIRD = (node(name) for name in ("node01", "node02", "node03"))
 

@@ -8,22 +8,22 @@ from pathlib import Path
 
 import pytest
 
-from backends.analysis.fixes_vmferry_can_apply import VmFix, When, guests_stopped, vm_fixes
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import build_commands
+from backends.journal.store import Journal, JournalEntry
+from backends.model import commands
 from backends.model.cluster import VMState
 from backends.model.errors import CommandFailed, Refused, WorkflowFailed
 from backends.model.findings import Finding, Fix, Report, State, Topic
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.replace import replace
-from backends.workflows.apply_fix import apply_fix
-from backends.workflows.check_before_sending import predict_side_effects
-from backends.workflows.deferred_fixes import cancel, due_fixes, waiting
-from backends.workflows.journal import Journal, JournalEntry
-from backends.workflows.resume import describe, interrupted, resume
-from backends.workflows.shared_steps import Stage
-from tui.cli.finish_interrupted import finish_interrupted
-from tui.cli.print_progress import ProgressPrinter
+from backends.operations.core.preflight import predict_side_effects
+from backends.operations.core.steps import Stage
+from backends.operations.fixes.deferred import cancel, due_fixes, waiting
+from backends.operations.fixes.rules import VmFix, When, guests_stopped, vm_fixes
+from backends.operations.fixes.run import apply_fix
+from backends.operations.resume import describe, interrupted, resume
+from tui.cli.runner.progress import ProgressPrinter
+from tui.cli.runner.resume import finish_interrupted
 from waiting import until
 from workflow_helpers import at, carry_out, cut_short, failure_of, found, unfinished, written
 from workflows.scene import boots, typed
@@ -32,8 +32,8 @@ ON_FAIL = {"id": "web1-migrate_to", "name": "migrate_to", "interval": "0s", "on-
 HARMLESS = VmFix(
     "web1",
     (
-        build_commands.set_operation("web1", {**ON_FAIL, "timeout": "333s"}),
-        build_commands.set_operation(
+        commands.set_operation("web1", {**ON_FAIL, "timeout": "333s"}),
+        commands.set_operation(
             "web1",
             {"id": "web1-migrate_from", "name": "migrate_from", "interval": "0s", "timeout": "99s"},
         ),
@@ -43,7 +43,7 @@ HARMLESS = VmFix(
 )
 TRANSPORT = VmFix(
     "web1",
-    (build_commands.set_parameter("web1", "migration_transport", "tcp"),),
+    (commands.set_parameter("web1", "migration_transport", "tcp"),),
     True,
     ("migration_transport",),
 )
@@ -57,7 +57,7 @@ async def still() -> AsyncIterator[SimulatedBackend]:
 
 
 def set_role(backend: SimulatedBackend, role: str) -> None:
-    typed(backend, *build_commands.set_meta("web1", "target-role", role).argv)
+    typed(backend, *commands.set_meta("web1", "target-role", role).argv)
 
 
 async def stop(backend: SimulatedBackend) -> None:
@@ -81,21 +81,19 @@ def finding(check: str, *told: Command, vm: str = "web1", restarts: bool = False
 
 
 def test_harmless_fixes_of_a_vm_go_together_and_what_restarts_it_apart() -> None:
-    allow = build_commands.set_meta("web1", "allow-migrate", "true")
+    allow = commands.set_meta("web1", "allow-migrate", "true")
     report = Report(
         (
             finding("transport", *TRANSPORT.commands, restarts=True),
-            finding("leftover constraints", build_commands.clear("web1")),
+            finding("leftover constraints", commands.clear("web1")),
             finding("allow-migrate", allow),
-            finding(
-                "allow-migrate", build_commands.set_meta("db1", "allow-migrate", "true"), vm="db1"
-            ),
+            finding("allow-migrate", commands.set_meta("db1", "allow-migrate", "true"), vm="db1"),
             Finding(Topic.LIBVIRT, "sockets", State.WRONG, "", fixes=(Fix(("systemctl …",)),)),
         )
     )
     harmless, restarting = vm_fixes(report, "web1")
     # Once it may move live, what makes it move no longer reboots it.
-    assert harmless.commands == (allow, build_commands.clear("web1"))
+    assert harmless.commands == (allow, commands.clear("web1"))
     assert harmless.checks == ("leftover constraints", "allow-migrate")
     assert (restarting.restarts, restarting.when) == (True, When.AT_NEXT_STOP)
     assert [fix.vm for fix in vm_fixes(report)] == ["web1", "web1", "db1"]
@@ -112,7 +110,7 @@ async def test_nothing_is_changed_while_something_is_migrated(
     still: SimulatedBackend, journal: Journal
 ) -> None:
     away = next(n.name for n in still.cluster.nodes if n.name != found(still, "web2").node)
-    typed(still, *build_commands.move("web2", away).argv)
+    typed(still, *commands.move("web2", away).argv)
     await still.advance(3)
     assert still.cluster.migrations
     error = await failure_of(carry_out(apply_fix, still, HARMLESS, journal))
@@ -135,7 +133,7 @@ async def test_what_would_reboot_another_guest_is_refused(
         "it elsewhere",
     )
     await moved
-    fix = VmFix("legacy-erp", (build_commands.clear("legacy-erp"),), False, ("constraints",))
+    fix = VmFix("legacy-erp", (commands.clear("legacy-erp"),), False, ("constraints",))
     predicted = await predict_side_effects(backend, fix.commands)
     assert guests_stopped(backend.cluster, fix, predicted) == ("legacy-erp",)
     before = boots(backend)
@@ -173,7 +171,7 @@ async def test_a_cluster_that_refuses_leaves_nothing_open(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     start = {"id": "web1-start", "name": "start", "interval": "0s", "timeout": "99s"}
-    wrong = VmFix("web1", (build_commands.set_operation("web1", start),), False, ("timeout",))
+    wrong = VmFix("web1", (commands.set_operation("web1", start),), False, ("timeout",))
     assert isinstance(
         await failure_of(carry_out(apply_fix, backend, wrong, journal)), CommandFailed
     )

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from backends.analysis.mobility import MobilityKind
+from backends.analysis.moves.mobility import MobilityKind
 from backends.clusters.simulated import SCENARIOS, SimulatedBackend
 from backends.doctor.examine import examine
+from backends.doctor.mobility import assess_mobility
 from backends.model.errors import VmferryError
-from backends.workflows.assess_mobility import assess_mobility
 from mobility_claims import contradictions
 
 

@@ -7,8 +7,8 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backends.analysis.balance import MOST_PROPOSALS, best_target, imbalance, proposals
-from backends.analysis.move_queue import Move
+from backends.analysis.moves.balance import MOST_PROPOSALS, best_target, imbalance, proposals
+from backends.analysis.moves.queue import Move
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.cluster import (
     VM,

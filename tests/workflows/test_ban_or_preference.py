@@ -7,14 +7,14 @@ import asyncio
 import pytest
 
 from backends.aio.race import cancel
-from backends.analysis.plan_vm_node_or_cluster_change import plan_change
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import build_commands
+from backends.journal.store import Journal
+from backends.model import commands
 from backends.model.change import ChangeKind
 from backends.model.replace import replace
-from backends.workflows.change import predict_change
-from backends.workflows.journal import Journal
-from backends.workflows.past_actions import past_actions
+from backends.operations.change.rules import plan_change
+from backends.operations.change.run import predict_change
+from backends.operations.undo import past_actions
 from waiting import until
 from workflow_helpers import failure_of, found, unfinished
 from workflows.scene import boots, calm, rebooted
@@ -85,7 +85,7 @@ async def test_the_migration_is_guarded_if_its_target_goes_into_standby(journal:
         try:
             await until(lambda: (m := backend.cluster.migration("web1")) and m.percent, "a copy")
             target = backend.cluster.migration("web1").target
-            backend.world.execute(build_commands.standby(target, on=True).argv)
+            backend.world.execute(commands.standby(target, on=True).argv)
             await until(lambda: found(backend, "web1").maintenance, "it is guarded")
             await banning
         finally:

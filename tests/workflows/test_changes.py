@@ -4,20 +4,20 @@ from __future__ import annotations
 
 import pytest
 
-from backends.analysis.change_took_effect import is_reached
-from backends.analysis.plan_vm_node_or_cluster_change import plan_change
-from backends.analysis.query_operation_history import calls
+from backends.analysis.op_history import calls
 from backends.backend import Backend, CommandResult
 from backends.clusters.simulated import SimulatedBackend
-from backends.clusters.simulated.operation_history import record_result
+from backends.clusters.simulated.op_history import record_result
+from backends.journal.store import Journal
 from backends.model.change import Change, ChangeKind, Outcome
 from backends.model.cluster import VMState
 from backends.model.errors import NotPermitted, Refused
 from backends.model.plan import ActionKind, Command
-from backends.workflows.change import make_change, predict_change
-from backends.workflows.journal import Journal
-from backends.workflows.resume import interrupted, resume
-from backends.workflows.shared_steps import Progress, Stage
+from backends.operations.change.proofs import is_reached
+from backends.operations.change.rules import plan_change
+from backends.operations.change.run import make_change, predict_change
+from backends.operations.core.steps import Progress, Stage
+from backends.operations.resume import interrupted, resume
 from workflow_helpers import at, carry_out, cut_short, failure_of, found, unfinished, written
 from workflows.scene import boots, calm, rebooted, running_on
 
@@ -134,7 +134,7 @@ async def test_failures_are_cleaned_up_without_a_restart(journal: Journal) -> No
 async def test_a_vm_that_failed_to_start_is_started_after_a_cleanup(
     journal: Journal, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("backends.workflows.change.IDLE_S", 0.5)
+    monkeypatch.setattr("backends.operations.change.run.IDLE_S", 0.5)
     async with calm() as backend:
         for node in backend.cluster.nodes:
             backend.world.stop_libvirt(node.name)

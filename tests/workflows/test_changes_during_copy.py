@@ -6,16 +6,14 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from backends.analysis.evacuation import EvacuationWay
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import build_commands
-from backends.workflows.detect_migrations_that_would_restart import (
-    EndangeredCopies,
-)
-from backends.workflows.evacuation import evacuate
-from backends.workflows.evacuation_plan import plan_evacuation
-from backends.workflows.journal import Journal
-from backends.workflows.shared_steps import Progress
+from backends.journal.store import Journal
+from backends.model import commands
+from backends.operations.core.steps import Progress
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.evacuation.run import evacuate
+from backends.operations.rescue.hazards import EndangeredCopies
 from waiting import until
 from workflow_helpers import cut_short, found, unfinished, written
 
@@ -41,12 +39,12 @@ async def test_a_standby_of_the_target_during_a_standby_is_guarded(
         migration = progress.migration
         if not target and migration is not None and (migration.percent or 0) > 10:
             vm, target = migration.vm, migration.target or ""
-            backend.world.execute(build_commands.standby(target, on=True).argv)
+            backend.world.execute(commands.standby(target, on=True).argv)
         return found(backend, vm or VM).maintenance
 
     way = EvacuationWay.STANDBY
     await cut_short(is_guarded, evacuate, backend, plan, way, journal, allow_reboot=True)
-    assert str(build_commands.set_maintenance(vm)) in written(backend)
+    assert str(commands.set_maintenance(vm)) in written(backend)
     assert "guard" in unfinished(journal)
 
 
@@ -56,7 +54,7 @@ async def test_what_changes_by_no_configuration_is_asked_of_the_scheduler(
     """An attribute of the target's health, or of its shutdown, is part of the status alone."""
     home = found(backend, VM).node
     target = next(node.name for node in backend.cluster.nodes if node.name != home)
-    backend.world.execute(build_commands.move(VM, target).argv)
+    backend.world.execute(commands.move(VM, target).argv)
     await until(lambda: (m := backend.cluster.migration(VM)) and m.percent, "being copied")
     arrivals = EndangeredCopies(backend)
     assert await arrivals.find([VM]) == frozenset()
@@ -64,6 +62,6 @@ async def test_what_changes_by_no_configuration_is_asked_of_the_scheduler(
     backend.world.state.happened()
     await backend.refresh()
     assert await arrivals.find([VM]) == {VM}
-    backend.world.execute(build_commands.set_maintenance(VM).argv)
+    backend.world.execute(commands.set_maintenance(VM).argv)
     await backend.refresh()
     assert await arrivals.find([VM]) == frozenset()

@@ -7,15 +7,15 @@ from collections.abc import AsyncIterator, Sequence
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import build_commands
+from backends.journal.store import Journal
+from backends.model import commands
 from backends.model.errors import Refused, Unknown, WorkflowFailed
 from backends.model.plan import Action
-from backends.workflows.check_before_sending import predict_side_effects
-from backends.workflows.journal import Journal
-from backends.workflows.migration import clear, migrate
-from backends.workflows.resume import interrupted, resume
-from backends.workflows.shared_steps import Progress, Stage
-from tui.actions.clear_constraints import clear_dialog
+from backends.operations.core.preflight import predict_side_effects
+from backends.operations.core.steps import Progress, Stage
+from backends.operations.move.run import clear, migrate
+from backends.operations.resume import interrupted, resume
+from tui.actions.clear import clear_dialog
 from waiting import until
 from workflow_helpers import (
     at,
@@ -43,14 +43,14 @@ async def held_away(backend: SimulatedBackend) -> tuple[str, str]:
     home = place(backend, VM)
     away = next(n.name for n in backend.cluster.nodes if n.can_host and n.name != home)
     assert home is not None
-    typed(backend, *build_commands.move(VM, away).argv)
+    typed(backend, *commands.move(VM, away).argv)
     backend.world.guest(VM).preferences[home] = 500
     await until(lambda: place(backend, VM) == away and not backend.cluster.migrations, "it away")
     return home, away
 
 
 async def shown(backend: SimulatedBackend) -> Sequence[Action]:
-    return await predict_side_effects(backend, [build_commands.clear(VM)])
+    return await predict_side_effects(backend, [commands.clear(VM)])
 
 
 async def test_leftovers_of_somebody_else_are_removed(
@@ -79,7 +79,7 @@ async def test_nothing_is_removed_under_a_migration(
     await cut_short(is_copying, migrate, backend, plan, journal)
     error = await failure_of(carry_out(clear, backend, VM, journal))
     assert isinstance(error, Refused) and VM in str(error)
-    assert str(build_commands.clear(VM)) not in written(backend)
+    assert str(commands.clear(VM)) not in written(backend)
 
 
 async def test_who_goes_back_live_goes_to_a_node_that_has_forgotten_it(
@@ -91,8 +91,8 @@ async def test_who_goes_back_live_goes_to_a_node_that_has_forgotten_it(
     proposal = clear_dialog(backend.cluster, found(backend, VM), predicted, lambda: None)
     await carry_out(clear, backend, VM, journal, shown=predicted)
     assert written(backend) == [
-        str(build_commands.clear_node_history(VM, home)),
-        str(build_commands.clear(VM)),
+        str(commands.clear_node_history(VM, home)),
+        str(commands.clear(VM)),
     ]
     told = [line.text.plain for line in proposal.lines]
     assert all(command in told for command in written(backend))
@@ -112,7 +112,7 @@ async def test_a_restart_that_was_not_shown_is_not_begun(
     assert isinstance(await failure_of(carry_out(clear, backend, VM, journal)), WorkflowFailed)
     assert (written(backend), unfinished(journal)) == ([], [])
     await carry_out(clear, backend, VM, journal, shown=await shown(backend))
-    assert written(backend) == [str(build_commands.clear(VM))]
+    assert written(backend) == [str(commands.clear(VM))]
 
 
 async def test_a_later_run_begins_no_restart_that_was_confirmed(

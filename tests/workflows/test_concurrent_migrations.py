@@ -8,15 +8,15 @@ from typing import Any
 
 import pytest
 
-from backends.analysis.evacuation import EvacuationWay
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import build_commands
+from backends.journal.store import Journal
+from backends.model import commands
 from backends.model.plan import Command
-from backends.workflows.evacuation import evacuate
-from backends.workflows.evacuation_plan import plan_evacuation
-from backends.workflows.journal import Journal
-from backends.workflows.migration import migrate
-from backends.workflows.shared_steps import Progress, Stage
+from backends.operations.core.steps import Progress, Stage
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.evacuation.run import evacuate
+from backends.operations.move.run import migrate
 from waiting import until
 from workflow_helpers import Workflow, carry_out
 from workflows.scene import HookedWriter, boots, place, rebooted, running_on
@@ -39,7 +39,7 @@ async def everywhere(backend: SimulatedBackend, journal: Journal, vm: str) -> st
 
 
 async def stopped(backend: SimulatedBackend, vm: str) -> None:
-    argv = build_commands.set_meta(vm, "target-role", "Stopped").argv
+    argv = commands.set_meta(vm, "target-role", "Stopped").argv
     assert backend.world.execute(argv).exit_status == 0
     await until(lambda: place(backend, vm) is None, f"{vm} stopped")
 
@@ -55,7 +55,7 @@ async def disturbed(backend: SimulatedBackend, workflow: Workflow, *args: Any) -
 
     async def colleague_moves(command: Command) -> None:
         if "--refresh" in command.argv and place(backend, "db-primary") == where:
-            argv = build_commands.move("db-primary", target).argv
+            argv = commands.move("db-primary", target).argv
             assert backend.world.execute(argv).exit_status == 0
             await backend.refresh()
             await until(lambda: backend.cluster.migration("db-primary"), "the colleague's")

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from app_operator import at_the_app
-from backends.model import build_commands
-from backends.model.quantities import moment_text
+from backends.journal.store import Journal, constraint_times
+from backends.model import commands
 from backends.model.replace import replace
-from backends.workflows.journal import Journal, constraint_times
-from backends.workflows.migration import migrate
+from backends.model.text import moment_text
+from backends.operations.move.run import migrate
 from workflow_helpers import carry_out, found
 from workflows.scene import calm, place
 
@@ -19,7 +19,7 @@ async def test_a_constraint_that_a_move_of_ours_has_left_is_dated(journal: Journ
         plan = await backend.plan(["web1"], away)
         await carry_out(migrate, backend, replace(plan, keep=True), journal)
         other = next(n.name for n in backend.cluster.nodes if n.name != place(backend, "build-7"))
-        backend.world.execute(build_commands.move("build-7", other).argv)
+        backend.world.execute(commands.move("build-7", other).argv)
         await backend.refresh()
         assert found(backend, "web1").constraints and found(backend, "build-7").constraints
         (act,) = journal.finished(backend.cluster)

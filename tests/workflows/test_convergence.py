@@ -5,10 +5,10 @@ from __future__ import annotations
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
-from backends.analysis.migration_forecast import CopyTrend, ForecastKind, suggestions
+from backends.analysis.moves.forecast import CopyTrend, ForecastKind, suggestions
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.precopy import PreCopy
-from backends.model import build_commands
+from backends.model import commands
 from backends.model.cluster import VM, Migration, Phase, VMState
 from backends.model.replace import replace
 
@@ -175,14 +175,14 @@ def test_the_help_is_the_downtime_that_an_iteration_needs_and_the_exact_commands
     course = folded(at(1, 4000), at(2, 500, 200), at(2, 100, 200, deadline_s=50))
     assert course.migration is not None
     assert suggestions(vm, course.migration, course) == (
-        build_commands.set_downtime("web1-guest", "alpha", 6000),
+        commands.set_downtime("web1-guest", "alpha", 6000),
     )
     assert "pause for 6000 ms" in course.forecast.helps[0]
     assert any(text.startswith("abort") for text in course.forecast.helps)
     capped = replace(vm, migration_speed_bytes_per_s=100 * MiB)
     speed, downtime = suggestions(capped, course.migration, course)
-    assert speed == build_commands.set_speed("web1-guest", "alpha", 243)
-    assert downtime == build_commands.set_downtime("web1-guest", "alpha", 6000)
+    assert speed == commands.set_speed("web1-guest", "alpha", 243)
+    assert downtime == commands.set_downtime("web1-guest", "alpha", 6000)
     assert suggestions(vm, replace(course.migration, phase=Phase.STOPPING)) == ()
 
 

@@ -6,32 +6,32 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from backends.analysis.evacuation import EvacuationWay
-from backends.analysis.move_batches_and_commands import earlier_stays
+from backends.analysis.moves.batches import earlier_stays
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import build_commands
+from backends.journal.store import Journal, JournalEntry
+from backends.model import commands
 from backends.model.errors import WorkflowFailed
 from backends.model.findings import Effect, Finding, Report, Topic
 from backends.model.findings import State as DoctorState
-from backends.workflows.end_standby import end_standby, plan_return_moves, predict_end_of_standby
-from backends.workflows.evacuation import evacuate
-from backends.workflows.evacuation_plan import plan_evacuation
-from backends.workflows.journal import Journal, JournalEntry
-from backends.workflows.resume import interrupted, resume
-from backends.workflows.shared_steps import Progress, Stage
-from tui.actions.end_standby import end_standby_dialog
+from backends.operations.core.steps import Progress, Stage
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.evacuation.run import evacuate
+from backends.operations.resume import interrupted, resume
+from backends.operations.unstandby import end_standby, plan_return_moves, predict_end_of_standby
+from tui.actions.unstandby import end_standby_dialog
 from waiting import until
 from workflow_helpers import at, carry_out, cut_short, failure_of, unfinished, written
 from workflows.scene import boots, place, rebooted, typed
 
-ENDED = str(build_commands.delete_standby("charlie"))
+ENDED = str(commands.delete_standby("charlie"))
 
 
 @pytest.fixture
 async def backend() -> AsyncIterator[SimulatedBackend]:
     """Charlie is in standby, and empty."""
     async with SimulatedBackend(3, 16, 1, speed=20, scenario="calm") as backend:
-        typed(backend, *build_commands.standby("charlie", on=True).argv)
+        typed(backend, *commands.standby("charlie", on=True).argv)
         there = backend.cluster.vms
         await until(
             lambda: (
@@ -57,7 +57,7 @@ async def test_a_later_run_does_not_take_it_back_while_something_is_in_flight(
 ) -> None:
     act = await killed(backend, journal)
     away = "bravo" if place(backend, "web1") == "alpha" else "alpha"
-    typed(backend, *build_commands.move("web1", away).argv)
+    typed(backend, *commands.move("web1", away).argv)
     await backend.refresh()
     await until(lambda: backend.cluster.migration("web1"), "web1 in flight")
 
@@ -75,14 +75,14 @@ async def test_who_goes_home_by_itself_goes_to_a_node_that_has_forgotten_it(
 ) -> None:
     """As with a move: an earlier stay there could have the guest restarted during its copy."""
     before = boots(backend)
-    typed(backend, *build_commands.move("build-7", "charlie").argv)
+    typed(backend, *commands.move("build-7", "charlie").argv)
     await backend.refresh()
     predicted = await predict_end_of_standby(backend, "charlie")
     stays = list(earlier_stays(backend.cluster, predicted))
     assert stays == [("build-7", "charlie")]
     proposal = end_standby_dialog(backend.cluster, "charlie", predicted, lambda _: None, ())
     await carry_out(end_standby, backend, "charlie", journal)
-    forgets = [str(build_commands.clear_node_history(*stay)) for stay in stays]
+    forgets = [str(commands.clear_node_history(*stay)) for stay in stays]
     assert written(backend) == [*forgets, ENDED]
     told = [line.text.plain for line in proposal.lines]
     assert all(command in told for command in written(backend))

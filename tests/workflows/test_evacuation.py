@@ -8,19 +8,19 @@ from pathlib import Path
 
 import pytest
 
-from backends.analysis.evacuation import EvacuationWay, Outcome
-from backends.analysis.move_queue import ItemState
+from backends.analysis.moves.queue import ItemState
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import build_commands
+from backends.journal.store import Journal
+from backends.model import commands
 from backends.model.errors import Refused, Unknown, WorkflowFailed
 from backends.model.plan import Command
-from backends.workflows.end_standby import end_standby, plan_return_moves, predict_end_of_standby
-from backends.workflows.evacuation import Evacuation, evacuate
-from backends.workflows.evacuation_plan import plan_evacuation
-from backends.workflows.journal import Journal
-from backends.workflows.queue import MoveQueue
-from backends.workflows.resume import describe, interrupted, resume
-from backends.workflows.shared_steps import Progress, Stage
+from backends.operations.core.steps import Progress, Stage
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.rules import EvacuationWay, Outcome
+from backends.operations.evacuation.run import Evacuation, evacuate
+from backends.operations.move.queue import MoveQueue
+from backends.operations.resume import describe, interrupted, resume
+from backends.operations.unstandby import end_standby, plan_return_moves, predict_end_of_standby
 from waiting import until
 from workflow_helpers import at, carry_out, cut_short, failure_of, found, unfinished, written
 from workflows.scene import HookedWriter, boots, left_behind, place, rebooted, running_on
@@ -153,7 +153,7 @@ async def test_a_vm_that_came_just_before_the_standby_leaves_as_well(
     await backend.refresh()
 
     async def come(command: Command) -> None:
-        if command == build_commands.standby("charlie", on=True):
+        if command == commands.standby("charlie", on=True):
             put([min(names)], "charlie")
 
     backend.writer = HookedWriter(backend.writer, come)
@@ -224,7 +224,7 @@ async def test_stopped_by_the_operator_it_says_who_is_where_and_is_no_failure(
 async def test_an_unmanaged_vm_stays_and_is_named_though_all_else_is_done(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    backend.world.execute(build_commands.set_meta("files", "is-managed", "false").argv)
+    backend.world.execute(commands.set_meta("files", "is-managed", "false").argv)
     await backend.refresh()
     plan = await plan_evacuation(backend, "charlie")
     assert plan.having(VM_BY_VM, Outcome.STAY) == ("files",)
@@ -238,7 +238,7 @@ async def test_what_cannot_be_emptied_says_why() -> None:
     async with SimulatedBackend(3, 16, 1, speed=0, scenario="calm") as backend:
         with pytest.raises(Unknown, match="no node 'zulu'"):
             await plan_evacuation(backend, "zulu")
-        backend.world.execute(build_commands.move("web1", "bravo").argv)
+        backend.world.execute(commands.move("web1", "bravo").argv)
         await backend.advance(3)
         for node in ("alpha", "bravo"):
             with pytest.raises(Refused, match="web1 is being migrated"):
@@ -247,7 +247,7 @@ async def test_what_cannot_be_emptied_says_why() -> None:
         await backend.advance(1)
         with pytest.raises(Refused, match="libvirt is down on charlie"):
             await plan_evacuation(backend, "charlie")
-        backend.world.execute(build_commands.standby("charlie", on=True).argv)
+        backend.world.execute(commands.standby("charlie", on=True).argv)
         await backend.advance(1)
         with pytest.raises(Refused, match="already in standby"):
             await plan_evacuation(backend, "charlie")

@@ -6,16 +6,16 @@ from pathlib import Path
 
 import pytest
 
-from backends.analysis.evacuation import EvacuationPlan, EvacuationWay
 from backends.clusters.live.backend import LiveBackend
 from backends.clusters.ssh import Login
-from backends.model import build_commands
+from backends.journal.store import Journal
+from backends.model import commands
 from backends.model.cluster import HypervisorState
-from backends.workflows.end_standby import end_standby, plan_return_moves
-from backends.workflows.evacuation import evacuate
-from backends.workflows.evacuation_plan import plan_evacuation
-from backends.workflows.journal import Journal
-from backends.workflows.shared_steps import Stage
+from backends.operations.core.steps import Stage
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.rules import EvacuationPlan, EvacuationWay
+from backends.operations.evacuation.run import evacuate
+from backends.operations.unstandby import end_standby, plan_return_moves
 from lab import Lab
 from waiting import until
 from workflow_helpers import carry_out
@@ -25,9 +25,9 @@ LIVE, COLD, NODE = ("web1", "web2"), "db1", "alpha"
 
 def bring_third(lab: Lab) -> None:
     """Have the VM that cannot be migrated on the node as well."""
-    lab.run("bravo", *build_commands.move(COLD, NODE).argv)
+    lab.run("bravo", *commands.move(COLD, NODE).argv)
     lab.wait_for_vm(COLD, NODE)
-    lab.run("bravo", *build_commands.clear(COLD).argv)
+    lab.run("bravo", *commands.clear(COLD).argv)
     lab.wait_guest(COLD)
 
 

@@ -9,10 +9,10 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import FenceDevice
-from backends.model import build_commands
+from backends.journal.store import Journal
+from backends.model import commands
 from backends.model.errors import Refused, WorkflowFailed
-from backends.workflows.fence_test import last_fencings, plan_fence_test, prove_fencing
-from backends.workflows.journal import Journal
+from backends.operations.fence_test import last_fencings, plan_fence_test, prove_fencing
 from workflow_helpers import carry_out, failure_of, unfinished
 from workflows.scene import boots, living, rebooted, typed
 
@@ -21,7 +21,7 @@ from workflows.scene import boots, living, rebooted, typed
 async def backend() -> AsyncIterator[SimulatedBackend]:
     """Charlie is in standby, and empty."""
     cluster = SimulatedBackend(3, 5, 1, speed=0, scenario="calm")
-    cluster.world.execute(build_commands.standby("charlie", on=True).argv)
+    cluster.world.execute(commands.standby("charlie", on=True).argv)
     cluster.world.advance(300)
     async with living(cluster) as backend:
         yield backend
@@ -77,4 +77,4 @@ async def test_it_is_refused_where_it_would_do_harm(backend: SimulatedBackend) -
     await backend.advance(30)
     with pytest.raises(Refused, match=r"quorum|out of service"):
         await plan_fence_test(backend, "charlie")
-    typed(backend, *build_commands.standby("charlie", on=False).argv)
+    typed(backend, *commands.standby("charlie", on=False).argv)

@@ -18,12 +18,12 @@ from typing import Any
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import build_commands
+from backends.journal.store import Journal
+from backends.model import commands
 from backends.model.errors import WorkflowFailed
 from backends.model.replace import replace
-from backends.workflows.deferred_fixes import waiting
-from backends.workflows.journal import Journal
-from backends.workflows.resume import find_interrupted, resume
+from backends.operations.fixes.deferred import waiting
+from backends.operations.resume import find_interrupted, resume
 from waiting import until
 from workflow_helpers import carry_out
 from workflows.scene import boots, left_behind, living, rebooted
@@ -39,33 +39,33 @@ def on_its_way(backend: SimulatedBackend, dirty_rate_bytes_per_s: float = 64e9) 
     guest = backend.world.guest("web1")
     guest.dirty_rate_bytes_per_s = dirty_rate_bytes_per_s
     guest.migrate_to_timeout_s = 3600.0
-    backend.world.execute(build_commands.move("web1", "bravo").argv)
+    backend.world.execute(commands.move("web1", "bravo").argv)
     backend.world.advance(5)
 
 
 def failed(backend: SimulatedBackend) -> None:
     backend.world.guest("web1").on_fail = "block"
     backend.world.fail_next_migration("web1")
-    backend.world.execute(build_commands.move("web1", "bravo").argv)
+    backend.world.execute(commands.move("web1", "bravo").argv)
     backend.world.advance(300)
 
 
 def moved(backend: SimulatedBackend) -> None:
-    backend.world.execute(build_commands.move("web1", "bravo").argv)
+    backend.world.execute(commands.move("web1", "bravo").argv)
     backend.world.advance(600)
 
 
 def been_there(backend: SimulatedBackend) -> None:
     for node in ("bravo", "alpha"):
-        backend.world.execute(build_commands.move("web1", node).argv)
+        backend.world.execute(commands.move("web1", node).argv)
         backend.world.advance(900)
-    backend.world.execute(build_commands.clear("web1").argv)
+    backend.world.execute(commands.clear("web1").argv)
     backend.world.advance(60)
 
 
 def in_standby(backend: SimulatedBackend) -> None:
     backend.world.guest("build-7").dirty_rate_bytes_per_s = 1e6  # it arrives in time
-    backend.world.execute(build_commands.standby("charlie", on=True).argv)
+    backend.world.execute(commands.standby("charlie", on=True).argv)
     backend.world.advance(900)
 
 

@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import build_commands
+from backends.journal.store import Intent, Journal, recognizes
+from backends.model import commands
 from backends.model.replace import replace
-from backends.workflows.journal import Intent, Journal, recognizes
-from backends.workflows.resume import find_interrupted
+from backends.operations.resume import find_interrupted
 from workflows.scene import living
 
 DAY_S = 86400.0
@@ -33,7 +33,7 @@ def leave_a_move_open(backend: SimulatedBackend, journal: Journal) -> Path:
     calls = tuple((op.node, op.task, op.call_id, op.at) for op in vm.history)
     intent = Intent("move", cluster.name, "web1", vm.node, "bravo", False, 1.8e9, calls)
     entry = journal.create_entry(intent, cluster)
-    command = build_commands.move("web1", "bravo")
+    command = commands.move("web1", "bravo")
     entry.note("moving", command.purpose, command=str(command))
     entry.release()
     backend.world.execute(command.argv)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from backends.workflows.last_viewed import FILE, LastViewed
+from backends.journal.last_viewed import FILE, LastViewed
 
 
 def test_it_is_kept_for_each_cluster(tmp_path: Path) -> None:

@@ -3,10 +3,10 @@
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
 from backends.model.cluster import Phase
-from backends.workflows.abort_or_recover_migration import rescue
-from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.journal import Journal
+from backends.operations.rescue.run import rescue
+from backends.operations.rescue.steps import RescueMode
 from workflows.scene import HookedWriter, boots, left_behind, living, place, rebooted, typed
 
 

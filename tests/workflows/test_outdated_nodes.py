@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from backends.model.errors import Refused, Unknown
-from backends.workflows.nodes_that_need_reboot import outdated
+from backends.operations.reboot.outdated import outdated
 from workflows.scene import calm
 
 BOOTED = "1700000000"

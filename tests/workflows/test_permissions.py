@@ -6,21 +6,21 @@ from collections.abc import Sequence
 
 import pytest
 
-from backends.analysis.evacuation import EvacuationWay
-from backends.analysis.plan_vm_node_or_cluster_change import plan_change
 from backends.backend import CommandResult, Writer
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import build_commands
+from backends.journal.store import Journal
+from backends.model import commands as build_commands
 from backends.model.change import ChangeKind
 from backends.model.errors import NotPermitted
 from backends.model.plan import Command
-from backends.workflows.abort_or_recover_migration import RescueMode, rescue
-from backends.workflows.change import make_change
-from backends.workflows.end_standby import end_standby
-from backends.workflows.evacuation import Evacuation
-from backends.workflows.evacuation_plan import plan_evacuation
-from backends.workflows.journal import Journal
-from backends.workflows.migration import migrate
+from backends.operations.change.rules import plan_change
+from backends.operations.change.run import make_change
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.evacuation.run import Evacuation
+from backends.operations.move.run import migrate
+from backends.operations.rescue.run import RescueMode, rescue
+from backends.operations.unstandby import end_standby
 from workflow_helpers import carry_out, failure_of, found, unfinished, written
 
 

@@ -7,20 +7,20 @@ from collections.abc import Sequence
 
 import pytest
 
-from backends.analysis.assess_and_plan_move import make_plan
-from backends.analysis.move_queue import ItemState, Move, QueueState, confirmed
+from backends.analysis.moves.queue import ItemState, Move, QueueState, confirmed
+from backends.analysis.moves.verdict import make_plan
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import MiB
-from backends.model import build_commands
+from backends.journal.store import Journal
+from backends.model import commands as build_commands
 from backends.model.cluster import Phase
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import VerdictKind
 from backends.model.replace import replace
-from backends.workflows.journal import Journal
-from backends.workflows.queue import ABORTING, STOPPED, MoveQueue
-from backends.workflows.resume import interrupted, resume
-from backends.workflows.set_on_fail_block import with_on_fail_block
-from backends.workflows.shared_steps import Progress, Stage
+from backends.operations.core.protection import with_on_fail_block
+from backends.operations.core.steps import Progress, Stage
+from backends.operations.move.queue import ABORTING, STOPPED, MoveQueue
+from backends.operations.resume import interrupted, resume
 from waiting import until
 from workflow_helpers import (
     carry_out,

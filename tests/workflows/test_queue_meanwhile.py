@@ -8,16 +8,16 @@ from pathlib import Path
 
 import pytest
 
-from backends.analysis.move_queue import ItemState, Move
+from backends.analysis.moves.queue import ItemState, Move
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import build_commands
+from backends.journal.store import Intent, Journal, JournalEntry
+from backends.model import commands
 from backends.model.cluster import Cluster
 from backends.model.errors import BadConfiguration
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
-from backends.workflows.journal import Intent, Journal, JournalEntry
-from backends.workflows.queue import MoveQueue
-from backends.workflows.start_migration import open_entries, send_moves
+from backends.operations.move.queue import MoveQueue
+from backends.operations.move.start import open_entries, send_moves
 from waiting import until
 from workflow_helpers import carry_out, failure_of, unfinished, written
 from workflows.scene import place
@@ -34,7 +34,7 @@ async def backend() -> AsyncIterator[SimulatedBackend]:
 
 
 async def colleague_moves(backend: SimulatedBackend, vm: str, node: str) -> None:
-    argv = build_commands.move(vm, node).argv
+    argv = commands.move(vm, node).argv
     assert backend.world.execute(argv).exit_status == 0
     await backend.refresh()
     await until(lambda: backend.cluster.migration(vm), f"{vm} in flight")
@@ -120,4 +120,4 @@ async def test_what_the_doctor_has_found_since_keeps_a_move_that_waited(
     error = await failure_of(carry_out(queue.run))
     assert "is now REBOOT (the migration would fail: no route to bravo)" in str(error)
     assert states(queue) == {"web1": ItemState.DONE, "build-7": ItemState.FAILED}
-    assert str(build_commands.move("build-7", "bravo")) not in written(backend)
+    assert str(commands.move("build-7", "bravo")) not in written(backend)

@@ -8,24 +8,24 @@ from pathlib import Path
 
 import pytest
 
-from backends.analysis.evacuation import EvacuationWay, Outcome
-from backends.analysis.query_operation_history import calls
+from backends.analysis.op_history import calls
 from backends.backend import CommandResult, Writer
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import State
-from backends.model import build_commands
+from backends.journal.store import Intent, Journal
+from backends.model import commands
 from backends.model.errors import Unreachable
 from backends.model.plan import Command
 from backends.model.replace import replace
-from backends.workflows import abort_or_recover_steps
-from backends.workflows.abort_or_recover_migration import rescue
-from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.evacuation import evacuate
-from backends.workflows.evacuation_plan import plan_evacuation
-from backends.workflows.journal import Intent, Journal
-from backends.workflows.migration import migrate
-from backends.workflows.resume import interrupted, resume
-from backends.workflows.shared_steps import Progress, Stage
+from backends.operations.core.steps import Progress, Stage
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.rules import EvacuationWay, Outcome
+from backends.operations.evacuation.run import evacuate
+from backends.operations.move.run import migrate
+from backends.operations.rescue import steps
+from backends.operations.rescue.run import rescue
+from backends.operations.rescue.steps import RescueMode
+from backends.operations.resume import interrupted, resume
 from waiting import until
 from workflow_helpers import carry_out, found, unfinished, written
 from workflows.scene import HookedWriter, boots, left_behind, place, rebooted
@@ -50,7 +50,7 @@ async def sent_away(backend: SimulatedBackend) -> str:
     """A colleague moves the VM; the node where it is, as soon as it is being copied."""
     home = place(backend, VM) or ""
     target = next(node.name for node in backend.cluster.nodes if node.name != home)
-    backend.world.execute(build_commands.move(VM, target).argv)
+    backend.world.execute(commands.move(VM, target).argv)
     await until(lambda: (m := backend.cluster.migration(VM)) and m.percent, "being copied")
     return home
 
@@ -66,9 +66,7 @@ async def test_an_abort_leaves_the_rest_to_the_colleague_who_guards_it(
     await guard
     assert "somebody else took" in told and "not restarted" in told
     assert place(backend, VM) == home
-    assert [sent for sent in written(backend) if "--refresh" in sent] == [
-        str(build_commands.reprobe(VM))
-    ]
+    assert [sent for sent in written(backend) if "--refresh" in sent] == [str(commands.reprobe(VM))]
     assert rebooted(backend, before) == set()
     assert left_behind(backend) == []
 
@@ -80,15 +78,15 @@ async def test_a_vm_that_is_given_back_meanwhile_is_not_touched_any_more(
 
     async def colleague_recovers(command: Command) -> None:
         if "--clear" in command.argv:
-            backend.world.execute(build_commands.reprobe(VM).argv)
+            backend.world.execute(commands.reprobe(VM).argv)
             await backend.refresh()
             await until(lambda: len(found(backend, VM).nodes) == 1, "found by the colleague")
-            backend.world.execute(build_commands.restore_maintenance(VM, None).argv)
+            backend.world.execute(commands.restore_maintenance(VM, None).argv)
 
     backend.writer = HookedWriter(backend.writer, colleague_recovers)
     reports = await carry_out(rescue, backend, VM, RescueMode.ABORT, journal)
     assert "somebody else took" in reports[-1].text
-    assert str(build_commands.reprobe(VM)) not in written(backend)
+    assert str(commands.reprobe(VM)) not in written(backend)
     assert place(backend, VM) == home
     assert rebooted(backend, before) == set()
 
@@ -96,9 +94,9 @@ async def test_a_vm_that_is_given_back_meanwhile_is_not_touched_any_more(
 async def test_maintenance_that_nobody_takes_back_stays_as_it_was_set(
     backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(abort_or_recover_steps, "GIVEN_BACK_WITHIN_S", 0.5)
+    monkeypatch.setattr(steps, "GIVEN_BACK_WITHIN_S", 0.5)
     home, before = await sent_away(backend), boots(backend)
-    backend.world.execute(build_commands.set_meta(VM, "maintenance", "true").argv)
+    backend.world.execute(commands.set_meta(VM, "maintenance", "true").argv)
     await until(lambda: found(backend, VM).maintenance, "maintenance")
     await carry_out(rescue, backend, VM, RescueMode.ABORT, journal)
     vm = found(backend, VM)
@@ -115,7 +113,7 @@ async def test_what_has_come_to_rest_is_not_taken_up_again(
     vm = found(backend, VM)
     intent = Intent("abort", backend.cluster.name, VM, home, target, False, 0.0, calls(vm))
     act = journal.create_entry(intent)
-    act.note("guarding", "about to", command=str(build_commands.set_maintenance(VM)))
+    act.note("guarding", "about to", command=str(commands.set_maintenance(VM)))
     act.release()
     plan = await backend.plan([VM], target)
     await carry_out(migrate, backend, replace(plan, keep=True), theirs)

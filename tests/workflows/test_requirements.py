@@ -11,26 +11,26 @@ from msgspec import structs
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.commands import prefer
 from backends.clusters.simulated.state import MiB
-from backends.model import build_commands
+from backends.journal.format import Intent
+from backends.journal.store import Journal
+from backends.model import commands
 from backends.model.cluster import ConstraintKind, Fencing
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.findings import Facts, ProbeResult
 from backends.model.replace import replace
-from backends.workflows.abort_or_recover_migration import rescue
-from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.end_standby import end_standby
-from backends.workflows.evacuation_plan import plan_evacuation
-from backends.workflows.journal import Journal
-from backends.workflows.journal_format import Intent
-from backends.workflows.migration import clear, migrate
-from backends.workflows.prove_guest_absent import PROCESSES, is_absent, nodes_in_doubt
-from backends.workflows.shared_steps import Progress
+from backends.operations.core.steps import Progress
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.move.run import clear, migrate
+from backends.operations.rescue.absence import PROCESSES, is_absent, nodes_in_doubt
+from backends.operations.rescue.run import rescue
+from backends.operations.rescue.steps import RescueMode
+from backends.operations.unstandby import end_standby
 from waiting import until
 from workflow_helpers import carry_out, failure_of, found, unfinished, written
 from workflows.scene import boots, left_behind, place, rebooted, running_on
 
 VM = "web1"
-NO_PROBES = build_commands.set_option("enable-startup-probes", "false").argv
+NO_PROBES = commands.set_option("enable-startup-probes", "false").argv
 
 
 @pytest.fixture
@@ -47,7 +47,7 @@ def elsewhere(backend: SimulatedBackend) -> str:
 async def being_copied(backend: SimulatedBackend) -> str:
     """A colleague moves the VM; where to."""
     target = elsewhere(backend)
-    backend.world.execute(build_commands.move(VM, target).argv)
+    backend.world.execute(commands.move(VM, target).argv)
     await until(lambda: (m := backend.cluster.migration(VM)) and m.percent, "being copied")
     return target
 
@@ -61,7 +61,7 @@ async def test_a_rescue_without_probes_is_refused_before_anything_is_touched(
     target, before = await being_copied(backend), boots(backend)
     error = await failure_of(carry_out(rescue, backend, VM, mode, journal))
     assert isinstance(error, Refused) and "enable-startup-probes is false" in str(error)
-    assert str(build_commands.set_option("enable-startup-probes", "true")) in str(error)
+    assert str(commands.set_option("enable-startup-probes", "true")) in str(error)
     assert (written(backend), unfinished(journal)) == ([], [])
     await until(lambda: place(backend, VM) == target and not backend.cluster.migrations, "there")
     assert rebooted(backend, before) == set()
@@ -106,7 +106,7 @@ async def test_a_copy_that_nobody_could_save_is_not_put_into_maintenance(
 
     def remove_constraint(progress: Progress) -> None:
         if progress.migration is not None and progress.migration.percent:
-            backend.world.execute(build_commands.clear(VM).argv)
+            backend.world.execute(commands.clear(VM).argv)
 
     with suppress(WorkflowFailed):
         await migrate(backend, plan, journal, remove_constraint)
@@ -122,7 +122,7 @@ async def test_an_abort_ends_the_copy_and_no_backup(
     guest.migration_speed_bytes_per_s = 20 * MiB
     await being_copied(backend)
     guest.job = "Backup"
-    abort = str(build_commands.abort_job(VM, home or ""))
+    abort = str(commands.abort_job(VM, home or ""))
     seen = []
 
     def end_backup(progress: Progress) -> None:
@@ -152,7 +152,7 @@ async def test_the_constraint_of_a_move_that_has_just_begun_is_no_leftover(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     target = elsewhere(backend)
-    backend.world.execute(build_commands.move(VM, target).argv)
+    backend.world.execute(commands.move(VM, target).argv)
     backend.world.state.unsettled = False  # Pacemaker has not looked yet
     backend._states.publish(backend.world.cluster())
     error = await failure_of(carry_out(clear, backend, VM, journal))
@@ -173,7 +173,7 @@ async def test_a_constraint_on_a_node_that_left_holds_no_move_up_and_can_be_remo
     await carry_out(migrate, backend, await backend.plan([VM], away), journal)
     assert [each.id for each in found(backend, VM).constraints] == [ban.id]
     await carry_out(clear, backend, VM, journal)
-    assert written(backend)[-1] == str(build_commands.delete_constraint(ban.id))
+    assert written(backend)[-1] == str(commands.delete_constraint(ban.id))
     assert left_behind(backend) == []
 
 
@@ -260,7 +260,7 @@ async def test_a_node_that_no_standby_would_hold_is_not_emptied(
     await backend.refresh()
     with pytest.raises(Refused, match="off until its next reboot") as refused:
         await plan_evacuation(backend, "bravo")
-    assert str(build_commands.delete_standby("bravo")) in str(refused.value)
-    backend.world.execute(build_commands.delete_standby("bravo").argv)
+    assert str(commands.delete_standby("bravo")) in str(refused.value)
+    backend.world.execute(commands.delete_standby("bravo").argv)
     await backend.refresh()
     assert (await plan_evacuation(backend, "bravo")).vms

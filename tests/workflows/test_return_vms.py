@@ -6,22 +6,22 @@ from collections.abc import AsyncIterator, Sequence
 
 import pytest
 
-from backends.analysis.evacuation import EvacuationWay
-from backends.analysis.move_queue import Move
-from backends.analysis.queue_time_left import OVERHEAD_S
+from backends.analysis.moves.queue import Move
+from backends.analysis.moves.queue_time_left import OVERHEAD_S
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import GiB, MiB
 from backends.doctor import examine
-from backends.model.confirmed_rolling_reboot import Pause
+from backends.journal.store import Journal
 from backends.model.findings import Finding, Report, State, Topic
+from backends.model.reboot import Pause
 from backends.model.replace import replace
-from backends.workflows.evacuation import evacuate
-from backends.workflows.evacuation_plan import plan_evacuation
-from backends.workflows.journal import Journal
-from backends.workflows.queue import MoveQueue
-from backends.workflows.return_vms import ReturnOfVMs
-from backends.workflows.rolling_reboot import continue_rolling_reboot, rolling_reboot
-from backends.workflows.rolling_reboot_plan import plan_rolling_reboot
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.evacuation.run import evacuate
+from backends.operations.move.queue import MoveQueue
+from backends.operations.reboot.failback import ReturnOfVMs
+from backends.operations.reboot.plan import plan_rolling_reboot
+from backends.operations.reboot.run import continue_rolling_reboot, rolling_reboot
 from workflow_helpers import carry_out, failure_of, found, go_on, stopped_reboot, written
 from workflows.scene import boots, left_behind, living, place, rebooted
 

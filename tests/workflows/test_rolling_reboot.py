@@ -11,22 +11,22 @@ from lxml import etree
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import GiB, MiB
-from backends.model import build_commands
-from backends.model.confirmed_rolling_reboot import Pause
+from backends.journal.store import Journal
+from backends.model import commands
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Command
+from backends.model.reboot import Pause
 from backends.model.replace import replace
-from backends.workflows import prove_reboot
-from backends.workflows.abort_or_recover_migration import rescue
-from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.journal import Journal
-from backends.workflows.rolling_reboot import (
+from backends.operations.reboot import boot_id
+from backends.operations.reboot.plan import plan_rolling_reboot
+from backends.operations.reboot.progress import unfinished_reboot
+from backends.operations.reboot.run import (
     continue_rolling_reboot,
     end_rolling_reboot,
     rolling_reboot,
 )
-from backends.workflows.rolling_reboot_journal_entry import unfinished_reboot
-from backends.workflows.rolling_reboot_plan import plan_rolling_reboot
+from backends.operations.rescue.run import rescue
+from backends.operations.rescue.steps import RescueMode
 from workflow_helpers import (
     carry_out,
     cut_short,
@@ -146,7 +146,7 @@ async def test_vms_that_make_room_return_as_well(
 async def test_a_command_that_does_nothing_ends_it_there(
     backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(prove_reboot, "GOES_DOWN_WITHIN_S", 30.0)
+    monkeypatch.setattr(boot_id, "GOES_DOWN_WITHIN_S", 30.0)
     plan = await plan_rolling_reboot(backend, ["charlie", "alpha"], command=("true",))
     error = await failure_of(carry_out(rolling_reboot, backend, plan, journal))
     assert isinstance(error, WorkflowFailed) and "charlie was not rebooted" in str(error)
@@ -167,7 +167,7 @@ async def test_a_command_that_does_nothing_ends_it_there(
 async def test_a_node_that_does_not_come_back_ends_it_until_somebody_has_helped(
     backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(prove_reboot, "BOOTS_WITHIN_S", 90.0)
+    monkeypatch.setattr(boot_id, "BOOTS_WITHIN_S", 90.0)
     homes, guests, out = places(backend), boots(backend), watch_nodes(backend)
     backend.world.state.hosts["charlie"].stays_off = True
     plan = await plan_rolling_reboot(backend, restarted=RESTARTED)
@@ -236,8 +236,8 @@ async def test_a_colleagues_standby_meanwhile_keeps_the_node_from_its_reboot(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     async def interfere(command: Command) -> None:
-        if command == build_commands.standby("charlie", on=True):
-            typed(backend, *build_commands.standby("bravo", on=True).argv)
+        if command == commands.standby("charlie", on=True):
+            typed(backend, *commands.standby("bravo", on=True).argv)
 
     plan = await plan_rolling_reboot(backend, ["charlie"])
     backend.writer = HookedWriter(backend.writer, interfere)
@@ -257,12 +257,12 @@ async def test_no_second_node_goes_into_standby_after_a_colleagues(
 
     async def interfere(command: Command) -> None:
         if "--move" in command.argv:
-            typed(backend, *build_commands.standby("alpha", on=True).argv)
+            typed(backend, *commands.standby("alpha", on=True).argv)
 
     backend.writer = HookedWriter(backend.writer, interfere)
     error = await failure_of(carry_out(rolling_reboot, backend, plan, journal))
     assert "alpha is in standby, and only one node may be out of service" in str(error)
-    assert str(build_commands.standby("charlie", on=True)) not in written(backend)
+    assert str(commands.standby("charlie", on=True)) not in written(backend)
 
 
 async def test_a_second_operator_sees_it_and_is_refused(

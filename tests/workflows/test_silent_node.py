@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import asyncio
 
-from backends.analysis.evacuation import EvacuationWay
 from backends.clusters.simulated import SimulatedBackend
-from backends.model import build_commands
+from backends.journal.store import Journal
+from backends.model import commands
 from backends.model.errors import Refused
 from backends.model.plan import VerdictKind
-from backends.workflows.evacuation import evacuate
-from backends.workflows.evacuation_plan import plan_evacuation
-from backends.workflows.journal import Journal
-from backends.workflows.migration import migrate
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.evacuation.run import evacuate
+from backends.operations.move.run import migrate
 from workflow_helpers import carry_out, failure_of, written
 from workflows.scene import calm, place
 
@@ -30,7 +30,7 @@ async def test_an_evacuation_that_begins_in_that_moment_waits(journal: Journal) 
         assert backend.cluster.stale_pacemaker()
         way = EvacuationWay.VM_BY_VM
         await carry_out(evacuate, backend, plan, way, journal, allow_reboot=True)
-        assert str(build_commands.standby("alpha", on=True)) in written(backend)
+        assert str(commands.standby("alpha", on=True)) in written(backend)
 
 
 async def test_where_nobody_speaks_for_long_it_is_refused(journal: Journal) -> None:
@@ -67,8 +67,8 @@ async def test_a_migration_that_began_while_a_move_was_judged_is_waited_for(
     async with calm() as backend:
         plan = await backend.plan(["gitlab"], "bravo")
         for command in (
-            build_commands.set_maintenance("legacy-erp"),
-            build_commands.restore_maintenance("legacy-erp", None),
+            commands.set_maintenance("legacy-erp"),
+            commands.restore_maintenance("legacy-erp", None),
         ):
             assert backend.world.execute(command.argv).exit_status == 0
         await backend.refresh()
@@ -77,10 +77,7 @@ async def test_a_migration_that_began_while_a_move_was_judged_is_waited_for(
         await backend.refresh()
 
         def somebody_moves() -> None:
-            assert (
-                backend.world.execute(build_commands.moves({"web1": "charlie"}).argv).exit_status
-                == 0
-            )
+            assert backend.world.execute(commands.moves({"web1": "charlie"}).argv).exit_status == 0
 
         asyncio.get_running_loop().call_later(0.45, somebody_moves)
         first = asyncio.create_task(in_flight_at_the_first_write(backend))

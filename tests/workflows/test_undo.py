@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import pytest
 
-from backends.analysis.move_queue import Move
+from backends.analysis.moves.queue import Move
 from backends.backend import Backend
+from backends.journal.store import Journal
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import VMState
-from backends.workflows.change import make_change, predict_change
-from backends.workflows.journal import Journal
-from backends.workflows.migration import migrate
-from backends.workflows.past_actions import past_actions
-from backends.workflows.plan_undo_of_moves import plan_moves_back
-from backends.workflows.queue import MoveQueue
+from backends.operations.change.run import make_change, predict_change
+from backends.operations.move.queue import MoveQueue
+from backends.operations.move.run import migrate
+from backends.operations.plan_undo_of_moves import plan_moves_back
+from backends.operations.undo import past_actions
 from workflow_helpers import carry_out, found
 from workflows.scene import boots, calm, rebooted
 from workflows.test_changes import make

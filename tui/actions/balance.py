@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from backends.analysis.balance import cpu_percents_after, proposals
-from backends.analysis.move_batches_and_commands import move_commands
-from backends.analysis.move_queue import Move
+from backends.analysis.moves.balance import cpu_percents_after, proposals
+from backends.analysis.moves.batches import move_commands
+from backends.analysis.moves.queue import Move
+from backends.audit.impact import audit_moves
+from backends.model.audit import AuditChange, PlannedMoves
 from backends.model.cluster import Cluster
-from backends.model.node_loss import AuditChange, PlannedMoves
 from backends.model.plan import Verdict, VerdictKind
-from backends.model.quantities import change_text
-from backends.workflows.node_losses_after_plan import audit_moves
+from backends.model.text import change_text
 from tui.action import ActionSpec, Scope
-from tui.actions.risks_and_commands import risks_and_commands
-from tui.dialogs.dialog_content import (
+from tui.actions.summary import risks_and_commands
+from tui.dialogs.content import (
     MEANINGS,
     Answer,
     Confirmation,
@@ -25,12 +25,12 @@ from tui.dialogs.dialog_content import (
     refused,
     warning,
 )
-from tui.session.action_runner import ActionRunner
+from tui.session.audit import AuditService
 from tui.session.doctor import DoctorService
-from tui.session.node_losses import AuditService
 from tui.session.queue import QueueService
-from widgets.state_marks import Tone
-from widgets.what_is_selected import Selection
+from tui.session.runner import ActionRunner
+from widgets.base.marks import Tone
+from widgets.base.selection import Selection
 
 
 def balance_dialog(

@@ -10,16 +10,16 @@ from collections.abc import Sequence
 from functools import partial
 from typing import NamedTuple
 
-from backends.analysis.change_texts import STOPPING, TEXTS, warning_of
-from backends.analysis.plan_vm_node_or_cluster_change import plan_change
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
 from backends.model.errors import Unknown
-from backends.workflows.change import PredictedChange, make_change, predict_change
-from backends.workflows.past_actions import rest_of_undo
+from backends.operations.change.kinds import STOPPING, TEXTS, warning_of
+from backends.operations.change.rules import plan_change
+from backends.operations.change.run import PredictedChange, make_change, predict_change
+from backends.operations.undo import rest_of_undo
 from tui.action import ActionSpec, Scope
-from tui.actions.clear_constraints import WORD, predicted_lines
-from tui.dialogs.dialog_content import (
+from tui.actions.clear import WORD, predicted_lines
+from tui.dialogs.content import (
     READ_ONLY,
     Answer,
     Confirmation,
@@ -31,10 +31,10 @@ from tui.dialogs.dialog_content import (
     refused,
     warning,
 )
-from tui.session.action_runner import NO_NODE, NO_VM, ActionRunner, RunningAction
 from tui.session.queue import QueueService
-from widgets.state_marks import Tone
-from widgets.what_is_selected import Selection
+from tui.session.runner import NO_NODE, NO_VM, ActionRunner, RunningAction
+from widgets.base.marks import Tone
+from widgets.base.selection import Selection
 
 _WORDS = {ChangeKind.STOP: "STOP", ChangeKind.POWER_OFF: "POWEROFF"}
 _DESTRUCTIVE = (*STOPPING, ChangeKind.CONFIRM_FENCING)

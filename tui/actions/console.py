@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections import OrderedDict
 from typing import TYPE_CHECKING
 
+from backends.console import GuestConsole
 from backends.model.cluster import Cluster
-from backends.workflows.guest_console import GuestConsole
 from tui.action import ActionSpec, Scope
-from tui.session.action_runner import NO_VM, ActionRunner
-from widgets.what_is_selected import Selection
+from tui.session.runner import NO_VM, ActionRunner
+from widgets.base.selection import Selection
 
 if TYPE_CHECKING:
     from widgets.console.terminal import GuestTerminal

@@ -20,10 +20,10 @@ from backends.model.cluster import Cluster
 from tui.action import Action, ActionSpec, Scope
 from tui.actions.registry import SPECS
 from tui.dialogs.modal import Modal
-from widgets.content_styles import styled
-from widgets.state_marks import Tone
-from widgets.text import escape_control
-from widgets.what_is_selected import Selection
+from widgets.base.content import styled
+from widgets.base.marks import Tone
+from widgets.base.selection import Selection
+from widgets.base.text import escape_control
 
 _NARROW_FIRST = (Scope.VM, Scope.RESOURCE, Scope.NODE, Scope.EITHER, Scope.CLUSTER)
 

@@ -11,20 +11,20 @@ from typing import Protocol
 
 from msgspec import Struct
 
-from backends.analysis.assess_and_plan_move import make_plan
-from backends.analysis.balance import best_target
-from backends.analysis.deliberate_constraints import deliberate_removed_by_move
-from backends.analysis.move_queue import confirmed
-from backends.analysis.prediction_cache_key import deciding_state
-from backends.doctor.apply_findings_to_plan import adjust_plan
+from backends.analysis.constraints import deliberate_removed_by_move
+from backends.analysis.moves.balance import best_target
+from backends.analysis.moves.prediction_cache_key import deciding_state
+from backends.analysis.moves.queue import confirmed
+from backends.analysis.moves.verdict import make_plan
+from backends.audit.impact import audit_plan
+from backends.doctor.advice import adjust_plan
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.plan import Command, Plan, Verdict, VerdictKind
 from backends.model.replace import replace
-from backends.workflows.node_losses_after_plan import audit_plan
-from backends.workflows.set_on_fail_block import protections, with_on_fail_block
+from backends.operations.core.protection import protections, with_on_fail_block
 from tui.action import ActionSpec, Scope
-from tui.dialogs.dialog_content import (
+from tui.dialogs.content import (
     MEANINGS,
     Answer,
     Confirmation,
@@ -37,13 +37,13 @@ from tui.dialogs.dialog_content import (
     verdict_line,
     warning,
 )
-from tui.session.action_runner import NO_VM, ActionRunner, names
+from tui.session.audit import AuditService
 from tui.session.doctor import DoctorService
-from tui.session.health_and_mobility import HealthMonitor
-from tui.session.node_losses import AuditService
+from tui.session.health import HealthMonitor
 from tui.session.queue import QueueService
-from widgets.state_marks import Tone
-from widgets.what_is_selected import Selection
+from tui.session.runner import NO_VM, ActionRunner, names
+from widgets.base.marks import Tone
+from widgets.base.selection import Selection
 
 WORD = "REBOOT"
 
@@ -327,7 +327,7 @@ class MoveAction:
                 cluster = with_on_fail_block(cluster, vms)
                 plan = make_plan(cluster, plan.verdict, keep=way.keep)
             # Imported late: the board is shown before the doctor is loaded.
-            from backends.doctor.before_move import check_plan
+            from backends.doctor.recheck import check_plan
 
             sent = protections(moving) if way.protect else ()
             report, stopped, losses = await asyncio.gather(

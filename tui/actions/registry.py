@@ -7,23 +7,23 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
-from backends.workflows.abort_or_recover_steps import RescueMode
+from backends.operations.rescue.steps import RescueMode
 from tui.action import Action, ActionSpec
-from tui.actions.abort_or_recover_migration import ABORT, GUARD, RescueAction, abort_or_recover
 from tui.actions.balance import BALANCE, BalanceAction
 from tui.actions.change import CHANGES, ChangeAction, OfferedChange
-from tui.actions.clear_constraints import CLEAR, ClearAction
+from tui.actions.checklist import CHECKLIST, ChecklistAction
+from tui.actions.clear import CLEAR, ClearAction
 from tui.actions.console import CONSOLE, ConsoleAction
-from tui.actions.end_standby import BRING_BACK, EndStandbyAction
-from tui.actions.evacuate import EVACUATE, EvacuateAction
-from tui.actions.explain import WHY, ExplainAction
+from tui.actions.evacuation import EVACUATE, EvacuateAction
+from tui.actions.logs import OPEN_LOGS, OpenLogsAction
 from tui.actions.move import PICK_UP
-from tui.actions.open_logs import OPEN_LOGS, OpenLogsAction
-from tui.actions.rolling_reboot import ROLLING_REBOOT, RollingRebootAction
-from tui.actions.session_services import Services
-from tui.actions.show_migration_blockers import CHECKLIST, ChecklistAction
-from tui.actions.tune_migration import DOWNTIME, SPEED, TuneAction, downtime_dialog, speed_dialog
+from tui.actions.reboot import ROLLING_REBOOT, RollingRebootAction
+from tui.actions.rescue import ABORT, GUARD, RescueAction, abort_or_recover
+from tui.actions.services import Services
+from tui.actions.tuning import DOWNTIME, SPEED, TuneAction, downtime_dialog, speed_dialog
 from tui.actions.undo import UNDO, UndoAction
+from tui.actions.unstandby import BRING_BACK, EndStandbyAction
+from tui.actions.why import WHY, ExplainAction
 from tui.session.doctor import EXAMINE
 
 

@@ -6,15 +6,15 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 
 from backends.model.cluster import Cluster
-from backends.model.quantities import moment_text
 from backends.model.replace import replace
-from backends.workflows.change import predict_change
-from backends.workflows.past_actions import PastAction, past_actions
-from backends.workflows.plan_undo_of_moves import MovesBack, plan_moves_back
+from backends.model.text import moment_text
+from backends.operations.change.run import predict_change
+from backends.operations.plan_undo_of_moves import MovesBack, plan_moves_back
+from backends.operations.undo import PastAction, past_actions
 from tui.action import ActionSpec, Scope
 from tui.actions.change import carry_out_change, change_dialog
 from tui.actions.move import WORD
-from tui.dialogs.dialog_content import (
+from tui.dialogs.content import (
     MEANINGS,
     READ_ONLY,
     Answer,
@@ -26,11 +26,11 @@ from tui.dialogs.dialog_content import (
     point,
     warning,
 )
-from tui.session.action_runner import ActionRunner
 from tui.session.doctor import DoctorService
 from tui.session.queue import QueueService
-from widgets.state_marks import Tone
-from widgets.what_is_selected import Selection
+from tui.session.runner import ActionRunner
+from widgets.base.marks import Tone
+from widgets.base.selection import Selection
 
 UNDO = ActionSpec(
     "undo",

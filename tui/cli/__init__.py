@@ -8,7 +8,7 @@ import os
 import pwd
 from typing import NoReturn
 
-from tui.cli.garbage_collector import begin_loading
+from tui.cli.startup import begin_loading
 
 
 def main() -> NoReturn:

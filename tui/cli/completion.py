@@ -27,7 +27,7 @@ from backends.model.errors import VmferryError
 from tui.cli.output import STDERR, STDOUT, discard_output
 
 if TYPE_CHECKING:
-    from tui.cli.configuration import Target
+    from tui.cli.config import Target
     from tui.cli.session import Session
 
 WAIT_S = 1.5
@@ -59,7 +59,7 @@ def names_of(*kinds: str) -> Completer:
 
 def host_names(ctx: click.Context, _: click.Parameter, incomplete: str) -> list[str]:
     """Complete the hosts of the SSH configuration, and the nodes that were seen before."""
-    from tui.cli.ssh_config_hosts import configured_hosts
+    from tui.cli.ssh_hosts import configured_hosts
 
     seen = (name for file in _seen_files() for name in _read(file).get("nodes", ()))
     return _matching(incomplete, {*configured_hosts(ctx.params.get("ssh_config")), *seen})
@@ -67,7 +67,7 @@ def host_names(ctx: click.Context, _: click.Parameter, incomplete: str) -> list[
 
 def cluster_names(ctx: click.Context, _: click.Parameter, incomplete: str) -> list[str]:
     """Complete the clusters of the configuration file."""
-    from tui.cli.configuration import known_clusters
+    from tui.cli.config import known_clusters
 
     with suppress(VmferryError):
         return _matching(incomplete, known_clusters(ctx.params.get("config")))
@@ -80,7 +80,7 @@ def _matching(incomplete: str, names: Iterable[str]) -> list[str]:
 
 def _names(ctx: click.Context) -> Names:
     """The names of the cluster that the command line means; without one, of that seen last."""
-    from tui.cli.configuration import resolve
+    from tui.cli.config import resolve
     from tui.cli.session import given_options
 
     session: Session = ctx.obj

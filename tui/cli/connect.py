@@ -5,19 +5,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from tui.cli.configuration import Target
+from tui.cli.config import Target
 
 if TYPE_CHECKING:
     from backends.backend import Backend
     from backends.clusters.ssh import Login
-    from backends.history.cluster_history import ClusterHistory
+    from backends.history.record import ClusterHistory
 
 
 def connect_live(target: Target) -> Backend:
     """The backend of a cluster. Without hosts, it starts from this machine and not over SSH."""
     from backends.clusters.live.backend import LiveBackend
     from backends.clusters.ssh.import_asyncssh import import_asyncssh
-    from backends.pacemaker.vm_agents import Agents
+    from backends.pacemaker.agents import Agents
 
     if target.hosts:
         import_asyncssh()  # now, or it would block the event loop
@@ -28,11 +28,11 @@ def connect_live(target: Target) -> Backend:
 
 def connect_past(target: Target) -> ClusterHistory:
     """The history that the cluster's nodes have recorded."""
-    from backends.clusters.live.node_access_for_history import SshHistorySource
+    from backends.clusters.live.history import SshHistorySource
     from backends.clusters.ssh import HostPool
     from backends.command_log import CommandLog
-    from backends.history.read_history_from_nodes import NodeHistory
-    from backends.pacemaker.vm_agents import Agents
+    from backends.history.remote import NodeHistory
+    from backends.pacemaker.agents import Agents
 
     host_pool = HostPool(target.hosts, _login(target), CommandLog())
     return NodeHistory(SshHistorySource(lambda: host_pool), Agents(target.agents))

@@ -14,8 +14,8 @@ from backends.model.errors import VmferryError
 from tui.cli.connect import connect_live, connect_past
 from tui.cli.exits import ExitCode, exit_code
 from tui.cli.group import vmferry
+from tui.cli.logfile import log_to
 from tui.cli.output import STDERR, STDOUT, Tone, discard_output, say
-from tui.cli.own_log_file import log_to
 from tui.cli.session import Connect, ConnectPast, Session
 from tui.cli.suggestions import intended_option
 

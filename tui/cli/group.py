@@ -10,8 +10,8 @@ from typing import Any
 import click
 
 from backends.model.errors import Unknown
-from tui.cli.command_context import takes_session
-from tui.cli.default_board_command import AT, board, open_board
+from tui.cli.board import AT, board, open_board
+from tui.cli.context import takes_session
 from tui.cli.exits import ExitCode
 from tui.cli.options import Command
 from tui.cli.output import STDERR, STDOUT, discard_if_terminal_lost, discard_output

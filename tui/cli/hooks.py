@@ -8,8 +8,8 @@ import tempfile
 from collections.abc import Callable, Sequence
 from threading import Thread
 
-from backends.analysis.cluster_events import Event
-from tui.cli.json_cluster_and_plan import event_document
+from backends.analysis.health.events import Event
+from tui.cli.formats.cluster import event_document
 
 
 class Hooks:

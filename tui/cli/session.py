@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 from msgspec import Struct, field
 
 from backends.model.replace import replace
-from tui.cli.configuration import Options, Target, resolve
-from tui.cli.own_log_file import log_to
+from tui.cli.config import Options, Target, resolve
+from tui.cli.logfile import log_to
 
 if TYPE_CHECKING:
     from backends.backend import Backend
-    from backends.history.cluster_history import ClusterHistory
+    from backends.history.record import ClusterHistory
 
 
 Connect: TypeAlias = "Callable[[Target], Backend]"

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import click
 
-from tui.command_synonyms import OTHER_WORDS
+from tui.synonyms import OTHER_WORDS
 
 _OPTIONS = {"help": "--help", "version": "--version"}
 _CLOSE = 0.75
@@ -42,10 +42,10 @@ def is_known_host(word: str, ssh_config: Path | None, known_hosts: Path | None) 
     """Whether the SSH configuration has a host of this name, or its host key is known."""
     from backends.clusters.ssh import Login
     from backends.clusters.ssh.known_hosts import trusted
-    from backends.clusters.ssh.login_options_and_address import Address
-    from backends.clusters.ssh.route_to_host import route
+    from backends.clusters.ssh.login import Address
+    from backends.clusters.ssh.route import route
     from backends.model.errors import VmferryError
-    from tui.cli.ssh_config_hosts import configured_hosts
+    from tui.cli.ssh_hosts import configured_hosts
 
     if word in configured_hosts(ssh_config):
         return True

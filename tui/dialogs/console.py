@@ -15,10 +15,10 @@ from textual.reactive import var
 
 from backends.model.errors import VmferryError
 from tui.dialogs.modal import Modal
+from widgets.base.text import escape_control
 from widgets.console.keys import sent_by
 from widgets.console.terminal import GuestTerminal
 from widgets.console.view import ConsoleText
-from widgets.text import escape_control
 
 STOP_TYPING = "ctrl+g"
 """Every keyboard has it, no terminal keeps it for itself, and guests hardly need it."""

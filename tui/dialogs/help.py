@@ -12,11 +12,10 @@ from textual.containers import Vertical, VerticalScroll
 from textual.dom import DOMNode
 from textual.reactive import reactive
 
-from backends.analysis.migration_forecast import ForecastKind
-from tui.dialogs.help_text_widget import Chapter, Entry, HelpText
+from backends.analysis.moves.forecast import ForecastKind
+from tui.dialogs.chapters import Chapter, Entry, HelpText
 from tui.dialogs.modal import Modal
-from widgets.doctor.rows import MEANINGS, WAITS
-from widgets.state_marks import (
+from widgets.base.marks import (
     BADGES,
     BEST,
     FORECAST_MARKS,
@@ -28,6 +27,7 @@ from widgets.state_marks import (
     VM_MARKS,
     Tone,
 )
+from widgets.doctor.rows import MEANINGS, WAITS
 
 
 def _signs(marks: Iterable[tuple[str, str, Tone]]) -> tuple[Entry, ...]:

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 
 from backends.analysis.stale_vms import silent_nodes
 from backends.backend import Backend
-from backends.doctor.apply_findings_to_plan import adjust_verdict
+from backends.doctor.advice import adjust_verdict
 from backends.model.cib_version import CibVersion
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
@@ -16,9 +16,9 @@ from backends.model.findings import Finding, Report, State, Topic
 from backends.model.plan import Verdict
 from backends.model.replace import replace
 from tui.action import ActionSpec, Scope
-from tui.session.action_runner import ActionRunner
+from tui.session.runner import ActionRunner
+from widgets.base.selection import Selection
 from widgets.doctor.rows import Examination, new_and_gone
-from widgets.what_is_selected import Selection
 
 EXAMINE = ActionSpec(
     "examine",

@@ -8,15 +8,15 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
-from backends.logs.log_line import Level, LogRequest, Source
-from backends.logs.merged_log import FoldedLine, LogFilter, MergedLog, fold
-from backends.model.quantities import moment_text
+from backends.logs.merge import FoldedLine, LogFilter, MergedLog, fold
+from backends.model.logs import Level, LogRequest, Source
 from backends.model.replace import replace
-from tui.session.action_runner import ActionRunner
-from widgets.log_view import LogContents
+from backends.model.text import moment_text
+from tui.session.runner import ActionRunner
+from widgets.tables.logs import LogContents
 
 if TYPE_CHECKING:
-    from backends.workflows.read_logs import LogPortion
+    from backends.logs.reader import LogPortion
 
 GROUP = "logs"
 KEPT = 5_000
@@ -114,7 +114,7 @@ class LogService:
 
     async def _follow(self) -> None:
         # Imported late: the board is shown before.
-        from backends.workflows.read_logs import read_logs, readable_nodes
+        from backends.logs.reader import read_logs, readable_nodes
 
         backend, at, read = self._runner.backend.present, self.moment, self._read
         vms = backend.cluster.vms

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from backends.analysis.move_queue import ItemState, Move, QueueState
+from backends.analysis.moves.queue import ItemState, Move, QueueState
 from backends.model.errors import VmferryError
 from backends.model.plan import Verdict
-from backends.workflows.queue import MoveQueue
-from tui.session.action_runner import ActionRunner, RunningAction, names
+from backends.operations.move.queue import MoveQueue
+from tui.session.runner import ActionRunner, RunningAction, names
 
 
 class QueueService:

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from backends.model.cluster import Cluster
-from tui.session.node_losses import AuditService
-from tui.views.view import Count, Opened, Tab, TableView
-from widgets.loss_table import LossTable
-from widgets.state_marks import Tone
-from widgets.what_is_selected import Selection
+from tui.session.audit import AuditService
+from tui.views.base import Count, Opened, Tab, TableView
+from widgets.base.marks import Tone
+from widgets.base.selection import Selection
+from widgets.tables.audit import LossTable
 
 AUDIT = Tab("8", "audit", "Audit", "Aud", "What the failure of each node would do to the VMs")
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from textual.geometry import Offset
 
 from backends.model.cluster import Cluster
-from tui.session.health_and_mobility import HealthMonitor
-from tui.views.view import Count, Tab, text_filter
+from tui.session.health import HealthMonitor
+from tui.views.base import Count, Tab, text_filter
+from widgets.base.selection import Selection
 from widgets.board import Board
-from widgets.what_is_selected import Selection
 
 BOARD = Tab("1", "board", "Board", "Board", "The board: nodes as columns, VMs as cards")
 

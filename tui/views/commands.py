@@ -6,9 +6,9 @@ import time
 
 from backends.command_log import CommandLog
 from backends.model.cluster import Cluster
-from tui.views.view import Opened, Tab, TableView
-from widgets.command_list import CommandList, whole
-from widgets.what_is_selected import Selection
+from tui.views.base import Opened, Tab, TableView
+from widgets.base.selection import Selection
+from widgets.tables.commands import CommandList, whole
 
 COMMANDS = Tab("6", "commands", "Commands", "Cmds", "Every command that was sent to a node")
 

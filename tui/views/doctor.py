@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from backends.doctor.report_text import group_findings
+from backends.doctor.text import group_findings
 from backends.model.cluster import Cluster
 from backends.model.findings import Report, State
 from tui.session.doctor import DoctorService
-from tui.session.health_and_mobility import HealthMonitor
-from tui.views.view import Count, Opened, Tab, TableView
+from tui.session.health import HealthMonitor
+from tui.views.base import Count, Opened, Tab, TableView
+from widgets.base.marks import MARKS
+from widgets.base.selection import Selection
 from widgets.doctor.view import DoctorView
-from widgets.state_marks import MARKS
-from widgets.what_is_selected import Selection
 
 DOCTOR = Tab(
     "5", "doctor", "Doctor", "Doc", "What keeps VMs from migrating live, and how to fix it"

@@ -5,17 +5,17 @@ from __future__ import annotations
 from textual.content import Content
 from textual.geometry import Offset
 
-from backends.logs.merged_log import FoldedLine, LogFilter
+from backends.logs.merge import FoldedLine, LogFilter
 from backends.model.cluster import Cluster
-from backends.model.quantities import moment_text
 from backends.model.replace import replace
+from backends.model.text import moment_text
 from tui.session.logs import LogService
-from tui.views.view import Count, Opened, Tab, text_filter
-from widgets.content_styles import styled
-from widgets.log_view import LogView
-from widgets.state_marks import Tone
-from widgets.text import escape_control
-from widgets.what_is_selected import Selection
+from tui.views.base import Count, Opened, Tab, text_filter
+from widgets.base.content import styled
+from widgets.base.marks import Tone
+from widgets.base.selection import Selection
+from widgets.base.text import escape_control
+from widgets.tables.logs import LogView
 
 LOGS = Tab("9", "logs", "Logs", "Logs", "What the nodes log, in chronological order")
 _AROUND = 8

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from backends.analysis.move_queue import ItemState
+from backends.analysis.moves.queue import ItemState
 from backends.model.cluster import Cluster
-from backends.workflows.queue import STOPPED
+from backends.operations.move.queue import STOPPED
 from tui.session.queue import QueueService
-from tui.views.view import Count, Opened, Tab, TableView
-from widgets.content_styles import styled
-from widgets.queue_view import QueueView
-from widgets.state_marks import Tone
-from widgets.what_is_selected import Selection
+from tui.views.base import Count, Opened, Tab, TableView
+from widgets.base.content import styled
+from widgets.base.marks import Tone
+from widgets.base.selection import Selection
+from widgets.tables.queue import QueueView
 
 QUEUE = Tab("7", "queue", "Queue", "Que", "The queue of moves: its order, and how long it takes")
 

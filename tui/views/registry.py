@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
-from tui.actions.session_services import Services
+from tui.actions.services import Services
 from tui.views.audit import AUDIT, AuditView
+from tui.views.base import Tab, View
 from tui.views.board import BOARD, BoardView
-from tui.views.cluster_tables import CLUSTER, ClusterView
+from tui.views.cluster import CLUSTER, ClusterView
 from tui.views.commands import COMMANDS, CommandsView
 from tui.views.doctor import DOCTOR, FindingsView
+from tui.views.listing import LIST, ListView
 from tui.views.logs import LOGS, LogsView
 from tui.views.queue import QUEUE, MoveQueueView
 from tui.views.resources import RESOURCES, ResourcesView
 from tui.views.timeline import TIMELINE, TimelineView
-from tui.views.view import Tab, View
-from tui.views.vm_and_node_list import LIST, ListView
 
 
 class RegisteredView(NamedTuple):

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from backends.model.cluster import Cluster
-from tui.session.resources_view_data import ResourceSettingsService
-from tui.views.view import Opened, Tab, TableView
-from widgets.resource_table import ResourceTable
-from widgets.what_is_selected import Selection
+from tui.session.resources import ResourceSettingsService
+from tui.views.base import Opened, Tab, TableView
+from widgets.base.selection import Selection
+from widgets.tables.resources import ResourceTable
 
 RESOURCES = Tab(
     "0",

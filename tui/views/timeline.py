@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from backends.analysis.cluster_events import Event
+from backends.analysis.health.events import Event
 from backends.model.cluster import Cluster
-from tui.session.earlier_events import SessionHistory
-from tui.session.event_log import SessionEvents
-from tui.session.health_and_mobility import HealthMonitor
-from tui.views.view import Count, Opened, Tab, TableView
-from widgets.state_marks import Tone
-from widgets.timeline import Timeline
-from widgets.what_is_selected import Selection
+from tui.session.events import SessionEvents
+from tui.session.health import HealthMonitor
+from tui.session.history import SessionHistory
+from tui.views.base import Count, Opened, Tab, TableView
+from widgets.base.marks import Tone
+from widgets.base.selection import Selection
+from widgets.tables.timeline import Timeline
 
 TIMELINE = Tab("4", "timeline", "Events", "Evts", "Everything that has happened, with causes")
 

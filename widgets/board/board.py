@@ -13,27 +13,26 @@ from textual.reactive import reactive
 from textual.scroll_view import ScrollView
 from textual.strip import Strip
 
-from backends.analysis.health_types import Assessment
+from backends.analysis.health.problems import Assessment
 from backends.model.cluster import Cluster
 from backends.model.plan import Verdict
 from backends.model.replace import replace
-from widgets import drag
-from widgets.board import messages
+from widgets.base.selection import Selection
+from widgets.base.styles import ComponentStyles, components
+from widgets.board import drag, messages
+from widgets.board.controller import BoardController
 from widgets.board.css import BOARD_CSS
-from widgets.board.current_scene import BoardModel
 from widgets.board.keys import ACTIONS, KEYS, possible, typed_in
+from widgets.board.model import BoardModel
 from widgets.board.mouse import Mouse
 from widgets.board.navigation import Direction, Position
 from widgets.board.painter import PaintedBoard, Painter, ViewState, dirty_regions
-from widgets.board.selection_and_drag import BoardController
 from widgets.board.target_list import TargetListController
 from widgets.board.viewport import Viewport
-from widgets.component_styles import ComponentStyles, components
-from widgets.what_is_selected import Selection
 
 
 class Board(ScrollView, can_focus=True):
-    """Shows a `Cluster`; mouse and keys feed one drag (`widgets.drag`).
+    """Shows a `Cluster`; mouse and keys feed one drag (`widgets.board.drag`).
 
     Everything on screen follows from one frozen value, `ViewState`. Each change makes a new one;
     `_renew` paints it and has Textual repaint only the regions that differ.

@@ -6,9 +6,10 @@ from collections.abc import Sequence
 
 from rich.cells import cell_len
 
-from backends.analysis.migration_forecast import Forecast, reboots_in_s
+from backends.analysis.moves.forecast import Forecast, reboots_in_s
 from backends.model.cluster import Migration, VMState
-from backends.model.quantities import (
+from backends.model.replace import replace
+from backends.model.text import (
     UNKNOWN,
     bytes_short,
     bytes_text,
@@ -18,10 +19,8 @@ from backends.model.quantities import (
     rate_short,
     rate_text,
 )
-from backends.model.replace import replace
-from widgets.board.build_scene import Card
-from widgets.fixed_width_lines import Background, Line, Span, StyleLookup, row
-from widgets.state_marks import (
+from widgets.base.lines import Background, Line, Span, StyleLookup, row
+from widgets.base.marks import (
     ARRIVING_GLYPH,
     FORECAST_MARKS,
     GUARDED,
@@ -33,7 +32,8 @@ from widgets.state_marks import (
     badges,
     load_tone,
 )
-from widgets.text import gauge, gauge_parts
+from widgets.base.text import gauge, gauge_parts
+from widgets.board.scene import Card
 
 _WIDE = 34
 """Cells from which a card has words and a bar instead of short forms."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from textual import events
 from textual.binding import Binding, BindingType
 
-from widgets import drag
+from widgets.board import drag
 
 KEYS: list[BindingType] = [
     Binding("up,k", "step('UP')", "Up", show=False, id="board.up", tooltip="The card above"),

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from textual.message import Message
 
-from widgets import drag
+from widgets.board import drag
 
 
 @dataclass

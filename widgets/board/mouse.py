@@ -8,14 +8,14 @@ from textual import events
 from textual.geometry import Offset
 from textual.scroll_view import ScrollView
 
-from widgets import drag
+from widgets.base.messages import MENU_BUTTON, ContextMenuRequested
+from widgets.board import drag
 from widgets.board.autoscroll import AutoScroll
+from widgets.board.controller import BoardController
 from widgets.board.layout import Hit, Part
 from widgets.board.navigation import Position
-from widgets.board.selection_and_drag import BoardController
 from widgets.board.target_list import TargetListController
 from widgets.board.viewport import Viewport
-from widgets.context_menu_request import MENU_BUTTON, ContextMenuRequested
 
 _NOWHERE = "Dragging only moves VMs. It cannot stop them."
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from enum import Enum
 
-from widgets.board.build_scene import Scene
+from widgets.base.selection import Selection
 from widgets.board.layout import Layout
-from widgets.what_is_selected import Selection
+from widgets.board.scene import Scene
 
 Position = tuple[int, int | None]
 """A column, and the index of a card in it; `None` is its header."""

@@ -13,14 +13,14 @@ from rich.cells import cell_len
 from rich.segment import Segment
 from rich.style import Style
 
-from backends.analysis.health_types import Grade
+from backends.analysis.health.problems import Grade
 from backends.model.cluster import Node, NodeState
-from widgets.board.build_scene import Column
+from widgets.base.lines import Background, Line, Span, StyleLookup
+from widgets.base.marks import GRADE_MARKS, NODE_MARKS, VERDICT_MARKS, Tone, load_tone
+from widgets.base.text import cut, escape_control, gauge
+from widgets.board.scene import Column
+from widgets.board.targets import DragSession
 from widgets.board.viewport import Viewport
-from widgets.drop_targets import DragSession
-from widgets.fixed_width_lines import Background, Line, Span, StyleLookup
-from widgets.state_marks import GRADE_MARKS, NODE_MARKS, VERDICT_MARKS, Tone, load_tone
-from widgets.text import cut, escape_control, gauge
 
 _MOST_NAMES = 3
 _LONGEST_NAME = 20

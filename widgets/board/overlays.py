@@ -6,10 +6,10 @@ from rich.cells import cell_len
 from textual.geometry import Offset, Region, Size
 
 from backends.model.plan import Verdict
-from widgets.drag import Dragging
-from widgets.fixed_width_lines import Background, Line, Span, StyleLookup, row
-from widgets.state_marks import VERDICT_MARKS, Tone
-from widgets.text import escape_control
+from widgets.base.lines import Background, Line, Span, StyleLookup, row
+from widgets.base.marks import VERDICT_MARKS, Tone
+from widgets.base.text import escape_control
+from widgets.board.drag import Dragging
 
 _LABEL_WIDTH = 24
 

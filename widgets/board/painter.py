@@ -9,19 +9,19 @@ from rich.segment import Segment
 from textual.geometry import Offset, Region
 from textual.strip import Strip
 
-from widgets.board.build_scene import Card, CardKey, Scene
+from widgets.base.diff_painted_lines import changed_spans
+from widgets.base.lines import Background, Line, StyleLookup
+from widgets.base.marks import Tone
+from widgets.base.selection import Selection
 from widgets.board.cards import paint_card
-from widgets.board.column_headers import Frame, frame_of, paint_header
+from widgets.board.headers import Frame, frame_of, paint_header
 from widgets.board.navigation import Position
 from widgets.board.node_strip import paint_overview
 from widgets.board.overlays import label_region, paint_foot, paint_label
+from widgets.board.scene import Card, CardKey, Scene
 from widgets.board.target_list import TargetList
+from widgets.board.targets import DragSession, DropVerdict
 from widgets.board.viewport import Viewport
-from widgets.diff_painted_lines import changed_spans
-from widgets.drop_targets import DragSession, DropVerdict
-from widgets.fixed_width_lines import Background, Line, StyleLookup
-from widgets.state_marks import Tone
-from widgets.what_is_selected import Selection
 
 MANY_REGIONS = 100
 """From this number on, Textual draws the whole board faster than its parts."""

@@ -12,19 +12,18 @@ from msgspec import Struct
 from rich.segment import Segment
 from textual.geometry import Offset, Region
 
-from backends.model.quantities import UNKNOWN, change_text, percent_text
-from widgets import drag
-from widgets.board import node_strip
+from backends.model.text import UNKNOWN, change_text, percent_text
+from widgets.base.lines import Background, Line, Span, StyleLookup, row
+from widgets.base.marks import BEST, VERDICT_MARKS, Tone
+from widgets.base.selection import Selection
+from widgets.base.text import cut, escape_control, widest
+from widgets.board import drag, node_strip
 from widgets.board.autoscroll import CELLS
-from widgets.board.current_scene import BoardModel
+from widgets.board.controller import BoardController
+from widgets.board.model import BoardModel
 from widgets.board.navigation import Direction, Position, spot_of
-from widgets.board.selection_and_drag import BoardController
+from widgets.board.targets import DragSession, Target, targets
 from widgets.board.viewport import Viewport
-from widgets.drop_targets import DragSession, Target, targets
-from widgets.fixed_width_lines import Background, Line, Span, StyleLookup, row
-from widgets.state_marks import BEST, VERDICT_MARKS, Tone
-from widgets.text import cut, escape_control, widest
-from widgets.what_is_selected import Selection
 
 _WIDEST = 84
 _ONE_LINE_FROM = 64

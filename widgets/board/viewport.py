@@ -5,8 +5,8 @@ from __future__ import annotations
 from msgspec import Struct, field
 from textual.geometry import Offset, Region, Size
 
-from widgets.board.build_scene import Column, Scene
 from widgets.board.layout import Hit, Layout, arrange, is_partial
+from widgets.board.scene import Column, Scene
 
 
 class Viewport(Struct, frozen=True):

@@ -25,7 +25,7 @@ from rich.segment import Segment
 from rich.style import Style
 from textual.strip import Strip
 
-from widgets.text import escape_control
+from widgets.base.text import escape_control
 
 COLUMNS, LINES = 80, 24
 """What a guest assumes of a serial console."""

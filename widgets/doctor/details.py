@@ -8,13 +8,13 @@ from itertools import islice
 
 from textual.content import Content
 
-from backends.doctor.report_text import TROUBLE, by_what_was_seen, fix_lines
+from backends.doctor.text import TROUBLE, by_what_was_seen, fix_lines
 from backends.model.findings import Finding, Report
-from backends.model.quantities import moment_text
-from widgets.content_styles import heading, marked, styled
+from backends.model.text import moment_text
+from widgets.base.content import heading, marked, styled
+from widgets.base.facts import keyed
+from widgets.base.marks import MARKS, Tone
 from widgets.doctor.rows import MEANINGS, WAITS, Entry, Examination, PendingFix
-from widgets.shared_detail_lines import keyed
-from widgets.state_marks import MARKS, Tone
 
 MOST_SEEN = 60
 """How many lines of what was seen are shown; more would only be slow."""

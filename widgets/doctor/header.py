@@ -11,13 +11,13 @@ from textual.message import Message
 from textual.reactive import reactive
 from textual.widget import Widget
 
-from backends.analysis.mobility import UNKNOWN, Mobility
-from backends.doctor.report_text import TROUBLE, total, verdict
+from backends.analysis.moves.mobility import UNKNOWN, Mobility
+from backends.doctor.text import TROUBLE, total, verdict
 from backends.model.findings import Finding, State
-from backends.model.quantities import duration_text, moment_text
-from widgets.content_styles import styled
+from backends.model.text import duration_text, moment_text
+from widgets.base.content import styled
+from widgets.base.marks import MARKS, MOBILITY_MARKS, Tone
 from widgets.doctor.rows import Examination
-from widgets.state_marks import MARKS, MOBILITY_MARKS, Tone
 
 
 class DoctorHead(Widget):

@@ -6,13 +6,13 @@ from collections.abc import Iterator, Sequence
 
 from msgspec import Struct, field
 
-from backends.doctor.apply_findings_to_plan import FRESH_S
-from backends.doctor.pause_between_examinations import pause_after
-from backends.doctor.report_text import TROUBLE, group_findings, place, places
+from backends.doctor.advice import FRESH_S
+from backends.doctor.text import TROUBLE, group_findings, place, places
+from backends.doctor.throttle import pause_after
 from backends.model.findings import Finding, Report, State
-from widgets.state_marks import MARKS, Mark, Tone
-from widgets.table import Cell, Row
-from widgets.text import cut, escape_control
+from widgets.base.marks import MARKS, Mark, Tone
+from widgets.base.table import Cell, Row
+from widgets.base.text import cut, escape_control
 
 WAITS = Mark("◷", "waits", Tone.BUSY)
 """A confirmed fix that is applied when its VM stops."""

@@ -16,14 +16,14 @@ from textual.message import Message
 from textual.reactive import reactive
 from textual.widgets import Static
 
-from backends.analysis.mobility import UNKNOWN, Mobility
-from backends.doctor.report_text import TROUBLE, fix_lines
+from backends.analysis.moves.mobility import UNKNOWN, Mobility
+from backends.doctor.text import TROUBLE, fix_lines
 from backends.model.findings import Report
 from backends.model.replace import replace
+from widgets.base.table import KeyedTable
 from widgets.doctor.details import details
 from widgets.doctor.header import DoctorHead
 from widgets.doctor.rows import Entry, Examination, PendingFix, entries, row
-from widgets.table import KeyedTable
 
 _WIDE = 100
 

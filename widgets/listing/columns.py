@@ -6,15 +6,14 @@ from collections.abc import Callable, Sequence
 
 from msgspec import Struct
 
-from backends.analysis.health_types import Grade, Problem
-from backends.analysis.mobility import UNKNOWN, Mobility
+from backends.analysis.health.problems import Grade, Problem
+from backends.analysis.moves.mobility import UNKNOWN, Mobility
 from backends.model.cluster import VM, HypervisorState, Migration, Node
-from backends.model.quantities import UNKNOWN as NO_NUMBER
-from backends.model.quantities import bytes_text, percent_of, percent_text
 from backends.model.replace import replace
-from widgets.fixed_width_lines import Span
-from widgets.natural_sort import natural
-from widgets.state_marks import (
+from backends.model.text import UNKNOWN as NO_NUMBER
+from backends.model.text import bytes_text, percent_of, percent_text
+from widgets.base.lines import Span
+from widgets.base.marks import (
     GRADE_MARKS,
     MOBILITY_MARKS,
     NODE_MARKS,
@@ -25,6 +24,7 @@ from widgets.state_marks import (
     last_known,
     load_tone,
 )
+from widgets.base.natural_sort import natural
 
 SortKey = tuple[float, ...] | tuple[tuple[int, int, str], ...]
 

@@ -11,16 +11,16 @@ from textual.geometry import Offset, Region, Size
 from textual.message import Message
 from textual.strip import Strip
 
-from backends.analysis.health_types import Assessment
+from backends.analysis.health.problems import Assessment
 from backends.model.cluster import Cluster
 from backends.model.replace import replace
-from widgets.context_menu_request import MENU_BUTTON, ContextMenuRequested
-from widgets.fixed_width_lines import Background, Line, Span
+from widgets.base.lines import Background, Line, Span
+from widgets.base.marks import Tone
+from widgets.base.messages import MENU_BUTTON, ContextMenuRequested
+from widgets.base.painted_list import PaintedList
+from widgets.base.text import cut, escape_control
 from widgets.listing.columns import Entry, aligned, fitting
-from widgets.listing.filter_and_sort import PROBLEM_COLUMN, Order, QuickFilter, entries, ordered
-from widgets.painted_list import PaintedList
-from widgets.state_marks import Tone
-from widgets.text import cut, escape_control
+from widgets.listing.rows import PROBLEM_COLUMN, Order, QuickFilter, entries, ordered
 
 _Content = tuple[tuple[Span, ...], bool, bool]
 """What a line says, and whether the cursor is on it and it is marked."""

@@ -17,7 +17,7 @@ from typing import TypeVar
 
 import libvirt
 
-from backends.aio.worker_thread import WorkerThread
+from backends.aio.worker import WorkerThread
 from backends.clusters.hypervisor.event_loop import run_event_loop
 from backends.model.errors import NotPermitted, Unreachable, VmferryError
 

@@ -10,31 +10,31 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from backends.aio.race import cancel
-from backends.analysis.deliberate_constraints import ids_kept_by_moves
+from backends.analysis.constraints import ids_kept_by_moves
 from backends.analysis.pacemaker_too_old import why_unsupported
 from backends.backend import Backend, Console
-from backends.clusters.hypervisor.node_watcher import Watcher, load_client
-from backends.clusters.live.fetch_pacemaker_state import load_parser
+from backends.clusters.hypervisor.watcher import Watcher, load_client
+from backends.clusters.live.fetch import load_parser
 from backends.clusters.live.merge import MergeCache, Progress, merge
 from backends.clusters.live.nodes_to_sample_after_change import affected_nodes
-from backends.clusters.live.pacemaker_watcher import PacemakerWatcher
+from backends.clusters.live.watcher import PacemakerWatcher
 from backends.clusters.live.writer import LiveWriter
 from backends.clusters.ssh import HostPool, Login
 from backends.model.cluster import Cluster, Migration, NodeKind, Phase, StaleSource
 from backends.model.errors import Refused, Unreachable, VmferryError
 from backends.model.plan import Action, Command, FailedOperation, Prediction
 from backends.model.replace import replace
-from backends.pacemaker import read_domain_names_and_hugepages
-from backends.pacemaker.vm_agents import KNOWN, Agents
+from backends.pacemaker import domains
+from backends.pacemaker.agents import KNOWN, Agents
 
 if TYPE_CHECKING:
-    from backends.clusters.live.parse_pacemaker_state import PacemakerState
-    from backends.clusters.live.simulations_and_probes import Queries
-    from backends.history.read_history_from_nodes import NodeHistory
-    from backends.logs.log_line import LogRequest
+    from backends.clusters.live.queries import Queries
+    from backends.clusters.live.state import PacemakerState
+    from backends.history.remote import NodeHistory
+    from backends.model.audit import Loss, PlannedMoves
     from backends.model.findings import Facts, Probe
-    from backends.model.node_loss import Loss, PlannedMoves
-    from backends.pacemaker.cib import VMResource
+    from backends.model.logs import LogRequest
+    from backends.pacemaker.cib.parser import VMResource
 
 JOB_EVERY_S = 1 / 3
 REST_FACTOR = 9.0
@@ -96,13 +96,13 @@ class LiveBackend(Backend):
     @cached_property
     def record(self) -> NodeHistory:
         """The cluster's history, as its nodes have recorded it."""
-        from backends.clusters.live.node_access_for_history import node_history
+        from backends.clusters.live.history import node_history
 
         return node_history(lambda: self._host_pool, self.agents)
 
     @property
     def _questions(self) -> Queries:
-        from backends.clusters.live.simulations_and_probes import Queries
+        from backends.clusters.live.queries import Queries
 
         return Queries(self._host_pool, self._pacemaker_watcher)
 
@@ -198,9 +198,9 @@ class LiveBackend(Backend):
     def read_log(
         self, node: str, request: LogRequest
     ) -> AbstractAsyncContextManager[AsyncIterator[str]]:
-        from backends.logs import reading_script
+        from backends.logs import script
 
-        return self._host_pool.host(node).stream(reading_script.command(request))
+        return self._host_pool.host(node).stream(script.command(request))
 
     def console(self, vm: str, node: str) -> AbstractAsyncContextManager[Console]:
         watcher = self._watchers.get(node)
@@ -245,16 +245,14 @@ class LiveBackend(Backend):
 
     async def _ask_names(self, files: Sequence[str]) -> None:
         try:
-            answer = await (await self._pacemaker_watcher.active_host()).run(
-                read_domain_names_and_hugepages.command(files)
-            )
+            answer = await (await self._pacemaker_watcher.active_host()).run(domains.command(files))
         except VmferryError:
             for file in files:
                 self._names.pop(file, None)
             self._configured = None  # so that the next state causes another attempt
             return
-        self._names.update(read_domain_names_and_hugepages.parse(answer.stdout))
-        self._on_huge_pages.update(read_domain_names_and_hugepages.on_huge_pages(answer.stdout))
+        self._names.update(domains.parse(answer.stdout))
+        self._on_huge_pages.update(domains.on_huge_pages(answer.stdout))
         self._assign_files_to_vms()
         self._publish()
 
@@ -284,7 +282,7 @@ class LiveBackend(Backend):
     def _assign_files_to_vms(self) -> None:
         """Look up what is known of each VM's file here, and not at each of the many merges."""
         vms, files = self._pacemaker_watcher.reading.cib.vms, self._on_huge_pages
-        self._domains = read_domain_names_and_hugepages.by_vm(vms, self._names)
+        self._domains = domains.by_vm(vms, self._names)
         self._huge_pages = {vm.id: files[vm.config] for vm in vms if vm.config in files}
 
     def _sampled(self) -> None:

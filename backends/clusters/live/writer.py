@@ -5,9 +5,9 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 
-from backends.aio.run_in_thread_and_trim_memory import run_in_thread
+from backends.aio.threads import run_in_thread
 from backends.backend import CommandResult, Writer
-from backends.clusters.live.pacemaker_watcher import PacemakerWatcher
+from backends.clusters.live.watcher import PacemakerWatcher
 from backends.clusters.ssh import Host, HostPool
 from backends.model.errors import CommandFailed, NotPermitted
 from backends.model.plan import Command

@@ -15,25 +15,27 @@ from contextlib import (
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from backends.aio.run_in_thread_and_trim_memory import run_in_thread
-from backends.analysis.deliberate_constraints import ids_kept_by_moves
+from backends.aio.threads import run_in_thread
+from backends.analysis.constraints import ids_kept_by_moves
 from backends.backend import Backend, CommandResult, Console, Writer
-from backends.clusters.simulated import cib, predict_losses, probe_output, scenarios
+from backends.clusters.simulated import cib, scenarios
+from backends.clusters.simulated import losses as predict_losses
+from backends.clusters.simulated import probes as probe_output
 from backends.clusters.simulated.console import SimulatedConsole
-from backends.clusters.simulated.leave_out_settled_vms import SettledVMs
+from backends.clusters.simulated.excerpt import SettledVMs
 from backends.clusters.simulated.node_logs import printed
 from backends.clusters.simulated.world import TICK_S, World
 from backends.command_log import CommandLog
-from backends.doctor import probe_script as doctor_round
-from backends.logs.log_line import LogRequest
+from backends.doctor import script as doctor_round
+from backends.model.audit import NO_LOSS, Loss, PlannedMoves
 from backends.model.errors import BadConfiguration, CommandFailed, Unreachable
 from backends.model.findings import Facts, Probe
-from backends.model.node_loss import NO_LOSS, Loss, PlannedMoves
+from backends.model.logs import LogRequest
 from backends.model.plan import Action, Command, FailedOperation, Prediction
 from backends.model.replace import replace
 
 if TYPE_CHECKING:
-    from backends.history.cluster_history import ClusterHistory
+    from backends.history.record import ClusterHistory
 
 _BUSY_S = 0.25
 _REST_S = 0.5
@@ -78,7 +80,7 @@ class SimulatedBackend(Backend):
     @cached_property
     def record(self) -> ClusterHistory:
         # Imported late: the first board does not wait for it.
-        from backends.clusters.simulated.history_from_transition_log import SimulatedHistory
+        from backends.clusters.simulated.history import SimulatedHistory
 
         return SimulatedHistory(self.world)
 

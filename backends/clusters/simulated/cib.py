@@ -9,9 +9,9 @@ from collections.abc import Mapping
 
 from lxml import etree
 
-from backends.clusters.simulated.operation_history import MONITOR
-from backends.clusters.simulated.other_resources import FENCING, instance_of
-from backends.clusters.simulated.probe_output import config_file, is_valid_in_xml
+from backends.clusters.simulated.op_history import MONITOR
+from backends.clusters.simulated.probes import config_file, is_valid_in_xml
+from backends.clusters.simulated.resources import FENCING, instance_of
 from backends.clusters.simulated.state import Guest, Host, Location, MiB, State
 from backends.model.cluster import ConstraintKind, Operation
 

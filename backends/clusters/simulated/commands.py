@@ -9,7 +9,7 @@ from getopt import GetoptError, gnu_getopt
 from xml.etree import ElementTree
 
 from backends.backend import CommandResult
-from backends.clusters.simulated import cibadmin, node_faults, operations, other_resources, virsh
+from backends.clusters.simulated import cibadmin, node_faults, operations, resources, virsh
 from backends.clusters.simulated.state import Guest, Location, MiB, Stage, State
 from backends.model.cib_version import Author
 from backends.model.cluster import ConstraintKind
@@ -103,7 +103,7 @@ def _crm_resource(state: State, words: list[str], _node: str | None) -> CommandR
 def _other_resource(state: State, options: dict[str, str]) -> CommandResult:
     """What can be done to a resource that runs no VM: probe it, set or remove a meta attribute."""
     name = options["resource"]
-    if not any(each.id == name for each in other_resources.resources(state)):
+    if not any(each.id == name for each in resources.resources(state)):
         return _no(NO_SUCH, f"Resource '{name}' not found")
     if options.keys() & {"refresh", "cleanup"}:
         return CommandResult(OK)  # it never fails, and is where it is believed to be
@@ -111,7 +111,7 @@ def _other_resource(state: State, options: dict[str, str]) -> CommandResult:
     if "meta" not in options or (set_ or deleted) is None:
         return _no(USAGE, f"crm_resource: only the meta attributes of {name} can be changed here")
     value = options.get("parameter-value") if set_ is not None else None
-    other_resources.set_meta(state, name, set_ or deleted or "", value)
+    resources.set_meta(state, name, set_ or deleted or "", value)
     state.configured()
     return CommandResult(OK)
 
@@ -236,7 +236,7 @@ def _meta(state: State, guest: Guest, name: str, value: str | None) -> CommandRe
     elif name == "target-role":
         guest.target_role = value
     if value is None:
-        other_resources.inherit(state, guest, name)
+        resources.inherit(state, guest, name)
     return _configured(state, guest)
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from backends.logs.log_line import Level, Source
 from backends.model.cluster import Operation
+from backends.model.logs import Level, Source
 
 if TYPE_CHECKING:
     from backends.clusters.simulated.state import Guest, Host, State

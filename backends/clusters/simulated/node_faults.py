@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from datetime import UTC, datetime
 
-from backends.clusters.simulated import log_events, operation_history
+from backends.clusters.simulated import log_events, op_history
 from backends.clusters.simulated.state import Fenced, FenceDevice, Guest, Host, Stage, State
 from backends.model.cluster import Fencing
 from backends.model.replace import replace
@@ -38,10 +38,10 @@ def _cut_off(state: State, guest: Guest, node: str) -> None:
         return
     if guest.host == node or activity.stage in (Stage.REQUESTED, Stage.WAITING):
         if activity.in_flight and activity.source not in (None, node):
-            operation_history.record_result(state, guest, activity.source, "stop")
+            op_history.record_result(state, guest, activity.source, "stop")
         state.engage(guest, None)
     elif activity.stage is Stage.STOP_SOURCE:
-        operation_history.delete_history(state, guest, node)
+        op_history.delete_history(state, guest, node)
         state.engage(guest, None)
 
 
@@ -69,7 +69,7 @@ def reboot(state: State, node: str) -> None:
         return
     host.alive, host.online, host.pending, host.lost_at = False, False, False, state.now
     for guest in state.guests.values():
-        operation_history.delete_history(state, guest, node)
+        op_history.delete_history(state, guest, node)
     host.next_at = None if host.stays_off else state.now + BOOTING_S
     state.happened()
 
@@ -143,5 +143,5 @@ def _fenced(state: State, host: Host) -> None:
             guest.half_on = None
             state.touch(guest)
         if any(node == host.name for node, _ in guest.history):
-            operation_history.delete_history(state, guest, host.name)
+            op_history.delete_history(state, guest, host.name)
     state.happened()

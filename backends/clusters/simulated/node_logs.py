@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from itertools import islice
 from typing import NamedTuple
 
-from backends.logs.log_line import Level, LogRequest, Source
+from backends.model.logs import Level, LogRequest, Source
 
 _KEPT = 20_000
 _STEP_S = 0.00001

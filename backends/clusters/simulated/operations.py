@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 
-from backends.analysis.assess_and_plan_move import DEFAULT_TIMEOUT_S
-from backends.clusters.simulated import node_faults, operation_history, scheduler
+from backends.analysis.moves.verdict import DEFAULT_TIMEOUT_S
+from backends.clusters.simulated import node_faults, op_history, scheduler
 from backends.clusters.simulated.precopy import PreCopy
 from backends.clusters.simulated.state import Activity, Guest, Stage, State
 from backends.model.plan import Action, ActionKind
@@ -95,7 +95,7 @@ def _enter(state: State, guest: Guest, activity: Activity, stage: Stage, seconds
     activity.stage, activity.since, activity.left_s = stage, state.now, seconds
     node = activity.target if stage in (Stage.MIGRATE_FROM, Stage.START) else activity.source
     if stage in _TASKS and node is not None:
-        operation_history.record_start(
+        op_history.record_start(
             state, guest, node, _TASKS[stage], (activity.source, activity.target)
         )
     state.touch(guest)
@@ -110,7 +110,7 @@ def _next(state: State, guest: Guest, activity: Activity) -> None:
             why = f"{guest.domain}: the monitor script did not succeed on {target}"
             _fail(state, guest, "migrate_from", 1, _TIMED_OUT, why)
             return
-        operation_history.record_result(state, guest, target, "migrate_from")
+        op_history.record_result(state, guest, target, "migrate_from")
         _enter(state, guest, activity, Stage.STOP_SOURCE, _STOP_SOURCE_S)
     elif activity.stage is Stage.STOP_SOURCE and target and source:
         _stopped_on_source(state, guest, source, target)
@@ -139,13 +139,13 @@ def _queue(state: State, guest: Guest, activity: Activity) -> None:
             guest.downtime_limit_s,
         )
         if activity.source is not None:
-            operation_history.cancel_monitor(guest, activity.source)
+            op_history.cancel_monitor(guest, activity.source)
         timeout = guest.migrate_to_timeout_s or DEFAULT_TIMEOUT_S
         _enter(state, guest, activity, Stage.MIGRATE_TO, timeout)
     elif activity.kind is ActionKind.START:
         _start(state, guest, activity)
     elif activity.source is not None:
-        operation_history.cancel_monitor(guest, activity.source)
+        op_history.cancel_monitor(guest, activity.source)
         _enter(state, guest, activity, Stage.STOP, state.random.uniform(1.5, 3.0))
 
 
@@ -208,7 +208,7 @@ def _arrive(state: State, guest: Guest, activity: Activity) -> None:
         return
     if activity.stage is Stage.MIGRATE_TO:
         guest.host = target
-        operation_history.record_result(state, guest, source, "migrate_to")
+        op_history.record_result(state, guest, source, "migrate_to")
         activity.stage = Stage.HELD
     if not guest.managed or guest.maintenance or state.maintenance:
         return
@@ -233,7 +233,7 @@ def _fail(state: State, guest: Guest, task: str, rc: int, status: int, why: str)
     if activity is None or activity.source is None or activity.target is None:
         return
     node = activity.source if task == "migrate_to" else activity.target
-    operation_history.record_result(state, guest, node, task, rc, status, why)
+    op_history.record_result(state, guest, node, task, rc, status, why)
     leave_failed(
         state, guest, task, Action(activity.kind, guest.id, activity.source, activity.target)
     )
@@ -255,10 +255,10 @@ def _stopped_on_source(state: State, guest: Guest, source: str, target: str) -> 
     if fails:
         guest.fails_next = None
         why = f"{guest.domain}: libvirt did not answer"
-        operation_history.record_result(state, guest, source, "stop", 1, _TIMED_OUT, why)
+        op_history.record_result(state, guest, source, "stop", 1, _TIMED_OUT, why)
     else:
-        operation_history.record_result(state, guest, source, "stop")
-    operation_history.monitored(state, guest, target)
+        op_history.record_result(state, guest, source, "stop")
+    op_history.monitored(state, guest, target)
     state.engage(guest, None)
     if fails:
         guest.failed, guest.half_on = True, source
@@ -274,7 +274,7 @@ def complete_failed_migrate_to(state: State, guest: Guest) -> None:
 
 
 def _stopped(state: State, guest: Guest, activity: Activity, source: str) -> None:
-    operation_history.record_result(state, guest, source, "stop")
+    op_history.record_result(state, guest, source, "stop")
     guest.host, guest.paused, guest.failed, guest.half_on = None, False, False, None
     target = activity.target
     if target is not None and state.hosts[target].can_host:
@@ -305,30 +305,28 @@ def _is_away(state: State, vm: str) -> bool:
 def _started(state: State, guest: Guest, target: str) -> None:
     host = state.hosts[target]
     if host.libvirt_down is not None:
-        operation_history.record_result(
+        op_history.record_result(
             state, guest, target, "start", 1, _FAILED, f"no libvirt on {target}"
         )
         guest.host, guest.cannot_start_on = None, guest.cannot_start_on | {target}
     else:
-        operation_history.record_result(state, guest, target, "start")
-        operation_history.monitored(state, guest, target)
+        op_history.record_result(state, guest, target, "start")
+        op_history.monitored(state, guest, target)
     state.engage(guest, None)
 
 
 def forget(state: State, guest: Guest) -> None:
     """Delete the VM's history, so that it may start again where that has failed."""
-    operation_history.delete_history(state, guest)
+    op_history.delete_history(state, guest)
     guest.cannot_start_on = frozenset()
 
 
 def probe_on(state: State, guest: Guest, node: str) -> None:
     """Delete the VM's history on a node where it does not run, and probe it there."""
-    operation_history.delete_history(state, guest, node)
+    op_history.delete_history(state, guest, node)
     guest.cannot_start_on -= {node}
     if state.hosts[node].alive and state.startup_probes:
-        operation_history.record_result(
-            state, guest, node, "monitor", operation_history.NOT_RUNNING
-        )
+        op_history.record_result(state, guest, node, "monitor", op_history.NOT_RUNNING)
 
 
 def probe(state: State, guest: Guest) -> None:
@@ -350,12 +348,10 @@ def end_probes(state: State) -> None:
 
 def _probed(state: State, guest: Guest) -> None:
     if guest.host is not None:
-        operation_history.record_result(state, guest, guest.host, "monitor")
-        operation_history.monitored(state, guest, guest.host)
+        op_history.record_result(state, guest, guest.host, "monitor")
+        op_history.monitored(state, guest, guest.host)
     for host in state.hosts.values():
         if host.alive and host.name != guest.host:
-            operation_history.record_result(
-                state, guest, host.name, "monitor", operation_history.NOT_RUNNING
-            )
+            op_history.record_result(state, guest, host.name, "monitor", op_history.NOT_RUNNING)
     guest.failed, guest.blocked, guest.half_on = False, False, None
     state.engage(guest, None)

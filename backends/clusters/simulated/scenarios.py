@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterator, Mapping
 
 from msgspec import Struct
 
-from backends.clusters.simulated import probe_output
-from backends.clusters.simulated.generate_nodes_and_vms import generate
+from backends.clusters.simulated import probes
+from backends.clusters.simulated.generator import generate
 from backends.clusters.simulated.scheduler import why_not_live
 from backends.clusters.simulated.state import GiB, Guest, MiB
 from backends.clusters.simulated.world import Script, World
@@ -257,14 +257,14 @@ def _unfit(world: World) -> Script:
     """Typical causes of failed migrations, for the doctor to find. Nothing happens by itself."""
     state = world.state
     nodes, guests = list(state.hosts), [g for g in state.guests.values() if g.host is not None]
-    state.hosts[nodes[0]].tells["names"] = probe_output.names(state, loopback=nodes[-1])
+    state.hosts[nodes[0]].tells["names"] = probes.names(state, loopback=nodes[-1])
     for guest in guests[:1]:
         guest.parameters = guest.started_with = {"migration_transport": "ssl"}
     for guest in sorted(guests[1:], key=lambda guest: -guest.memory_bytes)[:1]:
         guest.migrate_to_timeout_s = 20.0
     for guest in [each for each in guests if each.host != nodes[-1]][-1:]:
         others = [each for each in state.guests.values() if each is not guest]
-        state.hosts[nodes[-1]].tells["config files"] = probe_output.config_files(others)
+        state.hosts[nodes[-1]].tells["config files"] = probes.config_files(others)
         world.execute(("crm_resource", "--ban", "-r", guest.id, "-N", nodes[-1]))
     for guest in guests[3:4]:
         guest.snapshots, guest.job = ("nightly",), "Backup"

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
-from backends.clusters.simulated.other_resources import has_to_stop
+from backends.clusters.simulated.resources import has_to_stop
 from backends.clusters.simulated.state import Guest, Location, Stage, State
 from backends.model.cluster import ConstraintKind
 from backends.model.plan import Action, ActionKind

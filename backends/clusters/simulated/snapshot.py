@@ -6,8 +6,8 @@ from collections import Counter
 from collections.abc import Iterator
 from functools import cache
 
-from backends.analysis.assess_and_plan_move import DEFAULT_TIMEOUT_S
-from backends.clusters.simulated import other_resources
+from backends.analysis.moves.verdict import DEFAULT_TIMEOUT_S
+from backends.clusters.simulated import resources
 from backends.clusters.simulated.operations import SETUP_S
 from backends.clusters.simulated.state import (
     IN_FLIGHT,
@@ -20,7 +20,6 @@ from backends.clusters.simulated.state import (
     Stage,
     State,
 )
-from backends.model.build_commands import ROLLING_REBOOT
 from backends.model.cluster import (
     VM,
     Cluster,
@@ -36,11 +35,12 @@ from backends.model.cluster import (
     StaleSource,
     VMState,
 )
+from backends.model.commands import ROLLING_REBOOT
 from backends.model.plan import ActionKind
 from backends.model.replace import replace
-from backends.model.resources_and_dependencies import FailCount
-from backends.model.vm_resource_edit_info import VMSettings
-from backends.pacemaker.effective_resource_and_cluster_options import shutdown_limit_s
+from backends.model.resources import FailCount
+from backends.model.vm_settings import VMSettings
+from backends.pacemaker.config.options import shutdown_limit_s
 
 _OVERHEAD_BYTES = 3 * GiB
 _OVERHEAD_PERCENT = 2
@@ -92,7 +92,7 @@ class SnapshotBuilder:
             queried_node=next(iter(up), None),
             nodes=self._paint_nodes(state),
             vms=tuple(self._vms.values()),
-            resources=other_resources.resources(state),
+            resources=resources.resources(state),
             migrations=tuple(
                 migration
                 for vm in state.busy

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import OrderedDict
 
 from backends.clusters.simulated.state import State
-from backends.history.pe_files import PeFile
+from backends.history.inputs.pe_files import PeFile
 from backends.model.cib_version import CibVersion
 
 _MOST_GUESTS = 40_000

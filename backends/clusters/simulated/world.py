@@ -10,10 +10,10 @@ from backends.clusters.simulated import (
     cpu_load,
     node_faults,
     operations,
-    other_resources,
+    resources,
     scheduler,
 )
-from backends.clusters.simulated.generate_nodes_and_vms import generate
+from backends.clusters.simulated.generator import generate
 from backends.clusters.simulated.scheduler import Placement
 from backends.clusters.simulated.snapshot import SnapshotBuilder
 from backends.clusters.simulated.state import Guest, State
@@ -159,7 +159,7 @@ class World:
             commands.execute(state, argv)
             operations.end_probes(state)
         now = scheduler.present(state)
-        others = other_resources.starts_and_stops(self.state, state)
+        others = resources.starts_and_stops(self.state, state)
         return (*scheduler.under_way(state, now), *scheduler.decide(state, now), *others)
 
     def simulate_failure(

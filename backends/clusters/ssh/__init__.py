@@ -8,9 +8,9 @@ from __future__ import annotations
 import warnings
 
 from backends.clusters.ssh.host import Host
-from backends.clusters.ssh.host_pool import HostPool
 from backends.clusters.ssh.local import LocalHost
-from backends.clusters.ssh.login_options_and_address import Login
+from backends.clusters.ssh.login import Login
+from backends.clusters.ssh.pool import HostPool
 
 __all__ = ["Host", "HostPool", "LocalHost", "Login"]
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import asyncssh
 
 from backends.clusters.ssh.identities import Keys
-from backends.clusters.ssh.route_to_host import Route
+from backends.clusters.ssh.route import Route
 from backends.model.errors import HostKeyChanged, HostKeyUnknown, LoginRefused, Unreachable
 
 if TYPE_CHECKING:

@@ -15,9 +15,9 @@ import asyncssh
 from backends.clusters.ssh import connection_errors
 from backends.clusters.ssh.identities import Identities, Keys, collect
 from backends.clusters.ssh.known_hosts import Trusted, trusted
-from backends.clusters.ssh.login_options_and_address import Login
+from backends.clusters.ssh.login import Login
 from backends.clusters.ssh.proxy_command import ProxyCommand
-from backends.clusters.ssh.route_to_host import Route, route
+from backends.clusters.ssh.route import Route, route
 from backends.clusters.ssh.unnamed_file import unnamed_file
 from backends.model.errors import BadConfiguration, Unreachable
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from backends.clusters.ssh.host import Host
 from backends.clusters.ssh.process_io import Reader, drain
-from backends.clusters.ssh.stream_as_local_socket import local_socket
+from backends.clusters.ssh.relay import local_socket
 from backends.clusters.ssh.time_limit_on_node import Lifetime
 from backends.model.errors import Unreachable
 

@@ -13,11 +13,11 @@ import asyncssh
 from asyncssh import DEVNULL
 
 from backends.clusters.ssh.backoff import Backoff
+from backends.clusters.ssh.channels import SshProcess, SshSocket, with_group_line
 from backends.clusters.ssh.dial import Route, close_connection, dial, route
 from backends.clusters.ssh.host import Host
-from backends.clusters.ssh.login_options_and_address import Address, Login
-from backends.clusters.ssh.remote_process_and_socket import SshProcess, SshSocket, with_group_line
-from backends.clusters.ssh.stream_as_local_socket import local_socket
+from backends.clusters.ssh.login import Address, Login
+from backends.clusters.ssh.relay import local_socket
 from backends.clusters.ssh.time_limit_on_node import Lifetime
 from backends.command_log import CommandLog
 from backends.model.errors import LoginRefused, Unreachable, VmferryError

@@ -7,34 +7,28 @@ from functools import partial
 
 import click
 
-from backends.analysis.move_outcome import endangered
+from backends.analysis.moves.outcome import endangered
 from backends.analysis.shutdown_limits_text import limits_of
 from backends.analysis.vm_state_text import standing_text
 from backends.backend import Backend
+from backends.journal.store import Journal
 from backends.model import plan
 from backends.model.cluster import VM, Migration, VMState
 from backends.model.errors import Refused
-from backends.workflows.abort_or_recover_migration import (
-    also_stopped,
-    effective_mode,
-    objection,
-    rescue,
-    steps,
-)
-from backends.workflows.abort_or_recover_steps import RescueMode
-from backends.workflows.journal import Journal
-from backends.workflows.shared_steps import Progress, ProgressCallback
-from tui.cli.change_options import ChangeOptions, takes_change_options
-from tui.cli.command_context import run
+from backends.operations.core.steps import Progress, ProgressCallback
+from backends.operations.rescue.run import also_stopped, effective_mode, objection, rescue, steps
+from backends.operations.rescue.steps import RescueMode
 from tui.cli.completion import names_of
-from tui.cli.find_vm import named_vm
-from tui.cli.finish_interrupted import finish_interrupted
-from tui.cli.format_final_state import vm_subject
-from tui.cli.json_cluster_and_plan import command_document
+from tui.cli.context import run
+from tui.cli.formats.cluster import command_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, say
-from tui.cli.print_progress import ProgressPrinter, progress_words
-from tui.cli.run_workflow import run_workflow
+from tui.cli.runner.find_vm import named_vm
+from tui.cli.runner.options import ChangeOptions, takes_change_options
+from tui.cli.runner.progress import ProgressPrinter, progress_words
+from tui.cli.runner.resume import finish_interrupted
+from tui.cli.runner.run import run_workflow
+from tui.cli.runner.subject import vm_subject
 from tui.cli.session import Session
 
 

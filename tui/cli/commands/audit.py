@@ -8,17 +8,17 @@ from collections.abc import Mapping
 
 import click
 
-from backends.analysis.node_loss_text import reasons, summary
+from backends.audit.run import audit as ask
+from backends.audit.run import with_authors
+from backends.audit.text import reasons, summary
 from backends.backend import Backend
-from backends.model.node_loss import Audit, Fate, LossReport
-from backends.model.quantities import moment_text
-from backends.workflows.audit_node_losses import audit as ask
-from backends.workflows.audit_node_losses import with_authors
-from backends.workflows.fence_test import last_fencings
-from backends.workflows.journal import Journal
-from tui.cli.command_context import run, takes_hosts
+from backends.journal.store import Journal
+from backends.model.audit import Audit, Fate, LossReport
+from backends.model.text import moment_text
+from backends.operations.fence_test import last_fencings
+from tui.cli.context import run, takes_hosts
 from tui.cli.exits import ExitCode
-from tui.cli.json_audit import audit_document
+from tui.cli.formats.audit import audit_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, emit, say
 from tui.cli.session import Session

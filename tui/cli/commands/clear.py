@@ -7,32 +7,32 @@ from functools import partial
 
 import click
 
-from backends.analysis.deliberate_constraints import clearing_all, why_on_purpose
-from backends.analysis.guests_stopped_by_actions import stopped_guests
-from backends.analysis.move_batches_and_commands import with_history_cleared
+from backends.analysis.constraints import clearing_all, why_on_purpose
+from backends.analysis.moves.batches import with_history_cleared
 from backends.analysis.shutdown_limits_text import limits_of
+from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
-from backends.model import build_commands
+from backends.journal.store import Journal, constraint_times
+from backends.model import commands
 from backends.model.cluster import VM, Cluster, Constraint
 from backends.model.errors import Refused
 from backends.model.plan import Action
-from backends.model.quantities import span_text
-from backends.workflows.check_before_sending import predict_side_effects
-from backends.workflows.journal import Journal, constraint_times
-from backends.workflows.migration import clear as carry_out
-from backends.workflows.resume import describe
-from backends.workflows.shared_steps import Progress, ProgressCallback
-from tui.cli.change_options import ChangeOptions, takes_change_options
-from tui.cli.command_context import run
+from backends.model.text import span_text
+from backends.operations.core.preflight import predict_side_effects
+from backends.operations.core.steps import Progress, ProgressCallback
+from backends.operations.move.run import clear as carry_out
+from backends.operations.resume import describe
 from tui.cli.completion import names_of
-from tui.cli.find_vm import named_vm
-from tui.cli.finish_interrupted import finish_interrupted
-from tui.cli.format_final_state import state_of, vm_subject
-from tui.cli.json_cluster_and_plan import action_document, constraint_document
+from tui.cli.context import run
+from tui.cli.formats.cluster import action_document, constraint_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, say
-from tui.cli.print_progress import ProgressPrinter
-from tui.cli.run_workflow import run_workflow
+from tui.cli.runner.find_vm import named_vm
+from tui.cli.runner.options import ChangeOptions, takes_change_options
+from tui.cli.runner.progress import ProgressPrinter
+from tui.cli.runner.resume import finish_interrupted
+from tui.cli.runner.run import run_workflow
+from tui.cli.runner.subject import state_of, vm_subject
 from tui.cli.session import Session
 
 
@@ -78,7 +78,7 @@ async def _clear(
                 where=vm.id,
                 fix="wait until it has arrived; nothing was changed",
             )
-        actions = await predict_side_effects(backend, [build_commands.clear(vm.id)])
+        actions = await predict_side_effects(backend, [commands.clear(vm.id)])
         since = constraint_times(journal, backend.cluster)
         _show(backend.cluster, vm, actions, since, err=given.err)
         printer.print_json(

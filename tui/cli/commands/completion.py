@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 from click.shell_completion import get_completion_class
 
-from tui.cli.command_context import takes_session
+from tui.cli.context import takes_session
 from tui.cli.options import Command
 from tui.cli.session import Session
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import click
 
-from backends.analysis.plan_vm_node_or_cluster_change import plan_change
 from backends.model.change import ChangeKind
-from tui.cli.change_options import ChangeOptions
+from backends.operations.change.rules import plan_change
 from tui.cli.completion import names_of
 from tui.cli.options import Command
-from tui.cli.run_change import run_change, takes_consent
+from tui.cli.runner.change import run_change, takes_consent
+from tui.cli.runner.options import ChangeOptions
 from tui.cli.session import Session
 
 

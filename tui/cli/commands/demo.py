@@ -14,10 +14,10 @@ from pathlib import Path
 import click
 
 from backends.clusters.simulated import SCENARIOS, SimulatedBackend
+from backends.journal.store import Journal
 from backends.model.replace import replace
-from backends.workflows.journal import Journal
-from tui.cli.command_context import takes_session
-from tui.cli.default_board_command import AT, moment_of, need_terminal
+from tui.cli.board import AT, moment_of, need_terminal
+from tui.cli.context import takes_session
 from tui.cli.options import COMMON, Command
 from tui.cli.session import Session
 
@@ -124,7 +124,7 @@ def demo(
         raise click.UsageError("the demo has its own cluster: it takes no HOST and no -c")
     target, then = session.prepare(), moment_of(at)
     need_terminal()
-    from tui.cli.run_app import show_board
+    from tui.cli.launcher import show_board
 
     backend = SimulatedBackend(nodes, vms, seed, speed, scenario, read_only=target.read_only)
     with journal_directory() as directory:

@@ -6,10 +6,11 @@ from collections.abc import Sequence
 
 import click
 
-from backends.analysis.mobility import UNKNOWN, Mobility, MobilityKind
+from backends.analysis.moves.mobility import UNKNOWN, Mobility, MobilityKind
 from backends.backend import Backend
 from backends.doctor.examine import examine
-from backends.doctor.report_text import (
+from backends.doctor.mobility import best_mobility
+from backends.doctor.text import (
     TROUBLE,
     by_what_was_seen,
     fix_lines,
@@ -19,14 +20,13 @@ from backends.doctor.report_text import (
 )
 from backends.model.errors import VmferryError
 from backends.model.findings import Finding, Report, State
-from backends.workflows.assess_mobility import best_mobility
-from tui.cli.command_context import run, takes_hosts
 from tui.cli.completion import names_of
+from tui.cli.context import run, takes_hosts
 from tui.cli.exits import ExitCode
-from tui.cli.find_vm import named_vm
-from tui.cli.json_doctor import report_document
+from tui.cli.formats.doctor import report_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, emit, say
+from tui.cli.runner.find_vm import named_vm
 from tui.cli.session import Session
 
 _TONE = {

@@ -8,35 +8,35 @@ from functools import partial
 
 import click
 
-from backends.analysis.evacuation import (
+from backends.backend import Backend
+from backends.journal.store import Journal
+from backends.model.cluster import Cluster, NodeState
+from backends.model.errors import Refused, VmferryError, WorkflowFailed
+from backends.model.joined_names import all_of
+from backends.model.replace import replace
+from backends.model.text import bytes_text, span_text
+from backends.operations.core.steps import Progress, ProgressCallback
+from backends.operations.evacuation.plan import audited_evacuation, objection, plan_evacuation
+from backends.operations.evacuation.rules import (
     EvacuatedVM,
     EvacuationPlan,
     EvacuationWay,
     Outcome,
     on_node,
 )
-from backends.backend import Backend
-from backends.model.cluster import Cluster, NodeState
-from backends.model.errors import Refused, VmferryError, WorkflowFailed
-from backends.model.joined_names import all_of
-from backends.model.quantities import bytes_text, span_text
-from backends.model.replace import replace
-from backends.workflows.evacuation import Evacuation
-from backends.workflows.evacuation_plan import audited_evacuation, objection, plan_evacuation
-from backends.workflows.journal import Journal
-from backends.workflows.shared_steps import Progress, ProgressCallback
-from tui.cli.change_options import ChangeOptions, takes_change_options
-from tui.cli.command_context import run
+from backends.operations.evacuation.run import Evacuation
 from tui.cli.commands.preview import no_report_warning, report_or_error
 from tui.cli.completion import names_of
-from tui.cli.consent import ask, can_ask
-from tui.cli.finish_interrupted import finish_interrupted
-from tui.cli.format_final_state import Subject
-from tui.cli.json_cluster_and_plan import action_document, command_document
+from tui.cli.context import run
+from tui.cli.formats.cluster import action_document, command_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, say
-from tui.cli.print_progress import ProgressPrinter
-from tui.cli.run_workflow import run_workflow
+from tui.cli.runner.consent import ask, can_ask
+from tui.cli.runner.options import ChangeOptions, takes_change_options
+from tui.cli.runner.progress import ProgressPrinter
+from tui.cli.runner.resume import finish_interrupted
+from tui.cli.runner.run import run_workflow
+from tui.cli.runner.subject import Subject
 from tui.cli.session import Session
 
 _TONE = {

@@ -7,20 +7,20 @@ from functools import partial
 import click
 
 from backends.backend import Backend
+from backends.journal.store import Journal
 from backends.model.plan import Command as ClusterCommand
-from backends.workflows.fence_test import plan_fence_test, prove_fencing
-from backends.workflows.journal import Journal
-from backends.workflows.shared_steps import Progress, ProgressCallback, require_node
-from tui.cli.change_options import ChangeOptions, takes_change_options
-from tui.cli.command_context import run
+from backends.operations.core.steps import Progress, ProgressCallback, require_node
+from backends.operations.fence_test import plan_fence_test, prove_fencing
 from tui.cli.completion import names_of
-from tui.cli.finish_interrupted import finish_interrupted
-from tui.cli.format_final_state import Subject, node_state_words
-from tui.cli.json_cluster_and_plan import command_document
+from tui.cli.context import run
+from tui.cli.formats.cluster import command_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, say
-from tui.cli.print_progress import ProgressPrinter
-from tui.cli.run_workflow import run_workflow
+from tui.cli.runner.options import ChangeOptions, takes_change_options
+from tui.cli.runner.progress import ProgressPrinter
+from tui.cli.runner.resume import finish_interrupted
+from tui.cli.runner.run import run_workflow
+from tui.cli.runner.subject import Subject, node_state_words
 from tui.cli.session import Session
 
 

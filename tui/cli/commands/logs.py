@@ -10,21 +10,21 @@ from collections.abc import Callable, Iterable
 import click
 
 from backends.backend import Backend
-from backends.logs.log_line import Level, LogLine, LogRequest, Source
-from backends.logs.merged_log import FoldedLine, HeldBack, LogFilter, fold
+from backends.logs.merge import FoldedLine, HeldBack, LogFilter, fold
+from backends.logs.reader import LogPortion, read_logs, readable_nodes
 from backends.model.errors import BadConfiguration
-from backends.model.quantities import moment_text
+from backends.model.logs import Level, LogLine, LogRequest, Source
 from backends.model.replace import replace
-from backends.workflows.read_logs import LogPortion, read_logs, readable_nodes
-from tui.cli.command_context import run, takes_session
+from backends.model.text import moment_text
 from tui.cli.completion import names_of
-from tui.cli.configuration import Target
-from tui.cli.find_vm import named_vm
-from tui.cli.json_cluster_and_plan import SCHEMA
+from tui.cli.config import Target
+from tui.cli.context import run, takes_session
+from tui.cli.formats.cluster import SCHEMA
 from tui.cli.options import TimedCommand
 from tui.cli.output import Tone, emit, say
+from tui.cli.runner.find_vm import named_vm
 from tui.cli.session import Session
-from tui.cli.time_argument import parse_time
+from tui.cli.times import parse_time
 
 DEFAULT = "-1h"
 _HELD_S = 1.0

@@ -7,30 +7,30 @@ from functools import partial
 import click
 
 from backends.backend import Backend
+from backends.journal.store import Journal
 from backends.model.errors import Refused
 from backends.model.plan import Plan, VerdictKind
-from backends.workflows.journal import Journal
-from backends.workflows.migration import migrate as carry_out
-from backends.workflows.permissions import commands_of_move, require_permission
-from backends.workflows.set_on_fail_block import set_on_fail_block as protect_vms
-from backends.workflows.shared_steps import (
+from backends.operations.core.permissions import commands_of_move, require_permission
+from backends.operations.core.protection import set_on_fail_block as protect_vms
+from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
     Stage,
     wait_until_no_migration,
 )
-from tui.cli.change_options import ChangeOptions, takes_change_options
-from tui.cli.command_context import run
+from backends.operations.move.run import migrate as carry_out
 from tui.cli.commands.preview import plan_exit_code, plan_with_advice, show_plan
 from tui.cli.completion import names_of
+from tui.cli.context import run
 from tui.cli.exits import ExitCode
-from tui.cli.find_vm import named_vm
-from tui.cli.finish_interrupted import finish_interrupted
-from tui.cli.format_final_state import vm_subject
-from tui.cli.json_cluster_and_plan import plan_document
+from tui.cli.formats.cluster import plan_document
 from tui.cli.options import Command
-from tui.cli.print_progress import ProgressPrinter
-from tui.cli.run_workflow import run_workflow
+from tui.cli.runner.find_vm import named_vm
+from tui.cli.runner.options import ChangeOptions, takes_change_options
+from tui.cli.runner.progress import ProgressPrinter
+from tui.cli.runner.resume import finish_interrupted
+from tui.cli.runner.run import run_workflow
+from tui.cli.runner.subject import vm_subject
 from tui.cli.session import Session
 
 

@@ -9,23 +9,23 @@ from collections.abc import Sequence
 import click
 
 from backends.aio.race import cancel
-from backends.analysis.assess_and_plan_move import make_plan
+from backends.analysis.moves.verdict import make_plan
+from backends.audit.impact import audit_plan
 from backends.backend import Backend
-from backends.doctor.apply_findings_to_plan import adjust_plan
+from backends.doctor.advice import adjust_plan
 from backends.doctor.examine import examine
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.findings import Report
 from backends.model.plan import Command as Sent
 from backends.model.plan import Plan, VerdictKind
-from backends.model.quantities import span_text
 from backends.model.replace import replace
-from backends.workflows.node_losses_after_plan import audit_plan
-from backends.workflows.set_on_fail_block import protections, with_on_fail_block
-from tui.cli.command_context import run, takes_hosts
+from backends.model.text import span_text
+from backends.operations.core.protection import protections, with_on_fail_block
 from tui.cli.completion import names_of
+from tui.cli.context import run, takes_hosts
 from tui.cli.exits import ExitCode
-from tui.cli.json_cluster_and_plan import plan_document
+from tui.cli.formats.cluster import plan_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, emit, say
 from tui.cli.session import Session

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from backends.model.change import ChangeKind
-from tui.cli.run_change import vm_command
+from tui.cli.runner.change import vm_command
 
 refresh = vm_command(
     "refresh",

@@ -14,26 +14,26 @@ import click
 
 from backends.backend import Backend
 from backends.doctor.examine import examine
-from backends.history.cluster_history import ClusterHistory
-from backends.history.explain import explain_in
-from backends.history.explained_timeline import ExplainedTimeline, explain_timeline
-from backends.history.has_history import HasHistory
-from backends.history.timeline import worst_first
+from backends.history.protocol import HasHistory
+from backends.history.record import ClusterHistory
+from backends.history.timeline.builder import worst_first
+from backends.history.why.attribution import ExplainedTimeline, explain_timeline
+from backends.history.why.explain import explain_in
+from backends.journal.store import Journal
 from backends.model.cluster import Cluster
 from backends.model.errors import BadConfiguration, VmferryError
 from backends.model.explanation import Explanation
 from backends.model.findings import Report
 from backends.model.timeline import Entry, Severity
 from backends.pacemaker.secrets import masker
-from backends.workflows.journal import Journal
-from tui.cli.command_context import run, takes_hosts
 from tui.cli.commands.since import missing_records
-from tui.cli.markdown_report import Material, Sent
-from tui.cli.markdown_report import report as in_markdown
+from tui.cli.context import run, takes_hosts
+from tui.cli.formats.markdown import Material, Sent
+from tui.cli.formats.markdown import report as in_markdown
 from tui.cli.options import Command
 from tui.cli.output import say
 from tui.cli.session import Session
-from tui.cli.time_argument import parse_time
+from tui.cli.times import parse_time
 
 DEFAULT = "-12h"
 MOST_EXPLANATIONS = 5

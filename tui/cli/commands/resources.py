@@ -7,12 +7,12 @@ import click
 from backends.analysis.resource_tree import ResourceState, TreeItem, resource_tree
 from backends.backend import Backend
 from backends.model.cluster import Cluster
-from backends.model.quantities import moment_text
-from backends.model.resources_and_dependencies import ResourceSettings
-from backends.pacemaker.parse_dependencies_and_fencing_and_options import parse_resource_settings
-from tui.cli.command_context import run, takes_hosts
+from backends.model.resources import ResourceSettings
+from backends.model.text import moment_text
+from backends.pacemaker.cib.resource_settings import parse_resource_settings
 from tui.cli.commands.status import headline
-from tui.cli.json_resources import resources_document
+from tui.cli.context import run, takes_hosts
+from tui.cli.formats.resources import resources_document
 from tui.cli.options import Command
 from tui.cli.output import Cell, Tone, emit, say, table
 from tui.cli.session import Session

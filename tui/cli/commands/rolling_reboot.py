@@ -9,44 +9,31 @@ from functools import partial
 import click
 from msgspec import Struct
 
-from backends.analysis.rolling_reboot import RollingRebootPlan
 from backends.backend import Backend
-from backends.model.confirmed_rolling_reboot import Pause
+from backends.journal.store import Journal, JournalEntry
 from backends.model.errors import Refused, WorkflowFailed
+from backends.model.reboot import Pause
 from backends.model.replace import replace
-from backends.workflows.journal import Journal, JournalEntry
-from backends.workflows.nodes_that_need_reboot import outdated as outdated_nodes
-from backends.workflows.rolling_reboot import (
-    continue_rolling_reboot,
-    end_rolling_reboot,
-)
-from backends.workflows.rolling_reboot import rolling_reboot as reboot_all
-from backends.workflows.rolling_reboot_journal_entry import (
-    GIVE_UP,
-    GO_ON,
-    standing,
-    unfinished_reboot,
-)
-from backends.workflows.rolling_reboot_plan import plan_rolling_reboot
-from backends.workflows.rolling_reboot_remaining import commands_to_end, plan_rest
-from backends.workflows.shared_steps import Progress, ProgressCallback
-from tui.cli.change_options import ChangeOptions
-from tui.cli.command_context import run, takes_session
+from backends.operations.core.steps import Progress, ProgressCallback
+from backends.operations.reboot.outdated import outdated as outdated_nodes
+from backends.operations.reboot.plan import plan_rolling_reboot
+from backends.operations.reboot.progress import GIVE_UP, GO_ON, standing, unfinished_reboot
+from backends.operations.reboot.remaining import commands_to_end, plan_rest
+from backends.operations.reboot.rules import RollingRebootPlan
+from backends.operations.reboot.run import continue_rolling_reboot, end_rolling_reboot
+from backends.operations.reboot.run import rolling_reboot as reboot_all
 from tui.cli.completion import names_of
-from tui.cli.consent import ask, can_ask
-from tui.cli.finish_interrupted import finish_interrupted
-from tui.cli.format_final_state import Subject
+from tui.cli.context import run, takes_session
+from tui.cli.formats.reboot import plan_document, show_commands, show_plan, show_rest
 from tui.cli.options import DRY_RUN, Command
 from tui.cli.output import Tone, say
-from tui.cli.print_progress import ProgressPrinter
-from tui.cli.run_workflow import run_workflow
+from tui.cli.runner.consent import ask, can_ask
+from tui.cli.runner.options import ChangeOptions
+from tui.cli.runner.progress import ProgressPrinter
+from tui.cli.runner.resume import finish_interrupted
+from tui.cli.runner.run import run_workflow
+from tui.cli.runner.subject import Subject
 from tui.cli.session import Session
-from tui.cli.show_rolling_reboot_plan import (
-    plan_document,
-    show_commands,
-    show_plan,
-    show_rest,
-)
 
 _PAUSES = {
     "before": (Pause.BEFORE,),

@@ -8,19 +8,19 @@ from collections.abc import Iterator
 
 import click
 
-from backends.history.cluster_history import ClusterHistory
-from backends.history.event_sentence import author
-from backends.history.explained_timeline import explain_timeline
-from backends.history.timeline import most_severe, unwanted_outages, worst_first
-from backends.model.quantities import clock_text
+from backends.history.record import ClusterHistory
+from backends.history.timeline.builder import most_severe, unwanted_outages, worst_first
+from backends.history.why.attribution import explain_timeline
+from backends.history.why.text import author
 from backends.model.replace import replace
+from backends.model.text import clock_text
 from backends.model.timeline import Entry, Severity
-from tui.cli.command_context import run, takes_hosts
-from tui.cli.json_history import since_document
+from tui.cli.context import run, takes_hosts
+from tui.cli.formats.history import since_document
 from tui.cli.options import TimedCommand
 from tui.cli.output import Tone, emit, say
 from tui.cli.session import Session
-from tui.cli.time_argument import looks_like_time, parse_time
+from tui.cli.times import looks_like_time, parse_time
 
 DIGEST_LINES = 10
 DEFAULT = "-12h"

@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING
 
 import click
 
-from backends.analysis.query_operation_history import in_words_where
+from backends.analysis.op_history import in_words_where
 from backends.model.cluster import VM, Cluster, Node, NodeState, VMState
-from backends.model.quantities import UNKNOWN, bytes_text, clock_text, percent_text
-from tui.cli.command_context import run, takes_hosts
-from tui.cli.json_cluster_and_plan import status_document
+from backends.model.text import UNKNOWN, bytes_text, clock_text, percent_text
+from tui.cli.context import run, takes_hosts
+from tui.cli.formats.cluster import status_document
 from tui.cli.options import Command
 from tui.cli.output import Cell, Tone, emit, say, table
-from tui.cli.print_progress import progress_words
+from tui.cli.runner.progress import progress_words
 from tui.cli.session import Session
 
 if TYPE_CHECKING:

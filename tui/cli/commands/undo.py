@@ -5,26 +5,26 @@ from __future__ import annotations
 import click
 
 from backends.backend import Backend
+from backends.journal.store import Journal
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.joined_names import all_of
-from backends.model.quantities import moment_text
 from backends.model.replace import replace
-from backends.workflows.journal import Journal
-from backends.workflows.past_actions import MOST, PastAction, past_actions, rest_of_undo
-from backends.workflows.plan_undo_of_moves import MovesBack, plan_moves_back
-from backends.workflows.queue import MoveQueue
-from backends.workflows.shared_steps import ProgressCallback
-from tui.cli.change_options import ChangeOptions
-from tui.cli.command_context import run
+from backends.model.text import moment_text
+from backends.operations.core.steps import ProgressCallback
+from backends.operations.move.queue import MoveQueue
+from backends.operations.plan_undo_of_moves import MovesBack, plan_moves_back
+from backends.operations.undo import MOST, PastAction, past_actions, rest_of_undo
 from tui.cli.commands.preview import no_report_warning, report_or_error, show_plan
-from tui.cli.finish_interrupted import finish_interrupted
-from tui.cli.format_final_state import Subject, state_words, vm_subject
-from tui.cli.json_cluster_and_plan import SCHEMA, action_document, command_document
+from tui.cli.context import run
+from tui.cli.formats.cluster import SCHEMA, action_document, command_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, emit, say
-from tui.cli.print_progress import ProgressPrinter
-from tui.cli.run_change import left_behind, show_and_change, takes_consent
-from tui.cli.run_workflow import run_workflow
+from tui.cli.runner.change import left_behind, show_and_change, takes_consent
+from tui.cli.runner.options import ChangeOptions
+from tui.cli.runner.progress import ProgressPrinter
+from tui.cli.runner.resume import finish_interrupted
+from tui.cli.runner.run import run_workflow
+from tui.cli.runner.subject import Subject, state_words, vm_subject
 from tui.cli.session import Session
 
 _NONE = "you have changed nothing on this cluster with vmferry yet"

@@ -8,35 +8,33 @@ from functools import partial
 import click
 from msgspec import Struct
 
-from backends.analysis.guests_stopped_by_actions import stopped_guests
-from backends.analysis.move_batches_and_commands import with_history_cleared
+from backends.analysis.moves.batches import with_history_cleared
+from backends.analysis.preconditions import ending_standby
 from backends.analysis.shutdown_limits_text import limits_of
-from backends.analysis.workflow_preconditions import (
-    ending_standby,
-)
+from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
+from backends.journal.store import Journal
 from backends.model.cluster import Cluster, Node
 from backends.model.errors import VmferryError
 from backends.model.plan import Action, Command
-from backends.workflows.end_standby import (
+from backends.operations.core.steps import Progress, ProgressCallback, require_node
+from backends.operations.evacuation.run import last_evacuees
+from backends.operations.unstandby import (
     end_standby,
     plan_return_moves,
     predict_end_of_standby,
     require_endable,
 )
-from backends.workflows.evacuation import last_evacuees
-from backends.workflows.journal import Journal
-from backends.workflows.shared_steps import Progress, ProgressCallback, require_node
-from tui.cli.change_options import ChangeOptions, takes_change_options
-from tui.cli.command_context import run
 from tui.cli.completion import names_of
-from tui.cli.finish_interrupted import finish_interrupted
-from tui.cli.format_final_state import Subject, node_state_words
-from tui.cli.json_cluster_and_plan import action_document, command_document
+from tui.cli.context import run
+from tui.cli.formats.cluster import action_document, command_document
 from tui.cli.options import Command as CliCommand
 from tui.cli.output import Tone, say
-from tui.cli.print_progress import ProgressPrinter
-from tui.cli.run_workflow import run_workflow
+from tui.cli.runner.options import ChangeOptions, takes_change_options
+from tui.cli.runner.progress import ProgressPrinter
+from tui.cli.runner.resume import finish_interrupted
+from tui.cli.runner.run import run_workflow
+from tui.cli.runner.subject import Subject, node_state_words
 from tui.cli.session import Session
 
 

@@ -7,19 +7,19 @@ from functools import partial
 
 import click
 
-from backends.analysis.cluster_events import Event, changes
-from backends.analysis.incidents import IncidentWatch
-from backends.analysis.observed_restarts import RestartWatch
+from backends.analysis.health.events import Event, changes
+from backends.analysis.health.incidents import IncidentWatch
+from backends.analysis.health.restarts import RestartWatch
 from backends.backend import Backend
+from backends.journal.store import Journal
 from backends.model.cluster import Cluster
-from backends.model.quantities import clock_text
+from backends.model.text import clock_text
 from backends.model.timeline import Severity
-from backends.workflows.journal import Journal
-from backends.workflows.recognize_planned_events import is_planned
-from tui.cli.command_context import run, takes_hosts
+from backends.operations.planned_events import is_planned
 from tui.cli.commands.status import headline, staleness
+from tui.cli.context import run, takes_hosts
+from tui.cli.formats.cluster import event_document, summary_document
 from tui.cli.hooks import Hooks
-from tui.cli.json_cluster_and_plan import event_document, summary_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, emit, say
 from tui.cli.session import Session

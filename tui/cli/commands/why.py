@@ -6,29 +6,29 @@ import time
 
 import click
 
-from backends.analysis import placement_reasons
-from backends.analysis.drop_harmful_constraint_advice import advisable
-from backends.analysis.placement_reasons import in_words
+from backends.analysis import placement
+from backends.analysis.placement import in_words
 from backends.backend import Backend
-from backends.history.cluster_history import ClusterHistory
-from backends.history.event_sentence import author, outage_text, remainder_text
-from backends.history.explain import explain, known_as
-from backends.history.has_history import HasHistory
+from backends.history.protocol import HasHistory
+from backends.history.record import ClusterHistory
+from backends.history.why.advice import advisable
+from backends.history.why.explain import explain, known_as
+from backends.history.why.placement import explain_placement
+from backends.history.why.text import author, outage_text, remainder_text
+from backends.journal.store import Journal
 from backends.model.errors import Unknown
 from backends.model.explanation import Explanation, PlacementReasons
-from backends.model.quantities import clock_text
+from backends.model.text import clock_text
 from backends.model.timeline import Entry
-from backends.workflows.add_own_abort_to_explanation import with_own_abort
-from backends.workflows.explain_placement import explain_placement
-from backends.workflows.journal import Journal
-from tui.cli.command_context import run, takes_hosts
+from backends.operations.rescue.explanation import with_own_abort
 from tui.cli.commands.since import TONE, print_missing_records
 from tui.cli.completion import names_of
-from tui.cli.json_history import why_document
+from tui.cli.context import run, takes_hosts
+from tui.cli.formats.history import why_document
 from tui.cli.options import TimedCommand
 from tui.cli.output import Tone, emit, say
 from tui.cli.session import Session
-from tui.cli.time_argument import parse_time
+from tui.cli.times import parse_time
 
 LOOKS_BACK_S = 12 * 3600.0
 BEFORE_S = 1800.0
@@ -104,7 +104,7 @@ async def _query(
         if vm is not None:
             now = await explain_placement(backend, cluster, vm)
         elif node is not None:
-            now = placement_reasons.of_node(cluster, node)
+            now = placement.of_node(cluster, node)
         else:
             raise Unknown(f"no VM or node {subject!r} in this cluster")
         if not isinstance(backend, HasHistory):

@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from backends.doctor.checks.storage.disks import Storage
 from backends.doctor.checks.storage.filesystem_types import CLUSTERED
-from backends.doctor.checks.storage.path_info import Mount, PathInfo, parse_mounts
+from backends.doctor.checks.storage.paths import Mount, PathInfo, parse_mounts
 from backends.doctor.context import CheckContext
 from backends.model.errors import BadAnswer
 from backends.model.findings import Family, Finding, Fix, Probe, ProbeResult, State, Topic

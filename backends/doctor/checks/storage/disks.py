@@ -7,14 +7,14 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from msgspec import Struct, field
 
-from backends.doctor import common_probes
-from backends.doctor.checks.libvirt_listener import SETTINGS, settings_of
-from backends.doctor.checks.storage import path_info as places
+from backends.doctor import probes
+from backends.doctor.checks.network.listener import SETTINGS, settings_of
+from backends.doctor.checks.storage import paths as places
 from backends.doctor.checks.storage.domain_disks import Disk, disks_of, is_copied, is_the_same
 from backends.doctor.checks.storage.filesystem_types import CLUSTERED, SHARED
-from backends.doctor.checks.storage.path_info import PathInfo, Sharing
-from backends.doctor.cib_resources import Resource
+from backends.doctor.checks.storage.paths import PathInfo, Sharing
 from backends.doctor.context import CheckContext, cached_per_context
+from backends.doctor.resources import Resource
 from backends.model.cluster import VM
 from backends.model.errors import BadAnswer
 from backends.model.findings import Effect, Finding, Fix, MigrationPath, State, Topic
@@ -55,7 +55,7 @@ def known_disks(context: CheckContext) -> dict[str, tuple[Disk, ...]]:
     return {
         vm.id: context.parse_once(disks_of, domain)
         for vm, _ in context.vms
-        if (domain := common_probes.domain(context, vm.id)) is not None
+        if (domain := probes.domain(context, vm.id)) is not None
     }
 
 
@@ -168,7 +168,7 @@ def _of_sharing(
     home: PathInfo,
 ) -> Iterator[Finding]:
     seen = f"{disk.target}: {disk.path} is {evidence}"
-    release = common_probes.libvirt_release(context, vm.node or "")
+    release = probes.libvirt_release(context, vm.node or "")
     if how is Sharing.DIFFERENT:
         why = "after a migration the guest would write to a different disk: its data is lost"
         fixes = _stable_path(vm, resource)
@@ -191,7 +191,7 @@ def _of_sharing(
         )
 
 
-def _taken_for_local(place: PathInfo, libvirt: common_probes.Release | None) -> bool:
+def _taken_for_local(place: PathInfo, libvirt: probes.Release | None) -> bool:
     """Whether this release of libvirt takes a shared file system for a local one."""
     mount = place.mount if not place.is_block else None
     return mount is not None and mount.fstype in SHARED and not mount.known_to(libvirt)
@@ -235,7 +235,7 @@ def _of_cache(
     place = storage.places.get(vm.node or "", {}).get(disk.path)
     if place is not None and place.mount is not None and place.mount.fstype in CLUSTERED:
         return
-    releases = {node: common_probes.qemu_release(context, node) for node in context.nodes}
+    releases = {node: probes.qemu_release(context, node) for node in context.nodes}
     old = {node: each for node, each in releases.items() if each is None or each < DROPS_CACHE}
     if not old:
         return

@@ -15,8 +15,8 @@ import re
 from lxml import etree
 from msgspec import Struct
 
-from backends.doctor.checks.storage.path_info import Sharing
-from backends.doctor.cib_resources import Resource
+from backends.doctor.checks.storage.paths import Sharing
+from backends.doctor.resources import Resource
 
 _HERE = frozenset({"localhost", "127.0.0.1", "::1"})
 

@@ -12,7 +12,7 @@ from backends.doctor.checks.storage import drbd_status as answers
 from backends.doctor.checks.storage.disks import Storage
 from backends.doctor.checks.storage.drbd_config import Configured, parse_configured
 from backends.doctor.checks.storage.drbd_status import Net, Resource, peer_behind, stale_volumes
-from backends.doctor.checks.storage.path_info import PathInfo
+from backends.doctor.checks.storage.paths import PathInfo
 from backends.doctor.context import CheckContext
 from backends.model.errors import BadAnswer
 from backends.model.findings import Effect, Family, Finding, Fix, MigrationPath, Probe, State, Topic

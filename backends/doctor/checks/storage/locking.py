@@ -16,11 +16,12 @@ from functools import partial
 
 from msgspec import Struct, field
 
-from backends.doctor.checks.libvirt_listener import restart_of
-from backends.doctor.checks.storage import disks, path_info, sanlock, virtlockd
-from backends.doctor.checks.storage.path_info import Sharing
-from backends.doctor.common_probes import unanswered
+from backends.doctor.checks.network.listener import restart_of
+from backends.doctor.checks.storage import disks, sanlock, virtlockd
+from backends.doctor.checks.storage import paths as path_info
+from backends.doctor.checks.storage.paths import Sharing
 from backends.doctor.context import CheckContext
+from backends.doctor.probes import unanswered
 from backends.model.errors import BadAnswer
 from backends.model.findings import Finding, Fix, MigrationPath, Probe, State, Topic
 

@@ -4,21 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backends.doctor.checks.storage import (
-    cluster_filesystems,
-    clustered_lvm,
-    disks,
-    drbd,
-    iscsi,
-    path_info,
-    uefi_tpm_and_saved_memory,
-)
+from backends.doctor.checks.storage import cluster_filesystems, disks, drbd, guest_files, iscsi, lvm
+from backends.doctor.checks.storage import paths as path_info
 from backends.doctor.checks.storage.disks import Storage
-from backends.doctor.common_probes import VERSION
 from backends.doctor.context import CheckContext
+from backends.doctor.probes import VERSION
 from backends.model.findings import Finding, Probe, State, Topic
 
-_PARTS = (drbd, iscsi, clustered_lvm, cluster_filesystems)
+_PARTS = (drbd, iscsi, lvm, cluster_filesystems)
 
 
 def probes(context: CheckContext, node: str) -> Iterator[Probe]:
@@ -29,9 +22,9 @@ def probes(context: CheckContext, node: str) -> Iterator[Probe]:
 
 def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     """Examine paths that are known only from the domains' XML of the first round."""
-    if paths := dict.fromkeys((*disks.paths(context), *uefi_tpm_and_saved_memory.paths(context))):
+    if paths := dict.fromkeys((*disks.paths(context), *guest_files.paths(context))):
         yield path_info.probe(disks.PLACES, list(paths))
-    yield from uefi_tpm_and_saved_memory.further_probes(context, node)
+    yield from guest_files.further_probes(context, node)
 
 
 def judge(context: CheckContext) -> Iterator[Finding]:
@@ -40,9 +33,9 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         yield Finding(Topic.STORAGE, "disks", State.NOT_USED, seen)
         return
     storage = Storage(
-        disks.known_disks(context), disks.known_places(context), clustered_lvm.same_groups(context)
+        disks.known_disks(context), disks.known_places(context), lvm.same_groups(context)
     )
     yield from disks.judge(context, storage)
-    yield from uefi_tpm_and_saved_memory.judge(context, storage)
+    yield from guest_files.judge(context, storage)
     for part in _PARTS:
         yield from part.judge(context, storage)

@@ -1,0 +1,1 @@
+"""Judgements about the cluster's health: problems, events and restarts."""

@@ -1,0 +1,239 @@
+"""The events between two cluster states. Pure: the event strip, `watch` and notices share them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from operator import attrgetter
+
+from msgspec import Struct
+
+from backends.analysis.op_history import last_operation
+from backends.analysis.states import node_state_text
+from backends.model.cib_version import Author
+from backends.model.cluster import VM, Cluster, Migration, Node, NodeState, VMState
+from backends.model.timeline import Severity
+
+
+class Event(Struct, frozen=True):
+    """`kind` is stable, for scripts; `text` is for people. `at` is in epoch seconds."""
+
+    at: float
+    kind: str
+    severity: Severity
+    text: str
+    vm: str | None = None
+    node: str | None = None
+    cause: str | None = None
+    """The lost node that it follows from."""
+
+
+_NODE_SEVERITY = {
+    NodeState.ONLINE: Severity.GOOD,
+    NodeState.UNCLEAN: Severity.BAD,
+    NodeState.OFFLINE: Severity.BAD,
+}
+_GONE = (NodeState.UNCLEAN, NodeState.OFFLINE)
+_IN_STANDBY = f"is {node_state_text(NodeState.STANDBY)}"
+_VM_SEVERITY = {
+    VMState.RUNNING: Severity.GOOD,
+    VMState.FAILED: Severity.BAD,
+    VMState.BLOCKED: Severity.BAD,
+    VMState.PAUSED: Severity.WARNING,
+    VMState.STOPPED: Severity.WARNING,
+    VMState.UNKNOWN: Severity.WARNING,
+}
+
+
+def changes(before: Cluster, after: Cluster) -> tuple[Event, ...]:
+    """The events between two states of one cluster: first the cluster's, then those of nodes, VMs,
+    failures and fencing."""
+    if before == after:
+        return ()
+    author = _author(before, after)
+    ends = _broken_migrations(before, after)
+    return tuple(
+        Event(
+            *(after.taken_at, kind, severity, _with_author(kind, text, author), vm, node),
+            cause=ends.get(vm or "") if kind == "migration-failed" else None,
+        )
+        for kind, severity, text, vm, node in _changes(before, after)
+    )
+
+
+def _broken_migrations(before: Cluster, after: Cluster) -> dict[str, str]:
+    """The VMs whose migration involved a node that was lost just now, and that node."""
+    lost = {node.name for node in after.nodes if node.state in _GONE}
+    lost -= {node.name for node in before.nodes if node.state in _GONE}
+    return {
+        migration.vm: node
+        for migration in before.migrations
+        for node in (migration.target, migration.source)
+        if node in lost
+    }
+
+
+def _author(before: Cluster, after: Cluster) -> Author | None:
+    """Who has changed the configuration; `None` if several changes were made, or none."""
+    old, new = before.version, after.version
+    if old is None or new is None or new.epoch != old.epoch + 1 or new.author == Author():
+        return None
+    return new.author
+
+
+def _with_author(kind: str, text: str, author: Author | None) -> str:
+    """The author is named with what only a change of the configuration can cause."""
+    configured = kind.startswith("constraint") or text.endswith(_IN_STANDBY)
+    return f"{text} (by {author})" if configured and author is not None else text
+
+
+_Change = tuple[str, Severity, str, str | None, str | None]
+_told = attrgetter("state", "node", "constraints")
+"""What `_of_vm` compares."""
+
+
+def _changes(before: Cluster, after: Cluster) -> Iterator[_Change]:
+    yield from _of_cluster(before, after)
+    nodes = {node.name: node for node in before.nodes}
+    for node in after.nodes:
+        yield from _of_node(nodes.pop(node.name, None), node)
+    for name in nodes:
+        yield (
+            "node-removed",
+            Severity.WARNING,
+            f"{name} was removed from the configuration",
+            None,
+            name,
+        )
+    vms = {vm.id: vm for vm in before.vms}
+    migrations = {m.vm: m for m in before.migrations}
+    moving = {m.vm: m for m in after.migrations}
+    for vm in after.vms:
+        known = vms.pop(vm.id, None)
+        if vm.id in migrations or vm.id in moving:
+            yield from _of_migration(migrations.get(vm.id), moving.get(vm.id), vm)
+        if known is not vm and (known is None or _told(known) != _told(vm)):
+            yield from _of_vm(known, vm, migrations.get(vm.id))
+    for name in vms:
+        yield (
+            "vm-removed",
+            Severity.WARNING,
+            f"{name} was removed from the configuration",
+            name,
+            None,
+        )
+    remembered = set(before.failures)
+    for failure in after.failures:
+        if failure not in remembered:
+            reason = f": {failure.reason}" if failure.reason else ""
+            text = f"{failure.task} of {failure.resource} failed on {failure.node}{reason}"
+            yield "failure", Severity.BAD, text, failure.resource, failure.node
+    seen = set(before.fencing)
+    for fencing in after.fencing:
+        if fencing not in seen:
+            severity = Severity.WARNING if fencing.status == "success" else Severity.BAD
+            text = f"fencing of {fencing.node} ({fencing.action}): {fencing.status}"
+            yield "fencing", severity, text, None, fencing.node
+
+
+def _of_cluster(before: Cluster, after: Cluster) -> Iterator[_Change]:
+    if before.quorum != after.quorum and after.quorum is not None:
+        severity = Severity.GOOD if after.quorum else Severity.BAD
+        text = "the cluster has quorum" if after.quorum else "the cluster lost quorum"
+        yield "quorum", severity, text, None, None
+    if before.dc != after.dc and after.dc is not None:
+        yield "dc", Severity.NEUTRAL, f"{after.dc} is the DC", None, after.dc
+    if before.queried_node != after.queried_node and before.queried_node and after.queried_node:
+        text = f"now querying {after.queried_node} instead of {before.queried_node}"
+        yield "voice", Severity.WARNING, text, None, after.queried_node
+    if before.maintenance != after.maintenance and after.maintenance is not None:
+        word = "is in" if after.maintenance else "left"
+        yield "maintenance", Severity.WARNING, f"the cluster {word} maintenance mode", None, None
+    old = {(stale.source, stale.node) for stale in before.stale}
+    new = {(stale.source, stale.node) for stale in after.stale}
+    for stale in after.stale:
+        if (stale.source, stale.node) not in old:
+            where = f" on {stale.node}" if stale.node else ""
+            text = f"{stale.source}{where} does not answer: {stale.reason}"
+            yield "stale", Severity.WARNING, text, None, stale.node
+    for source, name in sorted(old - new, key=str):
+        where = f" on {name}" if name else ""
+        yield "fresh", Severity.GOOD, f"{source}{where} answers again", None, name
+
+
+def _of_node(before: Node | None, after: Node) -> Iterator[_Change]:
+    if before is None:
+        yield "node-added", Severity.NEUTRAL, f"{after.name} was added", None, after.name
+        return
+    if before.state is not after.state:
+        severity = _NODE_SEVERITY.get(after.state, Severity.WARNING)
+        text = f"{after.name} is {node_state_text(after.state)}"
+        yield "node", severity, text, None, after.name
+
+
+def _of_migration(before: Migration | None, after: Migration | None, vm: VM) -> Iterator[_Change]:
+    if after is not None and before is None:
+        way = f"{after.source} → {after.target or '?'}"
+        yield (
+            "migration-started",
+            Severity.NEUTRAL,
+            f"{vm.id} is migrating {way}",
+            vm.id,
+            after.target,
+        )
+    elif after is not None and before is not None and after.phase is not before.phase:
+        text = f"{vm.id}: {after.phase.value}"
+        yield "migration-phase", Severity.NEUTRAL, text, vm.id, after.target
+    elif before is not None and after is None:
+        if vm.node == before.target and vm.state in (VMState.RUNNING, VMState.PAUSED):
+            text = f"{vm.id} is on {vm.node}"
+            yield "migration-done", Severity.GOOD, text, vm.id, vm.node
+        elif vm.node is None and vm.state is VMState.UNKNOWN:
+            text = f"the migration of {vm.id} has ended; it is not yet known where it runs"
+            yield "migration-ended", Severity.WARNING, text, vm.id, before.target
+        elif before.target is not None and _has_arrived(vm, before.target):
+            text = f"{vm.id} reached {before.target}, but Pacemaker could not finish the migration"
+            yield "migration-failed", Severity.BAD, text, vm.id, before.target
+        elif before.target in vm.nodes and vm.state is VMState.STOPPING:  # it may have arrived
+            text = f"the migration of {vm.id} to {before.target} has failed"
+            yield "migration-failed", Severity.BAD, text, vm.id, before.target
+        else:
+            text = f"the migration of {vm.id} ended without reaching {before.target or 'a target'}"
+            yield "migration-failed", Severity.BAD, text, vm.id, before.target
+
+
+def _has_arrived(vm: VM, target: str) -> bool:
+    last = last_operation(vm, target)
+    return last is not None and last.task == "migrate_from"
+
+
+def _of_vm(before: VM | None, after: VM, migrated: Migration | None) -> Iterator[_Change]:
+    if before is None:
+        yield "vm-added", Severity.NEUTRAL, f"{after.id} was added", after.id, after.node
+        return
+    settled = after.state is VMState.RUNNING and before.state is VMState.MIGRATING
+    if before.state is not after.state and after.state is not VMState.MIGRATING and not settled:
+        severity = _VM_SEVERITY.get(after.state, Severity.NEUTRAL)
+        yield "vm", severity, _standing(after), after.id, after.node
+    elif before.node != after.node and after.node and before.node and migrated is None:
+        text = f"{after.id} went from {before.node} to {after.node}"
+        yield "vm-moved", Severity.WARNING, text, after.id, after.node
+    gone = {constraint.id for constraint in before.constraints}
+    for constraint in after.constraints:
+        if constraint.id not in gone:
+            text = f"constraint {constraint.id} was set"
+            yield "constraint", Severity.NEUTRAL, text, after.id, constraint.node
+    left = {constraint.id for constraint in after.constraints}
+    for constraint in before.constraints:
+        if constraint.id not in left:
+            text = f"constraint {constraint.id} was removed"
+            yield "constraint-removed", Severity.NEUTRAL, text, after.id, constraint.node
+
+
+def _standing(vm: VM) -> str:
+    """If Pacemaker reports a VM as failed or blocked, its guest may still be running."""
+    where = f" on {vm.node}" if vm.node else ""
+    if vm.state is VMState.UNKNOWN:
+        return f"it is not known {'whether' if where else 'where'} {vm.id} runs{where}"
+    if vm.state in (VMState.FAILED, VMState.BLOCKED):
+        return f"Pacemaker reports {vm.id} as {vm.state.value}{where}"
+    return f"{vm.id} is {vm.state.value}{where}"

@@ -1,0 +1,172 @@
+"""Problems of VMs, nodes and the cluster, and how severe they are.
+
+Badges, the order "sickest first", the counts and the colour of borders all derive from these
+values, so all views agree.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from enum import StrEnum
+
+from msgspec import Struct, field
+
+from backends.analysis.moves.forecast import Forecast
+from backends.analysis.moves.mobility import Mobility, from_configuration
+from backends.analysis.moves.queue import QueueState
+from backends.model.cluster import VM
+from backends.model.findings import Report
+
+
+class Grade(StrEnum):
+    """The severity of a problem, the worst first."""
+
+    ERROR = "error"
+    WARNING = "warning"
+    NOTE = "note"
+    """Intended, but worth knowing."""
+    FINE = "fine"
+
+    @property
+    def rank(self) -> int:
+        """0 for the worst."""
+        return _GRADES.index(self)
+
+
+_GRADES = tuple(Grade)
+
+
+class ProblemKind(StrEnum):
+    """What a problem is about, the most urgent first."""
+
+    NODE = "node"
+    STATE = "state"
+    COPY = "copy"
+    CLUSTER = "cluster"
+    SOURCE = "source"
+    """A source of the cluster state that does not answer."""
+    QUEUE = "queue"
+    FAILURE = "failure"
+    DOCTOR = "doctor"
+    MOVE = "move"
+    """What a move of the VM would lead to."""
+    CONSTRAINT = "constraint"
+
+    @property
+    def rank(self) -> int:
+        """0 for the most urgent."""
+        return _KINDS.index(self)
+
+
+_KINDS = tuple(ProblemKind)
+
+
+class Problem(Struct, frozen=True):
+    """One problem of a VM or a node. If it names neither, it concerns the cluster."""
+
+    grade: Grade
+    kind: ProblemKind
+    text: str
+    vm: str | None = None
+    node: str | None = None
+    fault: str = ""
+    """What is at fault. Problems with the same fault count as one, whatever it touches; empty: its
+    own text."""
+
+    @property
+    def order(self) -> tuple[int, int, bool, str]:
+        return self.grade.rank, self.kind.rank, self.vm is not None, self.vm or self.node or ""
+
+
+class HealthInputs(Struct, frozen=True):
+    """What is known in addition to the cluster state."""
+
+    report: Report | None = None
+    mobilities: Mapping[str, Mobility] = field(default_factory=dict)
+    forecasts: Mapping[str, Forecast] = field(default_factory=dict)
+    queue: QueueState | None = None
+    rescued: frozenset[str] = frozenset()
+    """The VMs that vmferry has in maintenance mode now, to abort, guard or recover them."""
+
+
+class Health(Struct, frozen=True):
+    """What is wrong now: all problems, the worst first, and the same by VM and by node."""
+
+    problems: tuple[Problem, ...] = ()
+    vms: Mapping[str, tuple[Problem, ...]] = field(default_factory=dict)
+    nodes: Mapping[str, tuple[Problem, ...]] = field(default_factory=dict)
+    urgent: tuple[Problem, ...] = ()
+    """One problem for each fault, without notes. A key steps through them."""
+
+    @property
+    def worst(self) -> Problem | None:
+        """The problem to show next to the quorum. Notes are never shown there."""
+        return next(iter(self.urgent), None)
+
+    def touched(self, problem: Problem) -> int:
+        """How many VMs and nodes the fault of this problem concerns."""
+        same = (each for each in self.problems if each.fault == problem.fault)
+        return len({(each.vm, each.node) for each in same}) if problem.fault else 1
+
+    def count(self, grade: Grade) -> int:
+        return sum(problem.grade is grade for problem in self.problems)
+
+    def of_vm(self, vm: str) -> Grade:
+        return _worst(self.vms.get(vm, ()))
+
+    def of_node(self, node: str) -> Grade:
+        return _worst(self.nodes.get(node, ()))
+
+
+def one_for_each_fault(problems: Iterable[Problem]) -> Iterator[Problem]:
+    """The urgent problems, each fault once.
+
+    That a move would fail is the consequence of what else is wrong with the VM, if anything is.
+    """
+    urgent = [each for each in problems if each.grade.rank < Grade.NOTE.rank]
+    explained = {each.vm for each in urgent if each.kind is not ProblemKind.MOVE}
+    told: set[str] = set()
+    for each in urgent:
+        fault = each.fault or each.text
+        if fault not in told and not (each.kind is ProblemKind.MOVE and each.vm in explained):
+            told.add(fault)
+            yield each
+
+
+def _worst(problems: tuple[Problem, ...]) -> Grade:
+    return problems[0].grade if problems else Grade.FINE
+
+
+class Assessment(Struct, frozen=True):
+    """Everything that is derived from one cluster state. Every view receives it with that state."""
+
+    health: Health = Health()
+    mobilities: Mapping[str, Mobility] = field(default_factory=dict)
+    forecasts: Mapping[str, Forecast] = field(default_factory=dict)
+    report: Report | None = None
+    restarted: Mapping[str, float] = field(default_factory=dict)
+    """VMs whose guest was restarted, and when (epoch seconds), until the operator has seen it."""
+    queued: Mapping[str, str] = field(default_factory=dict)
+    """VMs whose moves wait in the queue, and where they will go."""
+    emptied: frozenset[str] = frozenset()
+    """Nodes that vmferry is evacuating."""
+    last_restarts: Mapping[str, float] = field(default_factory=dict)
+    """Like `restarted`, but with those that the operator has seen."""
+
+    def mobility_of(self, vm: VM) -> Mobility:
+        """How the VM can leave its node: the verdict if there is one, else what its configuration
+        says."""
+        return self.mobilities.get(vm.id) or from_configuration(vm)
+
+    def of(self, vm: VM) -> tuple[Forecast | None, Mobility, Grade, float | None, str | None]:
+        """The forecast for its memory copy, its mobility, the grade of its worst problem, when its
+        guest was restarted, and where it will go when its turn comes."""
+        name = vm.id
+        wrong = self.health.vms.get(name)
+        return (
+            self.forecasts.get(name),
+            self.mobilities.get(name) or from_configuration(vm),
+            wrong[0].grade if wrong else Grade.FINE,
+            self.restarted.get(name),
+            self.queued.get(name),
+        )

@@ -1,0 +1,107 @@
+"""Finds guests that were restarted: from running, through a stop, to running again. Pure.
+
+A live migration, a probe and a node that answers again start no guest. Only a `start` that was not
+in the operation history before proves a restart.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec import Struct
+
+from backends.analysis.health.events import Event
+from backends.analysis.health.resets_and_pauses import ResetAndPauseWatch
+from backends.model.cluster import LOST, VM, Cluster, Operation, VMState
+from backends.model.replace import replace
+from backends.model.text import span_text
+from backends.model.timeline import Severity
+
+RESTARTED = "restarted"
+"""The kind of the event."""
+UP = frozenset({VMState.RUNNING, VMState.PAUSED, VMState.MIGRATING})
+TIMED_OUT = 2
+"""`PCMK_EXEC_TIMEOUT`"""
+
+
+class _Seen(Struct, frozen=True):
+    """A guest when it was last seen running."""
+
+    history: frozenset[Operation]
+    down_since: float | None = None
+    """When it was first seen not running, epoch seconds."""
+    lost_node: str | None = None
+    """Its node, if that was lost."""
+    meant: bool = False
+    """Whether it was to be stopped."""
+
+
+class RestartWatch:
+    """Compares successive states of a cluster."""
+
+    def __init__(self) -> None:
+        self._seen: dict[str, _Seen] = {}
+        self._unrecorded = ResetAndPauseWatch()
+
+    def take(self, before: Cluster | None, cluster: Cluster) -> Iterator[Event]:
+        """Take the next state; returns an event for each guest that was restarted or paused."""
+        for vm in cluster.vms:
+            known = before.vm(vm.id) if before is not None else None
+            if known is vm:
+                continue
+            if cluster.history_position is None:
+                yield from self._unrecorded.take(known, vm, cluster.taken_at)
+            seen = self._seen.get(vm.id)
+            if vm.state not in UP:
+                if seen is not None:
+                    self._seen[vm.id] = _down(seen, vm, cluster)
+                continue
+            if seen and known and known.state in UP and known.history == vm.history:
+                continue
+            if seen is not None and (started := _new_start(seen, vm)) and not seen.meant:
+                yield _event(seen, vm, started, cluster.taken_at)
+            self._seen[vm.id] = _Seen(frozenset(vm.history))
+        if before is not None and len(before.vms) > len(cluster.vms):
+            self._seen = {name: s for name, s in self._seen.items() if cluster.vm(name)}
+
+
+def _down(seen: _Seen, vm: VM, cluster: Cluster) -> _Seen:
+    meant = seen.meant or (vm.target_role or "").casefold() == "stopped"
+    if seen.down_since is not None:
+        return replace(seen, meant=meant) if meant != seen.meant else seen
+    node = cluster.node(vm.node) if vm.node is not None else None
+    lost = node.name if node is not None and node.state in LOST else None
+    return replace(seen, down_since=cluster.taken_at, lost_node=lost, meant=meant)
+
+
+def _new_start(seen: _Seen, vm: VM) -> Operation | None:
+    """The start of the guest that runs now, if it was running before without it."""
+    new = (op for op in vm.history if op.task == "start" and op.succeeded)
+    return next((op for op in new if op not in seen.history), None)
+
+
+def _event(seen: _Seen, vm: VM, started: Operation, now: float) -> Event:
+    down = ""
+    if seen.down_since is not None:
+        down = f" (down about {span_text(max(1.0, now - seen.down_since))})"
+    why = f"{seen.lost_node} was lost" if seen.lost_node else _why(seen, vm)
+    text = f"{vm.id} was REBOOTED on {started.node}{down}{f': {why}' if why else ''}"
+    return Event(now, RESTARTED, Severity.BAD, text, vm.id, started.node, seen.lost_node)
+
+
+def _why(seen: _Seen, vm: VM) -> str:
+    """The operation that failed since it was last seen running."""
+    failed = [
+        op
+        for op in vm.history
+        if not op.pending and not op.succeeded and op.task != "monitor" and op not in seen.history
+    ]
+    if not failed:
+        return ""
+    last = max(failed, key=lambda op: op.at or 0.0)
+    if last.status == TIMED_OUT:
+        where = {"migrate_to": "migration from", "migrate_from": "arrival on"}
+        after = f" after {last.exec_ms / 1000:.0f} s" if last.exec_ms >= 1000 else ""
+        return f"its {where.get(last.task, f'{last.task} on')} {last.node} timed out{after}"
+    what = "migration" if last.task.startswith("migrate") else last.task
+    return f"its {what} failed on {last.node}{f': {last.exit_reason}' if last.exit_reason else ''}"

@@ -1,0 +1,1 @@
+"""Judgements about moves: verdict, risks, order and outcome."""

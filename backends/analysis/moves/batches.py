@@ -1,0 +1,97 @@
+"""Which moves run in parallel, and the commands for them. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterable, Iterator, Mapping
+
+from backends.analysis.constraints import clear_command, left_over
+from backends.analysis.op_history import ran_on_before
+from backends.model import commands
+from backends.model.cluster import VM, Cluster
+from backends.model.plan import Action, ActionKind, Command
+
+AT_ONCE = 2
+"""How many VMs may leave or enter a node at once if the cluster has no migration-limit."""
+
+Trip = tuple[str, str]
+"""Source and target node."""
+
+
+def at_once(cluster: Cluster) -> int:
+    """In how many migrations a node may take part at once."""
+    return cluster.migration_limit or AT_ONCE
+
+
+def needs_own_batch(vm: VM) -> bool:
+    """Whether the VM must migrate alone.
+
+    Parallel migrations share the link, and each takes longer: that is only for VMs that a timeout
+    does not restart. VMs with leftover constraints also go alone, because the single write that
+    starts several moves lifts no bans.
+    """
+    return not vm.blocks_on_failure or bool(left_over(vm))
+
+
+def batches(
+    trips: Mapping[str, Trip], alone: Collection[str], limit: int
+) -> Iterator[tuple[str, ...]]:
+    """Groups of VMs that migrate in parallel, in the given order. VMs in `alone` get a group of
+    their own, and no node takes part in more than `limit` migrations at once."""
+    wave: tuple[str, ...] = ()
+    load: Counter[str] = Counter()
+    for vm, trip in trips.items():
+        ends = set(trip)
+        full = any(load[node] >= limit for node in ends)
+        if wave and (full or vm in alone or wave[-1] in alone):
+            yield wave
+            wave, load = (), Counter()
+        wave = (*wave, vm)
+        load.update(ends)
+    if wave:
+        yield wave
+
+
+def move_commands(
+    cluster: Cluster,
+    places: Mapping[str, str],
+    *,
+    alone: Collection[str] = (),
+    keep: bool = False,
+) -> tuple[Command, ...]:
+    """The exact commands that move these VMs to these nodes. `alone`: the VMs that the move
+    restarts. `keep`: leave the constraints of the moves in place."""
+    vms = {vm.id: vm for vm in map(cluster.vm, places) if vm is not None}
+    trips = {name: (vm.node or places[name], places[name]) for name, vm in vms.items()}
+    apart = {name for name, vm in vms.items() if name in alone or needs_own_batch(vm)}
+    return tuple(
+        command
+        for wave in batches(trips, apart, at_once(cluster))
+        for command in (
+            *(
+                commands.clear_node_history(name, places[name])
+                for name in wave
+                if ran_on_before(vms[name], places[name])
+            ),
+            commands.moves({name: places[name] for name in wave}),
+            *(clear_command(vms[name], places[name]) for name in wave if not keep),
+        )
+    )
+
+
+def with_history_cleared(
+    sent: Iterable[Command], cluster: Cluster, predicted: Iterable[Action]
+) -> tuple[Command, ...]:
+    """The commands in `sent`, after those that delete the history of earlier stays. `predicted`:
+    what the scheduler would do in response."""
+    forgets = (commands.clear_node_history(*stay) for stay in earlier_stays(cluster, predicted))
+    return (*forgets, *sent)
+
+
+def earlier_stays(cluster: Cluster, actions: Iterable[Action]) -> Iterator[tuple[str, str]]:
+    """VM and target of each live migration to a node where the VM ran before."""
+    for action in actions:
+        vm, target = cluster.vm(action.resource), action.target
+        live = action.kind is ActionKind.MIGRATE
+        if live and vm is not None and target is not None and ran_on_before(vm, target):
+            yield vm.id, target

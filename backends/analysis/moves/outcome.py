@@ -1,0 +1,90 @@
+"""The outcome of a move, proven by the operation history and not by what was requested. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from enum import StrEnum
+
+from backends.analysis.op_history import Call, operation_key, ran_on_before
+from backends.model.cluster import VM, Cluster, ConstraintKind, Phase, VMState
+
+
+class MoveOutcome(StrEnum):
+    UNDERWAY = "under way"
+    MOVED = "moved live"
+    REBOOTED = "restarted"
+    UNPROVEN = "arrived, perhaps with a restart"
+    FAILED = "failed"
+    BLOCKED = "failed and blocked"
+    CALLED_OFF = "called off"
+    DISTURBED = "somebody else changed its constraint during the copy"
+    FORGOTTEN = "Pacemaker lost track of the copy while it was still running"
+    ENDANGERED = "the cluster changed during the copy, and the guest would have been restarted"
+    """Predicted: Pacemaker's next actions would not let the migration finish."""
+
+
+def endangered(cluster: Cluster, vm: str) -> tuple[str, ...]:
+    """The other migrating VMs whose guests Pacemaker may restart if the CIB changes now.
+
+    Their targets are nodes where they ran before; see `commands.clear_node_history`.
+    """
+    others = [(cluster.vm(m.vm), m) for m in cluster.migrations if m.vm != vm]
+    return tuple(
+        other.id
+        for other, migration in others
+        if other is not None
+        and migration.target is not None
+        and migration.phase in (Phase.REQUESTED, Phase.WAITING, Phase.COPYING)
+        and ran_on_before(other, migration.target)
+    )
+
+
+def is_preferred_on(vm: VM, node: str) -> bool:
+    """Whether the constraint of a move prefers this node."""
+    return any(c.kind is ConstraintKind.PREFER and c.node == node for c in vm.constraints)
+
+
+def called_off(vm: VM, target: str) -> bool:
+    """Whether the VM is at rest on another node, and no constraint asks for the move any more."""
+    at_rest = vm.state in (VMState.RUNNING, VMState.PAUSED) and not vm.maintenance
+    elsewhere = len(vm.nodes) == 1 and vm.node != target
+    return (
+        elsewhere
+        and at_rest
+        and not is_preferred_on(vm, target)
+        and not any(op.pending for op in vm.history)
+    )
+
+
+def outcome_so_far(
+    before: Collection[Call], vm: VM, target: str, *, in_flight: bool
+) -> MoveOutcome:
+    """The outcome of the move of `vm` to `target` so far.
+
+    `before`: the VM's history when the move was requested. `in_flight`: the cluster still reports
+    its migration.
+    """
+    if vm.state is VMState.BLOCKED:
+        # With on-fail=block, an abort also ends as blocked. As long as the VM is in maintenance,
+        # that is not the final state.
+        return MoveOutcome.UNDERWAY if vm.maintenance else MoveOutcome.BLOCKED
+    known = set(before)
+    new = [op for op in vm.history if operation_key(op) not in known and op.task != "monitor"]
+    running = vm.state in (VMState.RUNNING, VMState.PAUSED) and len(vm.nodes) == 1
+    if in_flight or not running or any(op.pending for op in new):
+        return MoveOutcome.UNDERWAY
+    succeeded = {(op.task, op.node) for op in new if op.succeeded}
+    if ("start", vm.node) in succeeded:
+        return MoveOutcome.REBOOTED
+    if vm.node == target:
+        if ("migrate_from", target) not in succeeded:
+            return MoveOutcome.UNPROVEN
+        left = {task for task, node in succeeded if node != target}
+        # A source that was fenced meanwhile has no history: there is nothing left to stop there.
+        return (
+            MoveOutcome.MOVED
+            if "stop" in left or "migrate_to" not in left
+            else MoveOutcome.UNDERWAY
+        )
+    failed = any(op.task in ("migrate_to", "migrate_from") and not op.succeeded for op in new)
+    return MoveOutcome.FAILED if failed else MoveOutcome.UNDERWAY

@@ -1,0 +1,150 @@
+"""The moves of a queue: waiting, running and done. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from enum import StrEnum
+from itertools import pairwise
+
+from msgspec import Struct
+
+from backends.analysis.moves.batches import batches
+from backends.model.cluster import Migration
+from backends.model.plan import ActionKind, Verdict, VerdictKind
+from backends.model.replace import replace
+
+
+class Move(Struct, frozen=True):
+    """The move of one VM to one node, with the worst verdict that the operator confirmed."""
+
+    vm: str
+    node: str
+    confirmed: VerdictKind = VerdictKind.LIVE
+    reboots: tuple[str, ...] = ()
+    """The VMs whose restart the operator confirmed."""
+    together: tuple[str, ...] = ()
+    """The VMs that were confirmed for the same node. The move of one may bring others along."""
+    protect: bool = False
+    """Whether `on-fail=block` is set first."""
+    keep: bool = False
+    """Whether the constraint of the move stays."""
+    undoes: float | None = None
+    """When the action began that this move takes back, in epoch seconds."""
+
+    def allows(self, verdict: Verdict) -> bool:
+        """Whether the current verdict is no worse than the confirmed one."""
+        kind = VerdictKind.LIVE if self._only_takes_along(verdict) else verdict.kind
+        no_worse = kind.rank <= self.confirmed.rank
+        return no_worse and set(verdict.reboots) <= set(self.reboots)
+
+    def _only_takes_along(self, verdict: Verdict) -> bool:
+        """Whether all side effects are live migrations of VMs in `together` to the same target."""
+        others = [action for action in verdict.actions if action.resource not in verdict.vms]
+        return (
+            verdict.kind is VerdictKind.SIDE_EFFECTS
+            and 0 < len(others) == len(verdict.reasons)
+            and all(
+                action.kind is ActionKind.MIGRATE
+                and action.resource in self.together
+                and action.target == self.node
+                for action in others
+            )
+        )
+
+
+def confirmed(verdict: Verdict) -> tuple[Move, ...]:
+    """One move for each VM of a verdict that the operator has confirmed."""
+    return tuple(
+        Move(vm, verdict.node, verdict.kind, verdict.reboots, verdict.vms) for vm in verdict.vms
+    )
+
+
+class ItemState(StrEnum):
+    QUEUED = "queued"
+    RUNNING = "running"
+    DONE = "done"
+    FAILED = "failed"
+    SKIPPED = "skipped"
+
+
+class QueueItem(Struct, frozen=True):
+    """A move in a queue. Its times are those of the cluster states, in epoch seconds."""
+
+    move: Move
+    source: str | None
+    state: ItemState = ItemState.QUEUED
+    text: str = ""
+    """Its progress, or why it failed or was skipped."""
+    memory_bytes: int | None = None
+    migration: Migration | None = None
+    rate_bytes_per_s: float | None = None
+    """At which its memory was last seen to be copied."""
+    queued_at: float | None = None
+    """The same for all moves that were added together, by this machine's clock."""
+    began_at: float | None = None
+    ended_at: float | None = None
+
+    @property
+    def vm(self) -> str:
+        return self.move.vm
+
+
+class QueueState(Struct, frozen=True):
+    """The state of a queue. Moves start in the order of `items`."""
+
+    items: tuple[QueueItem, ...]
+    limit: int = 1
+    """How many VMs may leave or enter a node at once."""
+    paused: bool = False
+    stopped: str | None = None
+    """Why no more moves start; `None` if they may."""
+    eta_s: float | None = None
+    """Seconds until the last VM has arrived; `None` if unknown."""
+
+    def having(self, *states: ItemState) -> tuple[QueueItem, ...]:
+        return tuple(item for item in self.items if item.state in states)
+
+    @property
+    def finished(self) -> bool:
+        """Whether no move is running or waiting."""
+        return not self.having(ItemState.QUEUED, ItemState.RUNNING)
+
+    def item(self, vm: str) -> QueueItem:
+        return next(item for item in self.items if item.vm == vm)
+
+    def with_item(self, item: QueueItem) -> QueueState:
+        return self._with(item if old.vm == item.vm else old for old in self.items)
+
+    def without(self, vm: str) -> QueueState:
+        """A copy without this VM's move, unless the move has already started."""
+        return self._with(i for i in self.items if i.vm != vm or i.state is not ItemState.QUEUED)
+
+    def with_earlier(self, vm: str) -> QueueState:
+        """A copy in which this VM's move has changed places with the waiting one before it."""
+        items = list(self.items)
+        waiting = [n for n, item in enumerate(items) if item.state is ItemState.QUEUED]
+        for above, below in pairwise(waiting):
+            if items[below].vm == vm:
+                items[above], items[below] = items[below], items[above]
+        return self._with(items)
+
+    def with_none_waiting(self, why: str) -> QueueState:
+        """A copy in which all waiting moves are skipped."""
+        return self._with(
+            replace(item, state=ItemState.SKIPPED, text=why)
+            if item.state is ItemState.QUEUED
+            else item
+            for item in self.items
+        )
+
+    def _with(self, items: Iterable[QueueItem]) -> QueueState:
+        return replace(self, items=tuple(items))
+
+    def wave(self) -> tuple[QueueItem, ...]:
+        """The moves that may start now. There are none while others run, because the moves of a
+        batch are written to the CIB together."""
+        if self.having(ItemState.RUNNING) or self.paused or self.stopped is not None:
+            return ()
+        waiting = {item.vm: item for item in self.having(ItemState.QUEUED)}
+        trips = {vm: (i.source or i.move.node, i.move.node) for vm, i in waiting.items()}
+        return tuple(waiting[vm] for vm in next(batches(trips, (), self.limit), ()))

@@ -1,0 +1,175 @@
+"""What may go wrong with a live migration, and how vmferry would respond by itself. Pure."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+
+from backends.analysis.preconditions import unprotected
+from backends.model import commands
+from backends.model.cluster import VM, Cluster, HypervisorState
+from backends.model.joined_names import any_of, some_of
+from backends.model.plan import Action, ActionKind
+
+
+def warnings(
+    cluster: Cluster, vms: Sequence[VM], targets: Mapping[str, str | None] | None = None
+) -> Iterator[str]:
+    """The risks of moving these VMs, and how vmferry would respond by itself."""
+    yield from risks(cluster, vms, targets)
+    yield from automatic_protection(cluster, vms)
+
+
+def risks(
+    cluster: Cluster, vms: Sequence[VM], targets: Mapping[str, str | None] | None = None
+) -> Iterator[str]:
+    """What may go wrong when these VMs migrate live, whoever starts it. `targets`: the target of
+    each, if known."""
+    going = {vm.id: (targets or {}).get(vm.id) for vm in vms}
+    for (timeout_s, answer), names in _failures(cluster, vms, going, "migrate_to"):
+        yield (
+            f"if the migration of {any_of(names)} fails or takes longer than {_span(timeout_s)}, "
+            f"{answer}"
+        )
+    copied = [vm for vm in vms if vm.migrate_to_on_fail != vm.migrate_from_on_fail]
+    for (timeout_s, answer), names in _failures(cluster, copied, going, "migrate_from"):
+        yield (
+            f"if {any_of(names)} is not confirmed as running on the target within "
+            f"{_span(timeout_s)} after the copy, {answer} (on-fail of migrate_from)"
+        )
+    yield from _failed_stops(cluster, vms)
+    yield from _too_slow(vms)
+
+
+def _failed_stops(cluster: Cluster, vms: Sequence[VM]) -> Iterator[str]:
+    """The last operation of a live migration stops the resource on the source. It fails if libvirt
+    there no longer answers. Pacemaker then takes the VM for active on both nodes."""
+    fenced: dict[tuple[str, str], list[str]] = defaultdict(list)
+    found: dict[str, list[str]] = defaultdict(list)
+    for vm in vms:
+        if vm.node is None or vm.stop_on_fail == "ignore":
+            continue
+        if vm.stop_on_fail in (None, "fence"):
+            fenced[vm.node, "fences" if vm.stop_on_fail else "may fence"].append(vm.id)
+        else:
+            found[_AFTER_FAILED_STOP.get(vm.stop_on_fail, _RESTARTS)].append(vm.id)
+    for (node, verb), names in fenced.items():
+        others = [each.id for each in cluster.vms if each.node == node and each.id not in names]
+        guests = f" ({some_of(others)})" if others else ""
+        there = "there" if len(names) == 1 else "still there"
+        answer = f"Pacemaker {verb} {node}: all guests {there}{guests} are restarted"
+        found[f"{answer}, and so is the one that migrated"] = names
+    for answer, names in found.items():
+        yield f"if the stop of {any_of(names)} on its source fails after the copy, {answer}"
+
+
+_RESTARTS = "Pacemaker restarts the guest"
+_AFTER_FAILED_STOP = {
+    "block": "the VM is blocked: it runs on the target, but Pacemaker no longer manages it",
+    "stop": "Pacemaker stops the guest and does not start it again",
+}
+
+
+def _failures(
+    cluster: Cluster, vms: Sequence[VM], targets: Mapping[str, str | None], task: str
+) -> Iterator[tuple[tuple[float | None, str], list[str]]]:
+    """Groups the VMs by the timeout of this operation and by what Pacemaker does if it fails."""
+    found: dict[tuple[float | None, str], list[str]] = defaultdict(list)
+    for vm in vms:
+        if task == "migrate_to":
+            on_fail, timeout_s = vm.migrate_to_on_fail, vm.migrate_to_timeout_s
+            ends = (vm.node, targets[vm.id]) if vm.migrate_from_on_fail == on_fail else (vm.node,)
+        else:
+            on_fail, timeout_s = vm.migrate_from_on_fail, vm.migrate_from_timeout_s
+            ends = (targets[vm.id],)
+        answer = _answer(cluster, on_fail, [node for node in ends if node is not None])
+        if answer is not None:
+            found[timeout_s, answer].append(vm.id)
+    yield from found.items()
+
+
+def _answer(cluster: Cluster, on_fail: str | None, nodes: Sequence[str]) -> str | None:
+    """What Pacemaker does if the operation fails; `None` if it leaves the guest running. `nodes`:
+    where the operation may fail."""
+    where = " or ".join(nodes) or "the node where it fails"
+    there = [vm.id for vm in cluster.vms if vm.node in nodes]
+    guests = f" ({', '.join(there)})" if there else ""
+    match on_fail:
+        case "block":
+            return None
+        case "fence":
+            return f"Pacemaker fences {where}, with all guests there{guests}"
+        case "standby":
+            return (
+                f"Pacemaker puts {where} into standby, and all VMs there{guests} have to leave "
+                "it, live or by a restart"
+            )
+        case "stop":
+            return "Pacemaker stops the guest and does not start it again"
+        case "ignore":
+            return "Pacemaker treats the migration as successful, and stops the guest on its source"
+        case _:
+            return _RESTARTS
+
+
+def _too_slow(vms: Sequence[VM]) -> Iterator[str]:
+    for vm in vms:
+        if vm.memory_bytes and vm.migration_speed_bytes_per_s:
+            needed_s = vm.memory_bytes / vm.migration_speed_bytes_per_s
+            timeout_s = vm.migrate_to_timeout_s
+            if timeout_s is not None and needed_s > timeout_s:
+                yield (
+                    f"{vm.id} needs {needed_s:.0f} s at its migration speed, but the timeout of "
+                    f"migrate_to is {timeout_s:.0f} s"
+                )
+
+
+def _span(timeout_s: float | None) -> str:
+    return f"{timeout_s:.0f} s" if timeout_s is not None else "its timeout, which is not known"
+
+
+def unknown_libvirt(cluster: Cluster, actions: Sequence[Action]) -> Iterator[str]:
+    """Warnings for nodes whose libvirt could not be asked. If it is down, the migration fails."""
+    migrating = [a for a in actions if a.kind is ActionKind.MIGRATE]
+    for name in dict.fromkeys(n for a in migrating for n in (a.source, a.target) if n):
+        node = cluster.node(name)
+        if node is not None and node.hypervisor.state is HypervisorState.UNKNOWN:
+            reason = node.hypervisor.reason
+            if reason is not None:
+                yield (
+                    f"the state of libvirt on {name} is not known ({reason}): if it is down, the "
+                    "migration fails"
+                )
+
+
+def automatic_protection(
+    cluster: Cluster, vms: Sequence[VM], *, moved: bool = True
+) -> Iterator[str]:
+    """How vmferry protects these VMs by itself while their memory is copied, and which ones it
+    cannot protect.
+
+    `moved`: whether constraints move them; a standby sets none.
+    """
+    missing = {vm.id: unprotected(cluster, vm) for vm in vms}
+    if protected := [name for name, why in missing.items() if why is None]:
+        others = ", and likewise for the others" if len(protected) > 1 else ""
+        yield (
+            f"{_changes(protected, moved)}, vmferry puts the VM into maintenance mode until the "
+            "migration has ended, or longer if Pacemaker would then stop other guests: "
+            f"{commands.set_maintenance(protected[0])}{others}"
+        )
+    by_reason: dict[str, list[str]] = defaultdict(list)
+    for name, why in missing.items():
+        if why is not None:
+            by_reason[why.option].append(name)
+    for option, names in by_reason.items():
+        yield (
+            f"{_changes(names, moved)}, Pacemaker may restart the guest, and vmferry cannot "
+            f"prevent it: {option}"
+        )
+
+
+def _changes(names: Sequence[str], moved: bool) -> str:
+    """The changes during the copy that would endanger these VMs, as an if-clause."""
+    changed = "the DC, a constraint or the target" if moved else "the DC or the target"
+    return f"if {changed} changes while {any_of(names)} migrates"

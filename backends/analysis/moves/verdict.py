@@ -1,0 +1,327 @@
+"""From the scheduler's prediction to a verdict, and from a verdict to a plan. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from backends.analysis.constraints import deliberate_bans, describe, removed_by_move, why_on_purpose
+from backends.analysis.hosts import why_cannot_host, why_no_libvirt
+from backends.analysis.moves.batches import move_commands
+from backends.analysis.moves.risks import automatic_protection, risks, unknown_libvirt
+from backends.analysis.op_history import in_words_where, places, ran_on_before
+from backends.analysis.pacemaker_too_old import why_unsupported
+from backends.analysis.quorum import why_no_move
+from backends.analysis.shutdown_limits_text import shutdown_warnings
+from backends.analysis.states import node_state_text, why_no_vm_starts
+from backends.analysis.stops import stopped_guests, stops_guest, why_migration_fails
+from backends.analysis.vm_state_text import state_text
+from backends.model import commands
+from backends.model.cluster import (
+    VM,
+    Cluster,
+    ConstraintKind,
+    Node,
+    NodeState,
+    VMState,
+)
+from backends.model.joined_names import all_of
+from backends.model.plan import Action, ActionKind, Plan, Prediction, Verdict, VerdictKind
+
+DEFAULT_TIMEOUT_S = 20.0
+"""Pacemaker's own default for an operation without a timeout (`PCMK_DEFAULT_ACTION_TIMEOUT_MS`)."""
+
+GiB = 1 << 30
+
+
+def refusal(cluster: Cluster, vms: tuple[str, ...], node: str) -> Verdict | None:
+    """The verdict on a move that is impossible whatever the scheduler predicts; `None` if the
+    scheduler has to be asked."""
+    reason = next(_objections(cluster, vms, node), None)
+    if reason is None:
+        return None
+    return Verdict(vms, node, VerdictKind.REFUSED, (reason,), version=cluster.version)
+
+
+def _objections(cluster: Cluster, vms: tuple[str, ...], name: str) -> Iterator[str]:
+    stale = cluster.stale_pacemaker()
+    if stale is not None:
+        yield f"the cluster state is outdated: {stale.reason}"
+    known = [vm for vm in map(cluster.vm, vms) if vm is not None]
+    if (lost := why_no_move(cluster, known)) is not None:
+        yield lost
+    if cluster.maintenance:
+        yield "the cluster is in maintenance mode"
+    for vm in known:
+        yield from _objections_anywhere(cluster, vm)
+    node = cluster.node(name)
+    if node is None:
+        yield f"there is no node {name}"
+    elif (never := why_cannot_host(cluster, name)) is not None:
+        yield f"{never}: no VM can run there"
+    elif not node.can_host:
+        yield f"{name} cannot take it: {why_no_vm_starts(node.state)}"
+    elif (down := why_no_libvirt(cluster, name)) is not None:
+        yield f"{down}: no VM can be started there"
+    for vm in known:
+        yield from _objections_there(vm, name)
+    if (reason := why_unsupported(cluster)) is not None:
+        yield reason  # last, because reasons that hold for any release are more helpful
+
+
+def _objections_anywhere(cluster: Cluster, vm: VM) -> Iterator[str]:
+    """Why the VM cannot be moved to any node."""
+    if vm.orphan:
+        yield f"{vm.id} is no longer in the configuration: Pacemaker would stop it, not move it"
+    elif cluster.migration(vm.id) is not None:
+        yield f"{vm.id} is already migrating"
+    elif vm.node is None:
+        yield f"{vm.id} is not running ({vm.state.value})"
+    elif len(places(vm)) > 1 or (len(vm.nodes) > 1 and vm.state is not VMState.BLOCKED):
+        yield f"{vm.id} is active on {in_words_where(vm)}"
+    elif vm.state in (VMState.BLOCKED, VMState.FAILED, VMState.STARTING, VMState.STOPPING):
+        yield f"{vm.id} {state_text(vm)} on {in_words_where(vm)}"
+    elif vm.maintenance:
+        yield f"{vm.id} is in maintenance mode"
+    elif not vm.managed:
+        yield f"{vm.id} is unmanaged: Pacemaker would not move it"
+    elif (source := cluster.node(vm.node)) is not None and source.state in (
+        NodeState.MAINTENANCE,
+        NodeState.UNCLEAN,
+        NodeState.OFFLINE,
+    ):
+        yield f"{vm.id} is on {source.name}, which is {node_state_text(source.state)}"
+    elif (down := why_no_libvirt(cluster, vm.node)) is not None:
+        yield (
+            f"{down}: the migration of {vm.id} would fail, and Pacemaker could not even shut it "
+            "down there. Start libvirt first: the guests keep running"
+        )
+
+
+def _objections_there(vm: VM, node: str) -> Iterator[str]:
+    if vm.node == node:
+        yield f"{vm.id} is already on {node}"
+    elif (ban := deliberate_bans(vm).get(node)) is not None:
+        purpose = f"apparently on purpose ({why_on_purpose(vm, ban)})"
+        lift = commands.clear_move(vm.id, node)
+        yield f"{ban.id} keeps {vm.id} off {node}, {purpose}: remove it first with {lift}"
+
+
+def assess_move(
+    cluster: Cluster, vms: tuple[str, ...], node: str, prediction: Prediction
+) -> Verdict:
+    """The verdict on moving these VMs to this node, from the scheduler's prediction."""
+    own = {action.resource: action for action in prediction.moved if action.resource in vms}
+    others = tuple(action for action in prediction.moved if action.resource not in vms)
+    back = tuple(prediction.cleared or ())
+    actions = (*own.values(), *others, *back)
+
+    unmoved = [vm for vm in vms if vm not in own or own[vm].target != node]
+    if unmoved:
+        reasons = tuple(_why_not_there(cluster, vm, node, own.get(vm)) for vm in unmoved)
+        return Verdict(vms, node, VerdictKind.REFUSED, reasons, actions, version=prediction.version)
+
+    reboots = tuple(vm for vm in vms if own[vm].kind is not ActionKind.MIGRATE)
+    # A migration that is bound to fail once the constraint is gone does not happen: the effect is
+    # predicted again right before the removal, and the constraint stays.
+    follows = [action for action in back if why_migration_fails(cluster, action) is None]
+    returning = [action for action in follows if action.resource in vms and _leaves(action, node)]
+    shortages = tuple(_shortages(cluster, vms, node))
+    reasons = (
+        *(_why_reboot(cluster, own[vm]) for vm in reboots),
+        *(_returns(action) for action in returning),
+        *(f"also: {_in_words(cluster, action)}" for action in others),
+        *(
+            f"afterwards: {_afterwards(cluster, action)}"
+            for action in back
+            if action not in returning
+        ),
+        *shortages,
+    )
+    also_rebooted = stopped_guests(cluster, (*others, *follows))
+    return Verdict(
+        vms,
+        node,
+        _kind(reboots, shortages, returning, reasons),
+        reasons,
+        actions,
+        reboots=tuple(dict.fromkeys((*reboots, *also_rebooted))),
+        version=prediction.version,
+        returns_to=next((action.target for action in returning), None),
+    )
+
+
+def _kind(*found: Sequence[object]) -> VerdictKind:
+    """The worst kind that applies. `found`: reboots, shortages, VMs that return, and all
+    reasons."""
+    kinds = (
+        VerdictKind.REBOOT,
+        VerdictKind.NO_ROOM,
+        VerdictKind.RETURNS,
+        VerdictKind.SIDE_EFFECTS,
+    )
+    return next((kind for kind, any_ in zip(kinds, found, strict=True) if any_), VerdictKind.LIVE)
+
+
+def _leaves(action: Action, node: str) -> bool:
+    return action.target not in (None, node)
+
+
+def _returns(action: Action) -> str:
+    how = "" if action.kind is ActionKind.MIGRATE else ", with a restart"
+    return (
+        f"{action.resource} will return to {action.target} once the constraint of the move is "
+        f"removed{how}"
+    )
+
+
+def _why_not_there(cluster: Cluster, vm: str, node: str, instead: Action | None) -> str:
+    vm_there = cluster.vm(vm)
+    known = vm_there.obstacles if vm_there is not None else ()
+    keeps = "; ".join(dict.fromkeys(each.reason for each in known if each.node == node))
+    if not keeps:
+        keeps = _waits_for_fencing(cluster) or "a constraint or dependency prevents it"
+    refusal = f"Pacemaker would not move {vm} to {node}: {keeps}"
+    if instead is not None:
+        return f"{refusal}; instead it would {_in_words(cluster, instead)}"
+    return refusal
+
+
+def _waits_for_fencing(cluster: Cluster) -> str | None:
+    unclean = [node.name for node in cluster.nodes if node.state is NodeState.UNCLEAN]
+    if not unclean:
+        return None
+    return f"{all_of(unclean)} must be fenced first, which may be impossible"
+
+
+def _why_reboot(cluster: Cluster, action: Action) -> str:
+    vm = cluster.vm(action.resource)
+    why = vm.live_migration.reason if vm and vm.live_migration.possible is False else None
+    why = why or action.reason or "it depends on a resource that must itself stop or is missing"
+    return f"{why}: {action.resource} would be stopped and started again"
+
+
+def _afterwards(cluster: Cluster, action: Action) -> str:
+    stays = why_migration_fails(cluster, action) is not None
+    return f"{_in_words(cluster, action)}{': the constraint of the move stays' if stays else ''}"
+
+
+def _in_words(cluster: Cluster, action: Action) -> str:
+    if (why := why_migration_fails(cluster, action)) is not None:
+        return f"{action}, which fails: {why}"
+    return f"{action}{' (its guest is stopped)' if stops_guest(cluster, action) else ''}"
+
+
+def _shortages(cluster: Cluster, vms: tuple[str, ...], name: str) -> Iterator[str]:
+    node = cluster.node(name)
+    if node is None:
+        return
+    arriving = [vm for vm in map(cluster.vm, vms) if vm]
+    ordinary = sum(ordinary_memory_bytes(vm) or 0 for vm in arriving)
+    huge = sum(vm.memory_bytes or 0 for vm in arriving if vm.on_huge_pages)
+    for needed, free, what in (
+        (ordinary, free_memory_bytes(node), ""),
+        (huge, node.free_huge_pages_bytes, " of huge pages"),
+    ):
+        if free is not None and needed > free:
+            yield f"{needed / GiB:.1f} GiB{what} needed, {name} has {free / GiB:.1f} GiB free"
+
+
+def ordinary_memory_bytes(vm: VM) -> int | None:
+    """The memory that the VM takes on ordinary pages: 0 if it uses huge pages."""
+    return 0 if vm.on_huge_pages else vm.memory_bytes
+
+
+def free_memory_bytes(node: Node) -> int | None:
+    """The memory that the node has left for guests on ordinary pages."""
+    if node.memory_bytes is None or node.memory_used_bytes is None:
+        return None
+    return node.memory_bytes - node.memory_used_bytes
+
+
+def make_plan(cluster: Cluster, verdict: Verdict, *, keep: bool = False) -> Plan:
+    """The steps, warnings and exact commands for a verdict. `keep`: the constraint of the move
+    stays."""
+    vms = [vm for vm in map(cluster.vm, verdict.vms) if vm is not None]
+    places = dict.fromkeys(verdict.vms, verdict.node)
+    live = [vm for vm in vms if vm.id not in verdict.reboots]
+    beside = [vm for vm in map(cluster.vm, _migrating_beside(verdict)) if vm is not None]
+    constraints = (text for vm in vms for text in describe(vm, verdict.node, keep=keep))
+    refused = verdict.kind is VerdictKind.REFUSED
+    going = {
+        a.resource: a.target for a in reversed(verdict.actions) if a.kind is ActionKind.MIGRATE
+    }
+    rebooted = [vm for vm in map(cluster.vm, verdict.reboots) if vm is not None and not refused]
+    stopped = tuple((vm.id, vm.shutdown_limit_s) for vm in rebooted)
+    return Plan(
+        verdict=verdict,
+        steps=tuple(step for vm in vms for step in _steps(vm, verdict, keep=keep)),
+        warnings=()
+        if refused
+        else (
+            *shutdown_warnings(stopped),
+            *(_how_to_keep(verdict) if not keep else ()),
+            *constraints,
+            *unknown_libvirt(cluster, verdict.actions),
+            *risks(cluster, [*live, *beside], going),
+            *automatic_protection(cluster, live),
+        ),
+        commands=(
+            () if refused else move_commands(cluster, places, alone=verdict.reboots, keep=keep)
+        ),
+        deadline_s=_deadline_s(live),
+        keep=keep,
+        shutdown_limits_s=stopped,
+    )
+
+
+def _how_to_keep(verdict: Verdict) -> Iterator[str]:
+    if verdict.returns_to is not None:
+        names = all_of(verdict.vms)
+        yield (
+            f"to keep {names} on {verdict.node}, keep the constraint of the move (o in the "
+            "dialog, migrate --keep)"
+        )
+
+
+def _migrating_beside(verdict: Verdict) -> tuple[str, ...]:
+    """The other VMs that migrate live because of the move. Their migrations can fail too."""
+    migrating = (each.resource for each in verdict.actions if each.kind is ActionKind.MIGRATE)
+    gone = (*verdict.vms, *verdict.reboots)
+    return tuple(dict.fromkeys(name for name in migrating if name not in gone))
+
+
+def _steps(vm: VM, verdict: Verdict, *, keep: bool) -> Iterator[str]:
+    if verdict.kind is VerdictKind.REFUSED:
+        return
+    for lifted in vm.constraints:
+        goes = lifted in removed_by_move(vm, verdict.node) and not (
+            keep and lifted.node != verdict.node
+        )
+        if lifted.kind is ConstraintKind.BAN and goes:
+            yield f"remove {lifted.id}: {vm.id} may run on {lifted.node} again"
+    if ran_on_before(vm, verdict.node):
+        yield commands.clear_node_history(vm.id, verdict.node).purpose
+    yield f"set a constraint: {vm.id} prefers {verdict.node}"
+    if vm.id in verdict.expected_failures:
+        yield f"Pacemaker tries to migrate {vm.id} live to {verdict.node}; that is expected to fail"
+        if vm.id not in verdict.reboots:
+            yield f"{vm.id} keeps running, and is blocked until you recover it"
+            return
+        yield f"wait until Pacemaker has stopped {vm.id} and has dealt with the failure"
+    elif vm.id in verdict.reboots:
+        yield f"Pacemaker shuts {vm.id} down on {vm.node} and starts it on {verdict.node}"
+        yield f"wait until it runs on {verdict.node}"
+    else:
+        yield f"Pacemaker migrates {vm.id} live from {vm.node} to {verdict.node}"
+        yield (
+            f"wait until it runs on {verdict.node} and no longer on {vm.node}, and check that it "
+            "was not restarted"
+        )
+    yield "keep the constraint, as requested" if keep else "remove the constraint"
+
+
+def _deadline_s(vms: Sequence[VM]) -> float | None:
+    """The shortest migrate_to timeout of these VMs; `None` if one is unknown, or if no VM migrates
+    live."""
+    known = [vm.migrate_to_timeout_s for vm in vms]
+    return None if None in known else min(filter(None, known), default=None)

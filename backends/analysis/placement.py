@@ -1,0 +1,151 @@
+"""Why a VM runs where it does, or nowhere, and what keeps VMs from a node. Pure.
+
+The scores are the scheduler's own. The reasons for them are those that the cluster state contains.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from backends.analysis.hosts import why_no_libvirt
+from backends.analysis.quorum import without_quorum
+from backends.analysis.states import node_state_text, why_no_vm_starts
+from backends.model.cluster import (
+    VM,
+    Cluster,
+    ConstraintKind,
+    HypervisorState,
+    Node,
+    NodeKind,
+)
+from backends.model.explanation import INFINITY, Place, PlacementReasons
+
+
+def of_vm(cluster: Cluster, vm: VM, scores: Mapping[str, int] | None) -> PlacementReasons:
+    """`scores` are by node; `None` if the scheduler could not be asked. Then only nodes are listed
+    for which there are other reasons."""
+    nodes = [node for node in cluster.nodes if node.kind is not NodeKind.GUEST]
+    every = sorted((_place(vm, node, scores) for node in nodes), key=lambda place: -_rank(place))
+    places = tuple(place for place in every if scores is not None or place.reasons)
+    rules = tuple(_rules(cluster, vm))
+    if cluster.stale_pacemaker() is not None:
+        where = f"ran on {vm.node}" if vm.node is not None else "was not running"
+        text = f"{vm.id} {where} when Pacemaker last answered"
+        return PlacementReasons(vm.id, text, (*_seen_by_libvirt(cluster, vm), *rules), places)
+    if vm.node is None:
+        return PlacementReasons(
+            vm.id, f"{vm.id} is not running", (*rules, *_nowhere(places)), places
+        )
+    node = cluster.node(vm.node)
+    if node is not None and node.unclean:
+        text = f"{vm.id} was on {vm.node}, and may still run there until {vm.node} has been fenced"
+        return PlacementReasons(vm.id, text, rules, places)
+    text = f"{vm.id} runs on {vm.node}"
+    if (migration := cluster.migration(vm.id)) is not None:
+        copied = f", {migration.percent:.0f} % copied" if migration.percent is not None else ""
+        text = f"{vm.id} is migrating from {migration.source} to {migration.target}{copied}"
+    return PlacementReasons(vm.id, text, (*rules, *_here(vm.node, places)), places)
+
+
+def of_node(cluster: Cluster, node: Node) -> PlacementReasons:
+    """The state of a node, and what keeps VMs from it."""
+    there = sum(vm.node == node.name for vm in cluster.vms)
+    text = f"{node.name} is {node_state_text(node.state)}, with {there} VM{'s' * (there != 1)}"
+    closed = why_no_vm_starts(node.state)
+    reasons = [f"{closed}: nothing is started there"] if closed is not None else []
+    if (down := why_no_libvirt(cluster, node.name)) is not None:
+        reasons.append(f"{down}: VMs cannot be started there")
+        reasons.append("running guests do not need libvirt, but cannot be migrated or stopped")
+        reasons.append(f"on {node.name}, check `systemctl status libvirtd virtqemud`")
+    if node.health is not None:
+        reasons.append(f"its health is {node.health}")
+    reasons += [
+        f"{vm.id}: {obstacle.reason}"
+        for vm in cluster.vms
+        for obstacle in vm.obstacles
+        if obstacle.node == node.name
+    ]
+    return PlacementReasons(
+        node.name, text, tuple(reasons) or ("nothing prevents VMs from running there",)
+    )
+
+
+def _rank(place: Place) -> float:
+    return float("-inf") if place.score is None else place.score
+
+
+def _place(vm: VM, node: Node, scores: Mapping[str, int] | None) -> Place:
+    score = None if scores is None else scores.get(node.name)
+    closed = why_no_vm_starts(node.state)
+    reasons = [closed] if closed is not None else []
+    reasons += [each.reason for each in vm.obstacles if each.node == node.name]
+    for constraint in (*vm.constraints, *vm.group_constraints):
+        if constraint.node == node.name:
+            verb = "bans it from" if constraint.kind is ConstraintKind.BAN else "pins it to"
+            said = f"{constraint.id} {verb} this node"
+            if not any(constraint.id in reason for reason in reasons):
+                reasons.append(said)
+    return Place(node.name, score, tuple(reasons))
+
+
+def _seen_by_libvirt(cluster: Cluster, vm: VM) -> Iterator[str]:
+    node = cluster.node(vm.node) if vm.node is not None else None
+    up = node is not None and node.hypervisor.state is HypervisorState.UP
+    if node is not None and up and vm.cpu_percent is not None:
+        yield f"libvirt on {node.name} reports that its guest is running"
+
+
+def _rules(cluster: Cluster, vm: VM) -> Iterator[str]:
+    """The reasons that take precedence over any score."""
+    if (lost := without_quorum(cluster)) is not None:
+        yield lost
+    if cluster.stops_all:
+        yield "stop-all-resources is set: Pacemaker stops every resource of the cluster"
+    if vm.locked_to is not None:
+        yield (
+            f"it is locked to {vm.locked_to}, which was shut down: because of shutdown-lock it "
+            "does not start elsewhere until that node is back"
+        )
+    if cluster.maintenance:
+        yield "the whole cluster is in maintenance mode: nothing is started, stopped or moved"
+    elif vm.maintenance:
+        yield "it is in maintenance mode: Pacemaker leaves it alone"
+    if not vm.managed and not vm.maintenance:
+        yield "it is unmanaged: Pacemaker leaves it where it is"
+    if (vm.target_role or "").casefold() == "stopped":
+        yield "its target role is Stopped: somebody has stopped it"
+    for failure in cluster.failures:
+        if failure.resource == vm.id:
+            why = f": {failure.reason}" if failure.reason else ""
+            yield f"its {failure.task} failed on {failure.node}{why}"
+
+
+def _nowhere(places: tuple[Place, ...]) -> Iterator[str]:
+    able = [place for place in places if place.score is not None and place.score > -INFINITY]
+    if places and not able and any(place.score is not None or place.reasons for place in places):
+        yield "no node can run it"
+
+
+def _here(node: str, places: tuple[Place, ...]) -> Iterator[str]:
+    own = next((place for place in places if place.node == node), None)
+    if own is None or own.score is None:
+        return
+    others = [place for place in places if place.node != node and place.score is not None]
+    best = others[0] if others else None
+    if best is None or best.score is None or own.score > best.score:
+        yield f"{node} has the highest score for it, {in_words(own.score)}"
+    elif own.score == best.score:
+        equal = ", ".join(place.node for place in others if place.score == own.score)
+        yield (
+            f"{node} has the same score for it as {equal} ({in_words(own.score)}), and it already "
+            "runs there"
+        )
+    else:
+        yield f"{best.node} has a higher score for it, {in_words(best.score)}"
+
+
+def in_words(score: int | None) -> str:
+    """A score as Pacemaker writes it."""
+    if score is None:
+        return "no score"
+    return f"{'-' * (score < 0)}INFINITY" if abs(score) >= INFINITY else str(score)

@@ -1,0 +1,1 @@
+"""Whether the cluster survives the loss of each node."""

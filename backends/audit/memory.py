@@ -1,0 +1,96 @@
+"""Adds to an audit what the scheduler does not know: the memory that libvirt measures. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+
+from backends.analysis.moves.verdict import free_memory_bytes
+from backends.model.audit import Audit, Fate, LossReport, VMFate
+from backends.model.cluster import VM, Cluster, Node
+from backends.model.joined_names import all_of
+from backends.model.replace import replace
+from backends.model.text import bytes_text
+
+
+def most_needed(cluster: Cluster, audit: Audit) -> Counter[str]:
+    """By node, the bytes that the worst of the losses would bring there."""
+    most: Counter[str] = Counter()
+    for report in audit.reports:
+        coming: Counter[str] = Counter()
+        for each in report.vms:
+            if each.target is not None and (vm := cluster.vm(each.vm)) is not None:
+                coming[each.target] += vm.memory_bytes or 0
+        most |= coming
+    return most
+
+
+def memory_state(cluster: Cluster, needed: Counter[str]) -> object:
+    """Equal as long as `with_memory` would say the same. Free memory beyond what is `needed` makes
+    no difference."""
+    free = [(node.name, free_memory_bytes(node)) for node in cluster.nodes]
+    may_be_short = any((size or 0) < needed[name] for name, size in free) or any(
+        vm.on_huge_pages for vm in cluster.vms
+    )
+    return (
+        [size and min(size, needed[name]) for name, size in free],
+        [node.free_huge_pages_bytes for node in cluster.nodes],
+        [vm.memory_bytes for vm in cluster.vms],
+        [vm.on_huge_pages for vm in cluster.vms],
+        [
+            (each.vm, each.target, may_be_short and (each.percent or 0) // 10)
+            for each in cluster.migrations
+        ],
+    )
+
+
+def with_memory(cluster: Cluster, audit: Audit) -> Audit:
+    """The audit with the VMs for which the memory of their new node does not suffice, and with the
+    nodes for which that is not known."""
+    unknown: set[str] = set()
+    reports = tuple(
+        LossReport(report.loss, tuple(_fates(cluster, report, unknown))) for report in audit.reports
+    )
+    if not unknown:
+        return audit if reports == audit.reports else replace(audit, reports=reports)
+    doubt = f"whether the VMs would fit into the memory of {all_of(sorted(unknown))}"
+    return replace(audit, reports=reports, doubts=(*audit.doubts, doubt), is_memory_known=False)
+
+
+def _fates(cluster: Cluster, report: LossReport, unknown: set[str]) -> Iterator[VMFate]:
+    """The VMs that leave a node make room first. Those that come take it in the order of the
+    configuration. Adds to `unknown` the nodes for which a size is missing."""
+    taken: Counter[tuple[str, bool]] = Counter()
+    for each in report.vms:
+        if each.target != each.node and (vm := cluster.vm(each.vm)) is not None:
+            taken[each.node, bool(vm.on_huge_pages)] -= vm.memory_bytes or 0
+    for copy in cluster.migrations:  # the target has given memory for what is copied already
+        if (vm := cluster.vm(copy.vm)) is not None and copy.source in report.loss.nodes:
+            copied = round((vm.memory_bytes or 0) * (copy.percent or 0) / 100)
+            taken[copy.target or "", bool(vm.on_huge_pages)] -= copied
+    for each in report.vms:
+        vm, node = cluster.vm(each.vm), cluster.node(each.target or "")
+        if vm is not None and node is not None and each.target != each.node:
+            huge = bool(vm.on_huge_pages)
+            free = _free_bytes(node, huge=huge)
+            if free is None or vm.memory_bytes is None:
+                unknown.add(node.name)
+            elif taken[node.name, huge] + vm.memory_bytes > free:
+                each = _short(each, vm, free - taken[node.name, huge])
+            else:
+                taken[node.name, huge] += vm.memory_bytes
+        yield each
+
+
+def _free_bytes(node: Node, *, huge: bool) -> int | None:
+    return node.free_huge_pages_bytes if huge else free_memory_bytes(node)
+
+
+def _short(fate: VMFate, vm: VM, left_bytes: int) -> VMFate:
+    pages = " of huge pages" if vm.on_huge_pages else ""
+    why = (
+        f"it needs {bytes_text(vm.memory_bytes)}{pages}, but {fate.target} would have only "
+        f"{bytes_text(max(0, left_bytes))} left for it, and no utilization attribute "
+        "tells Pacemaker so"
+    )
+    return VMFate(fate.vm, fate.node, Fate.NO_ROOM, fate.target, why, fate.barriers)

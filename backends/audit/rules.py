@@ -1,0 +1,111 @@
+"""What becomes of each VM if nodes fail, from the scheduler's response. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from backends.analysis.hosts import why_no_libvirt
+from backends.model.audit import Fate, Loss, LossReport, VMFate
+from backends.model.cluster import LOST, VM, Cluster, NodeKind, Phase, VMState
+from backends.model.plan import BLOCKED, Action, ActionKind
+from backends.model.replace import replace
+
+_INTERRUPTS = frozenset({ActionKind.MOVE, ActionKind.RESTART, ActionKind.RECOVER})
+
+
+def members(cluster: Cluster) -> tuple[str, ...]:
+    """The nodes that can fail: those of corosync that are up."""
+    return tuple(
+        node.name
+        for node in cluster.nodes
+        if node.kind is NodeKind.MEMBER and node.state not in LOST
+    )
+
+
+def judge_loss(
+    cluster: Cluster, loss: Loss, response: Sequence[Action], anyway: Sequence[Action] = ()
+) -> LossReport:
+    """`response`: what the scheduler would do. `anyway`: what it would do without the loss as well;
+    that is left out, unless it concerns the VMs of the lost nodes."""
+    known = {action.what for action in anyway}
+    planned: dict[str, Action] = {}
+    for action in response:
+        if action.kind is not ActionKind.FENCE:
+            planned.setdefault(action.resource, action)
+    return LossReport(loss, tuple(_fates(cluster, loss, planned, known)))
+
+
+def _fates(
+    cluster: Cluster, loss: Loss, planned: Mapping[str, Action], known: set[Action]
+) -> Iterator[VMFate]:
+    for vm in [vm for vm in cluster.vms if vm.node in loss.nodes or vm.id in planned]:
+        action = planned.get(vm.id)
+        if vm.node is None:
+            continue
+        if vm.node in loss.nodes:
+            if not (_is_to_stop(vm) or (action is None and _has_left(cluster, vm, loss))):
+                yield _of_the_lost(cluster, vm, vm.node, loss, action)
+        elif action is not None and action.what not in known:
+            yield from _of_the_others(vm, vm.node, action)
+
+
+def _is_to_stop(vm: VM) -> bool:
+    return vm.orphan or (vm.target_role or "").casefold() == "stopped"
+
+
+def _has_left(cluster: Cluster, vm: VM, loss: Loss) -> bool:
+    """At the end of a migration the guest runs on the target, but its node is the source."""
+    move = cluster.migration(vm.id)
+    if move is None or move.target in loss.nodes or not loss.quorum:
+        return False
+    return move.phase in (Phase.SWITCHING, Phase.STOPPING)
+
+
+def _of_the_lost(cluster: Cluster, vm: VM, node: str, loss: Loss, action: Action | None) -> VMFate:
+    target = action.target if action is not None and not action.is_blocked else None
+    if target is not None and target not in loss.nodes:
+        down = why_no_libvirt(cluster, target)
+        why = f"{down}: another node is tried only after the start there fails" if down else None
+        return VMFate(vm.id, node, Fate.STARTED, target, why)
+    return VMFate(vm.id, node, Fate.LOST, reason=_why_lost(cluster, vm, loss, action))
+
+
+def _why_lost(cluster: Cluster, vm: VM, loss: Loss, action: Action | None) -> str | None:
+    if not loss.quorum:
+        return f"without {loss} the cluster has no quorum"
+    if cluster.maintenance:
+        return "the cluster is in maintenance mode"
+    if (node := cluster.node(vm.node or "")) is not None and node.maintenance:
+        return f"{node.name} is in maintenance mode"
+    if vm.maintenance:
+        return "it is in maintenance mode"
+    if not vm.managed:
+        return "it is unmanaged"
+    if vm.state is VMState.BLOCKED:
+        return "it is blocked after a failure"
+    return _reason(action)
+
+
+def _of_the_others(vm: VM, node: str, action: Action) -> Iterator[VMFate]:
+    if action.kind is ActionKind.STOP:
+        yield VMFate(vm.id, node, Fate.STOPPED, reason=_reason(action))
+    elif action.kind is ActionKind.MIGRATE:
+        yield VMFate(vm.id, node, Fate.MOVED, action.target)
+    elif action.kind in _INTERRUPTS:
+        fate = Fate.STOPPED if action.is_blocked else Fate.RESTARTED
+        yield VMFate(vm.id, node, fate, action.target, _reason(action))
+
+
+def _reason(action: Action | None) -> str | None:
+    return (action.reason or "").removeprefix(BLOCKED) or None if action is not None else None
+
+
+def without_fencing(report: LossReport, why: str) -> LossReport:
+    """The report if a lost node cannot be fenced: no VM of the lost nodes is started elsewhere."""
+    fates = (
+        replace(each, fate=Fate.LOST, target=None, reason=why, barriers=())
+        if each.node in report.loss.nodes
+        else each
+        for each in report.vms
+    )
+    return replace(report, vms=tuple(fates))

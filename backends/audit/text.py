@@ -1,0 +1,105 @@
+"""An audit in words: which nodes the cluster can lose, and what prevents the others. Pure."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Sequence
+
+from backends.model.audit import Audit, AuditChange, Barrier, Fate, LossReport, VMFate
+from backends.model.joined_names import all_of
+
+_WOULD = {
+    Fate.LOST: "would not come back",
+    Fate.NO_ROOM: "would not fit",
+    Fate.STOPPED: "would be stopped",
+}
+_DAYS_NAMED = 6
+
+
+def summary(audit: Audit, now: float) -> str:
+    """What the cluster can do about the loss of a single node, such as `can lose any node` or
+    `cannot lose bravo: db1 would not come back (banned from alpha by carl, Tuesday)`. `now`: in
+    epoch seconds."""
+    single = [report for report in audit.reports if len(report.loss.nodes) == 1]
+    fatal = [report for report in single if not report.is_survived]
+    if not single:
+        return "cannot lose any node: no other node is up"
+    if not fatal and audit.nodes_without_libvirt:
+        nodes = all_of(audit.nodes_without_libvirt)
+        return f"can lose any node, but VMs cannot start on {nodes}: libvirt is down"
+    if not fatal:
+        return f"can lose any node{'' if audit.is_memory_known else ', if the memory suffices'}"
+    nodes = "any node" if len(fatal) == len(single) > 1 else _listed(fatal)
+    return f"cannot lose {nodes}: {_worst(fatal[0], now)}"
+
+
+def audit_change(before: Audit, after: Audit, now: float, when: str) -> AuditChange:
+    """The losses that would leave more VMs down after a plan, and those that would leave none any
+    more. The sentences begin with `when`."""
+    down = {report.loss.nodes: {each.vm for each in report.down} for report in before.reports}
+    # Without quorum all VMs are down, wherever they are.
+    pairs = [(down.get(r.loss.nodes, set()), r) for r in after.reports if r.loss.quorum]
+    worse = [
+        LossReport(report.loss, tuple(each for each in report.down if each.vm not in were))
+        for were, report in pairs
+        if len(report.down) > len(were)
+    ]
+    mended = [report for were, report in pairs if were and report.is_survived]
+    warnings, improvements = [], []
+    if worse:
+        warnings.append(f"{when} the cluster cannot lose {_listed(worse)}: {_worst(worse[0], now)}")
+    # A memory shortage that cannot be measured any more is not mended.
+    if mended and (after.is_memory_known or not before.is_memory_known):
+        nodes = "any node" if after.is_survived else _listed(mended)
+        improvements.append(f"{when} the cluster can lose {nodes} again")
+    return AuditChange(tuple(warnings), tuple(improvements))
+
+
+def _listed(reports: Sequence[LossReport]) -> str:
+    return all_of(str(report.loss) for report in reports)
+
+
+def _worst(report: LossReport, now: float) -> str:
+    if not report.loss.quorum:
+        return f"without {report.loss} the cluster has no quorum"
+    first, *others = report.down
+    names = f"{first.vm} and {len(others)} more" if others else first.vm
+    why = "; ".join(reasons(first, now))
+    return f"{names} {_WOULD[first.fate]}{f' ({why})' if why else ''}"
+
+
+def reasons(fate: VMFate, now: float) -> tuple[str, ...]:
+    """Why the VM runs nowhere. What keeps it from every node is said once, and bans come first."""
+    found = dict.fromkeys(_barriers(fate.barriers, now))
+    if found:
+        return tuple(found)
+    return (fate.reason,) if fate.reason is not None else ()
+
+
+def _barriers(barriers: Sequence[Barrier], now: float) -> Iterator[str]:
+    banned: dict[tuple[str | None, str], list[Barrier]] = {}
+    for each in barriers:
+        if each.constraint is not None:
+            day = "" if each.since is None else time.strftime("%F", time.localtime(each.since))
+            banned.setdefault((each.who, day), []).append(each)
+    for bans in banned.values():
+        yield f"banned from {all_of(each.node for each in bans)}{_author(bans[-1], now)}"
+    nodes = {each.node for each in barriers}
+    others = [each for each in barriers if each.constraint is None]
+    for each in others:
+        everywhere = {other.node for other in others if other.reason == each.reason} == nodes
+        yield each.reason if everywhere else f"{each.node}: {each.reason}"
+
+
+def _author(barrier: Barrier, now: float) -> str:
+    by = f" by {barrier.who}" if barrier.who else ""
+    return f"{by}, {day_text(barrier.since, now)}" if barrier.since is not None else by
+
+
+def day_text(moment: float, now: float) -> str:
+    """The local day: `today 14:03`, `Tuesday` within the last days, otherwise the date."""
+    then, today = time.localtime(moment), time.localtime(now)
+    if then[:3] == today[:3]:
+        return f"today {time.strftime('%H:%M', then)}"
+    days = (now - moment) / 86_400
+    return time.strftime("%A" if 0 <= days < _DAYS_NAMED else "%Y-%m-%d", then)

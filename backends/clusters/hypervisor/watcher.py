@@ -1,0 +1,322 @@
+"""Watches one node's libvirt: connects, samples, and reconnects after a lost connection.
+
+A libvirtd that does not answer is left alone. It goes on working on a call after its client has
+disconnected. Each new attempt would keep one more of its workers busy, until it can neither shut
+down nor migrate a guest. So vmferry waits for the answer to its one call, and meanwhile reports
+that there is none. It reconnects only after a lost connection, with growing pauses.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, TypeVar
+
+from backends.aio.race import cancel, until_one_ends
+from backends.backend import Console
+from backends.clusters.hypervisor import meminfo, workers
+from backends.clusters.hypervisor.console import domain_console
+from backends.clusters.hypervisor.meminfo import NodeMemory
+from backends.clusters.hypervisor.stats import (
+    SHORTEST_NS,
+    Job,
+    NodeSample,
+    Sample,
+    is_calm,
+)
+from backends.clusters.hypervisor.tunnel import LibvirtDown, libvirt_socket, relay_command
+from backends.clusters.ssh import Host
+from backends.clusters.ssh.backoff import Backoff
+from backends.model.cluster import HypervisorState, LibvirtStatus
+from backends.model.errors import NotPermitted, TimedOut, Unreachable, VmferryError
+
+if TYPE_CHECKING:
+    from backends.clusters.hypervisor.client import LibvirtClient
+
+T = TypeVar("T")
+
+MISSING = "libvirt-python is not installed here"
+SAMPLE_EVERY_S = 2.25
+CALM_EVERY_S = 2 * SAMPLE_EVERY_S
+"""The interval while loads are steady. Any other change causes an event, and is sampled at once.
+After 5 s without traffic, SSH here and libvirt there would send keepalives, which cost more."""
+SAMPLED_WITHIN_S = 0.2
+"""The samples of all nodes are spread over this time. It is short, so that their loads are drawn
+together. If all nodes answered at once, keys would have to wait."""
+_SLOTS = 8
+"""How many different moments there are in that time. Further nodes share them."""
+LATE_AFTER_S = 2.0
+"""An answer that takes longer is late: the numbers of the last sample are no longer shown."""
+VERSIONS_LATE_AFTER_S = 15.0
+"""A libvirtd that has just started first runs each QEMU to learn its capabilities."""
+RATES_AFTER_S = SHORTEST_NS / 1e9 + 0.002
+"""Percentages need two samples. The second follows as soon as they are more than noise."""
+MEMORY_EVERY_S = 60.0
+"""How often the node's available memory is read. It is also read when domains come or go, because
+it depends on them."""
+_MEMORY_APART_S = 0.5
+_MEMORY_AND_WORKERS = ("sh", "-c", f"{meminfo.SCRIPT}\n{workers.SCRIPT}")
+"""Both are needed before the first sample is shown. One command costs less than two."""
+_EXPLAINED_WITHIN_S = 2.0
+_ALIVE_WITHIN_S = 1.0
+
+
+def load_client() -> type[LibvirtClient] | None:
+    """The class that talks to libvirt; `None` without libvirt-python, which is an extra because it
+    builds from source. It is imported late, while the first node has yet to answer."""
+    try:
+        from backends.clusters.hypervisor.client import LibvirtClient
+    except ImportError:
+        return None
+    return LibvirtClient
+
+
+def until_next_sample_s(now: float, every_s: float, position: int) -> float:
+    """The pause until this node's turn, which comes every `SAMPLE_EVERY_S`; a calm node skips one.
+    The pause is never very short, because that would make the percentages noisy."""
+    offset_s = position % _SLOTS * SAMPLED_WITHIN_S / _SLOTS
+    return max(every_s - (now - offset_s) % SAMPLE_EVERY_S, SAMPLE_EVERY_S / 2)
+
+
+def first_memory_pause_s(position: int) -> float:
+    """Each node waits a little less than the one before it. A read opens an SSH session: if all
+    nodes did so at once, keys would have to wait."""
+    return MEMORY_EVERY_S - position * _MEMORY_APART_S % MEMORY_EVERY_S
+
+
+class Watcher:
+    """`changed` is called whenever `view` has been replaced. `wants_events` is asked after each
+    sample until it is true: to subscribe and unsubscribe takes six round trips, which a one-off
+    query should not wait for. `position`: of this node among all that are watched."""
+
+    def __init__(
+        self,
+        host: Host,
+        node: str,
+        changed: Callable[[], None],
+        wants_events: Callable[[], bool] = lambda: True,
+        position: int = 0,
+    ) -> None:
+        self._host = host
+        self._node = node
+        self._changed = changed
+        self._wants_events = wants_events
+        self._position = position
+        self._wake = asyncio.Event()
+        self._guests_changed = asyncio.Event()
+        self._backoff = Backoff(first_s=1.0, longest_s=8.0)
+        self._client: LibvirtClient | None = None
+        self._jobs: dict[str, asyncio.Task[Job | None]] = {}
+        self._is_late = False
+        self._spares_workers = False
+        self._memory: NodeMemory | None = None
+        self._sample: Sample | None = None
+        self.view = NodeSample(LibvirtStatus())
+
+    def wake(self) -> None:
+        """Sample now, because something happened on the node."""
+        self._wake.set()
+
+    async def job(self, domain: str) -> Job | None:
+        """The outgoing migration job of a domain; `None` if nothing is known."""
+        if self._client is None or self.view.hypervisor.state is not HypervisorState.UP:
+            return None
+        asked = self._jobs.get(domain)
+        if asked is None:
+            asked = self._jobs[domain] = asyncio.create_task(self._client.job(domain))
+            asked.add_done_callback(lambda job: self._forget(domain, job))
+        await asyncio.wait({asked}, timeout=LATE_AFTER_S)
+        if not asked.done() or asked.cancelled():
+            return None
+        if asked.exception() is not None:
+            # The next sample fails in the same way, and reports it.
+            self._wake.set()
+            return None
+        return asked.result()
+
+    def console(self, domain: str, *, read_only: bool) -> AbstractAsyncContextManager[Console]:
+        """Open the console of a domain. Raises `Unreachable` if libvirt does not answer now: one
+        that hangs is asked for nothing more."""
+        if self._client is None or self.view.hypervisor.state is not HypervisorState.UP:
+            reason = self.view.hypervisor.reason or "there is no connection to libvirt yet"
+            raise Unreachable(reason, where=self._node)
+        return domain_console(self._client, domain, read_only=read_only)
+
+    def _forget(self, domain: str, job: asyncio.Task[Job | None]) -> None:
+        del self._jobs[domain]
+        if not job.cancelled():
+            job.exception()  # marks it as retrieved, in case no caller waited
+
+    async def hangs(self) -> bool:
+        """Whether libvirt does not answer a call in time now. Without a connection no call is made:
+        `True` if opening one is late or too many workers are busy, `False` if libvirt does not run
+        or cannot be reached."""
+        if self._client is None:
+            return self._is_late or self._spares_workers
+        asked = asyncio.create_task(self._client.touch_domains())
+        done, _ = await asyncio.wait({asked}, timeout=LATE_AFTER_S)
+        await cancel(asked)
+        return not done
+
+    async def run(self) -> None:
+        """Watch until cancelled."""
+        self._host.start_connecting()
+        client = await asyncio.to_thread(load_client)
+        if client is None:
+            self._show(LibvirtStatus(HypervisorState.UNKNOWN, MISSING))
+            return
+        while True:
+            try:
+                await self._connect()
+                await self._watch(client(self._node, self.wake))
+            except VmferryError as error:
+                self._fail(await self._explained(error))
+            self._backoff.failed(time.monotonic())
+            self._wake.clear()
+            await self._pause(self._backoff.remaining_s(time.monotonic()))
+
+    async def _connect(self) -> None:
+        try:
+            await self._host.connect()
+        except Unreachable as error:
+            self._fail(error)
+            await self._host.wait_connected()
+
+    async def _watch(self, client: LibvirtClient) -> None:
+        async with AsyncExitStack() as stack:
+            # On exit, in reverse order: close the connection, cut the socket if libvirt hangs, and
+            # wait for the thread to end.
+            stack.push_async_callback(client.ended)
+            path = await stack.enter_async_context(libvirt_socket(self._host))
+            stack.push_async_callback(client.close)
+            try:
+                await until_one_ends(self._sample_on(client, path), self._measure_memory())
+            finally:
+                self._client = None
+                await cancel(*self._jobs.values())
+
+    async def _sample_on(self, client: LibvirtClient, path: Path) -> None:
+        checking = asyncio.create_task(self._check_node())
+        try:
+            await self._answer(client.open(path))
+            await checking
+        finally:
+            await cancel(checking)
+        self._client = client
+        sample: Sample | None = None
+        listening = False
+        while True:
+            self._wake.clear()
+            before, sample = sample, await self._answer(client.sample())
+            if before is not None and before.domains.keys() != sample.domains.keys():
+                self._guests_changed.set()
+            self._backoff.succeeded()
+            up = self.view.hypervisor
+            if up.state is not HypervisorState.UP:
+                up = LibvirtStatus(HypervisorState.UP, None, time.time())
+            self._show(up, sample)
+            if up.libvirt is None:  # late: a libvirtd that has just started is slow
+                versions = await self._answer(client.versions(), VERSIONS_LATE_AFTER_S)
+                up = LibvirtStatus(HypervisorState.UP, None, up.since, *versions)
+                self._show(up, sample)
+            elif not listening and self._wants_events():
+                await self._answer(client.listen())
+                listening = True
+            every_s = CALM_EVERY_S if is_calm(before, sample) else SAMPLE_EVERY_S
+            pause_s = until_next_sample_s(time.monotonic(), every_s, self._position)
+            if sample.lacks_rates:
+                pause_s = max(0.0, sample.at_s + RATES_AFTER_S - time.monotonic())
+            await self._pause(pause_s)
+
+    async def _check_node(self) -> None:
+        """Read the node's memory for the first time. Raises `Unreachable` if too many workers are
+        busy to risk one more call that may hang."""
+        text = (await self._host.run(_MEMORY_AND_WORKERS)).stdout.decode(errors="replace")
+        self._memory = meminfo.parse(text)
+        self._spares_workers = True
+        workers.check(text, self._node)
+        self._spares_workers = False
+
+    async def _measure_memory(self) -> None:
+        self._guests_changed.clear()
+        pause_s = first_memory_pause_s(self._position)
+        while True:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(pause_s):
+                    await self._guests_changed.wait()
+            pause_s = MEMORY_EVERY_S
+            self._guests_changed.clear()
+            with suppress(VmferryError):
+                answer = await self._host.run(meminfo.COMMAND)
+                self._memory = meminfo.parse(answer.stdout.decode(errors="replace"))
+                self._show(self.view.hypervisor, self._sample)
+
+    async def _answer(self, call: Awaitable[T], within_s: float | None = None) -> T:
+        """Return libvirt's answer, however long it takes. If it is late, report that meanwhile."""
+        asked = asyncio.ensure_future(call)
+        try:
+            await asyncio.wait({asked}, timeout=within_s or LATE_AFTER_S)
+            if not asked.done():
+                self._is_late = True
+                late = asyncio.create_task(self._report_late())
+                try:
+                    await asyncio.wait({asked})
+                finally:
+                    await cancel(late)
+            return asked.result()
+        finally:
+            self._is_late = False
+            asked.cancel()
+
+    async def _report_late(self) -> None:
+        """Blame libvirt only if the node itself answers."""
+        try:
+            await self._host.run(("true",), timeout_s=_ALIVE_WITHIN_S)
+        except (Unreachable, TimedOut):
+            self._fail(Unreachable("the node does not answer", where=self._node))
+            return
+        except VmferryError:
+            pass  # this is an answer too
+        fix = "check whether a guest's storage is hung"
+        what = "the node answers, but a call to its libvirt does not return"
+        self._fail(LibvirtDown(what, where=self._node, fix=fix))
+
+    async def _explained(self, error: VmferryError) -> VmferryError:
+        """The error that the node itself reports, if it explains more than this one."""
+        if isinstance(error, LibvirtDown | NotPermitted):
+            return error
+        if not self._host.connected:
+            if isinstance(error, Unreachable):
+                return error  # it says why there is no connection
+            return Unreachable("the connection to the node was lost", where=self._node)
+        try:
+            async with asyncio.timeout(_EXPLAINED_WITHIN_S):
+                await relay_command(self._host)
+        except VmferryError as better:
+            return better
+        except TimeoutError:
+            pass
+        return error
+
+    async def _pause(self, pause_s: float) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(pause_s):
+                await self._wake.wait()
+
+    def _fail(self, error: VmferryError) -> None:
+        """Report `UNKNOWN` if libvirt only cannot be reached: it may well be running."""
+        down = isinstance(error, LibvirtDown)
+        state = HypervisorState.DOWN if down else HypervisorState.UNKNOWN
+        now = self.view.hypervisor
+        since = now.since if now.state is not HypervisorState.UP else None
+        reason = f"{error.what}; {error.fix}" if error.fix else error.what
+        self._show(LibvirtStatus(state, reason, since or time.time()))
+
+    def _show(self, hypervisor: LibvirtStatus, sample: Sample | None = None) -> None:
+        self._sample = sample
+        shown = meminfo.corrected(sample, self._memory) if sample is not None else None
+        self.view = NodeSample(hypervisor, shown)
+        self._changed()

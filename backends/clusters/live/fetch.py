@@ -1,0 +1,119 @@
+"""Reads all that Pacemaker knows from one node, so that all parts describe the same moment.
+
+crm_mon does not say which version of the CIB its status belongs to. So the script asks for the
+CIB's version before crm_mon, and reads the whole CIB, with its version, after it. If both versions
+are equal, nothing changed in between, and status and CIB belong together. Otherwise everything is
+read again. If a busy cluster prevents the proof, the state gets the older version: any later
+comparison then finds a newer one.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from backends.aio.threads import run_in_thread
+from backends.backend import CommandResult
+from backends.clusters.ssh import Host
+from backends.model.errors import BadAnswer, VmferryError
+from backends.model.replace import replace
+from backends.pacemaker.agents import KNOWN, Agents
+
+if TYPE_CHECKING:
+    from backends.clusters.live.state import PacemakerState
+
+ATTEMPTS = 3
+"""How often a state is read while the cluster changes; the next change causes a read anyway."""
+
+SCRIPT = r"""
+ask() {
+  name=$1; shift
+  printf '#vmferry %s\n' "$name" >&2
+  "$@"
+  status=$?
+  printf '\n#vmferry %s %s\n' "$name" "$status"
+}
+all() {
+  ask version cibadmin --query --no-children
+  ask crm_mon crm_mon -1 --inactive --exclude=operations --output-as=xml
+  [ "$status" != 64 ] || ask crm_mon crm_mon -1 --inactive --as-xml
+  ask cibadmin cibadmin --query
+}
+if [ "$1" = packed ] && command -v xz >/dev/null; then all | xz -1; else all; fi
+"""
+"""For a POSIX shell. Operations are read from the CIB; they would be half of crm_mon's answer.
+crm_mon before 2.0.4 lacks one of these options (64 is its usage error), and leaves out stopped
+resources without `--inactive`. It is one command, so that the answer needs one round trip. Most
+systems have xz, but POSIX does not promise it."""
+
+COMMAND = ("sh", "-c", SCRIPT, "vmferry-read")
+PACKED = (*COMMAND, "packed")
+PACKED_FROM_BYTES = 65536
+"""Size of the CIB from which the answer is compressed with xz. sshd's own compression makes a
+smaller one as small. Before the first answer the size is unknown, and may be large."""
+
+_SAID = re.compile(rb"\n#vmferry (\w+) (\d+)\n")
+_COMPLAINT = re.compile(rb"^#vmferry (\w+)\n", re.MULTILINE)
+
+
+def load_parser() -> Callable[
+    [str, dict[str, CommandResult], Agents, PacemakerState | None], PacemakerState
+]:
+    """Return the parser of the answers. It is imported late: importing all that reads Pacemaker
+    takes as long as a node takes to answer, and happens meanwhile."""
+    from backends.clusters.live.state import parse_state
+
+    return parse_state
+
+
+async def fetch_state(
+    host: Host, agents: Agents = KNOWN, before: PacemakerState | None = None
+) -> PacemakerState:
+    """Ask one node for everything, until the parts belong together or `ATTEMPTS` are used up.
+
+    Large answers are parsed in a thread, so that keys still work meanwhile. `before`: an earlier
+    state, whose unchanged parts are reused. Raises `NotACluster`, `ClusterStopped`, `NotPermitted`,
+    `BadAnswer`, `TimedOut` or `Unreachable`.
+    """
+    large = before is None or len(before.cib_text) >= PACKED_FROM_BYTES
+    packed = host.is_remote and large
+    attempts = 0
+    while True:
+        attempts += 1
+        understood, answer = await asyncio.gather(
+            asyncio.to_thread(load_parser), _asked(host, packed)
+        )
+        answers = await run_in_thread(split_answers, answer)
+        try:
+            reading = await run_in_thread(understood, host.name, answers, agents, before)
+        except VmferryError as error:
+            error.where = error.where or host.name
+            raise
+        if reading.proven or attempts == ATTEMPTS:
+            return replace(reading, attempts=attempts)
+
+
+async def _asked(host: Host, packed: bool) -> CommandResult:
+    """Ask for a compressed answer if `packed`. If that fails on the node, ask again without."""
+    if packed:
+        with suppress(BadAnswer):
+            answer = await host.run(PACKED, packs=True)
+            if answer.stdout:
+                return answer
+    return await host.run(COMMAND)
+
+
+def split_answers(answer: CommandResult) -> dict[str, CommandResult]:
+    """Split the script's output into each tool's answer; of a tool that ran twice, the second."""
+    complaints = _COMPLAINT.split(answer.stderr)
+    said = dict(zip(complaints[1::2], complaints[2::2], strict=True))
+    answers: dict[str, CommandResult] = {}
+    start = 0
+    for found in _SAID.finditer(answer.stdout):
+        text = answer.stdout[start : found.start()]
+        answers[found[1].decode()] = CommandResult(int(found[2]), text, said.get(found[1], b""))
+        start = found.end()
+    return answers

@@ -1,0 +1,100 @@
+"""Parses a node's answers: all that Pacemaker knows at one moment. Pure."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from backends.backend import CommandResult
+from backends.model.cluster import Cluster
+from backends.model.errors import BadAnswer, ClusterStopped, NotACluster, NotPermitted
+from backends.model.replace import replace
+from backends.pacemaker.agents import Agents
+from backends.pacemaker.cib.parser import Cib, parse_cib
+from backends.pacemaker.cluster import build_cluster
+from backends.pacemaker.status import Status, parse_status
+from backends.pacemaker.xml import cib_version, parse
+
+_NOT_CONNECTED = frozenset({102, 107})
+"""`CRM_EX_DISCONNECT`, and before 2.0 the error number ENOTCONN itself."""
+_INSUFFICIENT_PRIVILEGES = 4
+_NOT_FOUND = 127
+
+
+class PacemakerState(Struct, frozen=True):
+    """All that Pacemaker reported at one moment."""
+
+    host: str
+    status: Status
+    cib: Cib
+    cib_text: bytes
+    cluster: Cluster
+    proven: bool
+    """Whether status and CIB are of the same version."""
+    attempts: int = 1
+    """How often the node was asked for it."""
+
+
+def parse_state(
+    where: str,
+    answers: dict[str, CommandResult],
+    agents: Agents,
+    before: PacemakerState | None = None,
+) -> PacemakerState:
+    """Parse the tools' answers. `before`: an earlier state, whose unchanged parts are reused as the
+    same objects.
+
+    Raises `NotACluster`, `ClusterStopped`, `NotPermitted` or `BadAnswer`.
+    """
+    no_answer = CommandResult(None)
+    query, mon = (answers.get(tool, no_answer) for tool in ("cibadmin", "crm_mon"))
+    if mon.exit_status in (_INSUFFICIENT_PRIVILEGES, _NOT_FOUND):
+        _check(mon, where, "crm_mon")  # cibadmin would only say that nothing runs
+    # The CIB first: if ACLs hide parts of it, its error says so, while crm_mon only fails on it.
+    _check(query, where, "cibadmin")
+    cib = parse_cib(query.stdout, agents=agents, before=before.cib if before else None)
+    _check(mon, where, "crm_mon")
+    status = parse_status(mon.stdout)
+    asked_at = cib_version(parse(answers.get("version", no_answer).stdout, "cibadmin"))
+    proven = asked_at == cib.version
+    cib = replace(cib, version=asked_at)
+    cluster = build_cluster(status, cib, agents)
+    if before is not None:
+        cluster = _kept(cluster, before.cluster)
+    return PacemakerState(where, status, cib, query.stdout, cluster, proven)
+
+
+def _kept(cluster: Cluster, before: Cluster) -> Cluster:
+    """Reuse the earlier objects of equal VMs, so that nobody needs to compare them again."""
+    known = {vm.id: vm for vm in before.vms}
+    vms = (old if (old := known.get(vm.id)) is not None and old == vm else vm for vm in cluster.vms)
+    return replace(cluster, vms=tuple(vms))
+
+
+def _check(answer: CommandResult, where: str, tool: str) -> None:
+    if answer.exit_status == 0:
+        return
+    said = " ".join((answer.stderr.strip() or answer.stdout).decode(errors="replace").split())
+    match answer.exit_status:
+        case status if status == _NOT_FOUND:
+            raise NotACluster(
+                f"{tool} is not installed there",
+                where=where,
+                fix="connect to a cluster node, or install pacemaker-cli-utils there",
+            )
+        case status if status in _NOT_CONNECTED:
+            raise ClusterStopped(
+                "Pacemaker is not running there",
+                where=where,
+                fix="start it (systemctl start pacemaker), or connect to another node",
+            )
+        case _ if answer.exit_status == _INSUFFICIENT_PRIVILEGES or "ermission denied" in said:
+            raise NotPermitted(
+                f"this login may not query Pacemaker: {said}",
+                where=where,
+                fix="log in as root or as a member of the group haclient, or use --sudo",
+            )
+        case _:
+            raise BadAnswer(
+                f"{tool} exited with {answer.exit_status}: {said[:300] or 'no output'}",
+                where=where,
+            )

@@ -1,0 +1,247 @@
+"""Reads Pacemaker through one queried node; another takes over when it stops answering."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import AsyncIterator, Callable
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from backends.aio.race import cancel, first_success, until_one_ends
+from backends.clusters.live import polling
+from backends.clusters.live.fetch import fetch_state
+from backends.clusters.live.members import ask_node_names
+from backends.clusters.ssh import Host, HostPool
+from backends.model.cib_version import CibVersion
+from backends.model.errors import ClusterStopped, TimedOut, VmferryError
+from backends.model.replace import replace
+from backends.pacemaker.agents import Agents
+
+if TYPE_CHECKING:
+    from backends.clusters.live.state import PacemakerState
+
+SILENT_AFTER_S = 1.4
+"""The watch on the queried node prints a line each second. If none has come for this long, the
+state is read anyway, so that it is never more than 2 s old."""
+MOST_MISSED = 2
+"""A node that has still sent nothing after this many further checks is given up. Checks count, not
+seconds alone: after a blocked event loop or a stopped process, lines that arrived meanwhile are
+read first."""
+COALESCE_S = 0.002
+"""One change may cause several lines: one read covers those that arrive together. Updates of the
+CIB that follow at once need no wait: the node first has to start several programs for the read."""
+SHORTEST_PAUSE_S = 0.5
+FAILOVER_S = 10.0
+"""How long a request waits for another node to take over."""
+FAILOVER_MOST_TIMES = 3
+"""How many times `FAILOVER_S` the answer of a node that is to take over may take, as long as more
+of it arrives."""
+LONGEST_PAUSE_S = 5.0
+REST_FACTOR = 2.0
+"""The pause after a read, as a multiple of the fastest recent read. It spares a large cluster.
+Of several attempts only one counts: the cluster is changing then, and its state must stay fresh."""
+RECENT_READS = 3
+"""The pause depends on the fastest of this many reads. After a change, vmferry's own questions to
+the scheduler slow down a read, and a longer pause would then delay the next change."""
+
+
+class PacemakerWatcher:
+    """Reads Pacemaker through one node after each change, and fails over to another node.
+
+    `met` is called with the name of each member node before the first read, so that connections to
+    them open meanwhile; `heard` with each state that was read; `lost` with the error when no
+    current state can be read.
+    """
+
+    def __init__(
+        self,
+        host_pool: HostPool,
+        agents: Agents,
+        met: Callable[[str], None],
+        heard: Callable[[PacemakerState], None],
+        lost: Callable[[VmferryError], None],
+    ) -> None:
+        self._host_pool = host_pool
+        self._agents = agents
+        self._met = met
+        self._heard = heard
+        self._lost = lost
+        self._changed = asyncio.Event()
+        self._heard_somebody = asyncio.Event()
+        self._host: Host | None = None
+        self._reading: PacemakerState | None = None
+        self._heard_at = 0.0
+        self._told: CibVersion | None = None
+        self._read_at = 0.0
+        self._reads = 0
+
+    async def active_host(self) -> Host:
+        """The queried node. While another node takes over, wait for it up to `FAILOVER_S`.
+
+        Raises `ClusterStopped`.
+        """
+        end = time.monotonic() + FAILOVER_S
+        while self._host is None and time.monotonic() < end:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(end - time.monotonic()):
+                    await self._heard_somebody.wait()
+        return self.host
+
+    @property
+    def host(self) -> Host:
+        """The queried node. Raises `ClusterStopped` while there is none."""
+        if self._host is None:
+            raise ClusterStopped("no node answers for the cluster", fix="wait, or check the nodes")
+        return self._host
+
+    @property
+    def reading(self) -> PacemakerState:
+        if self._reading is None:
+            raise RuntimeError("the watcher was not opened")
+        return self._reading
+
+    async def open(self, host: Host) -> None:
+        """Start with this host, and find out which node it is. Raises what `fetch_state` raises."""
+        introduction = asyncio.create_task(ask_node_names(host, self._host_pool, self._met))
+        try:
+            reading = await self._read(host)
+            node = await introduction
+        finally:
+            await cancel(introduction)
+        self._take(host, replace(reading, host=node) if node else reading)
+
+    def look(self) -> None:
+        """Read soon, because vmferry has changed something."""
+        self._changed.set()
+
+    async def read_now(self) -> None:
+        """Read at once. Raises what `active_host` and `fetch_state` raise."""
+        host = await self.active_host()
+        self._take(host, await self._read(host))
+        self._consider()
+
+    async def run(self) -> None:
+        """Watch for changes and read them, until cancelled."""
+        failures = 0
+        while True:
+            try:
+                if self._host is None:
+                    self._take(*await self._fail_over())
+                failures = 0
+                await self._listen(self.host)
+            except VmferryError as error:
+                self._host = None
+                self._heard_somebody.clear()
+                self._lost(error)
+                await asyncio.sleep(min(SHORTEST_PAUSE_S * failures, LONGEST_PAUSE_S))
+                failures += 1
+
+    async def _listen(self, host: Host) -> None:
+        self._heard_at = time.monotonic()
+        async with host.stream(polling.COMMAND) as lines:
+            await until_one_ends(
+                self._hear(host, lines), self._read_if_silent(host), self._read_on_change(host)
+            )
+
+    async def _hear(self, host: Host, lines: AsyncIterator[str]) -> None:
+        async for line in lines:
+            self._heard_at = time.monotonic()
+            self._take_in(line)
+        raise TimedOut("it no longer sends anything", where=host.name)
+
+    def _take_in(self, line: str) -> None:
+        if line.startswith(polling.SIGN_OF_LIFE):
+            return
+        version = polling.parse_version(line)
+        if version is None:
+            self._changed.set()
+        else:
+            self._told = version
+            self._consider()
+
+    def _consider(self) -> None:
+        """Read again if the watch has reported an unknown version. During a read this waits for its
+        result, which may already have that version."""
+        if self._told is None or self._reads:
+            return
+        told, self._told = self._told, None
+        if told != self.reading.cib.version:
+            self._changed.set()
+
+    async def _read_if_silent(self, host: Host) -> None:
+        missed, heard_at, answered_bytes = 0, self._heard_at, host.answered_bytes
+        while True:
+            silent_in_s = self._heard_at + SILENT_AFTER_S - time.monotonic()
+            if silent_in_s > 0 or self._heard_at != heard_at:
+                missed = 0
+            elif host.answering and host.answered_bytes != answered_bytes:
+                missed = max(0, missed - 1)  # its lines wait behind a large answer
+            elif missed == MOST_MISSED:
+                silent_s = time.monotonic() - self._heard_at
+                raise TimedOut(f"it sent nothing for {silent_s:.0f} s", where=host.name)
+            else:
+                missed += 1
+            heard_at, answered_bytes = self._heard_at, host.answered_bytes
+            if silent_in_s <= 0:
+                self._changed.set()
+                silent_in_s = SILENT_AFTER_S
+                self._say_how_old(host)
+            await asyncio.sleep(silent_in_s)
+
+    def _say_how_old(self, host: Host) -> None:
+        """Report a node that is not given up, but has sent no whole line or answer for too long."""
+        behind_s = time.monotonic() - max(self._heard_at, self._read_at)
+        if behind_s > (MOST_MISSED + 1) * SILENT_AFTER_S:
+            self._lost(TimedOut("its answer is still incomplete", where=host.name))
+
+    async def _read_on_change(self, host: Host) -> None:
+        took_s: deque[float] = deque(maxlen=RECENT_READS)
+        while True:
+            await self._changed.wait()
+            await asyncio.sleep(COALESCE_S)
+            self._changed.clear()
+            started = time.monotonic()
+            self._take(host, reading := await self._read(host))
+            self._consider()
+            took_s.append((time.monotonic() - started) / reading.attempts)
+            await asyncio.sleep(REST_FACTOR * min(took_s))
+
+    async def _read(self, host: Host) -> PacemakerState:
+        self._reads += 1
+        try:
+            return await fetch_state(host, self._agents, self._reading)
+        finally:
+            self._reads -= 1
+
+    def _take(self, host: Host, reading: PacemakerState) -> None:
+        self._host = host
+        self._reading = reading
+        self._read_at = time.monotonic()
+        if not reading.proven:
+            self._changed.set()
+        self._heard_somebody.set()
+        self._heard(reading)
+
+    async def _fail_over(self) -> tuple[Host, PacemakerState]:
+        """The first node that answers. Raises the error of the last one that did not."""
+        hosts = [self._host_pool.host(node.name) for node in self.reading.status.nodes]
+        return await first_success(*map(self._try_host, hosts), raises=VmferryError)
+
+    async def _try_host(self, host: Host) -> tuple[Host, PacemakerState]:
+        """Read from this node, and wait as long as more of its answer arrives."""
+        reading = asyncio.create_task(self._read(host))
+        try:
+            answered_bytes = -1
+            for _ in range(FAILOVER_MOST_TIMES):
+                if host.answered_bytes == answered_bytes:
+                    break
+                answered_bytes = host.answered_bytes
+                if (await asyncio.wait({reading}, timeout=FAILOVER_S))[0]:
+                    break
+            if not reading.done():
+                raise TimedOut(f"no answer within {FAILOVER_S:g} s", where=host.name)
+            return host, reading.result()
+        finally:
+            await cancel(reading)

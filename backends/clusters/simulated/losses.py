@@ -1,0 +1,53 @@
+"""What the simulated scheduler would do if nodes failed, now or after planned moves."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from backends.clusters.simulated import commands, node_faults, operations, scheduler
+from backends.clusters.simulated.excerpt import SettledVMs
+from backends.clusters.simulated.scheduler import Placement
+from backends.clusters.simulated.state import State
+from backends.model.audit import Loss, PlannedMoves
+from backends.model.plan import Action
+
+
+def responses(state: State, losses: Iterable[Loss]) -> Iterator[tuple[Loss, tuple[Action, ...]]]:
+    """For each loss, the actions once its nodes have failed and, with quorum, have been fenced.
+
+    All copies are made before the first answer, so the simulated cluster may go on meanwhile.
+    """
+    settled = SettledVMs(state)
+    copies = [
+        (loss, settled.state_without(except_on=loss.nodes if loss.quorum else state.hosts))
+        for loss in losses
+    ]
+    for loss, after in copies:
+        for node in loss.nodes:
+            node_faults.kill(after, node)
+        if loss.quorum:
+            node_faults.fence(after, loss.nodes)
+        yield loss, tuple(scheduler.decide(after, scheduler.present(after)))
+
+
+def carry_out(state: State, planned: PlannedMoves) -> tuple[Action, ...]:
+    """Change this copy of the state as the plan would, at once, and return the actions."""
+    done = scheduler.under_way(state, scheduler.present(state))
+    _arrive(state, done)
+    for command in planned.commands:
+        commands.execute(state, command.argv)
+        operations.end_probes(state)
+    for moves in ([commands.prefer(*move) for move in planned.places.items()], []):
+        now = scheduler.present(state)
+        actions = scheduler.decide(state, Placement(now.places, [*now.constraints, *moves]))
+        _arrive(state, actions)
+        done += actions
+    return tuple(done)
+
+
+def _arrive(state: State, actions: list[Action]) -> None:
+    for action in actions:
+        if (guest := state.guests.get(action.resource)) is not None:
+            state.engage(guest, None)
+            guest.host = action.target
+            guest.failed, guest.started_with = False, guest.parameters

@@ -1,0 +1,346 @@
+"""What the doctor's probes print in a simulated cluster: a healthy Debian 12, in the exact form of
+its tools.
+
+A scenario can replace the output of a probe on a node (`Host.tells`).
+"""
+
+from __future__ import annotations
+
+import hashlib
+import time
+import uuid
+from collections.abc import Callable, Iterable, Mapping
+from urllib.parse import urlsplit
+
+from backends.clusters.simulated.state import LIBVIRT, QEMU, Guest, Host, Stage, State
+from backends.model.findings import Probe, ProbeResult
+from backends.model.quoting import escaped
+from backends.pacemaker.quorum import QUORUM, majority
+
+Answer = Callable[[State, Host, Probe], str]
+
+_NO_SUCH_COMMAND = ProbeResult(127, "", "sh: 1: not found\n")
+_NO_LIBVIRT = ProbeResult(
+    1,
+    "",
+    "error: failed to connect to the hypervisor\n"
+    "error: Failed to connect socket to '/var/run/libvirt/libvirt-sock': Connection refused\n",
+)
+_PORTS = ("0.0.0.0:22",)
+_SPEED_MBIT_PER_S = 10_000
+_BRIDGE = "br0"
+_VERSION = f"""\
+Compiled against library: libvirt {LIBVIRT}
+Using library: libvirt {LIBVIRT}
+Using API: QEMU {LIBVIRT}
+Running hypervisor: QEMU {QEMU}
+"""
+
+
+def answers(state: State, host: Host, probes: Iterable[Probe]) -> dict[str, ProbeResult]:
+    """The results of these probes on the node, by name."""
+    return {probe.name: answer(state, host, probe) for probe in probes}
+
+
+def answer(state: State, host: Host, probe: Probe) -> ProbeResult:
+    """The result of this probe on the node. An unknown one fails like a command that is not
+    installed."""
+    tell = _ANSWERS.get(probe.name) or _ANSWERS.get(probe.name.partition(" ")[0])
+    if tell is None:
+        return _NO_SUCH_COMMAND
+    if tell in _FROM_LIBVIRT and _asked(state, host, probe).libvirt_down is not None:
+        return _NO_LIBVIRT
+    if probe.name.startswith("migration port "):
+        refused = f"bash: line 1: /dev/tcp/{probe.name[15:]}/49215: Connection refused\n"
+        return ProbeResult(1, "", f"bash: connect: Connection refused\n{refused}")
+    return ProbeResult(0, host.tells.get(probe.name) or tell(state, host, probe))
+
+
+def _asked(state: State, host: Host, probe: Probe) -> Host:
+    """The node whose libvirt a probe asks: its own, or the one that a URI names."""
+    return state.hosts.get(urlsplit(probe.name.removeprefix("transport ")).hostname or "", host)
+
+
+def _os_release(_state: State, _host: Host, _probe: Probe) -> str:
+    return 'PRETTY_NAME="Debian GNU/Linux 12 (bookworm)"\nVERSION_ID="12"\nID=debian\n'
+
+
+def _nothing(_state: State, _host: Host, _probe: Probe) -> str:
+    return ""
+
+
+def _user(_state: State, _host: Host, _probe: Probe) -> str:
+    return "0\n"
+
+
+def _capabilities(_state: State, host: Host, _probe: Probe) -> str:
+    own = uuid.uuid5(uuid.NAMESPACE_DNS, host.name)
+    return f"""\
+<capabilities>
+
+  <host>
+    <uuid>{own}</uuid>
+    <cpu>
+      <arch>x86_64</arch>
+      <model>EPYC-Milan</model>
+      <vendor>AMD</vendor>
+    </cpu>
+  </host>
+
+  <guest>
+    <os_type>hvm</os_type>
+    <arch name='x86_64'>
+      <wordsize>64</wordsize>
+      <emulator>/usr/bin/qemu-system-x86_64</emulator>
+      <machine maxCpus='255'>pc-i440fx-7.2</machine>
+      <machine canonical='pc-i440fx-7.2' maxCpus='255'>pc</machine>
+      <machine maxCpus='288'>pc-q35-7.2</machine>
+      <machine canonical='pc-q35-7.2' maxCpus='288'>q35</machine>
+      <domain type='qemu'/>
+      <domain type='kvm'/>
+    </arch>
+  </guest>
+
+</capabilities>
+
+"""
+
+
+def _domains(state: State, host: Host, _probe: Probe) -> str:
+    return "".join(_domain(guest) for guest in state.on(host.name) if is_valid_in_xml(guest.domain))
+
+
+def is_valid_in_xml(name: str) -> bool:
+    """Whether a real cluster could have this name: XML 1.0 has no control characters."""
+    return all(character >= " " for character in name)
+
+
+def _domain(guest: Guest) -> str:
+    name = escaped(guest.domain)
+    return f"""\
+<domain type='kvm' id='{guest.boots}'>
+  <name>{name}</name>
+  <uuid>{uuid.uuid5(uuid.NAMESPACE_DNS, guest.id)}</uuid>
+  <memory unit='KiB'>{guest.memory_bytes // 1024}</memory>
+  <vcpu placement='static'>{guest.vcpus}</vcpu>
+  <os>
+    <type arch='x86_64' machine='pc-q35-7.2'>hvm</type>
+  </os>
+  <cpu mode='custom' match='exact' check='full'>
+    <model fallback='forbid'>EPYC-Rome</model>
+    <vendor>AMD</vendor>
+    <feature policy='require' name='x2apic'/>
+  </cpu>
+  <devices>
+    <emulator>/usr/bin/qemu-system-x86_64</emulator>
+    <disk type='network' device='disk'>
+      <driver name='qemu' type='raw' cache='none' io='native'/>
+      <source protocol='rbd' name='vms/{name}'>
+        <host name='ceph-mon' port='6789'/>
+      </source>
+      <target dev='vda' bus='virtio'/>
+    </disk>
+    <interface type='bridge'>
+      <mac address='{_mac(guest)}'/>
+      <source bridge='{_BRIDGE}'/>
+      <model type='virtio'/>
+    </interface>
+  </devices>
+</domain>
+
+"""
+
+
+def _mac(guest: Guest) -> str:
+    digest = hashlib.sha256(guest.id.encode()).hexdigest()
+    return f"52:54:00:{digest[:2]}:{digest[2:4]}:{digest[4:6]}"
+
+
+def _devices(_state: State, _host: Host, _probe: Probe) -> str:
+    return f"link {_BRIDGE}\n"
+
+
+def _snapshots_and_jobs(state: State, host: Host, _probe: Probe) -> str:
+    return "".join(
+        f"#external {guest.domain}\n\n#internal {guest.domain}\n{_lines(guest.snapshots)}\n"
+        f"#job {guest.domain}\n{_job(guest)}\n#disks {guest.domain}\n vda   vms/{guest.domain}\n"
+        for guest in state.on(host.name)
+        if is_valid_in_xml(guest.domain)
+    )
+
+
+def _job(guest: Guest) -> str:
+    copied = guest.activity is not None and guest.activity.stage is Stage.MIGRATE_TO
+    job = guest.job or ("Outgoing migration" if copied else None)
+    if job is None:
+        return "Job type:         None        \n"
+    return f"Job type:         Unbounded   \nOperation:        {job}\n"
+
+
+def _job_of(state: State, host: Host, probe: Probe) -> str:
+    domain = probe.name.removeprefix("job ")
+    return "".join(_job(guest) for guest in state.on(host.name) if guest.domain == domain)
+
+
+def _running_guests(state: State, host: Host, _probe: Probe) -> str:
+    emulator = "/usr/bin/qemu-system-x86_64 -name guest={},debug-threads=on -S"
+    names = (guest.domain for guest in state.on(host.name))
+    guests = (f"{pid:>7} {emulator.format(name)}" for pid, name in enumerate(names, 2000))
+    return _lines(["      1 /sbin/init", "    700 sshd: /usr/sbin/sshd -D", *guests])
+
+
+def _none_defined(_state: State, _host: Host, _probe: Probe) -> str:
+    return "\n#autostart\n\n"
+
+
+def _processes(_state: State, host: Host, _probe: Probe) -> str:
+    libvirtd = "" if host.libvirt_down is not None else "    912 libvirtd  /usr/sbin/libvirtd\n"
+    return f"      1 systemd  /sbin/init\n    700 sshd  sshd: /usr/sbin/sshd -D\n{libvirtd}"
+
+
+def _unit(_state: State, _host: Host, _probe: Probe) -> str:
+    return (
+        "ExecStart={ path=/usr/sbin/libvirtd ; argv[]=/usr/sbin/libvirtd $LIBVIRTD_ARGS ; "
+        "ignore_errors=no ; start_time=[n/a] ; stop_time=[n/a] ; pid=0 ; code=(null) ; "
+        "status=0/0 }\nEnvironmentFiles=/etc/default/libvirtd (ignore_errors=yes)\n"
+    )
+
+
+def _units(_state: State, _host: Host, _probe: Probe) -> str:
+    return "active\n" + "inactive\n" * 6
+
+
+def _sockets(_state: State, _host: Host, _probe: Probe) -> str:
+    return "".join(f"LISTEN 0      128    {port}    0.0.0.0:*\n" for port in _PORTS)
+
+
+def _version(_state: State, _host: Host, _probe: Probe) -> str:
+    return _VERSION
+
+
+def _names(state: State, _host: Host, _probe: Probe) -> str:
+    return names(state)
+
+
+def names(state: State, loopback: str | None = None) -> str:
+    """What the node names resolve to. `loopback`: a name that resolves to 127.0.1.1, as some
+    installers leave it."""
+    lines: list[str] = []
+    for number, name in enumerate(state.hosts, 11):
+        address = "127.0.1.1" if name == loopback else f"10.0.0.{number}"
+        lines.append(f"#{name}\n{address:<15} STREAM {name}\n")
+        lines.append(f"{address:<15} DGRAM  \n{address:<15} RAW    \n")
+    return "".join(lines)
+
+
+def _hostname(_state: State, host: Host, _probe: Probe) -> str:
+    return f"{host.name}\n"
+
+
+def _clock(_state: State, host: Host, _probe: Probe) -> str:
+    return f"{time.time() + host.clock_ahead_s:.9f}\n"
+
+
+def _config_files(state: State, _host: Host, _probe: Probe) -> str:
+    return config_files(state.guests.values())
+
+
+def config_files(guests: Iterable[Guest]) -> str:
+    """The checksums on a node that has the config files of these VMs."""
+    files = sorted(map(config_file, guests))
+    return "".join(f"{hashlib.sha256(file.encode()).hexdigest()}  {file}\n" for file in files)
+
+
+def config_file(guest: Guest) -> str:
+    """The path of the domain's XML, the same on every node."""
+    return f"/etc/libvirt/vm/{guest.id}.xml"
+
+
+def _link_speeds(state: State, host: Host, _probe: Probe) -> str:
+    return _lines(f"{name} {_SPEED_MBIT_PER_S}" for name in state.hosts if name != host.name)
+
+
+def _memory(state: State, host: Host, _probe: Probe) -> str:
+    used = sum(guest.memory_bytes for guest in state.on(host.name))
+    total, free = host.memory_bytes >> 10, (host.memory_bytes - used) >> 10
+    return f"MemTotal:       {total} kB\nMemFree:        {free} kB\nMemAvailable:   {free} kB\n"
+
+
+def _emulators(_state: State, _host: Host, _probe: Probe) -> str:
+    return "/usr/bin/qemu-system-x86_64\n"
+
+
+def _compared(_state: State, _host: Host, _probe: Probe) -> str:
+    what = "CPU described in /dev/stdin"
+    return f"The CPU provided by hypervisor on the host is a superset of {what}\n"
+
+
+def _kernels(_state: State, _host: Host, _probe: Probe) -> str:
+    return "6.1.0-28-amd64\n1700000000\n1690000000 /boot/vmlinuz-6.1.0-28-amd64\n"
+
+
+def _boot_id(_state: State, host: Host, _probe: Probe) -> str:
+    return f"{uuid.uuid5(uuid.NAMESPACE_DNS, f'{host.name} {host.boots}')}\n"
+
+
+def _lines(lines: Iterable[str]) -> str:
+    return "".join(f"{line}\n" for line in lines)
+
+
+_FROM_LIBVIRT = frozenset(
+    {_job_of, _capabilities, _domains, _snapshots_and_jobs, _version, _compared}
+)
+
+
+def _quorum(state: State, _host: Host, _probe: Probe) -> str:
+    members = [host for host in state.hosts.values() if host.online]
+    votes = "".join(f"{host.id:>10} {1:>10} {host.name}\n" for host in members)
+    needed = majority(state.hosts).needed
+    return f"""\
+Votequorum information
+----------------------
+Expected votes:   {len(state.hosts)}
+Highest expected: {len(state.hosts)}
+Total votes:      {len(members)}
+Quorum:           {needed}
+Flags:            Quorate
+
+Membership information
+----------------------
+    Nodeid      Votes Name
+{votes}"""
+
+
+_ANSWERS: Mapping[str, Answer] = {
+    "os-release": _os_release,
+    "user": _user,
+    "capabilities": _capabilities,
+    "devices": _devices,
+    "domains": _domains,
+    "processes": _processes,
+    "libvirt settings": _nothing,
+    "libvirt options": _nothing,
+    "libvirt unit": _unit,
+    "libvirt units": _units,
+    "listening sockets": _sockets,
+    "transport": _version,
+    "migration": _nothing,
+    "names": _names,
+    "hostname": _hostname,
+    "clock": _clock,
+    "config files": _config_files,
+    "defined domains": _none_defined,
+    "snapshots and jobs": _snapshots_and_jobs,
+    "job": _job_of,
+    "running guests": _running_guests,
+    "link speeds": _link_speeds,
+    "memory": _memory,
+    "emulators": _emulators,
+    "cpu": _compared,
+    QUORUM.name: _quorum,
+    "storage qemu": _version,
+    "locking settings": _nothing,
+    "boot id": _boot_id,
+    "installed and running": _kernels,
+}
+"""By the name of the probe, or by its first word."""

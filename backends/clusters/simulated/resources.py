@@ -1,0 +1,128 @@
+"""The resources of the simulated cluster that run no VM: a fence device, clones, and the groups of
+some VMs with their services."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from backends.clusters.simulated.state import Guest, State
+from backends.model.plan import Action, ActionKind
+from backends.model.resources import Resource, ResourceKind
+
+FENCING = "fencing"
+_SERVICE = "ocf:heartbeat:IPaddr2"
+_FALSE = frozenset({"false", "off", "no", "n", "0"})
+
+
+def resources(state: State) -> tuple[Resource, ...]:
+    """All of them, with their state, in the order of the CIB."""
+    up = [host.name for host in state.hosts.values() if host.online and not host.pending]
+    device = _primitive(state, FENCING, "stonith:fence_ipmilan", None, up[:1])
+    return (device, *_clones(state, up), *_groups(state))
+
+
+def _clones(state: State, up: list[str]) -> Iterator[Resource]:
+    for name, nodes in state.clones.items():
+        there = [node for node in up if node in nodes and not state.hosts[node].stands_by]
+        yield _collective(state, name, ResourceKind.CLONE)
+        yield _primitive(state, instance_of(name), "systemd:remote-fs.target", name, there)
+
+
+def _groups(state: State) -> Iterator[Resource]:
+    for guest in state.guests.values():
+        if guest.group is not None:
+            yield _collective(state, guest.group, ResourceKind.GROUP)
+            there = [guest.host] if guest.host is not None else []
+            for name in guest.companions:
+                yield _primitive(state, name, _SERVICE, guest.group, there)
+
+
+def instance_of(clone: str) -> str:
+    """The id of the resource within a clone."""
+    return f"{clone}-mount"
+
+
+def _collective(state: State, name: str, kind: ResourceKind) -> Resource:
+    meta = state.meta.get(name, {})
+    maintenance, managed = meta.get("maintenance"), meta.get("is-managed")
+    return Resource(
+        name,
+        kind,
+        maintenance=_is_on(maintenance),
+        own_maintenance=maintenance,
+        own_managed=managed,
+        own_target_role=meta.get("target-role"),
+    )
+
+
+def _primitive(
+    state: State, name: str, agent: str, parent: str | None, nodes: list[str]
+) -> Resource:
+    meta, above = state.meta.get(name, {}), state.meta.get(parent or "", {})
+    maintenance = _is_on(meta.get("maintenance", above.get("maintenance")))
+    unmanaged = (meta.get("is-managed", above.get("is-managed")) or "").casefold() in _FALSE
+    if _is_disabled(state, name, parent):  # it stops after the VMs that need it
+        users = (g for g in state.guests.values() if parent and parent in (g.group, *g.needs))
+        used = {guest.host for guest in users}
+        nodes = [node for node in nodes if node in used]
+    return Resource(
+        name,
+        agent=agent,
+        parent=parent,
+        roles=tuple((node, "Started") for node in nodes),
+        managed=not (unmanaged or maintenance or state.maintenance),
+        maintenance=maintenance,
+        own_maintenance=meta.get("maintenance"),
+        own_managed=meta.get("is-managed"),
+        own_target_role=meta.get("target-role"),
+    )
+
+
+def _is_disabled(state: State, *names: str | None) -> bool:
+    return any(state.meta.get(name or "", {}).get("target-role") == "Stopped" for name in names)
+
+
+def has_to_stop(state: State, guest: Guest) -> bool:
+    """Whether the target role of the VM, or of something that it needs, keeps it stopped."""
+    if guest.target_role == "Stopped":
+        return True
+    return bool(state.meta) and _is_disabled(state, guest.group, *guest.companions, *guest.needs)
+
+
+def starts_and_stops(before: State, after: State) -> Iterator[Action]:
+    """What new target roles do to the fence device and the clones. Groups follow their VMs."""
+    if before.meta == after.meta or after.maintenance:
+        return
+    for old, new in zip(resources(before), resources(after), strict=True):
+        if new.agent == _SERVICE:
+            continue
+        if _is_disabled(after, new.id, new.parent):
+            yield from (Action(ActionKind.STOP, new.id, node) for node, _ in old.roles)
+        elif not old.roles:
+            yield from (Action(ActionKind.START, new.id, None, node) for node, _ in new.roles)
+
+
+def _is_on(value: str | None) -> bool:
+    return value is not None and value.casefold() not in _FALSE
+
+
+def set_meta(state: State, name: str, attribute: str, value: str | None) -> None:
+    """Set or remove (`None`) a meta attribute."""
+    meta = {**state.meta.get(name, {}), attribute: value}
+    state.meta[name] = {key: said for key, said in meta.items() if said is not None}
+    for guest in state.guests.values():
+        if guest.group == name:
+            inherit(state, guest, attribute)
+            state.touch(guest)
+
+
+def inherit(state: State, guest: Guest, attribute: str) -> None:
+    """What a group has applies to its VM, too, unless that has a value of its own."""
+    value = state.meta.get(guest.group or "", {}).get(attribute)
+    if attribute == "maintenance" and (attribute in guest.inherited or not guest.maintenance):
+        guest.maintenance = _is_on(value)
+    elif attribute == "is-managed" and (attribute in guest.inherited or guest.managed):
+        guest.managed = value is None or _is_on(value)
+    else:
+        return
+    guest.inherited = guest.inherited - {attribute} | ({attribute} if value is not None else set())

@@ -1,0 +1,173 @@
+"""All machines of one cluster."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import Awaitable, Callable, Sequence
+from typing import TYPE_CHECKING
+
+from backends.clusters.ssh.host import Host
+from backends.clusters.ssh.import_asyncssh import import_asyncssh
+from backends.clusters.ssh.local import LocalHost
+from backends.clusters.ssh.login import Address, Login
+from backends.clusters.ssh.unreachable_host import UnreachableHost
+from backends.command_log import CommandLog
+from backends.model.errors import BadConfiguration, ClusterStopped, Unreachable
+from backends.model.replace import replace
+
+if TYPE_CHECKING:
+    from backends.clusters.ssh.remote import SshHost
+
+_STAGGER_S = 0.3
+"""After this many seconds without an answer, the next host is tried in parallel."""
+
+
+class HostPool:
+    """The hosts that the user gave, and every cluster node by its name.
+
+    If the user gave none, commands start on this machine, without SSH.
+    """
+
+    def __init__(self, hosts: Sequence[str], login: Login, log: CommandLog) -> None:
+        self._login = login
+        self._log = log
+        self._given = [Address.parse(host) for host in hosts]
+        self._entries: dict[Address, Host] = {}
+        self._nodes: dict[str, Host] = {}
+        self._jumps: dict[tuple[str, ...], SshHost] = {}
+        self._user = next((address.user for address in self._given if address.user), None)
+
+    async def first_reachable(self) -> Host:
+        """Return the first given host that answers, or this machine if none were given.
+
+        The hosts are tried in their order. Raises `Unreachable` with the reason of each, or
+        `BadConfiguration`.
+        """
+        if not self._given:
+            return self._local()
+        entries = [self._entry(address) for address in self._given]
+        for entry in entries:
+            if entry.connected:
+                return entry
+        return await _first_connected(entries)
+
+    async def start_with(self, start: Callable[[Host], Awaitable[None]]) -> None:
+        """Call `start` with the first given host that answers and on which Pacemaker runs. That
+        host comes first from now on. Raises what `first_reachable` and `start` raise."""
+        host, left = await self.first_reachable(), self._given
+        while True:
+            try:
+                await start(host)
+                break
+            except ClusterStopped as stopped:
+                left = [each for each in left if self._entry(each) is not host]
+                try:
+                    host = await _first_connected([self._entry(each) for each in left])
+                except Unreachable:
+                    raise stopped from None
+        self._given.sort(key=lambda each: self._entry(each) is not host)
+
+    def host(self, node: str) -> Host:
+        """Return the host of a cluster node.
+
+        If it cannot be reached directly, the connection goes through the first given host that
+        answers.
+        """
+        if node not in self._nodes:
+            self._nodes[node] = self._make(node)
+        return self._nodes[node]
+
+    def register(self, node: str, host: Host) -> None:
+        """Record that `host` is this node, so that the node gets no second connection."""
+        self._nodes[node] = host
+
+    async def close(self) -> None:
+        """Disconnect from every machine."""
+        # Close the nodes before the hosts that their connections go through.
+        for group in (self._nodes, self._entries, self._jumps):
+            await asyncio.gather(*(host.close() for host in group.values()))
+
+    def _make(self, node: str) -> Host:
+        if not self._given and node in _own_names():
+            return self._local()
+        for address, given in self._entries.items():
+            if address.host == node and given.connected:
+                return given
+        try:
+            address = Address(node, self._user)
+        except BadConfiguration:
+            return UnreachableHost(node, self._log)
+        return self._ssh(address, entry=self.first_reachable if self._given else None)
+
+    def _local(self) -> Host:
+        name = socket.gethostname().partition(".")[0]
+        if name not in self._nodes:
+            self._nodes[name] = LocalHost(name, self._log, sudo=self._login.sudo)
+        return self._nodes[name]
+
+    def _entry(self, address: Address) -> Host:
+        if address not in self._entries:
+            self._entries[address] = self._ssh(address)
+        return self._entries[address]
+
+    def _jump(self, hops: tuple[str, ...]) -> SshHost:
+        if hops not in self._jumps:
+            via = self._jump(hops[:-1]) if len(hops) > 1 else None
+            self._jumps[hops] = self._ssh(Address.parse(hops[-1]), via=via, is_jump=True)
+        return self._jumps[hops]
+
+    def _ssh(
+        self,
+        address: Address,
+        *,
+        via: SshHost | None = None,
+        entry: Callable[[], Awaitable[Host]] | None = None,
+        is_jump: bool = False,
+    ) -> SshHost:
+        # Imported late: it takes 0.2 s, which purely local use does not need.
+        import_asyncssh()
+        from backends.clusters.ssh.remote import SshHost
+
+        # `--user` applies to the nodes only. As with `ssh -l`, a jump host has a user of its own.
+        login = replace(self._login, user=None) if is_jump else self._login
+        return SshHost(address, login, self._log, jump=self._jump, via=via, entry=entry)
+
+
+def _own_names() -> set[str]:
+    name = socket.gethostname()
+    return {name, name.partition(".")[0]}
+
+
+async def _first_connected(hosts: Sequence[Host]) -> Host:
+    """Return the first host that connects. Each is tried a little after the one before it, or as
+    soon as an earlier one has failed."""
+    attempts: dict[asyncio.Task[None], Host] = {}
+    failures: dict[str, Unreachable] = {}
+    rest = list(hosts)
+    try:
+        while rest or attempts:
+            if rest:
+                host = rest.pop(0)
+                attempts[asyncio.create_task(host.connect())] = host
+            done, _ = await asyncio.wait(
+                attempts,
+                timeout=_STAGGER_S if rest else None,
+                return_when=asyncio.FIRST_COMPLETED,
+            )
+            # If several are done, the one that was given first counts.
+            for attempt in [attempt for attempt in attempts if attempt in done]:
+                host = attempts.pop(attempt)
+                try:
+                    await attempt
+                except Unreachable as error:
+                    failures[host.name] = error
+                else:
+                    return host
+    finally:
+        for attempt in attempts:
+            attempt.cancel()
+    if len(hosts) == 1:
+        raise failures[hosts[0].name]
+    reasons = "; ".join(str(failures[host.name]) for host in hosts if host.name in failures)
+    raise Unreachable(f"none of the hosts can be reached: {reasons}")

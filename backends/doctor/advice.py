@@ -1,0 +1,209 @@
+"""What a doctor's report changes in the plan of a move or an evacuation. Pure.
+
+The scheduler predicts what Pacemaker would do, not whether a live migration succeeds. After a
+failed one, Pacemaker stops the guest and starts it again, unless the operation has `on-fail=block`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from backends.analysis.moves.verdict import make_plan
+from backends.analysis.shutdown_limits_text import shutdown_warnings
+from backends.model.cluster import VM, Cluster
+from backends.model.findings import Effect, Finding, Report, State
+from backends.model.plan import Action, ActionKind, Plan, Verdict, VerdictKind
+from backends.model.replace import replace
+
+FRESH_S = 180.0
+"""Seconds after which a report is old: plans then mention its age, and vmferry examines the cluster
+again when the report is needed."""
+_MOST_UNKNOWN = 3
+
+_ALREADY_IN_PLAN = frozenset(
+    {
+        "allow-migrate",
+        "dependencies",
+        "leftover constraints",
+        "on-fail",
+        "placement",
+        "target-role",
+        "timeout of migrate_to",
+        "timeout of migrate_from",
+        "utilization",
+    }
+)
+"""Checks that are left out of the remarks: verdict and plan already contain their warnings, from a
+newer cluster state."""
+
+
+def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdict:
+    """If a live migration in a verdict is expected to fail, add why, and which guests would reboot.
+
+    The actions stay as the scheduler predicted them. What the doctor could not find out changes
+    nothing.
+    """
+    reasons: list[str] = []
+    failing: list[str] = []
+    stopped: list[str] = []
+    for action in migrations(verdict):
+        vm, bad = cluster.vm(action.resource), failures(report, action)
+        if vm is not None and bad:
+            reasons += _reasons(vm, action, bad)
+            failing.append(vm.id)
+            stopped += _stopped(cluster, vm, action, bad)
+    if not reasons:
+        return verdict
+    kind = verdict.kind
+    if kind is VerdictKind.LIVE:
+        kind = VerdictKind.SIDE_EFFECTS
+    if kind.rank < VerdictKind.NO_ROOM.rank and set(failing) & set(verdict.vms):
+        kind = VerdictKind.FAILS
+    if set(stopped) & set(verdict.vms):
+        kind = VerdictKind.REBOOT
+    return replace(
+        verdict,
+        kind=kind,
+        reasons=(*reasons, *verdict.reasons),
+        reboots=tuple(dict.fromkeys((*verdict.reboots, *stopped))),
+        expected_failures=tuple(failing),
+    )
+
+
+def adjust_plan(cluster: Cluster, plan: Plan, report: Report, now: float) -> Plan:
+    """Adjust the plan's verdict, and add the report's other remarks as warnings."""
+    verdict = adjust_verdict(cluster, plan.verdict, report)
+    told = [f"the doctor: {remark}" for remark in remarks(plan.verdict, report)]
+    age = age_in_words(report, now)
+    if age is not None and (told or verdict != plan.verdict):
+        told.append(age)
+    known = dict(plan.shutdown_limits_s)
+    stopped = [vm for vm in map(cluster.vm, verdict.reboots) if vm is not None]
+    also = tuple((vm.id, vm.shutdown_limit_s) for vm in stopped if vm.id not in known)
+    return replace(
+        plan,
+        verdict=verdict,
+        steps=_steps(cluster, plan, verdict),
+        warnings=(*shutdown_warnings(also), *plan.warnings, *told),
+        shutdown_limits_s=(*plan.shutdown_limits_s, *also),
+    )
+
+
+def _steps(cluster: Cluster, plan: Plan, verdict: Verdict) -> tuple[str, ...]:
+    """The steps for the adjusted verdict. Those that a caller has put first stay."""
+    if not verdict.expected_failures:
+        return plan.steps
+    old, new = (make_plan(cluster, each, keep=plan.keep).steps for each in (plan.verdict, verdict))
+    return (*plan.steps[: max(0, len(plan.steps) - len(old))], *new)
+
+
+def age_in_words(report: Report, now: float) -> str | None:
+    """How old a report is; `None` up to `FRESH_S`, or if no node answered."""
+    age_s = now - report.at if report.at is not None else 0.0
+    return (
+        f"the doctor examined the cluster {age_s / 60:.0f} minutes ago" if age_s > FRESH_S else None
+    )
+
+
+def failures(report: Report, action: Action) -> tuple[Finding, ...]:
+    """The findings that would make this migration fail or harm the guest, the worst first."""
+    return tuple(_affecting(report.harmful, action))
+
+
+def remarks(verdict: Verdict, report: Report) -> tuple[str, ...]:
+    """The other problems that a report has for a verdict's migrations, and what is not known."""
+    told: dict[str, None] = {}
+    unknown: dict[str, None] = {}
+    for action in migrations(verdict):
+        bad = failures(report, action)
+        for finding in _affecting(report, action):
+            if finding in bad or finding.check in _ALREADY_IN_PLAN or _of_the_cluster(finding):
+                continue
+            if finding.state is State.UNKNOWN:
+                unknown[f"{_subject(finding)} ({finding.seen})"] = None
+            elif finding.state is State.WRONG or (finding.state is State.WARNING and finding.vm):
+                told[f"{in_words(finding)}; {finding.why}"] = None
+    more = len(unknown) - _MOST_UNKNOWN
+    listed = [*list(unknown)[:_MOST_UNKNOWN], *([f"{more} more"] if more > 0 else [])]
+    return (*told, *([f"not known: {', '.join(listed)}"] if listed else []))
+
+
+def in_words(finding: Finding) -> str:
+    """The check, its node and what was seen."""
+    subject = _subject(finding)
+    return finding.seen if finding.seen.startswith(subject) else f"{subject}: {finding.seen}"
+
+
+def _subject(finding: Finding) -> str:
+    return f"{finding.check} on {finding.node}" if finding.node else finding.check
+
+
+def migrations(verdict: Verdict) -> Iterator[Action]:
+    """The live migrations in a verdict; none if it is refused."""
+    if verdict.kind is not VerdictKind.REFUSED:
+        for action in verdict.actions:
+            if action.kind is ActionKind.MIGRATE and action.source and action.target:
+                yield action
+
+
+def _affecting(report: Report, action: Action) -> Iterator[Finding]:
+    vm, source, target = action.resource, action.source or "", action.target or ""
+    return (finding for finding in report.affecting(vm) if finding.affects(vm, source, target))
+
+
+def _of_the_cluster(finding: Finding) -> bool:
+    """Whether a finding is about the whole cluster, and not about this migration in particular."""
+    return finding.vm is None and finding.node is None and not finding.concerns
+
+
+def _reasons(vm: VM, action: Action, bad: tuple[Finding, ...]) -> Iterator[str]:
+    first, *others = bad
+    harm = next((finding for finding in bad if finding.effect is Effect.HARMS), None)
+    if harm is not None:
+        yield f"the migration would harm {vm.id}: {in_words(harm)}; {harm.why}"
+        others = [finding for finding in bad if finding is not harm]
+    else:
+        follows = _on_fail_text(vm, action, bad)
+        yield f"the migration of {vm.id} would fail: {in_words(first)}; {follows}"
+    for finding in others:
+        yield f"also: {in_words(finding)}"
+
+
+def _on_fail_text(vm: VM, action: Action, bad: tuple[Finding, ...]) -> str:
+    """What Pacemaker does after the failure. migrate_to and migrate_from each have an `on-fail`."""
+    name, arrives = vm.id, _arrives(bad)
+    node = action.target if arrives else action.source
+    match vm.migrate_from_on_fail if arrives else vm.migrate_to_on_fail:
+        case "block":
+            return f"it would then be blocked, and {name} keeps running on {node}"
+        case "ignore" if not arrives:
+            return f"Pacemaker would then stop {name} on {node} all the same"
+        case "fence":
+            return f"{node} would then be fenced, with all its guests"
+        case "standby":
+            return f"{node} would then be emptied, and {name} started elsewhere"
+        case "stop":
+            return f"Pacemaker would then stop {name}"
+        case _:
+            where = " on both nodes" if arrives else ""
+            return f"Pacemaker would then stop {name}{where} and start it again"
+
+
+def _arrives(bad: tuple[Finding, ...]) -> bool:
+    """Whether the migration fails only in migrate_from, when the guest is on the target already."""
+    return all(finding.effect is Effect.ARRIVING_FAILS for finding in bad)
+
+
+def _stopped(cluster: Cluster, vm: VM, action: Action, bad: tuple[Finding, ...]) -> tuple[str, ...]:
+    """The VMs whose guests would stop or come to harm."""
+    arrives = _arrives(bad)
+    on_fail = vm.migrate_from_on_fail if arrives else vm.migrate_to_on_fail
+    if any(finding.effect is Effect.HARMS for finding in bad):
+        return (vm.id,)
+    if on_fail == "block":
+        return ()
+    if on_fail == "fence":
+        fenced = action.target if arrives else action.source
+        there = (each.id for each in cluster.vms if each.node == fenced)
+        return tuple(dict.fromkeys((vm.id, *there)))
+    return (vm.id,)

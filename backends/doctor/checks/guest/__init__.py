@@ -1,0 +1,1 @@
+"""Checks of a guest: its CPU, memory, devices and jobs."""

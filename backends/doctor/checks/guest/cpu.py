@@ -1,0 +1,304 @@
+"""Whether each running guest's CPU, machine type and emulator are available on the other nodes.
+
+`virsh hypervisor-cpu-compare` (libvirt 4.4 and newer) compares what QEMU on the target can provide
+with the CPU that the guest has now, not with the one in its configuration.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import shlex
+from collections.abc import Iterator, Mapping
+from itertools import filterfalse
+
+from lxml import etree
+from msgspec import Struct
+
+from backends.doctor.context import CheckContext, cached_per_context
+from backends.doctor.probes import DOMAINS, capabilities, domain, qemu_release, unanswered
+from backends.model.findings import (
+    Effect,
+    Finding,
+    Fix,
+    MigrationPath,
+    Probe,
+    ProbeResult,
+    State,
+    Topic,
+)
+
+_URI = "qemu:///system"
+
+
+class Machine(Struct, frozen=True):
+    """What a running guest needs from the QEMU of a node."""
+
+    kind: str
+    """The type of the domain: `kvm`, `qemu`, …"""
+    emulator: str
+    arch: str
+    type: str
+    cpu: str | None
+    """The `<cpu>` element; `None` if it names no model, so that the guest has QEMU's default."""
+    passthrough: bool = False
+
+    @property
+    def probe(self) -> Probe | None:
+        """The comparison of the CPU; `None` if there is no model to compare."""
+        if self.cpu is None or self.passthrough:
+            return None
+        digest = hashlib.sha256(repr(self).encode()).hexdigest()[:16]
+        words = (
+            "virsh", "-q", "-c", _URI, "hypervisor-cpu-compare", "/dev/stdin", "--error",
+            "--virttype", self.kind, "--emulator", self.emulator,
+            "--arch", self.arch, "--machine", self.type,
+        )  # fmt: skip
+        script = f"printf %s {shlex.quote(self.cpu)} | {shlex.join(words)}"
+        return Probe(f"cpu {digest}", script)
+
+
+def machine_of(xml: etree._Element) -> Machine:
+    """Read it from the live XML of a domain."""
+    cpu, os_type = xml.find("cpu"), xml.find("os/type")
+    model = cpu is not None and cpu.find("model") is not None
+    return Machine(
+        kind=xml.get("type", "kvm"),
+        emulator=xml.findtext("devices/emulator", ""),
+        arch=os_type.get("arch", "x86_64") if os_type is not None else "x86_64",
+        type=os_type.get("machine", "") if os_type is not None else "",
+        cpu=etree.tostring(cpu, encoding="unicode", with_tail=False)
+        if cpu is not None and model
+        else None,
+        passthrough=cpu is not None and cpu.get("mode") in ("host-passthrough", "maximum"),
+    )
+
+
+def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    """Check the emulators and CPUs of guests on the other nodes, each kind of guest once."""
+    machines = [machine for machine, homes in _homes(context).items() if homes - {node}]
+    emulators = sorted({machine.emulator for machine in machines} - {""})
+    if emulators:
+        script = f'for e in {shlex.join(emulators)}; do [ -x "$e" ] && echo "$e"; done; true'
+        yield Probe("emulators", script)
+    for machine in machines:
+        if machine.probe is not None:
+            yield machine.probe
+
+
+@cached_per_context
+def _homes(context: CheckContext) -> Mapping[Machine, set[str]]:
+    """The nodes on which each kind of guest runs. There are few kinds, however many VMs
+    there are."""
+    found: dict[Machine, set[str]] = {}
+    for _, home, machine in _running(context):
+        found.setdefault(machine, set()).add(home)
+    return found
+
+
+@cached_per_context
+def _running(context: CheckContext) -> tuple[tuple[str, str, Machine], ...]:
+    """The VMs whose domain libvirt described, each with its node and its needs."""
+    return tuple(
+        (vm.id, vm.node, context.parse_once(machine_of, xml))
+        for vm, _ in context.vms
+        if (xml := domain(context, vm.id)) is not None and vm.node is not None
+    )
+
+
+def judge(context: CheckContext) -> Iterator[Finding]:
+    seen: set[str] = set()
+    fits: dict[tuple[Machine, str | None], set[str]] = {}
+    for vm, home, machine in _running(context):
+        seen.add(vm)
+        # The source matters only if the guest has the CPU of its host.
+        fit = fits.setdefault((machine, home if machine.passthrough else None), set())
+        targets = context.targets(vm)
+        for target in filter(context.answered, filterfalse(fit.__contains__, targets)):
+            found = [*_judge_target(context, vm, machine, home, target)]
+            yield from found
+            if not found:
+                fit.add(target)
+        if good := [target for target in targets if target in fit]:
+            text = (
+                f"its CPU, {machine.type} and {machine.emulator} are available on {', '.join(good)}"
+            )
+            yield Finding(Topic.CPU, "cpu", State.OK, text, vm=vm)
+    for known, _ in context.vms:
+        if known.node and known.id not in seen and context.answered(known.node):
+            output = context.output(known.node, DOMAINS)
+            what = "the CPU of its domain"
+            finding = unanswered(Topic.CPU, "cpu", known.node, what, output)
+            yield Finding(
+                Topic.CPU, "cpu", State.UNKNOWN, finding.seen, node=known.node, vm=known.id
+            )
+
+
+def _judge_target(
+    context: CheckContext, vm: str, machine: Machine, home: str, target: str
+) -> Iterator[Finding]:
+    emulators = context.output(target, "emulators")
+    if machine.emulator and emulators.ok and machine.emulator not in emulators.lines:
+        yield Finding(
+            Topic.CPU,
+            "emulator",
+            State.WRONG,
+            f"{machine.emulator} is not installed there",
+            f"{vm} can neither be migrated to {target} nor started there",
+            target,
+            vm,
+            (Fix((f"install the same QEMU as on {home}",)),),
+            effect=Effect.SENDING_FAILS,
+            paths=(MigrationPath(target=target),),
+        )
+        return
+    if lacking := [*_judge_machine(context, vm, machine, target)]:
+        # libvirt does not compare the CPU for a machine type that is missing there.
+        yield from lacking
+        return
+    if machine.passthrough:
+        yield from _judge_passthrough(context, vm, home, target)
+    elif machine.probe is not None:
+        output = context.output(target, machine.probe.name)
+        if output.answered and not output.ok and "incompatible" in output.stderr:
+            yield Finding(
+                Topic.CPU,
+                "cpu",
+                State.WRONG,
+                f"its CPU cannot run there: {_lacking(output)}",
+                f"a migration of {vm} to {target} fails at the moment the guest resumes there",
+                target,
+                vm,
+                _FIXES,
+                effect=Effect.SENDING_FAILS,
+                paths=(MigrationPath(target=target),),
+            )
+        elif not output.ok:
+            yield _unknown(
+                unanswered(Topic.CPU, "cpu", target, "whether its CPU can run", output), vm
+            )
+
+
+_FIXES = (
+    Fix(
+        (
+            "virsh hypervisor-cpu-baseline FILE, where FILE holds the output of `virsh "
+            "domcapabilities` from every node",
+        )
+    ),
+    Fix(
+        (
+            "put the <cpu mode='custom' match='exact'> that it prints into the domain's XML on "
+            "every node; it takes effect when the VM starts again",
+        )
+    ),
+)
+
+
+def _lacking(output: ProbeResult) -> str:
+    return output.stderr.strip().splitlines()[-1].removeprefix("error: ").rpartition("CPU: ")[2]
+
+
+def _unknown(finding: Finding, vm: str) -> Finding:
+    return Finding(Topic.CPU, finding.check, State.UNKNOWN, finding.seen, node=finding.node, vm=vm)
+
+
+_NEWER_QEMU = Fix(("update QEMU there to the version of the other nodes",))
+_OTHER_MACHINE = Fix(
+    (
+        "put a machine type that every node has into the domain's XML: virsh capabilities lists "
+        "them; it takes effect when the VM starts again",
+    )
+)
+
+
+def _judge_machine(
+    context: CheckContext, vm: str, machine: Machine, target: str
+) -> Iterator[Finding]:
+    root = capabilities(context).get(target)
+    if root is None:
+        return
+    arch = next((a for a in root.iterfind("guest/arch") if a.get("name") == machine.arch), None)
+    kinds = [each.get("type") for each in arch.iterfind("domain")] if arch is not None else []
+    if machine.kind not in kinds:
+        yield Finding(
+            Topic.CPU,
+            "virtualisation",
+            State.WRONG,
+            f"{machine.kind} guests of {machine.arch} cannot run there",
+            f"{vm} can neither be migrated to {target} nor started there",
+            target,
+            vm,
+            (Fix(("virt-host-validate qemu",)),),
+            effect=Effect.SENDING_FAILS,
+            paths=(MigrationPath(target=target),),
+        )
+        return
+    listed = list(arch.iterfind(".//machine")) if arch is not None else []
+    types = {each.text for each in listed} | {each.get("canonical") for each in listed}
+    if machine.type and machine.type not in types:
+        home = known.node if (known := context.cluster.vm(vm)) is not None else None
+        ours, theirs = qemu_release(context, home or ""), qemu_release(context, target)
+        older = ours is not None and theirs is not None and theirs < ours
+        newer = ours is not None and theirs is not None and theirs > ours
+        why = "is older than the one that runs it now" if older else "does not know it"
+        if newer:
+            why = "is newer, and no longer supports it"
+        yield Finding(
+            Topic.CPU,
+            "machine type",
+            State.WRONG,
+            f"no machine type {machine.type} there",
+            f"the QEMU of {target} {why}: the migration of {vm} fails",
+            target,
+            vm,
+            (_NEWER_QEMU if older else _OTHER_MACHINE,),
+            effect=Effect.SENDING_FAILS,
+            paths=(MigrationPath(target=target),),
+        )
+
+
+def _judge_passthrough(context: CheckContext, vm: str, home: str, target: str) -> Iterator[Finding]:
+    ours, theirs = _host_cpu(context, home), _host_cpu(context, target)
+    if ours is None or theirs is None:
+        seen = "it uses its host's CPU, and the CPU of at least one of the nodes is not known"
+        yield Finding(Topic.CPU, "cpu", State.UNKNOWN, seen, node=target, vm=vm)
+    elif ours != theirs:
+        # Two releases of libvirt may name the same CPU differently, and its list of features
+        # depends on the name.
+        same = _silicon(context, home) == _silicon(context, target) is not None
+        renamed = same and ours[0] != theirs[0]
+        lacking = [] if renamed else sorted(ours[1] - theirs[1])
+        wrong = not renamed and (bool(lacking) or ours[0] != theirs[0])
+        less = f", which lacks {', '.join(lacking)}" if lacking else ""
+        yield Finding(
+            Topic.CPU,
+            "cpu",
+            State.WRONG if wrong else State.WARNING,
+            f"it uses its host's CPU ({ours[0]}); that node has {theirs[0]}{less}",
+            "the guest may go on using instructions that the CPU there lacks, and crash",
+            target,
+            vm,
+            _FIXES,
+            effect=Effect.HARMS if wrong else None,
+            paths=(MigrationPath(target=target),),
+        )
+
+
+def _silicon(context: CheckContext, node: str) -> tuple[str, ...] | None:
+    """Vendor, family, model and stepping. libvirt reports them since 6.0."""
+    root = capabilities(context).get(node)
+    found = root.find("host/cpu/signature") if root is not None else None
+    if root is None or found is None:
+        return None
+    numbers = (found.get(name, "") for name in ("family", "model", "stepping"))
+    return (root.findtext("host/cpu/vendor", ""), *numbers)
+
+
+def _host_cpu(context: CheckContext, node: str) -> tuple[str, frozenset[str]] | None:
+    """Vendor and model, and the features that this model does not include."""
+    root = capabilities(context).get(node)
+    cpu = root.find("host/cpu") if root is not None else None
+    if cpu is None:
+        return None
+    name = f"{cpu.findtext('vendor', '')} {cpu.findtext('model', '')}".strip()
+    return name, frozenset(each.get("name", "") for each in cpu.iterfind("feature"))

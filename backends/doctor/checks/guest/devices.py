@@ -1,0 +1,201 @@
+"""What else a guest uses of its host: bridges, networks, firmware and passed-through devices.
+
+Sources: "Domain XML format" of libvirt; `qemuMigrationSrcIsAllowed` (qemu_migration.c) of libvirt 9
+to 11. If QEMU can report what blocks a migration, libvirt asks it. Otherwise libvirt refuses every
+device of the host, except USB devices and PCI devices that a `<teaming>` partner replaces.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Mapping
+
+from lxml import etree
+from msgspec import Struct
+
+from backends.doctor.context import CheckContext, cached_per_context
+from backends.doctor.probes import Release, domain, libvirt_release, qemu_release, unanswered
+from backends.model.findings import Effect, Finding, Fix, MigrationPath, Probe, State, Topic
+
+THINGS = "devices"
+NETWORKS = Probe("device networks", "virsh -q -c qemu:///system net-list --name")
+_FIRMWARE = ("loader", "kernel", "initrd", "dtb")
+_ASKS_QEMU = (8, 5)
+"""Since this release, libvirt lets QEMU decide, if QEMU can report what blocks a migration."""
+_SAYS_WHY = (6, 0)
+"""The first QEMU that reports what blocks a migration."""
+_MIGRATES_VFIO = (8, 1)
+"""The first QEMU that migrates PCI and mediated devices, if their driver supports it."""
+_VFIO = frozenset({"pci", "mdev"})
+
+
+class Needs(Struct, frozen=True):
+    """What the target must provide for a guest, by name."""
+
+    links: tuple[str, ...] = ()
+    networks: tuple[str, ...] = ()
+    files: tuple[str, ...] = ()
+    handed: tuple[str, ...] = ()
+    """The kinds of the host's devices that are passed through to the guest."""
+
+
+def needs_of(xml: etree._Element) -> Needs:
+    """Read them from the live XML of a domain."""
+    links: dict[str, None] = {}
+    networks: dict[str, None] = {}
+    handed: list[str] = []
+    for interface in xml.iterfind("devices/interface"):
+        source, kind = interface.find("source"), interface.get("type")
+        name = None
+        if source is not None:
+            name = source.get({"bridge": "bridge", "direct": "dev"}.get(kind or "", "network"))
+        if kind == "hostdev" and not _has_teaming_partner(interface):
+            handed.append("pci")
+        elif name and kind == "network":
+            networks[name] = None
+        elif name and kind in ("bridge", "direct"):
+            links[name] = None
+    for device in xml.iterfind("devices/hostdev"):
+        if not _has_teaming_partner(device):
+            handed.append(device.get("type") or "of capabilities")
+    files = (xml.findtext(f"os/{name}") for name in _FIRMWARE)
+    return Needs(tuple(links), tuple(networks), tuple(filter(None, files)), tuple(handed))
+
+
+def _has_teaming_partner(device: etree._Element) -> bool:
+    """Whether libvirt unplugs the device before a migration, while its `<teaming>` partner keeps
+    working."""
+    team = device.find("teaming")
+    return team is not None and team.get("type") == "transient"
+
+
+def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    """Look for everything that guests of the other nodes need on this one."""
+    needs = [
+        each
+        for each, vms in _needed(context).items()
+        if any(context.may_go(vm, node) for vm in vms)
+    ]
+    links = sorted({name for each in needs for name in each.links})
+    files = sorted({name for each in needs for name in each.files})
+    if links or files:
+        yield Probe(
+            THINGS,
+            f"for n in {shlex.join(links)}; do"
+            ' [ -e "/sys/class/net/$n" ] && printf \'link %s\\n\' "$n"; done\n'
+            f"for f in {shlex.join(files)}; do"
+            ' [ -e "$f" ] && printf \'file %s\\n\' "$f"; done; true',
+        )
+    if any(each.networks for each in needs):
+        yield NETWORKS
+
+
+@cached_per_context
+def _needed(context: CheckContext) -> Mapping[Needs, list[str]]:
+    """The VMs by what they need. Many VMs need the same."""
+    found: dict[Needs, list[str]] = {}
+    for vm, _, needs in _running(context):
+        found.setdefault(needs, []).append(vm)
+    return found
+
+
+@cached_per_context
+def _running(context: CheckContext) -> tuple[tuple[str, str, Needs], ...]:
+    return tuple(
+        (vm.id, vm.node, context.parse_once(needs_of, xml))
+        for vm, _ in context.vms
+        if (xml := domain(context, vm.id)) is not None and vm.node is not None
+    )
+
+
+def judge(context: CheckContext) -> Iterator[Finding]:
+    met: set[tuple[Needs, tuple[str, ...]]] = set()  # most VMs need the same
+    for vm, home, needs in _running(context):
+        asked = needs, tuple(context.targets(vm))
+        missing = () if asked in met else tuple(_missing(context, vm, needs))
+        if not missing:
+            met.add(asked)
+        good = True
+        for finding in (*_judge_passed_through(context, vm, home, needs), *missing):
+            good = False
+            yield finding
+        if good:
+            told = ", ".join((*needs.links, *needs.networks, *needs.files)) or "nothing special"
+            seen = f"needs {told} on its host"
+            yield Finding(Topic.DEVICES, "devices", State.OK, seen, vm=vm)
+
+
+def _is_forbidden(kind: str, libvirt: Release | None, qemu: Release | None) -> bool:
+    """Whether a device of this kind prevents any migration, whatever the target has."""
+    if kind == "usb" or libvirt is None or qemu is None:
+        return False
+    if libvirt < _ASKS_QEMU or qemu < _SAYS_WHY or kind == "scsi_host":
+        return True
+    return kind in _VFIO and qemu < _MIGRATES_VFIO
+
+
+def _missing(context: CheckContext, vm: str, needs: Needs) -> Iterator[Finding]:
+    things = [("link", name, f"link {name}") for name in needs.links]
+    things += [("file", name, f"file {name}") for name in needs.files]
+    looks = [("there", THINGS, things)] if things else []
+    if networks := [("network", name, name) for name in needs.networks]:
+        looks.append(("network", NETWORKS.name, networks))
+    for target in filter(context.answered, context.targets(vm)) if looks else ():
+        for kind, probe, wanted in looks:
+            output = context.output(target, probe)
+            if not output.ok:
+                what = f"what {vm} needs there ({kind})"
+                unknown = unanswered(Topic.DEVICES, "devices", target, what, output)
+                yield Finding(
+                    Topic.DEVICES, "devices", State.UNKNOWN, unknown.seen, node=target, vm=vm
+                )
+                continue
+            known = {line.strip() for line in output.lines}
+            for what, name, line in wanted:
+                if line not in known:
+                    yield _not_there(vm, target, what, name)
+
+
+def _not_there(vm: str, target: str, what: str, name: str) -> Finding:
+    quoted = shlex.quote(name)
+    seen, fix = {
+        "link": (f"there is no bridge or link {name}", f"ip link show {quoted}"),
+        "network": (
+            f"the network {name} is not active",
+            f"virsh -c qemu:///system net-start {quoted}",
+        ),
+        "file": (f"there is no {name}", f"ls -l {quoted}"),
+    }[what]
+    fixes = [Fix((fix,))]
+    if what == "network":
+        fixes.append(Fix((f"virsh -c qemu:///system net-autostart {quoted}",)))
+    return Finding(
+        Topic.DEVICES,
+        "devices",
+        State.WRONG,
+        seen,
+        f"{vm} uses it, and can neither be migrated to {target} nor started there",
+        target,
+        vm,
+        tuple(fixes),
+        effect=Effect.SENDING_FAILS,
+        paths=(MigrationPath(target=target),),
+    )
+
+
+def _judge_passed_through(
+    context: CheckContext, vm: str, home: str, needs: Needs
+) -> Iterator[Finding]:
+    for kind in dict.fromkeys(needs.handed):
+        forbidden = _is_forbidden(kind, libvirt_release(context, home), qemu_release(context, home))
+        yield Finding(
+            Topic.DEVICES,
+            "devices",
+            State.WRONG if forbidden else State.UNKNOWN,
+            f"it uses a device of its host ({kind})",
+            "libvirt or QEMU refuses to migrate it"
+            if forbidden
+            else "it can be migrated only if the other node has such a device and QEMU supports it",
+            vm=vm,
+            effect=Effect.SENDING_FAILS if forbidden else None,
+        )

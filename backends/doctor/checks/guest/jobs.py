@@ -1,0 +1,167 @@
+"""What blocks a guest's migration for a while: snapshots, and libvirt's jobs on its domain.
+
+Sources: `qemuMigrationSrcIsAllowed` of libvirt 7 to 11 refuses a domain with a snapshot of any kind
+or an active block job. Any other job holds the domain's lock: a migration waits 30 s for it, and
+then fails.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Mapping
+
+from msgspec import Struct
+
+from backends.doctor.context import CheckContext, cached_per_context
+from backends.doctor.probes import name_of_domain, names_of_domains, unanswered
+from backends.model.cluster import VM
+from backends.model.findings import Effect, Finding, Fix, Probe, ProbeResult, State, Topic
+
+NAME = "snapshots and jobs"
+_SCRIPT = r"""
+ask() { [ -z "$1" ] || virsh -q -c qemu:///system "$1"; }
+first=$(printf '%s\n' "$names" | sed -n "/'/d; s/..*/\
+echo '\n#external &\n'; snapshot-list --name --external '&'; \
+echo '\n#internal &\n'; snapshot-list --name --internal '&'; \
+echo '\n#job &\n'; domjobinfo '&'; \
+echo '\n#disks &\n'; domblklist '&';/p")
+said=$(ask "$first echo ''") || exit
+printf '%s\n' "$said"
+ask "$(printf '%s\n' "$said" | awk -v q="'" '
+  /^#/ { name = substr($0, 8); listed = /^#disks /; next }
+  listed && $1 ~ /^[a-z]+$/ {
+    printf "echo %s\n#block %s\n%s; blockjob %s%s%s %s --raw; ", q, name, q, q, name, q, $1
+  }')"
+true
+"""
+"""virsh runs twice, however many domains there are. The second run asks about each of their disks.
+Domains with an apostrophe in their name are left out, because virsh cannot be given such a name in
+this way."""
+_MIGRATIONS = frozenset({"Outgoing migration", "Incoming migration"})
+"""Jobs that the cluster state already shows."""
+
+
+class SnapshotsAndJobs(Struct, frozen=True):
+    external: tuple[str, ...] = ()
+    """Snapshots after which the disks continue in a file of their own."""
+    internal: tuple[str, ...] = ()
+    job: str | None = None
+    """The operation, as `domjobinfo` names it."""
+    block_jobs: tuple[str, ...] = ()
+    """Their types, as `blockjob` names them."""
+
+
+def probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    """A single probe for all domains of this node."""
+    if names := names_of_domains(context, node):
+        yield Probe(NAME, f"{names}{_SCRIPT}")
+
+
+def parse(text: str) -> dict[str, SnapshotsAndJobs]:
+    """Parse the output of the probe, by the name of the domain."""
+    found: dict[str, dict[str, list[str]]] = {}
+    lines: list[str] = []
+    for line in text.splitlines():
+        if line.startswith("#"):
+            kind, _, name = line[1:].partition(" ")
+            lines = found.setdefault(name, {}).setdefault(kind, [])
+        elif line.strip():
+            lines.append(line.strip())
+    return {name: _held(told) for name, told in found.items() if told.get("job")}
+
+
+def _held(told: Mapping[str, list[str]]) -> SnapshotsAndJobs:
+    operations = [value for key, value in map(_pair, told.get("job", ())) if key == "Operation"]
+    types = [line.removeprefix("type=") for line in told.get("block", ()) if "type=" in line]
+    return SnapshotsAndJobs(
+        tuple(told.get("external", ())),
+        tuple(told.get("internal", ())),
+        next((operation for operation in operations if operation not in _MIGRATIONS), None),
+        tuple(dict.fromkeys(types)),
+    )
+
+
+def _pair(line: str) -> tuple[str, str]:
+    key, _, value = line.partition(":")
+    return key.strip(), value.strip()
+
+
+@cached_per_context
+def _answers(
+    context: CheckContext,
+) -> Mapping[str, tuple[ProbeResult, Mapping[str, SnapshotsAndJobs]]]:
+    answers = {node: context.output(node, NAME) for node in context.nodes}
+    return {node: (output, parse(output.stdout)) for node, output in answers.items()}
+
+
+def judge(context: CheckContext) -> Iterator[Finding]:
+    for vm, _ in context.vms:
+        if vm.node is not None and context.answered(vm.node):
+            output, known = _answers(context)[vm.node]
+            held = known.get(name_of_domain(context, vm))
+            if held is not None:
+                yield from _judge_vm(vm, held)
+                continue
+            what = "its snapshots and jobs"
+            seen = f"{what}: libvirt on {vm.node} did not describe its domain"
+            if not output.ok:
+                seen = unanswered(Topic.STORAGE, "jobs", vm.node, what, output).seen
+            yield Finding(Topic.STORAGE, "jobs", State.UNKNOWN, seen, vm=vm.id)
+
+
+def _judge_vm(vm: VM, held: SnapshotsAndJobs) -> Iterator[Finding]:
+    name = shlex.quote(vm.domain or vm.id)
+    if held.external or held.internal:
+        yield _of_snapshots(vm, held, name)
+    if held.job is not None:
+        yield _refused(
+            vm,
+            f"a {held.job.lower()} job is running",
+            "a migration waits 30 s for it to end, and then fails",
+            f"wait until it has ended: virsh -c qemu:///system domjobinfo {name}",
+        )
+    elif held.block_jobs:
+        yield _refused(
+            vm,
+            f"a job is under way on a disk: {', '.join(held.block_jobs).lower()}",
+            "libvirt refuses to migrate it until that has ended",
+            f"wait until it has ended: virsh -c qemu:///system blockjob {name} DISK --info",
+        )
+    if held == SnapshotsAndJobs():
+        yield Finding(Topic.STORAGE, "jobs", State.OK, "no snapshots, no job under way", vm=vm.id)
+
+
+def _of_snapshots(vm: VM, held: SnapshotsAndJobs, name: str) -> Finding:
+    names = (*held.external, *held.internal)
+    count = "a snapshot" if len(names) == 1 else f"{len(names)} snapshots"
+    virsh = "virsh -c qemu:///system"
+    lines = [f"{virsh} snapshot-delete {name} {shlex.quote(each)}" for each in held.internal]
+    if held.external:
+        lines.append(f"{virsh} blockcommit {name} DISK --active --pivot --wait    # each disk")
+        lines += [
+            f"{virsh} snapshot-delete {name} {shlex.quote(each)} --metadata"
+            for each in held.external
+        ]
+    return Finding(
+        Topic.STORAGE,
+        "snapshots",
+        State.WRONG,
+        f"it has {count} ({', '.join(names)})",
+        "libvirt refuses to migrate a domain with snapshots",
+        vm=vm.id,
+        fixes=(Fix(tuple(lines), node=vm.node),),
+        effect=Effect.SENDING_FAILS,
+    )
+
+
+def _refused(vm: VM, seen: str, why: str, fix: str) -> Finding:
+    return Finding(
+        Topic.STORAGE,
+        "jobs",
+        State.WRONG,
+        seen,
+        why,
+        vm=vm.id,
+        fixes=(Fix((fix,), node=vm.node),),
+        effect=Effect.SENDING_FAILS,
+    )

@@ -1,0 +1,1 @@
+"""Checks of the way from one node's libvirt to another's."""

@@ -1,0 +1,362 @@
+"""Whether each source can reach each target over the connections that its VMs' migrations use.
+
+virsh runs as the agent would run it: by root, on the source. Messages are those of libvirt 9 and
+OpenSSH 9.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator
+from itertools import chain
+
+from msgspec import Struct
+
+from backends.analysis.hosts import why_no_libvirt
+from backends.doctor.checks.network.listener import SETTINGS, migration_hosts, settings_of
+from backends.doctor.context import CheckContext, cached_per_context
+from backends.doctor.probes import unanswered
+from backends.doctor.uris import (
+    SSH,
+    TCP,
+    TRANSPORTS,
+    host_of,
+    memory_host,
+    names_port,
+    picks_port,
+    remote_uri,
+    routes,
+    target_decides,
+    transport_of,
+    user_of,
+)
+from backends.model.findings import (
+    Effect,
+    Family,
+    Finding,
+    Fix,
+    MigrationPath,
+    Probe,
+    ProbeResult,
+    State,
+    Topic,
+)
+from backends.model.replace import replace
+from backends.pacemaker.xml import number
+
+FIRST_PORT, LAST_PORT = 49152, 49215
+"""QEMU waits for the RAM on the lowest free port of this range, unless qemu.conf sets another
+(`migration_port_*`). Only the last port is tried: on the first a migration might be waiting, and
+would mistake the probe for its source."""
+
+
+def probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    yield from connection_probes(context, node)
+    if not context.cluster.migrations:
+        for host in _memory_hosts(context, node):
+            yield _try_port(host, LAST_PORT)
+
+
+def connection_probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    """Check whether the libvirt of each target answers this node."""
+    for uri in _uris(context, node):
+        yield Probe.of(_name(uri), "virsh", "-q", "-c", uri, "version")
+
+
+def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    """Try the ports of nodes whose qemu.conf sets another range or another host."""
+    if not context.cluster.migrations:
+        for host, memory in _memory_hosts(context, node).items():
+            _, last = _range(context, memory)
+            if last != LAST_PORT or host in migration_hosts(context).values():
+                yield _try_port(host, last)
+
+
+def _try_port(host: str, port: int) -> Probe:
+    return Probe(
+        _port_name(host, port),
+        _CONNECT.format(port=port, host=shlex.quote(host), firewall=_FIREWALL),
+    )
+
+
+_FIREWALL = "a firewall rejects it"
+_CONNECT = r"""
+rejected() {{
+  awk '/^Icmp: /{{ for (i in n) if (n[i] == "InDestUnreachs") print $i; split($0, n) }}' \
+    /proc/net/snmp
+  grep Icmp6InDestUnreachs /proc/net/snmp6
+}}
+connect() {{
+  before=$(rejected)
+  said=$(bash -c 'exec 3<>"/dev/tcp/$0/{port}"' {host} 2>&1) && exit
+  [ "$(rejected)" != "$before" ]
+}}
+if connect; then
+  exec 9</etc/os-release && flock -w 3 9; sleep 0.3
+  connect && connect && connect && said="$said: {firewall}"
+fi
+printf '%s\n' "$said" >&2
+exit 1
+"""
+"""Tell a closed port from a firewall.
+
+A host itself refuses a connection by TCP, a firewall rejects one by ICMP, but `connect` reports
+both as "refused". The kernel counts ICMP messages of all senders, so the script tries again while
+no other probe does.
+"""
+
+
+def judge(context: CheckContext) -> Iterator[Finding]:
+    for node in context.nodes:
+        if context.answered(node):
+            yield from judge_connections(context, node)
+            yield from _judge_ports(context, node)
+
+
+def _uris(context: CheckContext, source: str) -> dict[str, tuple[str, tuple[str, ...]]]:
+    """Each URI to which virsh on this node would connect, with its target and the VMs that use it.
+
+    Transports that libvirt does not support are left out: the check of the resource reports them.
+    """
+    found: dict[str, tuple[str, tuple[str, ...]]] = {}
+    for target in context.others(source):
+        for route, vms in routes(context):
+            uri = remote_uri(route, target)
+            if transport_of(uri) in TRANSPORTS:
+                found[uri] = (target, (*found.get(uri, (target, ()))[1], *vms))
+    return found
+
+
+class _Memory(Struct, frozen=True):
+    """Where the RAM of some VMs goes. `by_libvirt`: libvirt picks the port for at least one of
+    them."""
+
+    target: str
+    vms: tuple[str, ...]
+    by_libvirt: bool
+
+
+def _memory_hosts(context: CheckContext, source: str) -> dict[str, _Memory]:
+    found: dict[str, _Memory] = {}
+    for target in context.others(source):
+        for host, memory in _memory_by_target(context)[target]:
+            if (known := found.get(host)) is not None:
+                by_libvirt = memory.by_libvirt or known.by_libvirt
+                memory = _Memory(target, (*known.vms, *memory.vms), by_libvirt)
+            found[host] = memory
+    return found
+
+
+@cached_per_context
+def _memory_by_target(context: CheckContext) -> dict[str, list[tuple[str, _Memory]]]:
+    """The hosts to which the RAM goes for each target. They are the same for every source."""
+    found: dict[str, list[tuple[str, _Memory]]] = {target: [] for target in context.nodes}
+    for target, hosts in found.items():
+        for route, vms in routes(context):
+            host = memory_host(route, target)
+            if target_decides(route):
+                host = migration_hosts(context).get(target, host)
+            if host is not None and not names_port(route):
+                hosts.append((host, _Memory(target, vms, not picks_port(route))))
+    return found
+
+
+def _name(uri: str) -> str:
+    return f"transport {uri}"
+
+
+def _port_name(host: str, port: int) -> str:
+    return f"migration port {host}" + (f":{port}" if port != LAST_PORT else "")
+
+
+def _range(context: CheckContext, memory: _Memory) -> tuple[int, int]:
+    """The first and last of the ports on which the target may wait for the RAM."""
+    if not memory.by_libvirt:
+        return FIRST_PORT, LAST_PORT
+    settings = settings_of(context.output(memory.target, SETTINGS.name).lines)
+    low, high = (number(settings.get(f"migration_port_{end}")) for end in ("min", "max"))
+    return low or FIRST_PORT, high or LAST_PORT
+
+
+def judge_connections(context: CheckContext, source: str) -> Iterator[Finding]:
+    """Judge the results of `connection_probes`."""
+    well: dict[str, tuple[list[str], dict[tuple[str, ...], None]]] = {}
+    for uri, (target, vms) in _uris(context, source).items():
+        output, transport = context.output(source, _name(uri)), transport_of(uri)
+        if output.ok:
+            targets, concerned = well.setdefault(transport, ([], {}))
+            targets.append(target)
+            concerned[vms] = None
+        elif why_no_libvirt(context.cluster, target) is not None:
+            continue  # that is a finding of its own, and no transport could help
+        elif not output.answered or output.missing:
+            unknown = unanswered(Topic.TRANSPORT, transport, source, uri, output)
+            yield replace(unknown, concerns=vms, paths=(MigrationPath(source, target),))
+        else:
+            yield Finding(
+                Topic.TRANSPORT,
+                transport,
+                State.WRONG,
+                f"{uri} cannot be reached: {_error(output)}",
+                f"a live migration from {source} to {target} over {transport} fails at once",
+                source,
+                fixes=_fixes(uri, target, output),
+                concerns=vms,
+                effect=Effect.SENDING_FAILS,
+                paths=(MigrationPath(source, target),),
+            )
+    for transport, (targets, concerned) in well.items():
+        seen = f"reaches {', '.join(targets)} over {transport}"
+        vms = tuple(dict.fromkeys(chain.from_iterable(concerned)))
+        yield Finding(Topic.TRANSPORT, transport, State.OK, seen, node=source, concerns=vms)
+
+
+def _error(output: ProbeResult) -> str:
+    """virsh's error message, without log lines of its library and without the line that only says
+    that it failed."""
+    lines = [line.strip() for line in output.stderr.splitlines()]
+    errors = [line.removeprefix("error: ") for line in lines if line.startswith("error: ")]
+    specific = [line for line in errors if "failed to connect to the hypervisor" not in line]
+    return " ".join(specific) or output.said or f"virsh exited with {output.exit_status}"
+
+
+def _fixes(uri: str, target: str, output: ProbeResult) -> tuple[Fix, ...]:
+    said, host = output.stderr, host_of(uri)
+    if transport_of(uri) == SSH:
+        if "Host key verification failed" in said:
+            return (
+                Fix((f"ssh-keyscan -t ed25519 {host} >> /root/.ssh/known_hosts",)),
+                Fix(("ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub",), node=target),
+                Fix((f"compare the two: ssh-keygen -lF {host} -f /root/.ssh/known_hosts",)),
+            )
+        if "Permission denied" in said:
+            user = user_of(uri)
+            home = "/root" if user == "root" else f"~{user}"
+            return (
+                Fix(
+                    (
+                        "[ -e /root/.ssh/id_ed25519 ] || "
+                        "ssh-keygen -t ed25519 -N '' -f /root/.ssh/id_ed25519",
+                        f"ssh-copy-id -i /root/.ssh/id_ed25519.pub {user}@{host}",
+                    )
+                ),
+                Fix(
+                    (f"if password login is off: add the key to {home}/.ssh/authorized_keys",),
+                    node=target,
+                ),
+            )
+        if "nc: " in said or "netcat" in said:
+            return (
+                Fix(("apt-get install netcat-openbsd",), family=Family.DEBIAN, node=target),
+                Fix(("dnf install nmap-ncat",), family=Family.RHEL, node=target),
+                Fix(("zypper install netcat-openbsd",), family=Family.SUSE, node=target),
+            )
+    if "refused" in said:
+        return (Fix((f"let libvirt listen on {target}: see the libvirt findings there",)),)
+    if "No route to host" in said or "timed out" in said:
+        return _firewall(target, "16509/tcp" if "+tcp" in uri else "16514/tcp")
+    if "uthentication failed" in said or "SASL" in said:
+        return _sasl(uri, target)
+    if "ertificate" in said:
+        return (Fix(("repair its certificates: see the libvirt findings",)),)
+    return (Fix((f"virsh -c {shlex.quote(uri)} version",)),)
+
+
+def _sasl(uri: str, target: str) -> tuple[Fix, ...]:
+    """Over plain TCP, the mechanism must encrypt. Source: "Connection authentication" of
+    libvirt."""
+    server = "/etc/sasl2/libvirt.conf"
+    if transport_of(uri) == TCP:
+        return (
+            Fix(("mech_list: gssapi",), server, node=target),
+            Fix(("kinit -k    # each node's keytab also needs a key for libvirt/HOST",)),
+            Fix(("over plain TCP libvirt accepts only GSSAPI; to use a password, switch to TLS",)),
+        )
+    return (
+        Fix(
+            ("mech_list: scram-sha-256", "sasldb_path: /etc/libvirt/passwd.db"), server, node=target
+        ),
+        Fix(("saslpasswd2 -a libvirt root",), node=target),
+        Fix(
+            (
+                "[credentials-cluster]",
+                "authname=root",
+                "password=…",
+                f"[auth-libvirt-{host_of(uri)}]",
+                "credentials=cluster",
+            ),
+            "/etc/libvirt/auth.conf",
+        ),
+    )
+
+
+def _firewall(node: str, ports: str) -> tuple[Fix, ...]:
+    number, _, protocol = ports.partition("/")
+    firewalld = (
+        f"firewall-cmd --permanent --add-port={ports}",
+        "firewall-cmd --reload",
+    )
+    ufw = f"ufw allow {number.replace('-', ':')}/{protocol}"
+    return (
+        Fix((ufw,), family=Family.DEBIAN, node=node),
+        Fix(firewalld, family=Family.RHEL, node=node),
+        Fix(firewalld, family=Family.SUSE, node=node),
+    )
+
+
+def _judge_ports(context: CheckContext, source: str) -> Iterator[Finding]:
+    hosts = _memory_hosts(context, source)
+    if context.cluster.migrations and hosts:
+        yield Finding(
+            Topic.TRANSPORT,
+            "migration ports",
+            State.UNKNOWN,
+            "not tried while a migration runs",
+            node=source,
+        )
+        return
+    reached: list[str] = []
+    for host, memory in hosts.items():
+        target, vms = memory.target, memory.vms
+        first, last = _range(context, memory)
+        name = _port_name(host, last)
+        output, asked = context.output(source, name), name in context.facts[source].outputs
+        if _FIREWALL in output.stderr:
+            yield _blocked(source, target, (first, last), _FIREWALL, vms)
+        elif output.ok or "refused" in output.stderr:
+            # The host itself refused: nothing is waiting on the port now, and no firewall blocks
+            # it.
+            reached.append(f"{first}–{last} of {target}")
+        elif asked and not output.answered:
+            yield _blocked(source, target, (first, last), "no answer", vms)
+        elif "No route to host" in output.stderr or "timed out" in output.stderr:
+            yield _blocked(source, target, (first, last), _last_error(output), vms)
+        else:
+            what = f"port {last} of {host}"
+            unknown = unanswered(Topic.TRANSPORT, "migration ports", source, what, output)
+            yield replace(unknown, concerns=vms, paths=(MigrationPath(source, target),))
+    if reached:
+        seen = f"ports {', '.join(reached)} are open"
+        yield Finding(Topic.TRANSPORT, "migration ports", State.OK, seen, node=source)
+
+
+def _last_error(output: ProbeResult) -> str:
+    return output.stderr.strip().rpartition(": ")[2]
+
+
+def _blocked(
+    source: str, target: str, ports: tuple[int, int], said: str, vms: tuple[str, ...]
+) -> Finding:
+    first, last = ports
+    return Finding(
+        Topic.TRANSPORT,
+        "migration ports",
+        State.WRONG,
+        f"port {last} of {target}: {said}",
+        f"the RAM of a VM is sent to a port in {first}–{last} there, and does not arrive",
+        source,
+        fixes=_firewall(target, f"{first}-{last}/tcp"),
+        concerns=vms,
+        effect=Effect.SENDING_FAILS,
+        paths=(MigrationPath(source, target),),
+    )

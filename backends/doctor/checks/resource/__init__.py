@@ -1,0 +1,1 @@
+"""Checks of a VM's resource, and of the cluster's options."""

@@ -1,0 +1,87 @@
+"""Checks of the whole cluster: quorum, migration-limit, shutdown-lock, maintenance."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from backends.analysis.quorum import without_quorum
+from backends.doctor.context import CheckContext
+from backends.model.findings import Finding, Fix, State, Topic
+from backends.pacemaker.dates import parse_interval
+from backends.pacemaker.xml import truth
+
+_LIMIT = "crm_attribute --type crm_config --name migration-limit --update 2"
+
+
+def judge(context: CheckContext) -> Iterator[Finding]:
+    yield from _judge_quorum(context)
+    yield _judge_limit(context)
+    yield from _judge_shutdown_lock(context)
+    if context.cluster.maintenance:
+        yield Finding(
+            Topic.RESOURCE,
+            "maintenance",
+            State.WARNING,
+            "the cluster is in maintenance mode",
+            "Pacemaker moves nothing until maintenance mode ends",
+            fixes=(Fix(("crm_attribute --type crm_config --name maintenance-mode --delete",)),),
+        )
+
+
+def _judge_quorum(context: CheckContext) -> Iterator[Finding]:
+    policy = context.configuration.options.get("no-quorum-policy", "stop")
+    if context.cluster.quorum is not True:
+        known = context.cluster.quorum is False
+        yield Finding(
+            Topic.RESOURCE,
+            "quorum",
+            State.WRONG if known else State.UNKNOWN,
+            without_quorum(context.cluster) or "it is not known whether the cluster has quorum",
+            "only a partition with a majority of the nodes may decide what runs where",
+            fixes=(Fix(("corosync-quorumtool -s",)),),
+        )
+    elif policy == "ignore":
+        yield Finding(
+            Topic.RESOURCE,
+            "quorum",
+            State.WARNING,
+            "no-quorum-policy is ignore",
+            "if the cluster splits, each half starts every VM",
+            fixes=(Fix(("crm_attribute --type crm_config --name no-quorum-policy --delete",)),),
+        )
+    else:
+        yield Finding(Topic.RESOURCE, "quorum", State.OK, "the cluster has quorum")
+
+
+def _judge_shutdown_lock(context: CheckContext) -> Iterator[Finding]:
+    """The lock applies when a node shuts down, not when VMs are moved off it.
+
+    Source: "Cluster Options" of Pacemaker Explained.
+    """
+    options = context.configuration.options
+    if truth(options.get("shutdown-lock")) is not True:
+        return
+    limit_s = parse_interval(options.get("shutdown-lock-limit"))
+    until = f", for {limit_s:.0f} s at most" if limit_s else ""
+    yield Finding(
+        Topic.RESOURCE,
+        "shutdown-lock",
+        State.WARNING,
+        f"shutdown-lock is {options['shutdown-lock']}{until}",
+        "the VMs of a node that is shut down cleanly stay stopped until it is back: empty it first",
+        fixes=(Fix(("crm_attribute --type crm_config --name shutdown-lock --delete",)),),
+    )
+
+
+def _judge_limit(context: CheckContext) -> Finding:
+    limit = context.cluster.migration_limit
+    if limit is not None:
+        return Finding(Topic.RESOURCE, "migration-limit", State.OK, f"migration-limit is {limit}")
+    return Finding(
+        Topic.RESOURCE,
+        "migration-limit",
+        State.WARNING,
+        "migration-limit is not set",
+        "a standby moves all VMs of a node at once, and they have to share the bandwidth",
+        fixes=(Fix((_LIMIT,)),),
+    )

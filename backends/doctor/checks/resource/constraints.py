@@ -1,0 +1,109 @@
+"""Constraints of a VM with the names that `crm_resource --move` and `--ban` use.
+
+Those that moves left behind should be removed. Deliberate ones should stay, but a preference cannot
+stay under such a name: each move takes the same name, and removes the constraint at its end
+(`crm_resource` 2.1: the preference is always `cli-prefer-VM`). `analysis/constraints.py`
+tells them apart, for plans as well.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator
+from functools import partial
+
+from backends.analysis.constraints import (
+    clearing_all,
+    deliberate_removed_by_any_move,
+    left_over,
+    why_on_purpose,
+)
+from backends.doctor.context import CheckContext
+from backends.model import commands
+from backends.model.cluster import VM, Constraint, ConstraintKind
+from backends.model.findings import Finding, Fix, State, Topic
+from backends.model.joined_names import all_of
+from backends.model.quoting import escaped
+from backends.pacemaker.config.nvpairs import INFINITY
+
+_HOME_SCORE = INFINITY // 2
+"""The score of a lasting preference. It is above any usual stickiness, so the VM returns home. With
+the stickiness added it is still below INFINITY, the score of a move, which has to win."""
+
+
+def judge(context: CheckContext) -> Iterator[Finding]:
+    for vm, _ in context.vms:
+        yield from _of_leftovers(vm)
+        yield from _on_purpose(vm, deliberate_removed_by_any_move(vm, context.targets(vm.id)))
+
+
+def _of_leftovers(vm: VM) -> Iterator[Finding]:
+    left = left_over(vm)
+    if not left:
+        yield from _of_nodes_that_left(vm)
+        return
+    names = ", ".join(constraint.id for constraint in left)
+    banned = any(each.kind is ConstraintKind.BAN for each in left)
+    nodes = dict.fromkeys(each.node for each in left if each.node is not None)
+    some = Fix.of(*(commands.clear_move(vm.id, node) for node in nodes))
+    yield Finding(
+        Topic.RESOURCE,
+        "leftover constraints",
+        State.WARNING,
+        f"a move or a ban left {names}",
+        "it is banned from other nodes: if its own node fails, it might not be started again"
+        if banned
+        else f"it returns to {all_of(nodes) or 'that node'} whenever it can",
+        vm=vm.id,
+        fixes=some
+        if any(map(partial(why_on_purpose, vm), vm.constraints))
+        else Fix.of(*clearing_all(vm)),
+    )
+
+
+def _of_nodes_that_left(vm: VM) -> Iterator[Finding]:
+    """Constraints that name a removed node. `crm_resource --clear` does not delete them."""
+    gone = [constraint for constraint in vm.constraints if constraint.node_left]
+    if gone:
+        yield Finding(
+            Topic.RESOURCE,
+            "leftover constraints",
+            State.WARNING,
+            f"the node named in {', '.join(each.id for each in gone)} has left the cluster",
+            "that has no effect until a node of this name joins",
+            vm=vm.id,
+            fixes=Fix.of(*(commands.delete_constraint(each.id) for each in gone)),
+        )
+
+
+def _on_purpose(vm: VM, lost: tuple[Constraint, ...]) -> Iterator[Finding]:
+    for constraint in vm.constraints:
+        why = why_on_purpose(vm, constraint)
+        node = constraint.node
+        if why is None or node is None:
+            continue
+        seen = f"{constraint.id} seems to be intentional"
+        if constraint not in lost:
+            yield Finding(Topic.RESOURCE, "placement", State.NOT_USED, seen, why, vm=vm.id)
+            continue
+        yield Finding(
+            Topic.RESOURCE,
+            "placement",
+            State.WARNING,
+            f"{seen} ({why}), but it has the name that every move uses",
+            f"the next move, or crm_resource --clear, removes it for good: {vm.id} then "
+            f"no longer prefers {node}; to keep the constraint, rename it and give it a score "
+            "below INFINITY",
+            vm=vm.id,
+            fixes=tuple(Fix((line,)) for line in _renamed(vm.id, node)),
+        )
+
+
+def _renamed(vm: str, node: str) -> tuple[str, str]:
+    """The new constraint is created first, so that the VM always has a preferred node."""
+    wish = (
+        f'<rsc_location id="{escaped(vm)}-prefers-{escaped(node)}" rsc="{escaped(vm)}" '
+        f'node="{escaped(node)}" score="{_HOME_SCORE}"/>'
+    )
+    create = ("cibadmin", "--create", "--scope", "constraints", "--xml-text", wish)
+    return shlex.join(create), str(commands.clear_move(vm, node))

@@ -1,0 +1,120 @@
+"""The file with a domain's XML must exist on every node, with the same content.
+
+The agent starts the VM from it. A file that is missing on the target can lose the VM or start it
+twice (resource-agents#1231): the agent reads it there in migrate_from, when the guest has already
+arrived.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections import Counter
+from collections.abc import Iterator
+from functools import cache
+
+from backends.doctor.context import CheckContext, cached_per_context
+from backends.doctor.probes import unanswered
+from backends.model.findings import Effect, Finding, Fix, MigrationPath, Probe, State, Topic
+
+_CHECK = "config file"
+
+
+def probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    yield from _probes(context)
+
+
+@cached_per_context
+def _probes(context: CheckContext) -> tuple[Probe, ...]:
+    """Built once, because every node gets the same probe."""
+    files = _files(context)
+    script = f"sha256sum -- {shlex.join(files)}; true"
+    return (Probe("config files", script),) if files else ()
+
+
+def _files(context: CheckContext) -> list[str]:
+    return sorted({resource.config for _, resource in context.vms if resource.config})
+
+
+def sums(text: str) -> dict[str, str]:
+    """Parse the output of sha256sum(1): the checksum by file. It escapes names with a backslash or
+    a newline."""
+    found: dict[str, str] = {}
+    for line in text.splitlines():
+        checksum, _, name = line.partition(" ")
+        if line.startswith("\\"):
+            checksum, name = checksum[1:], name.replace("\\n", "\n").replace("\\\\", "\\")
+        found[name[1:]] = checksum
+    return found
+
+
+def judge(context: CheckContext) -> Iterator[Finding]:
+    nodes = [node for node in context.nodes if context.answered(node)]
+    known: dict[str, dict[str, str]] = {}
+    parse = cache(sums)  # usually all nodes give the same answer
+    for node in nodes if _files(context) else ():
+        output = context.output(node, "config files")
+        if output.ok:
+            known[node] = parse(output.stdout)
+        else:
+            yield unanswered(Topic.RESOURCE, _CHECK, node, "the VMs' config files", output)
+    for vm, resource in context.vms:
+        file = resource.config
+        if file is None or not known:
+            continue
+        hosts = [node for node in context.hosts(vm.id) if node in known]
+        here = {node: known[node].get(file) for node in hosts}
+        if not here:
+            continue
+        different = set(here.values())
+        if len(different) == 1 and None not in different:
+            seen = f"{file} is the same on {', '.join(here)}"
+            yield Finding(Topic.RESOURCE, _CHECK, State.OK, seen, vm=vm.id)
+            continue
+        reference = _reference(here, vm.node)
+        for node, checksum in here.items():
+            if checksum is None or checksum != reference:
+                yield _bad(vm.id, node, file, checksum is None, _from(here, reference))
+
+
+def _reference(here: dict[str, str | None], home: str | None) -> str | None:
+    """The checksum on most nodes; in a tie, the one on the VM's own node."""
+    counted = Counter(checksum for checksum in here.values() if checksum is not None)
+    best = counted.most_common(2)
+    if len(best) == 2 and best[0][1] == best[1][1] and home is not None and here.get(home):
+        return here[home]
+    return best[0][0] if best else None
+
+
+def _from(here: dict[str, str | None], reference: str | None) -> str | None:
+    return next(
+        (node for node, checksum in here.items() if reference and checksum == reference), None
+    )
+
+
+def _bad(vm: str, node: str, file: str, missing: bool, source: str | None) -> Finding:
+    quoted = shlex.quote(file)
+    copy = (Fix((f"scp -p {quoted} {node}:{quoted}",), node=source),) if source else ()
+    if missing:
+        return Finding(
+            Topic.RESOURCE,
+            _CHECK,
+            State.WRONG,
+            f"{file} is missing",
+            f"{vm} can neither be migrated to {node} nor started there, and an attempt to migrate "
+            "it may stop its guest",
+            node,
+            vm,
+            copy,
+            effect=Effect.ARRIVING_FAILS,
+        )
+    return Finding(
+        Topic.RESOURCE,
+        _CHECK,
+        State.WRONG,
+        f"{file} differs from the other nodes'",
+        f"after its next start on {node}, {vm} is a different machine than before",
+        node,
+        vm,
+        (Fix((f"diff {quoted} <(ssh {source} cat {quoted})",)), *copy) if source else (),
+        paths=(MigrationPath(target=node),),
+    )

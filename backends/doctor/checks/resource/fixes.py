@@ -1,0 +1,27 @@
+"""Fixes that set options of an operation for one VM, whatever template the VM uses."""
+
+from __future__ import annotations
+
+from backends.doctor.resources import ConfiguredOperation, Resource
+from backends.model import commands
+from backends.model.findings import Fix
+
+
+def set_operation(resource: Resource, name: str, **options: str) -> tuple[Fix, ...]:
+    """Change the VM's own operation, or add one with all options of its template's.
+
+    If the VM cannot have an operation of its own, the fix is a description without a command.
+    """
+    written = resource.written_operations.get(name, ConfiguredOperation())
+    if written.own is None:
+        told = " ".join(f"{key}={value}" for key, value in options.items())
+        line = f"{told} for {name} of {resource.id}: in the operation that it shares with others"
+        return (Fix((line,)),)
+    entry = {
+        "id": f"{resource.id}-{name}-interval-0s",
+        "name": name,
+        "interval": written.attributes.get("interval", "0s"),
+        **dict(written.own),
+        **options,
+    }
+    return Fix.of(commands.set_operation(resource.id, entry))

@@ -1,0 +1,137 @@
+"""What happens after a live migration that fails or exceeds its timeout, and whether the failure of
+another operation harms the other guests of its node.
+
+A migration consists of two operations, each with an `on-fail`: migrate_to copies the guest,
+migrate_from waits for it on the target. Pacemaker's reactions were observed with crm_simulate
+2.1.5. A blocked failure expires after `failure-timeout`, unless `on-fail` is an attribute of the
+operation itself (`block_failure` in its `failcounts.c`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+
+from backends.doctor.checks.resource.fixes import set_operation
+from backends.doctor.context import CheckContext
+from backends.doctor.resources import ConfiguredOperation, Resource
+from backends.model import commands
+from backends.model.findings import Finding, Fix, State, Topic
+from backends.pacemaker.config.options import on_fail
+from backends.pacemaker.dates import parse_interval
+
+_CHECK = "on-fail"
+_BLOCK = "block"
+_Consequence = tuple[State, str]
+_OF_BOTH: Mapping[str, _Consequence] = {
+    _BLOCK: (State.OK, ""),
+    "fence": (State.WARNING, "a failed migration gets a node fenced, with all its guests"),
+    "stop": (State.WARNING, "a failed migration stops the guest, and it stays stopped"),
+    "standby": (State.WARNING, "a failed migration empties a whole node"),
+}
+_CONSEQUENCES: Mapping[str, Mapping[str, _Consequence]] = {
+    "migrate_to": {
+        **_OF_BOTH,
+        "ignore": (
+            State.WRONG,
+            "after a failed migration the source is stopped all the same: the guest is killed",
+        ),
+    },
+    "migrate_from": {
+        **_OF_BOTH,
+        "ignore": (
+            State.WARNING,
+            (
+                "after a failure there, Pacemaker migrates it again from a node where it no longer "
+                "runs"
+            ),
+        ),
+    },
+}
+_REBOOTS = (State.WARNING, "a migration that fails or takes too long reboots the guest")
+
+
+_HARMS_OTHERS = {
+    "fence": "if that fails even once, the node is fenced, with all its guests",
+    "standby": "if that fails even once, all VMs have to leave the node, live or by a restart",
+}
+
+
+def judge(context: CheckContext) -> Iterator[Finding]:
+    for vm, resource in context.vms:
+        yield from _judge_others(vm.id, resource, fencing=context.configuration.fences)
+        if resource.allow_migrate is not False:
+            yield _judge_vm(vm.id, resource, fencing=context.configuration.fences)
+
+
+def _judge_others(vm: str, resource: Resource, *, fencing: bool | None) -> Iterator[Finding]:
+    """For `stop`, fencing is the default, and needed: nothing else ends a guest that stays."""
+    for name in ("monitor", "start"):
+        action = on_fail(resource.operations.get(name, {}), fencing=fencing)
+        if action in _HARMS_OTHERS:
+            yield Finding(
+                Topic.RESOURCE,
+                f"on-fail of {name}",
+                State.WARNING,
+                f"on-fail of {name} is {action}",
+                _HARMS_OTHERS[action],
+                vm=vm,
+                fixes=(Fix((f"on-fail=restart for {name}, or leave it unset",)),),
+            )
+
+
+def _judge_vm(vm: str, resource: Resource, *, fencing: bool | None) -> Finding:
+    """Judge both operations; the worse result counts."""
+    told: dict[str, str] = {}
+    found: dict[str, _Consequence] = {}
+    for name, consequences in _CONSEQUENCES.items():
+        operation = resource.operations.get(name, {})
+        action = on_fail(operation, fencing=fencing)
+        if action is None:
+            seen = f"on-fail of {name} depends on a rule that only Pacemaker can evaluate"
+            return Finding(Topic.RESOURCE, _CHECK, State.UNKNOWN, seen, vm=vm)
+        state, why = consequences.get(action, _REBOOTS)
+        told[name] = operation.get("on-fail", "not set")
+        if state is not State.OK:
+            found[name] = (state, why)
+    if len(set(told.values())) == 1:
+        seen = f"on-fail of {' and '.join(told)} is {told['migrate_to']}"
+    else:
+        seen = f"on-fail is {', '.join(f'{said} for {name}' for name, said in told.items())}"
+    if not found:
+        return _judge_duration(vm, resource, seen)
+    state, why = min(found.values(), key=lambda each: each[0].rank)
+    fixes = _block(resource, found)
+    return Finding(Topic.RESOURCE, _CHECK, state, seen, why, vm=vm, fixes=fixes)
+
+
+def _block(resource: Resource, names: Iterable[str]) -> tuple[Fix, ...]:
+    """Set `on-fail=block` for these operations, in a single write if possible."""
+    written = [resource.written_operations.get(each, ConfiguredOperation()) for each in names]
+    own = [each.own for each in written if each.own]
+    if len(own) == len(written):
+        return Fix.of(commands.block_failed_migrations(resource.id, own))
+    return tuple(
+        fix for name in names for fix in set_operation(resource, name, **{"on-fail": _BLOCK})
+    )
+
+
+def _judge_duration(vm: str, resource: Resource, seen: str) -> Finding:
+    """Whether failures of both operations stay blocked until somebody has looked at them."""
+    expires_s = parse_interval(resource.meta.get("failure-timeout"))
+    forgotten = [
+        name
+        for name in _CONSEQUENCES
+        if resource.written_operations.get(name, ConfiguredOperation()).attributes.get("on-fail")
+        != _BLOCK
+    ]
+    if not expires_s or not forgotten:
+        return Finding(Topic.RESOURCE, _CHECK, State.OK, seen, vm=vm)
+    return Finding(
+        Topic.RESOURCE,
+        _CHECK,
+        State.WARNING,
+        f"{seen}, but not as an attribute of the operation; failure-timeout is {expires_s:.0f} s",
+        "after that time Pacemaker forgets the failure and migrates the guest again, over and over",
+        vm=vm,
+        fixes=_block(resource, forgotten),
+    )

@@ -1,0 +1,251 @@
+"""Storage: volume groups below the VMs' disks, shared by lvmlockd or, in old clusters, clvmd."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator
+
+import msgspec
+
+from backends.doctor.checks.storage.disks import Storage
+from backends.doctor.context import CheckContext
+from backends.doctor.decode_json import decode
+from backends.doctor.probes import unanswered
+from backends.model.errors import BadAnswer
+from backends.model.findings import Family, Finding, Fix, Probe, State, Topic
+from backends.model.replace import replace
+
+# LVM before 2.03 does not have all these fields, and fails if it is asked for one that it lacks.
+_GROUPS = (
+    "command -v vgs >/dev/null || exit 127\n"
+    "out=$(vgs {option} --reportformat json -o vg_name,vg_uuid,vg_lock_type,vg_shared,vg_clustered)"
+    " || out=$(vgs --reportformat json -o vg_name,vg_uuid,vg_clustered) || exit\n"
+    "printf '%s\\n' \"$out\""
+)
+GROUPS = Probe("storage vgs", _GROUPS.format(option=""))
+SHARED = Probe("storage vgs shared", _GROUPS.format(option="--shared"))
+"""Without `--shared`, a node that does not use lvmlockd does not list shared groups."""
+VOLUMES = Probe.of(
+    "storage lvs",
+    *("lvs", "--reportformat", "json", "-o", "vg_name,lv_name,lv_uuid,lv_active_exclusively"),
+)
+LOCKS = Probe("storage lvm locks", "lvmlockctl --info")
+"""For groups that lvmlockd shares, only its locks show who uses a volume exclusively. lvs reports
+every active volume as `active exclusively`: LVM 2.03 always, 2.02 in groups that are not clustered
+(`_lvactiveexclusively_disp`, lib/report)."""
+
+
+class Group(msgspec.Struct, frozen=True, rename=lambda name: f"vg_{name}"):
+    name: str
+    uuid: str = ""
+    lock_type: str = ""
+    shared: str = ""
+    clustered: str = ""
+
+    @property
+    def guarded(self) -> bool:
+        """Whether a lock manager prevents nodes from changing it at the same time."""
+        return bool(self.shared or self.clustered)
+
+
+class Volume(msgspec.Struct, frozen=True):
+    vg_name: str
+    lv_name: str
+    lv_uuid: str = ""
+    lv_active_exclusively: str = ""
+
+
+class _Groups(msgspec.Struct, frozen=True):
+    vg: tuple[Group, ...] = ()
+
+
+class _Volumes(msgspec.Struct, frozen=True):
+    lv: tuple[Volume, ...] = ()
+
+
+class _GroupReport(msgspec.Struct, frozen=True):
+    report: tuple[_Groups, ...]
+
+
+class _VolumeReport(msgspec.Struct, frozen=True):
+    report: tuple[_Volumes, ...]
+
+
+def parse_groups(text: str) -> dict[str, Group]:
+    """Parse `vgs --reportformat json`, by name. Raises `BadAnswer`."""
+    return {
+        group.name: group for part in decode(text, _GroupReport, "vgs").report for group in part.vg
+    }
+
+
+def parse_volumes(text: str) -> tuple[Volume, ...]:
+    """Parse `lvs --reportformat json`. Raises `BadAnswer`."""
+    return tuple(each for part in decode(text, _VolumeReport, "lvs").report for each in part.lv)
+
+
+def parse_locks(text: str) -> frozenset[str]:
+    """Parse `lvmlockctl --info`: the UUIDs of volumes that this node has locked exclusively."""
+    words = (line.split() for line in text.splitlines())
+    return frozenset(each[3] for each in words if each[:3] == ["LK", "LV", "ex"] and each[3:])
+
+
+class View(msgspec.Struct, frozen=True):
+    """A node's volume groups. `hidden` are shared groups that it cannot use."""
+
+    groups: dict[str, Group]
+    hidden: dict[str, Group]
+
+
+def probes(_case: CheckContext, _node: str) -> Iterator[Probe]:
+    yield from (GROUPS, SHARED, VOLUMES, LOCKS)
+
+
+def views(context: CheckContext) -> dict[str, View]:
+    """By node. Nodes that gave no answer, or none that can be parsed, are left out."""
+    found = {}
+    for node in context.nodes:
+        try:
+            groups = parse_groups(context.output(node, GROUPS.name).stdout)
+            shared = parse_groups(context.output(node, SHARED.name).stdout)
+        except BadAnswer:
+            continue
+        hidden = {name: group for name, group in shared.items() if name not in groups}
+        found[node] = View(groups, hidden)
+    return found
+
+
+def same_groups(context: CheckContext) -> frozenset[str]:
+    """The volume groups that have the same UUID on every node that has a group of that name."""
+    uuids: dict[str, set[str]] = {}
+    for view in views(context).values():
+        for group in (*view.groups.values(), *view.hidden.values()):
+            uuids.setdefault(group.name, set()).add(group.uuid)
+    return frozenset(name for name, known in uuids.items() if len(known) == 1 and "" not in known)
+
+
+def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
+    vms = storage.vms_on(context, lambda place: bool(place.volume_groups))
+    homes = (place for vm, _ in context.vms for place in storage.paths_of(vm))
+    volumes = list(dict.fromkeys(each for place in homes for each in place.logical_volumes))
+    if volumes:
+        yield from (replace(finding, concerns=vms) for finding in _judge(context, volumes))
+
+
+def _judge(context: CheckContext, volumes: list[tuple[str, str]]) -> Iterator[Finding]:
+    known = views(context)
+    used = list(dict.fromkeys(group for group, _ in volumes))
+    for node in filter(context.answered, context.nodes):
+        if node not in known:
+            seen = "LVM did not list its volume groups"
+            yield Finding(Topic.STORAGE, "lvm", State.UNKNOWN, seen, node=node)
+            continue
+        problems = [
+            problem for group in used if (problem := _of_node(node, group, known[node])) is not None
+        ]
+        problems += _exclusive(context, node, volumes, known[node])
+        seen = f"volume group{'s are' if len(used) > 1 else ' is'} there: {', '.join(used)}"
+        yield from problems or [Finding(Topic.STORAGE, "lvm", State.OK, seen, node=node)]
+    for name in used:
+        groups = [view.groups[name] for view in known.values() if name in view.groups]
+        if groups and not any(group.guarded for group in groups):
+            yield _unguarded(name)
+
+
+def _of_node(node: str, name: str, view: View) -> Finding | None:
+    if name in view.groups:
+        return None
+    group = shlex.quote(name)
+    if name in view.hidden:
+        kind = view.hidden[name].lock_type
+        return Finding(
+            Topic.STORAGE,
+            "lvm",
+            State.WRONG,
+            f"volume group {name} is shared through {kind}, but this node does not use lvmlockd",
+            (
+                "its logical volumes cannot be activated there, so a guest that needs one "
+                "cannot run there"
+            ),
+            node,
+            fixes=(
+                Fix(("global {", "    use_lvmlockd = 1", "}"), "/etc/lvm/lvm.conf"),
+                Fix(("apt-get install lvm2-lockd",), family=Family.DEBIAN),
+                Fix(("dnf install lvm2-lockd",), family=Family.RHEL),
+                Fix(("zypper install lvm2-lockd",), family=Family.SUSE),
+                Fix((f"vgchange --lock-start {group}", f"vgchange -asy {group}")),
+            ),
+        )
+    return Finding(
+        Topic.STORAGE,
+        "lvm",
+        State.WRONG,
+        f"there is no volume group {name}",
+        "a guest with a disk in it cannot run on this node",
+        node,
+        fixes=(Fix(("pvscan --cache", f"vgs {group}")),),
+    )
+
+
+def _exclusive(
+    context: CheckContext, node: str, used: list[tuple[str, str]], view: View
+) -> Iterator[Finding]:
+    """Find volumes below the VMs' disks that are active exclusively.
+
+    Groups of lvmlockd are checked by its locks, those of clvmd by lvs.
+    """
+    guarded = {name: group for name, group in view.groups.items() if group.guarded}
+    if not any(group in guarded for group, _ in used):
+        return
+    try:
+        volumes = parse_volumes(context.output(node, VOLUMES.name).stdout)
+    except BadAnswer:
+        seen = "LVM did not list its active logical volumes"
+        yield Finding(Topic.STORAGE, "lvm", State.UNKNOWN, seen, node=node)
+        return
+    locks = context.output(node, LOCKS.name)
+    if not locks.ok and any(group in guarded and guarded[group].shared for group, _ in used):
+        yield unanswered(Topic.STORAGE, "lvm", node, "which volumes are locked exclusively", locks)
+    locked = parse_locks(locks.stdout)
+    for volume in volumes:
+        group = guarded.get(volume.vg_name)
+        if group is None or (volume.vg_name, volume.lv_name) not in used:
+            continue
+        if volume.lv_uuid in locked if group.shared else volume.lv_active_exclusively:
+            yield _exclusively_active(node, volume, group)
+
+
+def _exclusively_active(node: str, volume: Volume, group: Group) -> Finding:
+    name = shlex.quote(f"{volume.vg_name}/{volume.lv_name}")
+    agent = ("vg_access_mode=lvmlockd activation_mode=shared",) if group.shared else ()
+    return Finding(
+        Topic.STORAGE,
+        "lvm",
+        State.WRONG,
+        f"{volume.vg_name}/{volume.lv_name} is active exclusively",
+        "during a migration both nodes have the disk open, but this one locks it for itself",
+        node,
+        fixes=(
+            Fix((f"lvchange -a{'s' if group.shared else ''}y {name}",)),
+            *([Fix(agent, "the parameters of its LVM-activate resource")] if agent else []),
+        ),
+    )
+
+
+def _unguarded(name: str) -> Finding:
+    group = shlex.quote(name)
+    return Finding(
+        Topic.STORAGE,
+        "lvm",
+        State.WARNING,
+        f"volume group {name} is shared without a lock manager",
+        "two nodes that change it at the same time (a snapshot, a resize) destroy its metadata",
+        fixes=(
+            Fix(
+                (
+                    "first run dlm and lvmlockd as clones, and stop the guests that use the group",
+                    f"vgchange --lock-type dlm {group}",
+                )
+            ),
+            Fix((f"vgchange --lock-start {group} && vgchange -asy {group}    # on every node",)),
+        ),
+    )

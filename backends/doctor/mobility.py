@@ -1,0 +1,89 @@
+"""Ask the scheduler and the doctor how each VM could leave its node. Sends nothing."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Mapping
+
+from backends.analysis.moves.mobility import (
+    UNKNOWN,
+    Mobility,
+    MobilityKind,
+    best,
+    by_standby,
+    from_configuration,
+    of_verdict,
+)
+from backends.backend import Backend
+from backends.doctor.advice import adjust_verdict, failures
+from backends.model import commands
+from backends.model.cluster import Cluster
+from backends.model.findings import Report
+from backends.model.plan import Action, ActionKind, Verdict
+
+SECOND_LOOKS_S = 5.0
+"""Time limit for the second questions, about VMs that a standby would not migrate live."""
+_AT_ONCE = 20
+
+
+async def assess_mobility(backend: Backend, report: Report) -> Mapping[str, Mobility]:
+    """How each VM could leave its node.
+
+    The scheduler is asked once for each node, about its standby. It is asked again for each VM that
+    would not migrate live then, because a VM may migrate alone when all VMs of its node cannot.
+    Raises what `Backend.simulate` raises.
+    """
+    cluster = backend.cluster
+    anyway = {action.what for action in await backend.simulate(())}
+    found = {vm.id: from_configuration(vm) for vm in cluster.vms}
+    for node in cluster.nodes:
+        if node.can_host and any(vm.node == node.name for vm in cluster.vms):
+            predicted = await backend.simulate([commands.standby(node.name, on=True)])
+            actions = [action for action in predicted if action.what not in anyway]
+            for vm, verdict in by_standby(cluster, node.name, actions).items():
+                found[vm] = mobility_of(cluster, verdict, report)
+    return {**found, **await _second_looks(backend, cluster, found, report)}
+
+
+def mobility_of(cluster: Cluster, verdict: Verdict, report: Report) -> Mobility:
+    """What a verdict means for the VM's mobility, given the doctor's findings."""
+    fails = any(failures(report, action) for action in _migrations(verdict))
+    return of_verdict(adjust_verdict(cluster, verdict, report), fails=fails)
+
+
+def best_mobility(cluster: Cluster, verdicts: Iterable[Verdict], report: Report) -> Mobility:
+    """The best that the verdicts of all nodes on one VM allow. The node where it runs does not
+    count."""
+    elsewhere = (each for each in verdicts if each.node not in _nodes_of(cluster, each))
+    return best(mobility_of(cluster, verdict, report) for verdict in elsewhere)
+
+
+def _nodes_of(cluster: Cluster, verdict: Verdict) -> set[str | None]:
+    return {vm.node for vm in map(cluster.vm, verdict.vms) if vm is not None}
+
+
+async def _second_looks(
+    backend: Backend, cluster: Cluster, found: Mapping[str, Mobility], report: Report
+) -> dict[str, Mobility]:
+    looked: dict[str, Mobility] = {}
+    nodes = [node.name for node in cluster.nodes]
+    asked = [
+        vm.id
+        for vm in cluster.vms
+        if vm.node is not None
+        and vm.live_migration.possible is not False
+        and found[vm.id].kind is not MobilityKind.LIVE
+    ]
+    until = time.monotonic() + SECOND_LOOKS_S
+    for start in range(0, len(asked), _AT_ONCE):
+        some = asked[start : start + _AT_ONCE]
+        if time.monotonic() > until:
+            looked |= dict.fromkeys(some, UNKNOWN)
+            continue
+        for vm, verdicts in (await backend.preview_separately(some, nodes)).items():
+            looked[vm] = best_mobility(cluster, verdicts.values(), report)
+    return looked
+
+
+def _migrations(verdict: Verdict) -> Iterable[Action]:
+    return (action for action in verdict.actions if action.kind is ActionKind.MIGRATE)

@@ -1,0 +1,163 @@
+"""Probes that several checks use, and their parsers."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterator, Mapping
+
+from lxml import etree
+
+from backends.doctor.context import CheckContext, cached_per_context
+from backends.model.cluster import VM
+from backends.model.errors import BadAnswer
+from backends.model.findings import Finding, Probe, ProbeResult, State, Topic
+from backends.pacemaker import domains as config_names
+from backends.pacemaker.xml import number, parse
+
+OS_RELEASE = Probe.of("os-release", "cat", "/etc/os-release")
+CAPABILITIES = Probe.of("capabilities", "virsh", "-c", "qemu:///system", "capabilities")
+VERSION = Probe.of("storage qemu", "virsh", "-c", "qemu:///system", "version")
+DOMAINS = "domains"
+"""Name of the probe for the live XML of the VMs' domains on a node: one document for each."""
+_DUMP = r"""
+words=$(printf '%s\n' "$names" | sed -n "/'/d; s/..*/dumpxml '&';/p")
+if [ -n "$words" ]; then virsh -q -c qemu:///system "$words"; fi
+"""
+_ALL_NAMES = "names=$(virsh -q -c qemu:///system list --name) || exit"
+USER = Probe.of("user", "id", "-u")
+PROCESSES = Probe.of("processes", "ps", "-eo", "pid=,comm=,args=")
+
+
+def probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    yield from (OS_RELEASE, CAPABILITIES, PROCESSES, USER)
+    yield from domain_probes(context, node)
+    files = _files_to_name(context)
+    if files:
+        yield Probe.of("domain names", *config_names.command(files))
+
+
+def domain_probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    """Get the live XML of the VMs' domains on one node."""
+    if names := names_of_domains(context, node):
+        yield Probe(DOMAINS, f"{names}{_DUMP}")
+
+
+def names_of_domains(context: CheckContext, node: str) -> str | None:
+    """Shell code that sets `names` to the domains of the VMs on this node, one per line.
+
+    If one of these names is not known yet, the code lists all running domains. `None` if no VM runs
+    there.
+    """
+    names = [vm.domain for vm, _ in context.vms if vm.node == node]
+    if None in names:
+        return _ALL_NAMES
+    lines = "\n".join(filter(None, names))
+    return f"names={shlex.quote(lines)}" if names else None
+
+
+@cached_per_context
+def _files_to_name(context: CheckContext) -> list[str]:
+    """The config files of VMs whose domain name is missing in the cluster state."""
+    return sorted({own.config for vm, own in context.vms if own.config and vm.domain is None})
+
+
+@cached_per_context
+def domains(context: CheckContext) -> Mapping[str, etree._Element]:
+    """The live XML of each VM's domain, if libvirt on the VM's node described it."""
+    found: dict[str, etree._Element] = {}
+    described = {
+        node: context.parse_once(_described, context.output(node, DOMAINS).stdout)
+        for node in context.nodes
+    }
+    for vm, _ in context.vms:
+        xml = described.get(vm.node or "", {}).get(name_of_domain(context, vm))
+        if xml is not None:
+            found[vm.id] = xml
+    return found
+
+
+def _described(text: str) -> dict[str, etree._Element]:
+    """Parse the output of the probe `DOMAINS`, by the name of the domain."""
+    found: dict[str, etree._Element] = {}
+    for part in text.split("</domain>")[:-1]:
+        try:
+            root = parse((part + "</domain>").encode(), "virsh dumpxml")
+        except BadAnswer:
+            continue
+        found[root.findtext("name", "")] = root
+    return found
+
+
+Release = tuple[int, int]
+"""Major and minor."""
+
+
+def libvirt_release(context: CheckContext, node: str) -> Release | None:
+    """`None` if it is not known."""
+    return _release("Using library: libvirt", context.output(node, VERSION.name))
+
+
+def qemu_release(context: CheckContext, node: str) -> Release | None:
+    """`None` if it is not known."""
+    return _release("Running hypervisor: QEMU", context.output(node, VERSION.name))
+
+
+def _release(software: str, output: ProbeResult) -> Release | None:
+    found = re.search(rf"^{software} (\d{{1,4}})\.(\d{{1,4}})", output.stdout, re.MULTILINE)
+    return (int(found[1]), int(found[2])) if found is not None else None
+
+
+def domain(context: CheckContext, vm: str) -> etree._Element | None:
+    """The live XML of a VM's domain; `None` if it is not known."""
+    return domains(context).get(vm)
+
+
+def name_of_domain(context: CheckContext, vm: VM) -> str:
+    own = context.configuration.resources.get(vm.id)
+    if vm.domain is not None or own is None or own.config is None:
+        return vm.domain or vm.id
+    return _named_in_files(context).get(vm.node or "", {}).get(own.config, vm.id)
+
+
+@cached_per_context
+def _named_in_files(context: CheckContext) -> Mapping[str, Mapping[str, str]]:
+    """The domain's name in each config file, by node."""
+    return {
+        node: config_names.parse(context.output(node, "domain names").stdout.encode())
+        for node in context.nodes
+    }
+
+
+@cached_per_context
+def capabilities(context: CheckContext) -> Mapping[str, etree._Element]:
+    """The output of `virsh capabilities` by node, where libvirt answered."""
+    found: dict[str, etree._Element] = {}
+    for node in context.nodes:
+        output = context.output(node, CAPABILITIES.name)
+        try:
+            found[node] = parse(output.stdout.encode(), "virsh capabilities")
+        except BadAnswer:
+            continue
+    return found
+
+
+def memory_bytes(context: CheckContext, vm: VM) -> int | None:
+    """The size of a VM's memory, from the cluster state or from the live XML, where libvirt writes
+    KiB."""
+    if vm.memory_bytes is not None:
+        return vm.memory_bytes
+    xml = domain(context, vm.id)
+    kib = number(xml.findtext("memory")) if xml is not None else None
+    return kib * 1024 if kib is not None else None
+
+
+def unanswered(topic: Topic, check: str, node: str, what: str, output: ProbeResult) -> Finding:
+    """An unknown finding, for a probe that did not answer or could not run."""
+    if not output.answered:
+        seen = f"{what}: no answer in time"
+    elif output.missing:
+        seen = f"{what}: the command for it is not installed there"
+    else:
+        seen = f"{what}: {output.said or f'exit code {output.exit_status}'}"
+    return Finding(topic, check, State.UNKNOWN, seen, node=node)

@@ -1,0 +1,79 @@
+"""Leave out findings that affect no possible migration. Pure.
+
+A node that only votes and runs no VM needs no libvirt, no storage and no lock manager. A VM that
+may not run on a node is not affected by what that node lacks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from backends.analysis.constraints import clearing_all
+from backends.doctor.context import CheckContext
+from backends.model.findings import Finding, Fix, MigrationPath, State, Topic
+from backends.model.replace import replace
+
+_OF_THE_NODE = frozenset({"answers", "login", "clock", "fencing", "utilization"})
+"""Checks that matter on every node, whether a VM may run there or not."""
+
+
+def relevant(context: CheckContext, findings: Iterable[Finding]) -> Iterator[Finding]:
+    """Leave out findings that affect no VM, because none may go there. Add what location
+    constraints prevent."""
+    if not context.barred:
+        yield from findings
+        return
+    hosts = {vm.id: context.hosts(vm.id) for vm, _ in context.vms}
+    yield from _where_it_may_run(context, hosts)
+    for finding in findings:
+        if finding.check in _OF_THE_NODE or not (finding.node or finding.paths):
+            yield finding
+        elif finding.vm is not None:
+            if finding.vm not in hosts or _affects_migration_between(finding, hosts[finding.vm]):
+                yield finding
+        else:
+            concerned = finding.concerns or tuple(hosts)
+            reached = {
+                known: _affects_migration_between(finding, known) for known in set(hosts.values())
+            }
+            held_up = tuple(vm for vm in concerned if vm not in hosts or reached[hosts[vm]])
+            if held_up or not hosts:
+                yield finding if held_up == concerned else replace(finding, concerns=held_up)
+
+
+def _affects_migration_between(finding: Finding, hosts: tuple[str, ...]) -> bool:
+    """Whether a finding affects a migration between two of these nodes."""
+    paths = finding.paths or (
+        MigrationPath(source=finding.node),
+        MigrationPath(target=finding.node),
+    )
+    return any(
+        source != target and way.covers(source, target)
+        for way in paths
+        for source in hosts
+        for target in hosts
+    )
+
+
+def _where_it_may_run(
+    context: CheckContext, hosts: dict[str, tuple[str, ...]]
+) -> Iterator[Finding]:
+    for node in context.nodes:
+        if hosts and not any(node in known for known in hosts.values()):
+            seen = "no VM may run here: checks that only concern VMs are left out"
+            yield Finding(Topic.NODE, "location", State.NOT_USED, seen, node=node)
+    barred = context.barred
+    for vm, known in hosts.items():
+        allowed = [n.name for n in context.cluster.nodes if n.name not in barred.get(vm, ())]
+        if len(known) == 1 and len(allowed) < 2 and len(context.cluster.nodes) > 1:
+            banned = context.cluster.vm(vm)
+            clear = clearing_all(banned) if banned is not None and banned.constraints else ()
+            yield Finding(
+                Topic.RESOURCE,
+                "location",
+                State.WARNING,
+                f"it can run only on {known[0]}, because of its location constraints",
+                "it cannot be moved, and is not started again when that node is lost",
+                vm=vm,
+                fixes=Fix.of(*clear) if clear else (),
+            )

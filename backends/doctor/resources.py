@@ -1,0 +1,172 @@
+"""Read from the CIB what the doctor needs: every primitive with all its settings. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+
+from lxml import etree
+from msgspec import Struct, field
+
+from backends.model.vm_settings import Options
+from backends.pacemaker.agents import KNOWN, Agents
+from backends.pacemaker.cib.locations import members_of, permanent_bans
+from backends.pacemaker.cib.vm_settings import own_operation
+from backends.pacemaker.config.options import allows_migration
+from backends.pacemaker.config.resolver import ResolvedConfig
+from backends.pacemaker.dates import Clock
+from backends.pacemaker.releases import Release
+from backends.pacemaker.xml import parse
+
+
+class ConfiguredOperation(Struct, frozen=True):
+    """An operation as it is configured, in the resource or in its template."""
+
+    attributes: Mapping[str, str] = field(default_factory=dict)
+    """The attributes of its element, without those of its attribute sets and of op_defaults."""
+    own: Options | None = ()
+    """The first attributes of the resource's own operation: see `own_operation()`."""
+
+
+class Resource(Struct, frozen=True):
+    """A primitive. Its settings include those of its template and the defaults."""
+
+    id: str
+    agent: str
+    parameters: Mapping[str, str] = field(default_factory=dict)
+    """Those of a VM have the names that VirtualDomain uses."""
+    meta: Mapping[str, str] = field(default_factory=dict)
+    """Its own, then those of its group and its clone (`promoted-max`, `interleave`, …), then the
+    defaults."""
+    utilization: Mapping[str, str] = field(default_factory=dict)
+    operations: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    """The options of `start`, `stop`, `migrate_to`, `migrate_from` and all configured operations,
+    including op_defaults."""
+    written_operations: Mapping[str, ConfiguredOperation] = field(default_factory=dict)
+    """`stop`, `migrate_to` and `migrate_from` of a VM."""
+    group: str | None = None
+    clone: str | None = None
+
+    is_own_agent: bool = False
+    """Whether vmferry knows its agent as one for VMs, or the site has named it as one."""
+
+    @property
+    def is_vm(self) -> bool:
+        return self.is_own_agent or KNOWN.runs_a_domain(self.agent)
+
+    @property
+    def config(self) -> str | None:
+        """The path of the file with the domain's XML."""
+        return self.parameters.get("config") if self.is_vm else None
+
+    @property
+    def allow_migrate(self) -> bool | None:
+        """`None` if it depends on a rule that cannot be evaluated."""
+        return allows_migration(self.meta)
+
+
+_OLDEST = Release(2, 1, 5)
+
+
+class CibResources(Struct, frozen=True):
+    """The configuration section of a CIB."""
+
+    options: Mapping[str, str] = field(default_factory=dict)
+    """Cluster options as they are set, without defaults."""
+    fences: bool | None = True
+    """Whether fencing is on; `None` if that depends on a rule that cannot be evaluated."""
+    resources: Mapping[str, Resource] = field(default_factory=dict)
+    """By id, in the order of the CIB."""
+    dependent: frozenset[str] = frozenset()
+    """Ids of resources that may depend on others: by an order, colocation or ticket constraint, or
+    by their place in a group."""
+    barred: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    """The nodes on which a resource may never run, by its id. Resources that may run everywhere are
+    left out."""
+    node_utilization: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    release: Release = _OLDEST
+    """The release of Pacemaker on the DC."""
+
+    def of_agent(self, *agents: str) -> tuple[Resource, ...]:
+        """The primitives of these agents, such as `ocf:linbit:drbd`."""
+        return tuple(each for each in self.resources.values() if each.agent in agents)
+
+
+def parse_configuration(
+    cib: bytes, agents: Agents = KNOWN, *, clock: Clock | None = None
+) -> CibResources:
+    """Parse the output of `cibadmin --query`. `clock` is the time for its rules. Raises
+    `BadAnswer`."""
+    root = parse(cib, "cibadmin")
+    configured = ResolvedConfig(root, clock)
+    members = members_of(root)
+    return CibResources(
+        options=configured.options,
+        release=configured.release,
+        fences=configured.fences,
+        resources={resource.id: resource for resource in _resources(configured, agents)},
+        dependent=frozenset(_dependent(root, members)),
+        barred=permanent_bans(configured, members),
+        node_utilization={
+            node.get("uname", ""): configured.values(node, "utilization")
+            for node in root.iterfind("configuration/nodes/node")
+        },
+    )
+
+
+def parse_vms(cib: bytes, vms: Collection[str], agents: Agents = KNOWN) -> CibResources:
+    """Parse only the settings of these VMs, which takes a fraction of the time. Raises
+    `BadAnswer`."""
+    configured = ResolvedConfig(parse(cib, "cibadmin"))
+    resources = _resources(configured, agents, vms)
+    return CibResources(resources={resource.id: resource for resource in resources})
+
+
+_WRITTEN = ("stop", "migrate_to", "migrate_from")
+_OPERATIONS = ("start", *_WRITTEN)
+
+
+def _resources(
+    configured: ResolvedConfig, agents: Agents, only: Collection[str] | None = None
+) -> Iterator[Resource]:
+    for primitive in configured.primitives():
+        if only is not None and primitive.id not in only:
+            continue
+        agent, given = primitive.agent, primitive.parameters()
+        is_vm = agents.runs_a_domain(agent)
+        yield Resource(
+            id=primitive.id,
+            agent=agent,
+            parameters=agents.parameters(agent, given) if is_vm else given,
+            meta=primitive.meta(),
+            utilization=primitive.utilization(),
+            operations={
+                name: primitive.operation(name)
+                for name in dict.fromkeys((*_OPERATIONS, *primitive.operation_names()))
+            },
+            written_operations={
+                name: ConfiguredOperation(
+                    _attributes(primitive.entry(name)), own_operation(primitive, name)
+                )
+                for name in _WRITTEN
+                if is_vm
+            },
+            group=primitive.group,
+            clone=primitive.clone,
+            is_own_agent=is_vm,
+        )
+
+
+def _attributes(element: etree._Element | None) -> dict[str, str]:
+    return {} if element is None else {str(key): str(said) for key, said in element.attrib.items()}
+
+
+def _dependent(root: etree._Element, members: Mapping[str, tuple[str, ...]]) -> Iterator[str]:
+    for group in root.iterfind("configuration/resources//group"):
+        for primitive in group.findall("primitive")[1:]:
+            yield primitive.get("id", "")
+    for constraint in root.iterfind("configuration/constraints/*"):
+        if constraint.tag in ("rsc_order", "rsc_colocation", "rsc_ticket"):
+            for name in ("then", "rsc", "with-rsc"):
+                yield from members.get(constraint.get(name, ""), ())
+            for reference in constraint.iterfind(".//resource_ref"):
+                yield from members.get(reference.get("id", ""), ())

@@ -1,0 +1,110 @@
+"""Run all probes of a node in a single shell script, and parse its output. Pure.
+
+All probes run in parallel, each with its own time limit. One that hangs does not delay the others,
+even if no signal can end it. Their output is kept in a private directory in memory, which the
+script deletes at its end.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Sequence
+
+from backends.model.findings import Probe, ProbeResult
+from backends.model.shell import TEMPORARY_DIRECTORY
+
+MOST_BYTES = 4 << 20
+"""The limit for each output stream of a probe."""
+_GRACE_S = 2
+
+COMMAND = ("sh", "-s")
+
+_HEAD = rf"""
+main() {{
+LC_ALL=C PATH=$PATH:/usr/sbin:/sbin; export LC_ALL PATH; unset DISPLAY SSH_ASKPASS
+umask 077
+{TEMPORARY_DIRECTORY}
+trap : ALRM
+ulimit -c 0; ulimit -f {MOST_BYTES // 512}
+"""
+
+_EACH = r"""(
+  timeout -k 1 {limit} sh -c {script} >"$dir/{n}.out" 2>"$dir/{n}.err"
+  echo $? >"$dir/{n}.rc"
+) </dev/null >/dev/null 2>&1 & all="$all $!"
+"""
+
+_TAIL = r"""(
+  i=0
+  while [ -d "$dir" ] && [ $i -lt {longest} ]; do sleep 1; i=$((i + 1)); done
+  [ -d "$dir" ] && kill -s ALRM $$
+) </dev/null >/dev/null 2>&1 &
+wait $all
+cd "$dir"
+n=0
+finished=
+while [ $n -lt {count} ]; do
+  if [ -e $n.rc ] && read -r rc <$n.rc; then
+    finished="$finished $n.out $n.err"
+  else
+    rc=none
+  fi
+  printf '%s ' "$rc"
+  n=$((n + 1))
+done
+echo
+wc -c $finished /dev/null /dev/null
+cat $finished /dev/null
+}}
+main
+"""
+# One `wc` and one `cat` for all files: a process for each file would be more than half of what the
+# script costs a node. With two files or more, `wc` ends with their total.
+
+_STATUSES = re.compile(rb"((?:(?:none|\d+) )*)\n")
+_SIZES = re.compile(rb"((?: *\d+ \S+\n)*?) *\d+ total\n")
+
+_TIMED_OUT = frozenset({124, 137})
+"""Exit codes of timeout(1) after it ended the command, by SIGTERM or by SIGKILL."""
+
+
+def script(probes: Sequence[Probe]) -> bytes:
+    """The input for `COMMAND`."""
+    parts = [
+        _EACH.format(limit=probe.limit_s, script=shlex.quote(probe.script), n=n)
+        for n, probe in enumerate(probes)
+    ]
+    longest = longest_s(probes)
+    return "".join((_HEAD, *parts, _TAIL.format(longest=longest, count=len(probes)))).encode()
+
+
+def longest_s(probes: Sequence[Probe]) -> int:
+    """Seconds after which the script ends, even if a probe hangs."""
+    return max((probe.limit_s for probe in probes), default=0) + _GRACE_S
+
+
+def parse(answer: bytes, probes: Sequence[Probe]) -> dict[str, ProbeResult]:
+    """The result of each probe, by name. If the answer was cut off, only the complete results."""
+    outputs: dict[str, ProbeResult] = {}
+    statuses = _STATUSES.match(answer)
+    sizes = _SIZES.match(answer, statuses.end()) if statuses else None
+    if statuses is None or sizes is None:
+        return outputs
+    lengths = (int(line.split()[0]) for line in sizes[1].splitlines())
+    start = sizes.end()
+    for probe, status in zip(probes, statuses[1].split(), strict=False):
+        if status == b"none":
+            outputs[probe.name] = ProbeResult(None)
+            continue
+        middle = start + next(lengths, 0)
+        end = middle + next(lengths, 0)
+        if end > len(answer):
+            break
+        outputs[probe.name] = ProbeResult(
+            None if int(status) in _TIMED_OUT else int(status),
+            answer[start:middle].decode(errors="replace"),
+            answer[middle:end].decode(errors="replace"),
+        )
+        start = end
+    return outputs

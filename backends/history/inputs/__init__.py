@@ -1,0 +1,1 @@
+"""The scheduler's recorded inputs, and what else the nodes remember."""

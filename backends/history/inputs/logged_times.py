@@ -1,0 +1,62 @@
+"""When nodes fell silent, were fenced, or had started a VM, from the cluster's logs. Pure.
+
+Pacemaker's records have whole seconds, and show a lost node only after corosync's timeouts. The
+logs only make times exact: no event and no cause rests on them. The words are those of corosync 3
+and of Pacemaker 2.1 and 3.0.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from enum import Enum
+
+from msgspec import Struct
+
+from backends.logs import script as reading_script
+from backends.logs.parser import LineParser
+from backends.model.logs import Level, LogLine, LogRequest, Source
+
+_MOST_LINES = 500_000
+"""They are filtered on the node."""
+_SILENT = 0.9
+"""On a calm ring the token rests for a fifth of its timeout. The node fell silent in that time."""
+
+
+class Logged(Enum):
+    """The values are patterns for Python and for `grep -E`."""
+
+    LAST_TOKEN = "(token timed out .|Token has not been received in )([0-9]+) ?ms"
+    STARTED = "Result of start operation for ([^ ]+) on [^ ]+: (ok|OK|0 )"
+    FENCED = "Peer ([^ ]+) was terminated"
+
+
+class LoggedTime(Struct, frozen=True):
+    """`node`: the one that logged it. `name`: the VM that was started, or the node that was
+    fenced."""
+
+    what: Logged
+    at: float
+    node: str
+    name: str | None = None
+
+
+def command(since: float) -> tuple[str, ...]:
+    request = LogRequest(since, level=Level.NOTICE, sources=(Source.PACEMAKER, Source.COROSYNC))
+    wanted = "|".join(("^#:", *(each.value for each in Logged)))
+    script = 'wanted=$1; shift; "$@" | LC_ALL=C grep -aE "$wanted"'
+    return "sh", "-c", script, "vmferry", wanted, *reading_script.command(request, _MOST_LINES)
+
+
+def parse(node: str, answer: bytes, since: float) -> Iterator[LoggedTime]:
+    lines = answer.decode(errors="replace").splitlines()
+    for line in LineParser(node, {}, near=since).parse(lines):
+        if not isinstance(line, LogLine):
+            continue
+        for what in Logged:
+            if (found := re.search(what.value, line.text)) is None:
+                continue
+            if what is Logged.LAST_TOKEN:
+                yield LoggedTime(what, line.at - _SILENT * float(found[2]) / 1000, node)
+            else:
+                yield LoggedTime(what, line.at, node, found[1])

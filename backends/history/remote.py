@@ -1,0 +1,275 @@
+"""The history that the nodes of a real cluster have recorded, read with their own tools."""
+
+from __future__ import annotations
+
+import asyncio
+import gzip
+import hashlib
+import time
+from abc import ABC, abstractmethod
+from collections import OrderedDict
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+
+from backends.aio.threads import run_in_thread
+from backends.backend import CommandResult
+from backends.history.inputs import fencings, guest_ends, logged_times, pe_files, schemas
+from backends.history.inputs.guest_ends import Ends
+from backends.history.inputs.logged_times import LoggedTime
+from backends.history.inputs.pe_files import PeFile
+from backends.history.inputs.transition import TransitionInput
+from backends.history.record import ClusterHistory, Moment
+from backends.history.why import counterfactuals
+from backends.model.cluster import Cluster
+from backends.model.errors import BadAnswer, CommandFailed, Unknown, Unreachable, VmferryError
+from backends.model.plan import Action, Command, Prediction
+from backends.model.timeline import Entry
+from backends.pacemaker import domains
+from backends.pacemaker.agents import KNOWN, Agents
+from backends.pacemaker.cib.parser import VMResource, parse_cib
+from backends.pacemaker.cluster import build_cluster
+from backends.pacemaker.dates import Clock
+from backends.pacemaker.scheduler import moves
+from backends.pacemaker.scheduler import scores as placement_scores
+from backends.pacemaker.scheduler.batch import moves_together
+from backends.pacemaker.status import Status, parse_status
+from backends.pacemaker.xml import errors_of, parse
+
+FETCH_S = 30.0
+_AT_ONCE = 200
+"""Files in one request, since the length of a command line is limited."""
+
+_SHOW = ("sh", "-c", 'gzip -dc | CIB_file=/dev/stdin crm_mon -1 --output-as=xml "$@"', "vmferry")
+"""Runs crm_mon on the CIB from stdin. crm_mon opens stdin again, which works with a pipe but not
+with sshd's socket. No file is left on the node, and the answer contains crm_mon's exit status."""
+_NO_OPERATIONS = "--exclude=operations"
+"""They are read from the CIB. crm_mon before 2.0.4 lacks this option."""
+_USAGE_ERROR = 64
+_MOST_SHOWN = 16
+"""Answers of crm_mon that are cached, for users who step back and forth."""
+
+
+class HistorySource(ABC):
+    """Access to the nodes of a cluster, as far as they can be reached."""
+
+    @property
+    @abstractmethod
+    def nodes(self) -> tuple[str, ...]:
+        """The names of all nodes of the cluster."""
+
+    @abstractmethod
+    async def open(self) -> None:
+        """Connect, and find out the names of the nodes. Raises what `Backend.open` raises."""
+
+    @abstractmethod
+    async def close(self) -> None:
+        """Close all connections."""
+
+    @abstractmethod
+    async def ask(
+        self, node: str | None, argv: Sequence[str], stdin: bytes = b"", *, timeout_s: float = 10.0
+    ) -> CommandResult:
+        """Run a read-only command on a node, or on any node (`None`).
+
+        Raises `Unreachable`, `TimedOut`, `NotPermitted`.
+        """
+
+
+class NodeHistory(ClusterHistory):
+    """The records of all nodes together."""
+
+    def __init__(self, site: HistorySource, agents: Agents = KNOWN) -> None:
+        super().__init__(agents)
+        self.site = site
+        self._shown: OrderedDict[bytes, Status] = OrderedDict()
+        self._skips_check: dict[bytes, bool] = {}
+        self._decisions: dict[bytes, tuple[Action, ...]] = {}
+        self._turn = 0
+
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        return self.site.nodes
+
+    async def open(self) -> None:
+        await self.site.open()
+
+    async def close(self) -> None:
+        await self.site.close()
+
+    async def list_files(self, node: str) -> tuple[PeFile, ...]:
+        answer = await self.site.ask(node, pe_files.LIST)
+        if answer.exit_status != 0:
+            raise Unknown(
+                _error_text(answer) or f"find exited with {answer.exit_status}", where=node
+            )
+        return pe_files.parse_list(node, answer.stdout)
+
+    async def texts(
+        self, node: str, files: Sequence[PeFile]
+    ) -> Mapping[PeFile, bytes | VmferryError]:
+        found: dict[PeFile, bytes | VmferryError] = {}
+        for start in range(0, len(files), _AT_ONCE):
+            some = files[start : start + _AT_ONCE]
+            try:
+                answer = await self.site.ask(node, pe_files.fetch(some), timeout_s=FETCH_S)
+            except VmferryError as error:
+                found |= {f: Unknown(f"{f.name} of {node}: {error.what}") for f in some}
+                continue
+            texts = pe_files.parse_fetch(answer.stdout)
+            found |= {file: _expanded(file, texts.get(file.name)) for file in some}
+        return found
+
+    async def current(self) -> tuple[bytes, float]:
+        answer = await self.site.ask(None, ("cibadmin", "--query"))
+        return answer.stdout, time.time()
+
+    async def fencings(self) -> tuple[Entry, ...]:
+        try:
+            answer = await self.site.ask(None, fencings.HISTORY)
+        except VmferryError:
+            return ()
+        return fencings.parse_history(answer.stdout)
+
+    async def guest_ends(self, vms: Sequence[VMResource]) -> Ends:
+        names = await self._domains(vms)
+        if not names:
+            return {}
+        logged = await asyncio.gather(*map(self._ends_on, self.nodes))
+        return {
+            vm: sorted(
+                (end for ends in logged for end in ends.get(domain, ())), key=lambda end: end.at
+            )
+            for vm, domain in names.items()
+        }
+
+    async def _domains(self, vms: Sequence[VMResource]) -> dict[str, str]:
+        files = sorted({vm.config for vm in vms if vm.config is not None and vm.domain is None})
+        answer = b""
+        if files:
+            with suppress(VmferryError):
+                answer = (await self.site.ask(None, domains.command(files))).stdout
+        return domains.by_vm(vms, domains.parse(answer))
+
+    async def _ends_on(self, node: str) -> Ends:
+        try:
+            return guest_ends.parse(node, (await self.site.ask(node, guest_ends.ASK)).stdout)
+        except VmferryError:
+            return {}
+
+    async def logged_times(self, since: float) -> Sequence[LoggedTime]:
+        found: list[LoggedTime] = []
+
+        async def read(node: str) -> None:
+            with suppress(VmferryError):
+                answer = await self.site.ask(node, logged_times.command(since))
+                found.extend(logged_times.parse(node, answer.stdout, since))
+
+        await asyncio.gather(*(read(node) for node in self.nodes if node not in self.unreachable))
+        return found
+
+    async def cluster(self, moment: Moment) -> Cluster:
+        status = await self._status(moment)
+        clock, alike = Clock(moment.at), moment.decision.cib
+        cib = parse_cib(moment.cib, agents=self.agents, clock=clock, before=alike)
+        return build_cluster(status, cib)
+
+    async def _status(self, moment: Moment) -> Status:
+        """What crm_mon reports for a moment. It is asked only once for the same CIB."""
+        key = hashlib.blake2b(moment.cib).digest()
+        if key not in self._shown:
+            self._shown[key] = await self._ask_status(moment)
+        self._shown.move_to_end(key)
+        if len(self._shown) > _MOST_SHOWN:
+            self._shown.popitem(last=False)
+        return self._shown[key]
+
+    async def _ask_status(self, moment: Moment) -> Status:
+        shape, said = schemas.shape(moment.cib), ""
+        for form in schemas.forms(moment.cib, self._skips_check.get(shape)):
+            packed = gzip.compress(form.text, compresslevel=6)
+            answer = await self._ask_in_turn((*_SHOW, _NO_OPERATIONS), packed)
+            if answer.exit_status == _USAGE_ERROR:
+                answer = await self._ask_in_turn(_SHOW, packed)
+            text = answer.stdout
+            said = (errors_of(text) or "") if text else (_error_text(answer) or "no output")
+            if not said:
+                self._skips_check[shape] = form.skips_next_check
+                return parse_status(text)
+        raise _unreadable(moment, said)
+
+    async def _ask_in_turn(self, argv: Sequence[str], stdin: bytes) -> CommandResult:
+        """Ask another node each time, to share the load; any node if that one is unreachable."""
+        nodes = [node for node in self.nodes if node not in self.unreachable]
+        self._turn += 1
+        if nodes:
+            with suppress(Unreachable):
+                return await self.site.ask(nodes[self._turn % len(nodes)], argv, stdin)
+        return await self.site.ask(None, argv, stdin)
+
+    async def predict(
+        self, moment: Moment, vms: Sequence[str], nodes: Sequence[str]
+    ) -> Mapping[str, Prediction]:
+        found: dict[str, Prediction] = {}
+        together = await run_in_thread(moves_together, moment.cib, vms, nodes)
+        if together is not None:
+            answer = await self._ask_scheduler(together.argv, together.stdin)
+            with suppress(BadAnswer, CommandFailed):  # with the whole CIB it may succeed
+                found = together.parse(answer.stdout, answer.stderr)
+        if rest := [node for node in nodes if node not in found]:
+            question = await run_in_thread(moves.moves_question, moment.cib, vms)
+            answer = await self._ask_scheduler(*question.about(rest))
+            found |= question.parse(answer.stdout, answer.stderr, rest)
+        return found
+
+    async def simulate(
+        self, moment: Moment, commands: Sequence[Command], in_time: str | None = None
+    ) -> tuple[Action, ...]:
+        cib = (
+            moment.cib
+            if in_time is None
+            else counterfactuals.with_successful_migration(moment.cib, in_time)
+        )
+        answer = await self._ask_scheduler(*moves.commands_request(cib, commands))
+        return moves.parse_single(answer.stdout, answer.stderr, answer.exit_status)
+
+    async def decide(self, like: TransitionInput, cib: bytes) -> tuple[Action, ...]:
+        """Answers are cached: the board repeats its questions after each restart of a guest."""
+        key = hashlib.blake2b(cib).digest()
+        if key not in self._decisions:
+            self._decisions[key] = await self.simulate(Moment(like.at, like, cib), ())
+        return self._decisions[key]
+
+    async def scores(self, moment: Moment, vm: str) -> Mapping[str, int]:
+        request = await run_in_thread(placement_scores.request, moment.cib, vm)
+        answer = await self._ask_scheduler(*request)
+        return placement_scores.parse_scores(answer.stdout, answer.stderr, vm)
+
+    async def _ask_scheduler(self, argv: Sequence[str], stdin: bytes) -> CommandResult:
+        return await self.site.ask(None, argv, stdin, timeout_s=moves.time_limit_s(stdin))
+
+
+def _expanded(file: PeFile, compressed: bytes | None) -> bytes | VmferryError:
+    what = f"{file.name} of {file.node}"
+    if compressed is None:
+        return BadAnswer(f"{what} is gone")
+    try:
+        return pe_files.expand(compressed, what)
+    except BadAnswer as error:
+        return error
+
+
+def _unreadable(moment: Moment, said: str) -> Unknown:
+    """The error for an input that crm_mon cannot read.
+
+    A node can read what its own release wrote. If the schema is newer, crm_mon exits with success
+    but says that the CIB does not conform (2.1.5).
+    """
+    schema = parse(moment.cib, "a recorded input").get("validate-with", "no schema")
+    return Unknown(
+        f"crm_mon there cannot read {moment.decision.name}, which declares {schema}: {said}",
+        fix="another release may have written it; choose a moment before or after it",
+    )
+
+
+def _error_text(answer: CommandResult) -> str:
+    return " ".join(answer.stderr.decode(errors="replace").split())

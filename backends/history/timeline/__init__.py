@@ -1,0 +1,1 @@
+"""Events, made from the differences between recorded inputs."""

@@ -1,0 +1,252 @@
+"""The timeline of a span: what changed and what was done, grouped by cause. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import pairwise
+from types import MappingProxyType
+
+from msgspec import Struct
+
+from backends.history.inputs.guest_ends import Ends
+from backends.history.inputs.logged_times import LoggedTime
+from backends.history.inputs.partitions import GONE, of_the_cluster, went_on_alone
+from backends.history.inputs.transition import TransitionInput
+from backends.history.timeline.diff import changes, lost_text
+from backends.history.timeline.grouping import (
+    BARRED,
+    FENCED,
+    LOST,
+    find_causes,
+    follows_from_failure,
+    grouped,
+)
+from backends.history.timeline.outages import with_outages
+from backends.history.timeline.patch import TIME, Change, attributes_of, history_of
+from backends.history.timeline.time_dependent_settings import rules_on_time
+from backends.history.timeline.vm_events import (
+    LATELY_S,
+    VMEvent,
+    other_failures,
+    vm_events,
+    vms_down,
+)
+from backends.model.cluster import NodeState
+from backends.model.replace import replace
+from backends.model.timeline import Entry, Outage, Severity, outages
+
+_OUT_OF_TURN = "monitor-"
+"""Recurring monitors follow no decision."""
+
+
+class UngroupedEntry(Struct, frozen=True):
+    """An event that has not been grouped yet. `number`: the index of the first input that shows it.
+
+    `change`: what it changed in that input; `None` if no decision can rest on it.
+    """
+
+    entry: Entry
+    number: int
+    change: Change | None = None
+
+
+class UngroupedTimeline(Struct, frozen=True):
+    """All events of a span, sorted by time, and the inputs of the cluster that show them."""
+
+    noted: tuple[UngroupedEntry, ...] = ()
+    inputs: Sequence[TransitionInput] = ()
+
+    @property
+    def entries(self) -> list[Entry]:
+        return [each.entry for each in self.noted]
+
+    def causes(self) -> list[int | None]:
+        """For each event the index of the event that caused it, as far as their order tells."""
+        return find_causes(self.entries, self.inputs)
+
+    def grouped(self, causes: Sequence[int | None]) -> tuple[Entry, ...]:
+        """The events without a cause, each with its effects."""
+        quiet = {n for n, each in enumerate(self.noted) if each.change and each.change.quiet}
+        return grouped(self.entries, causes, quiet)
+
+
+def build_timeline(
+    inputs: Sequence[TransitionInput], fencings: Sequence[Entry] = ()
+) -> tuple[Entry, ...]:
+    """The entries between the first and the last of these inputs, sorted by time.
+
+    `fencings`: the fencing history. For the nodes that it says were fenced, no fencing is derived
+    from the inputs. Causes are found by the order of events alone; `explain_timeline` also asks the
+    scheduler.
+    """
+    found = ungrouped_timeline(inputs, fencings)
+    return found.grouped(found.causes())
+
+
+def ungrouped_timeline(
+    inputs: Sequence[TransitionInput],
+    fencings: Sequence[Entry] = (),
+    ends: Ends = MappingProxyType({}),
+    logged: Sequence[LoggedTime] = (),
+) -> UngroupedTimeline:
+    """The events between the first and the last of these inputs. `ends`: by VM, when its guest
+    ended."""
+    all_inputs, inputs = inputs, of_the_cluster(inputs)
+    if not inputs:
+        return UngroupedTimeline()
+    decided = [each.at for each in inputs]
+    changed = [UngroupedEntry(each, 0) for each in _found(inputs[0])]
+    for number, pair in enumerate(pairwise(inputs), 1):
+        changed += [UngroupedEntry(change.entry, number, change) for change in changes(*pair)]
+    lost = [each.entry for each in changed]
+    ended = [
+        replace(entry, at=_not_before(entry.at, _decided_for(entry, lost, decided)))
+        for entry in fencings
+    ]
+    told = [each for each in ended if _begins(each, inputs[0]) <= each.at <= inputs[-1].at]
+    known = {entry.node for entry in told if entry.kind == FENCED}
+    freed = [*decided, *(entry.at for entry in told if entry.kind == FENCED)]
+    noted = [
+        replace(each, entry=_mark_cut_off(each.entry, all_inputs))
+        for each in changed
+        if each.entry.kind != FENCED or each.entry.node not in known
+    ]
+    noted += [UngroupedEntry(each, _shown_in(each.at, decided)) for each in told]
+    noted += [_dated(each, freed, decided) for each in vm_events(inputs)]
+    noted += [_dated(each, freed, decided, quiet=True) for each in other_failures(inputs)]
+    noted += _by_time(inputs, [each.entry.at for each in noted if each.entry.vm is not None])
+    entries = [each.entry for each in noted]
+    noted += [
+        UngroupedEntry(_after_its_node(each, entries), len(inputs) - 1) for each in vms_down(inputs)
+    ]
+    noted = _failures_first(sorted(noted, key=lambda each: each.entry.at))
+    entries = with_outages([each.entry for each in noted], inputs, ends, logged)
+    both = zip(noted, entries, strict=True)
+    return UngroupedTimeline(tuple(replace(each, entry=entry) for each, entry in both), inputs)
+
+
+def _by_time(
+    inputs: Sequence[TransitionInput], events: Sequence[float]
+) -> Iterator[UngroupedEntry]:
+    """For each input whose configuration depends on the time: that time has passed. An input that
+    has not changed otherwise is not recorded again, so the decision may have come earlier: with any
+    event since the previous input."""
+    for number, (before, after) in enumerate(pairwise(inputs), 1):
+        rules = rules_on_time(before)
+        if rules:
+            for at in {after.at, *(at for at in events if before.at < at < after.at)}:
+                entry = Entry(at, TIME, Severity.NEUTRAL, ", or ".join(rules))
+                yield UngroupedEntry(entry, number, Change(entry, quiet=True))
+
+
+def _shown_in(at: float, decided: Sequence[float]) -> int:
+    later = (number for number, each in enumerate(decided) if each >= at)
+    return next(later, len(decided) - 1)
+
+
+def _dated(
+    each: VMEvent, freed: Sequence[float], decided: Sequence[float], *, quiet: bool = False
+) -> UngroupedEntry:
+    """An event with its exact time: a start not before what it waited for, and a failure when it
+    was known, which is the end of the operation."""
+    entry, failed = each.entry, each.entry.severity is Severity.BAD
+    at = entry.at
+    if not entry.kind.startswith(_OUT_OF_TURN):
+        at = _not_before(at, freed if entry.kind == "started" else decided)
+    if not failed:
+        return UngroupedEntry(replace(entry, at=at), each.number)
+    known = max(at, min(at + (entry.took_s or 0.0), decided[each.number]))
+    parts = (history_of(entry.node or "", each.resource), attributes_of(entry.node or ""))
+    entry = replace(entry, at=known)
+    return UngroupedEntry(entry, each.number, Change(entry, parts, quiet=quiet))
+
+
+def _failures_first(noted: list[UngroupedEntry]) -> list[UngroupedEntry]:
+    """If a failure and its consequence have the same time, put the failure first. The decision that
+    learns of a failure also bans the VM from the node, or fences a node that could not stop it."""
+    for late in [each for each in noted if each.entry.kind in (BARRED, LOST)]:
+        at = noted.index(late)
+        for number in range(len(noted) - 1, at, -1):
+            entry = noted[number].entry
+            if entry.at == late.entry.at and follows_from_failure(late.entry, entry):
+                noted.insert(number, noted.pop(at))
+                break
+    return noted
+
+
+def _found(first: TransitionInput) -> Iterator[Entry]:
+    """The nodes that were lost before the first input. The DC that knew how that began may have
+    been lost itself."""
+    for name, state in first.nodes.items():
+        if state is NodeState.UNCLEAN:
+            failed_stop = any(
+                (op.task, op.node) == ("stop", name) and not (op.pending or op.succeeded)
+                for history in first.cib.history.values()
+                for op in history
+            )
+            how = " was unclean after a failed stop: " if failed_stop else " was already lost: "
+            text = lost_text(name, first, first).replace(" was lost: ", how, 1)
+            yield Entry(first.at, LOST, Severity.BAD, text, node=name)
+
+
+def _mark_cut_off(entry: Entry, inputs: Sequence[TransitionInput]) -> Entry:
+    """Say of a lost node if it was only cut off. To the other nodes, that looks the same as a dead
+    one."""
+    if entry.kind != LOST or not went_on_alone(entry.node or "", entry.at, inputs):
+        return entry
+    reason = "it continued alone, without quorum"
+    return replace(entry, text=f"{entry.text}; it was cut off: {reason}", reason=reason)
+
+
+def _begins(fencing: Entry, first: TransitionInput) -> float:
+    """From when on a fencing belongs to the timeline. If its node is already gone in the first
+    input, this is earlier than that input."""
+    gone = first.nodes.get(fencing.node or "") in GONE
+    return first.at - LATELY_S if gone else first.at
+
+
+def _after_its_node(down: Entry, entries: Iterable[Entry]) -> Entry:
+    """Date a VM's end no earlier than the fencing of its node, or the failure of that. Only then is
+    the VM down for good."""
+    ends = [each.at for each in entries if each.node == down.node and each.vm is None]
+    return replace(down, at=max([down.at, *ends]))
+
+
+def _decided_for(fencing: Entry, changed: Iterable[Entry], decided: Iterable[float]) -> list[float]:
+    """The times at which a fencing may have been decided.
+
+    Pacemaker 3.0 records fencings with fractions of a second. Such a fencing can only follow the
+    loss of its own node, which may have been recorded later than the fencing.
+    """
+    if fencing.at % 1 == 0:
+        return list(decided)
+    return [each.at for each in changed if each.kind == LOST and each.node == fencing.node]
+
+
+def _not_before(began: float, moments: Iterable[float]) -> float:
+    """Move the beginning of an operation behind its decision, and a start behind the fencing that
+    it waited for, if both are in the same second. Operation histories have no fractions.
+
+    Of several decisions in that second the last one counts, since it replaced the others.
+    """
+    return max((at for at in moments if began < at < began + 1), default=began)
+
+
+def worst_first(entries: Iterable[Entry]) -> list[Entry]:
+    """Sort for a summary: what rebooted guests or left them down first, then the worst, then the
+    newest."""
+    return sorted(entries, key=lambda entry: (_severity_rank(entry), -entry.at))
+
+
+def most_severe(effects: Iterable[Entry], most: int) -> list[Entry]:
+    """The effects that a summary shows, sorted by time."""
+    return sorted(sorted(effects, key=_severity_rank)[:most], key=lambda entry: entry.at)
+
+
+def _severity_rank(entry: Entry) -> tuple[bool, int]:
+    return not unwanted_outages(entry), -list(Severity).index(entry.worst)
+
+
+def unwanted_outages(entry: Entry) -> tuple[Outage, ...]:
+    """The outages in an event and its effects, without those that somebody asked for."""
+    return tuple(each for each in outages([entry]) if not each.wanted)

@@ -1,0 +1,349 @@
+"""What changed in the configuration from one recorded input to the next, in words. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import TypeVar
+
+from lxml import etree
+from msgspec import Struct
+
+from backends.history.inputs.transition import TransitionInput
+from backends.history.timeline.patch import Change, Part, Step, section
+from backends.model.cluster import Constraint, ConstraintKind
+from backends.model.timeline import Entry, Severity
+from backends.pacemaker.cib.locations import is_cli_constraint
+from backends.pacemaker.cib.parser import VMResource
+from backends.pacemaker.xml import parse
+
+UTILIZATION = "utilization"
+CONFIGURATION = "configuration"
+_OWNERS = ("primitive", "group", "clone", "master", "bundle", "template", "op")
+_KINDS = {
+    "instance_attributes": "parameter",
+    "meta_attributes": "meta attribute",
+    "utilization": "utilization",
+}
+_OF_PACEMAKER = frozenset({"last-lrm-refresh", "dc-version", "have-watchdog", "cluster-name"})
+"""Options that Pacemaker or a tool writes by itself. They decide nothing."""
+_MOST_TOLD = 3
+_Key = TypeVar("_Key")
+
+
+def configuration_changes(
+    before: TransitionInput, after: TransitionInput, author: str | None
+) -> Iterator[Change]:
+    """`author`: who changed the configuration last; `None` if that was Pacemaker itself."""
+    if before.configuration == after.configuration:
+        return
+    found = _Configurations(
+        before,
+        after,
+        author,
+        parse(before.configuration, "a recorded input"),
+        parse(after.configuration, "a recorded input"),
+    )
+    yield from found.changes()
+
+
+class _Configurations(Struct, frozen=True):
+    """`old` and `new`: the configurations of the two inputs."""
+
+    before: TransitionInput
+    after: TransitionInput
+    author: str | None
+    old: etree._Element
+    new: etree._Element
+
+    def changes(self) -> Iterator[Change]:
+        yield from self._options()
+        yield from self._other_sections()
+        yield from self._nodes()
+        yield from self._constraints()
+        if self.before.maintenance is not self.after.maintenance:
+            over = not self.after.maintenance
+            word, kind = ("taken out of", "maintenance-over") if over else ("put in", "maintenance")
+            text = f"the whole cluster was {word} maintenance mode"
+            part = self._option("maintenance-mode")
+            yield self.change(text, part, kind=kind, severity=Severity.WARNING)
+        yield from self._resources()
+
+    def change(
+        self,
+        text: str,
+        *parts: Part,
+        kind: str = CONFIGURATION,
+        severity: Severity = Severity.NEUTRAL,
+        vm: str | None = None,
+        node: str | None = None,
+        reason: str | None = None,
+        quiet: bool = False,
+    ) -> Change:
+        at = self.after.at
+        entry = Entry(at, kind, severity, text, vm, node, who=self.author, reason=reason)
+        return Change(entry, parts, quiet=quiet)
+
+    def _options(self) -> Iterator[Change]:
+        old, new = _values(self.old.find("crm_config")), _values(self.new.find("crm_config"))
+        for name, was, now in _different(old, new):
+            if name not in _OF_PACEMAKER and name != "maintenance-mode":
+                text = f"the cluster option {name} was {_set(was, now)}"
+                yield self.change(text, self._option(name))
+
+    def _option(self, name: str) -> Part:
+        """Where a cluster option is set."""
+        pair = next(
+            each
+            for root in (self.new, self.old)
+            for each in root.iterfind("crm_config/*/nvpair")
+            if each.get("name") == name
+        )
+        own = next(pair.iterancestors("cluster_property_set"))
+        within = Step("cluster_property_set", "id", own.get("id", ""))
+        return section("crm_config", within, Step("nvpair", "name", name))
+
+    def _other_sections(self) -> Iterator[Change]:
+        for name, what in (
+            ("rsc_defaults", "resource default"),
+            ("op_defaults", "operation default"),
+        ):
+            old, new = self.old.find(name), self.new.find(name)
+            if not _same(old, new):
+                differ = _different(_values(old), _values(new))
+                phrases = [f"the {what} {each} was {_set(was, now)}" for each, was, now in differ]
+                yield self.change(
+                    _join_phrases(phrases) or f"the {what}s were changed", section(name)
+                )
+        for name in ("tags", "acls", "alerts", "fencing-topology"):
+            if not _same(self.old.find(name), self.new.find(name)):
+                yield self.change(f"the configuration was changed: {name}", section(name))
+
+    def _nodes(self) -> Iterator[Change]:
+        """Capacities, and nodes that were added or removed. States and attributes are compared
+        elsewhere."""
+        for name, old, new in _pairs(self.old.find("nodes"), self.new.find("nodes"), "uname"):
+            part = section("nodes", Step("node", "uname", name))
+            if old is None or new is None:
+                verb = "added" if old is None else "removed"
+                yield self.change(f"the node {name} was {verb}", part, node=name)
+                continue
+            had, has = (_values(each.find(UTILIZATION)) for each in (old, new))
+            said = [f"{now or 'nothing'} of {key}" for key, _, now in _different(had, has)]
+            if said:
+                text = f"the capacity of {name} was changed: {' and '.join(said)}"
+                yield self.change(text, part, kind="capacity", node=name, quiet=True)
+
+    def _constraints(self) -> Iterator[Change]:
+        old = {each.id: each for each in self.before.cib.constraints}
+        new = {each.id: each for each in self.after.cib.constraints}
+        for name, constraint in new.items():
+            if name not in old or old[name].node != constraint.node:
+                yield self._set(constraint)
+        for name, constraint in old.items():
+            if name not in new:
+                yield self._cleared(constraint)
+        old_section, new_section = self.old.find("constraints"), self.new.find("constraints")
+        for name, was, now in _pairs(old_section, new_section, "id"):
+            if not is_cli_constraint(name):
+                verb = "added" if was is None else "removed" if now is None else "changed"
+                element = now if now is not None else was
+                assert element is not None
+                vm = element.get("rsc")
+                vm = vm if any(vm == each.id for each in self.after.cib.vms) else None
+                text = f"the constraint {name} was {verb}: {_constraint_text(element)}"
+                yield self.change(text, _constraint(name), kind="constraint", vm=vm)
+
+    def _set(self, constraint: Constraint) -> Change:
+        ban = constraint.kind is ConstraintKind.BAN
+        verb, kind = ("banned from", "ban") if ban else ("told to run on", "prefer")
+        severity = Severity.WARNING if ban else Severity.NEUTRAL
+        text = f"{constraint.vm} was {verb} {constraint.node} ({constraint.id})"
+        part, vm, node = _constraint(constraint.id), constraint.vm, constraint.node
+        return self.change(text, part, kind=kind, severity=severity, vm=vm, node=node)
+
+    def _cleared(self, constraint: Constraint) -> Change:
+        """The entry has the node that the constraint named, and the constraint's id as `reason`."""
+        name, vm, node = constraint.id, constraint.vm, constraint.node
+        text = f"the constraint {name} of {vm} was removed"
+        return self.change(text, _constraint(name), kind="cleared", vm=vm, node=node, reason=name)
+
+    def _resources(self) -> Iterator[Change]:
+        was = {vm.id: vm for vm in self.before.cib.vms}
+        now = {vm.id: vm for vm in self.after.cib.vms}
+        for top, old, new in _pairs(self.old.find("resources"), self.new.find("resources"), "id"):
+            part = section("resources", Step("*", "id", top))
+            inside = _ids(old) | _ids(new)
+            if not inside & (was.keys() | now.keys()) and (old is None or new is None):
+                verb = "added" if old is None else "removed"
+                yield self.change(f"the resource {top} was {verb}", part)
+                continue
+            yield from self._vms(inside, was, now, part)
+            yield from self._settings(old, new, now, part)
+
+    def _vms(
+        self,
+        inside: Iterable[str],
+        was: Mapping[str, VMResource],
+        now: Mapping[str, VMResource],
+        part: Part,
+    ) -> Iterator[Change]:
+        """Changes of VMs that have kinds of their own."""
+        for name in sorted(inside):
+            old, new = was.get(name), now.get(name)
+            if old is None and new is not None:
+                yield self.change(f"{name} was added", part, kind="vm-added", vm=name)
+            elif new is None and old is not None:
+                text = f"{name} was removed from the configuration"
+                warning = Severity.WARNING
+                yield self.change(text, part, kind="vm-removed", severity=warning, vm=name)
+            elif old is not None and new is not None:
+                yield from self._vm(old, new, part)
+
+    def _vm(self, old: VMResource, new: VMResource, part: Part) -> Iterator[Change]:
+        name, warning = new.id, Severity.WARNING
+        if old.maintenance is not new.maintenance:
+            word = "put in" if new.maintenance else "taken out of"
+            text = f"{name} was {word} maintenance mode"
+            yield self.change(text, part, kind="vm-maintenance", severity=warning, vm=name)
+        if old.target_role != new.target_role:
+            text = f"the target role of {name} was set to {new.target_role or 'its default'}"
+            yield self.change(text, part, kind="target-role", severity=warning, vm=name)
+        if old.utilization != new.utilization and self.after.cib.obstacles.capacity:
+            text = f"{name} {_needs(dict(old.utilization), dict(new.utilization))}"
+            yield self.change(text, part, kind=UTILIZATION, vm=name)
+
+    def _settings(
+        self,
+        old: etree._Element | None,
+        new: etree._Element | None,
+        vms: Mapping[str, VMResource],
+        part: Part,
+    ) -> Iterator[Change]:
+        """All other changes of resources that are there before and after."""
+        if old is None or new is None:
+            return
+        phrases: dict[str, list[str]] = {}
+        around = {e.get("id") for e in new.iter(*_OWNERS) if _ids(e) & vms.keys()}
+        for (owner, kind, name), was, now in _different(_settings(old), _settings(new)):
+            if not self._is_told_otherwise(kind, name, of_vm=owner in around):
+                what = name if kind == "option" and " of " in name else f"{kind} {name}"
+                phrases.setdefault(owner, []).append(f"its {what} was {_set(was, now)}")
+        for owner, said in phrases.items():
+            vm = owner if owner in vms else None
+            text = f"the configuration of {owner} was changed: {_join_phrases(said)}"
+            yield self.change(text, part, vm=vm)
+
+    def _is_told_otherwise(self, kind: str, name: str, *, of_vm: bool) -> bool:
+        """`of_vm`: whether it is a setting of a VM or of what contains one. Some of these have
+        entries of their own."""
+        if kind == UTILIZATION:  # if the cluster ignores it, it changes nothing
+            return of_vm or not self.after.cib.obstacles.capacity
+        own = name in ("target-role", "maintenance")
+        return of_vm and own and kind == _KINDS["meta_attributes"]
+
+
+def _constraint(name: str) -> Part:
+    return section("constraints", Step("*", "id", name))
+
+
+def _ids(top: etree._Element | None) -> set[str]:
+    return set() if top is None else {each.get("id", "") for each in top.iter("primitive")}
+
+
+def _values(parent: etree._Element | None) -> dict[str, str]:
+    pairs = parent.iter("nvpair") if parent is not None else ()
+    return {pair.get("name") or "": pair.get("value") or "" for pair in pairs}
+
+
+def _settings(top: etree._Element) -> dict[tuple[str, str, str], str]:
+    """All settings of a resource and of those inside it: by resource, kind and name."""
+    found: dict[tuple[str, str, str], str] = {}
+    for pair in top.iter("nvpair"):
+        owner = next(pair.iterancestors(*_OWNERS), top)
+        kind = next((_KINDS[e.tag] for e in pair.iterancestors(*_KINDS)), "setting")
+        name = pair.get("name") or ""
+        if owner.tag == "op":
+            name = f"{name} of {owner.get('name')}"
+            owner = next(owner.iterancestors(*_OWNERS[:-1]), top)
+        found[owner.get("id", ""), kind, name] = pair.get("value") or ""
+    for op in top.iter("op"):
+        owner = next(op.iterancestors(*_OWNERS[:-1]), top)
+        for key, value in map(_texts, op.attrib.items()):
+            if key not in ("id", "name"):
+                name = f"{key} of {op.get('name')}"
+                found[owner.get("id", ""), "option", name] = value
+    return found
+
+
+def _texts(pair: tuple[object, object]) -> tuple[str, str]:
+    return str(pair[0]), str(pair[1])
+
+
+def _different(
+    old: Mapping[_Key, str], new: Mapping[_Key, str]
+) -> Iterator[tuple[_Key, str | None, str | None]]:
+    for key in dict.fromkeys([*old, *new]):
+        if old.get(key) != new.get(key):
+            yield key, old.get(key), new.get(key)
+
+
+def _pairs(
+    old: etree._Element | None, new: etree._Element | None, key: str
+) -> Iterator[tuple[str, etree._Element | None, etree._Element | None]]:
+    """The children that differ, by their ids."""
+    was, now = (
+        {} if parent is None else {each.get(key, ""): each for each in parent.iterchildren("*")}
+        for parent in (old, new)
+    )
+    for name in dict.fromkeys([*was, *now]):
+        if not _same(was.get(name), now.get(name)):
+            yield name, was.get(name), now.get(name)
+
+
+def _same(old: etree._Element | None, new: etree._Element | None) -> bool:
+    if old is None or new is None:
+        return old is new
+    return etree.tostring(old, with_tail=False) == etree.tostring(new, with_tail=False)
+
+
+def _set(was: str | None, now: str | None) -> str:
+    """What happened to a value, after "was"."""
+    if now is None:
+        return f"removed (before: {was})"
+    return f"set to {now} (before: {'not set' if was is None else was})"
+
+
+def _join_phrases(phrases: list[str]) -> str:
+    more = len(phrases) - _MOST_TOLD
+    rest = [f"{more} more"] if more > 0 else []
+    return ", ".join([*phrases[:_MOST_TOLD], *rest])
+
+
+def _needs(old: Mapping[str, str], new: Mapping[str, str]) -> str:
+    """What has changed in the utilization of a VM."""
+    told = (
+        f"{now or 'nothing'} of {name} (before: {was or 'not set'})"
+        for name, was, now in _different(dict(sorted(old.items())), new)
+    )
+    return f"needs {' and '.join(told)}"
+
+
+def _constraint_text(element: etree._Element) -> str:
+    """What a constraint says, in one phrase."""
+    get, score = element.get, element.get("score") or element.get("kind")
+    strength = f" ({score})" if score else ""
+    listed = ", ".join(ref.get("id", "") for ref in element.iter("resource_ref"))
+    match element.tag:
+        case "rsc_location":
+            where = get("node") or "nodes that its rule names"
+            return f"{get('rsc') or get('rsc-pattern') or listed} on {where}{strength}"
+        case "rsc_colocation":
+            both = f"{get('rsc')} and {get('with-rsc')}" if get("rsc") else listed
+            apart = (score or "").startswith("-")
+            return f"{both} on {'different nodes' if apart else 'the same node'}{strength}"
+        case "rsc_order":
+            both = f"{get('first')} before {get('then')}" if get("first") else listed
+            return f"{both}{strength}"
+        case "rsc_ticket":
+            return f"{get('rsc') or listed} needs the ticket {get('ticket')}"
+    return str(element.tag)

@@ -1,0 +1,236 @@
+"""What changed from one recorded input to the next: configuration, quorum, nodes, tickets. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from backends.analysis.states import node_state_text
+from backends.history.inputs.partitions import GONE
+from backends.history.inputs.transition import TransitionInput
+from backends.history.timeline.config import configuration_changes
+from backends.history.timeline.patch import (
+    QUORUM,
+    Change,
+    Part,
+    Step,
+    attributes_of,
+    history_of,
+    section,
+    state_of,
+)
+from backends.history.timeline.time_dependent_settings import failures_expire
+from backends.history.timeline.vm_events import active_on
+from backends.model.cluster import LOST, NodeState
+from backends.model.replace import replace
+from backends.model.timeline import Entry, Severity
+
+ITSELF = frozenset({"crmd", "pacemaker-controld", "attrd", "pacemaker-attrd", "pacemaker-fenced"})
+"""Pacemaker's own daemons. No user asked for the changes that they write."""
+
+
+def differences(before: TransitionInput, after: TransitionInput) -> Iterator[Entry]:
+    """The entries of the `changes` that are always worth telling."""
+    return (change.entry for change in changes(before, after) if not change.quiet)
+
+
+def changes(before: TransitionInput, after: TransitionInput) -> list[Change]:
+    """The differences, with the time of the later input. Those that explain the most come last.
+
+    Pacemaker records only who wrote last. If several writes changed different VMs or nodes, it is
+    not known who made which change, so `who` is left out.
+    """
+    found = list(_changes(before, after))
+    written = after.cib.version.epoch - before.cib.version.epoch
+    authored = {each.entry.vm or each.entry.node for each in found if each.entry.who is not None}
+    if written <= 1 or len(authored) <= 1:
+        return found
+    return [replace(each, entry=replace(each.entry, who=None)) for each in found]
+
+
+def _changes(before: TransitionInput, after: TransitionInput) -> Iterator[Change]:
+    author = who(after)
+    configured = [
+        *configuration_changes(before, after, author),
+        *_attributes(before, after, author),
+    ]
+    yield from configured
+    if not configured and author is not None and _is_changed_otherwise(before, after):
+        text = "the configuration was changed"
+        yield Change(Entry(after.at, "configuration", Severity.NEUTRAL, text, who=author))
+    yield from _tickets(before, after)
+    if before.quorum is not after.quorum and after.quorum is not None:
+        severity = Severity.GOOD if after.quorum else Severity.BAD
+        words = "the cluster has quorum again" if after.quorum else "the cluster lost quorum"
+        yield Change(Entry(after.at, "quorum", severity, words), attribute=QUORUM)
+    if before.dc != after.dc and before.dc and after.dc:
+        text = f"{after.dc} took over as DC from {before.dc}"
+        yield Change(Entry(after.at, "dc", Severity.NEUTRAL, text, node=after.dc))
+    yield from _cleaned(before, after)
+    yield from _barred(before, after)
+    for name, state in after.nodes.items():
+        old = before.nodes.get(name)
+        entry = _of_node(name, old, state, before, after)
+        if entry is not None:
+            own = section("nodes", Step("node", "uname", name))
+            yield Change(entry, (own, state_of(name), *_connection_of(name, after)))
+
+
+def _connection_of(name: str, after: TransitionInput) -> Iterator[Part]:
+    """The history of a remote node's connection, which cluster nodes have."""
+    if name in after.node_states.remote:
+        for node in after.nodes:
+            yield from (history_of(node, name), attributes_of(node))
+
+
+def who(after: TransitionInput) -> str | None:
+    """Who changed the configuration; `None` if Pacemaker's own daemons wrote last."""
+    return None if after.who.client in ITSELF or not after.who.client else str(after.who)
+
+
+def _barred(before: TransitionInput, after: TransitionInput) -> Iterator[Change]:
+    for (vm, node), reason in after.barred.items():
+        if (vm, node) not in before.barred and after.nodes.get(node) not in GONE:
+            text = f"{vm} may not run on {node} any more: {reason}"
+            entry = Entry(after.at, "barred", Severity.WARNING, text, vm, node, reason=reason)
+            yield Change(entry, (attributes_of(node), history_of(node, vm)))
+
+
+def _cleaned(before: TransitionInput, after: TransitionInput) -> Iterator[Change]:
+    """VMs whose history on a node was deleted, though the node has stayed. A cleanup deletes the
+    fail count first, and the scheduler may decide in between."""
+    allowed = before.barred.keys() - after.barred.keys()
+    for vm in after.cib.vms:
+        had, has = (_history_on(each, vm.id) for each in (before, after))
+        deleted = had.keys() - has.keys()
+        for node in sorted(deleted | {node for name, node in allowed if name == vm.id}):
+            if after.nodes.get(node) in GONE or before.nodes.get(node) in GONE:
+                continue
+            what = "history" if node in deleted else "fail count"
+            expiry = ", and so does failure-timeout" if failures_expire(before) else ""
+            text = (
+                f"Pacemaker's {what} of {vm.id} on {node} was deleted (crm_resource --cleanup or "
+                f"--refresh does that{expiry})"
+            )
+            entry = Entry(after.at, "cleaned-up", Severity.NEUTRAL, text, vm.id, node)
+            history = () if (vm.id, node) in allowed else (history_of(node, vm.id),)
+            yield Change(entry, (*history, attributes_of(node)), quiet=True)
+
+
+def _history_on(each: TransitionInput, vm: str) -> dict[str, bool]:
+    """The nodes on which more than a probe of the VM is recorded."""
+    history = each.cib.history.get(vm, ())
+    return {op.node: True for op in history if op.task != "monitor" or op.interval_ms}
+
+
+def _attributes(
+    before: TransitionInput, after: TransitionInput, author: str | None
+) -> Iterator[Change]:
+    """Attributes of nodes on which rules depend, such as `pingd`. Agents write them often."""
+    by_hand = before.configuration != after.configuration and author is not None
+    for node, new in after.attributes.items():
+        old = before.attributes.get(node)
+        if old is None or after.nodes.get(node) in GONE or before.nodes.get(node) in GONE:
+            continue
+        for name in sorted(old.keys() | new.keys()):
+            if old.get(name) != new.get(name):
+                now, was = (each.get(name, "not set") for each in (new, old))
+                text = f"the attribute {name} of {node} is {now} (before: {was})"
+                set_by = author if by_hand else None
+                entry = Entry(after.at, "attribute", Severity.NEUTRAL, text, node=node, who=set_by)
+                own = section("nodes", Step("node", "uname", node))
+                yield Change(entry, (own, attributes_of(node)), quiet=not by_hand)
+
+
+def _tickets(before: TransitionInput, after: TransitionInput) -> Iterator[Change]:
+    for ticket in sorted(before.tickets.keys() | after.tickets.keys()):
+        new = after.tickets.get(ticket, "revoked")
+        if before.tickets.get(ticket, "revoked") != new:
+            severity = Severity.GOOD if new == "granted" else Severity.WARNING
+            text = f"the ticket {ticket} was {'put ' * (new == 'in standby')}{new}"
+            part = (Step("status"), Step("tickets"))
+            yield Change(Entry(after.at, "ticket", severity, text), (part,))
+
+
+def before_they_start(name: str, before: TransitionInput, after: TransitionInput) -> str:
+    """What has to happen before the VMs of a lost node start elsewhere."""
+    early = [
+        vm.id
+        for vm in after.cib.vms
+        if not vm.waits_for_fencing
+        and name in (*active_on(before, vm.id), *active_on(after, vm.id))
+    ]
+    if not early:
+        return "it had to be fenced before its VMs could start elsewhere"
+    return (
+        f"{', '.join(early)} can start elsewhere before it is fenced (requires), the others only "
+        "afterwards"
+    )
+
+
+def _of_node(
+    name: str,
+    old: NodeState | None,
+    new: NodeState,
+    before: TransitionInput,
+    after: TransitionInput,
+) -> Entry | None:
+    at, author = after.at, who(after)
+    leaves = name in after.node_states.leaving - before.node_states.leaving
+    if leaves and new not in GONE:
+        text = f"{name} is being shut down: Pacemaker was told to stop there, and its VMs leave it"
+        return Entry(at, "shutdown", Severity.WARNING, text, node=name)
+    if old is None or old is new:
+        return None
+    if new is NodeState.UNCLEAN:
+        return Entry(at, "node-lost", Severity.BAD, lost_text(name, before, after), node=name)
+    if new is NodeState.OFFLINE and old is NodeState.UNCLEAN:
+        took_s = at - before.at
+        text = f"{name} was fenced; {after.dc or 'the DC'} noticed it within {took_s:.0f} s"
+        return Entry(at, "node-fenced", Severity.WARNING, text, node=name, took_s=took_s)
+    if new is NodeState.OFFLINE and name in after.node_states.unfenced:
+        text = (
+            f"{name} was lost, and nothing fences it: its VMs start elsewhere at once, though "
+            "they may still run there"
+        )
+        return Entry(at, "node-lost", Severity.BAD, text, node=name)
+    if new is NodeState.OFFLINE:
+        return Entry(at, "node-left", Severity.WARNING, f"{name} left the cluster", node=name)
+    if old in LOST and new not in LOST:
+        word = "" if new is NodeState.ONLINE else f", {node_state_text(new)}"
+        return Entry(at, "node-back", Severity.GOOD, f"{name} is back{word}", node=name)
+    if new in (NodeState.STANDBY, NodeState.MAINTENANCE):
+        text = f"{name} was put {node_state_text(new)}"
+        return Entry(at, new.value, Severity.WARNING, text, node=name, who=author)
+    if old in (NodeState.STANDBY, NodeState.MAINTENANCE) and new is NodeState.ONLINE:
+        text = f"{name} was taken out of {node_state_text(old).removeprefix('in ')}"
+        return Entry(at, f"{old.value}-over", Severity.GOOD, text, node=name, who=author)
+    return None
+
+
+def lost_text(name: str, before: TransitionInput, after: TransitionInput) -> str:
+    """Why a node counts as lost, and what has to happen now."""
+    then = before_they_start(name, before, after)
+    if name in after.node_states.unseen:
+        return (
+            f"{name} was not seen by {after.dc or 'the DC'}, which had just started: {then} "
+            "(startup-fencing)"
+        )
+    if name in after.node_states.remote:
+        failed = [each for each in after.cib.history.get(name, ()) if each.rc not in (0, 7)]
+        said = next((f" ({each.exit_reason})" for each in failed if each.exit_reason), "")
+        return f"{name} was lost: the connection to this remote node failed{said}; {then}"
+    return f"{name} was lost: {then}"
+
+
+def _is_changed_otherwise(before: TransitionInput, after: TransitionInput) -> bool:
+    """Whether the configuration was changed, and not only a node's standby or maintenance, which
+    have entries of their own."""
+    written = before.cib.version.epoch != after.cib.version.epoch
+    differs = before.configuration != after.configuration
+    return written and differs and _standing(before) == _standing(after)
+
+
+def _standing(each: TransitionInput) -> list[tuple[str, bool]]:
+    """Which nodes are in standby or maintenance."""
+    special = (NodeState.STANDBY, NodeState.MAINTENANCE)
+    return [(name, state in special) for name, state in each.nodes.items()]

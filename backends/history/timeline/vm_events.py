@@ -1,0 +1,260 @@
+"""What happened to VMs, from the operation histories of recorded inputs. Pure.
+
+`active_on` says where a VM ran, and `downs` which VMs went down for good.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from msgspec import Struct
+
+from backends.history.inputs.partitions import GONE
+from backends.history.inputs.transition import TransitionInput
+from backends.model.cluster import NodeState, Operation
+from backends.model.replace import replace
+from backends.model.timeline import Entry, Severity
+from backends.pacemaker.cib.parser import VMResource
+
+TIMED_OUT = 2
+"""`PCMK_EXEC_TIMEOUT`"""
+NOT_RUNNING = 7
+"""`OCF_NOT_RUNNING`"""
+DID_NOT_RUN = "it did not run"
+"""The reason begins with this if a monitor found that a VM had ended."""
+POWER_CUT = "its power was cut"
+LATELY_S = 900.0
+"""What led to the first input may have happened this much earlier, and its record may have been
+lost with the DC."""
+
+Key = tuple[str, str, str, float | None, int]
+
+
+def _key(vm: str, operation: Operation) -> Key:
+    """Identifies an operation. It includes the time, since call ids start again with a node's
+    Pacemaker."""
+    return vm, operation.node, operation.task, operation.at, operation.call_id
+
+
+class VMEvent(Struct, frozen=True):
+    """An event of a resource, and the index of the first input that records it."""
+
+    entry: Entry
+    number: int
+    resource: str
+
+
+def operations(inputs: Sequence[TransitionInput]) -> Iterator[tuple[str, Operation, int]]:
+    """Each operation that ended after the first of these inputs, once, with its resource and the
+    index of the input that records it first.
+
+    If a node is to be fenced in the first input, recent failures in that input are included. The
+    inputs before it may have been recorded by that very node.
+    """
+    known: set[Key] = set()
+    for number, each in enumerate(inputs):
+        for resource, history in each.cib.history.items():
+            for operation in history:
+                key = _key(resource, operation)
+                if operation.pending or key in known:
+                    continue
+                known.add(key)
+                if number or (not operation.succeeded and _is_of_the_loss(operation, each)):
+                    yield resource, operation, number
+
+
+def _is_of_the_loss(operation: Operation, first: TransitionInput) -> bool:
+    began = operation.at is not None and operation.at >= first.at - LATELY_S
+    return began and NodeState.UNCLEAN in first.nodes.values()
+
+
+def vm_events(inputs: Sequence[TransitionInput]) -> tuple[VMEvent, ...]:
+    """Starts, stops, migrations and failures of VMs, sorted by the time when they began."""
+    vms = {vm.id: vm for each in inputs for vm in each.cib.vms}
+    done: dict[str, list[tuple[Operation, int]]] = {}
+    for resource, operation, number in operations(inputs):
+        if operation.at is not None and resource in vms:
+            done.setdefault(resource, []).append((operation, number))
+    found = [event for vm, each in done.items() for event in _of_vm(vms[vm], each)]
+    return tuple(sorted(found, key=lambda event: event.entry.at))
+
+
+def other_failures(inputs: Sequence[TransitionInput]) -> Iterator[VMEvent]:
+    """Failures of resources that are no VMs, such as the storage under them. That of a connection
+    is told as the loss of its remote node."""
+    vms = {vm.id for each in inputs for vm in each.cib.vms}
+    vms |= {name for each in inputs for name in each.node_states.remote}
+    for resource, operation, number in operations(inputs):
+        failed = not operation.succeeded and not _finds_nothing(operation)
+        if failed and operation.at is not None and resource not in vms:
+            yield VMEvent(replace(_failed(resource, operation), vm=None), number, resource)
+
+
+def _of_vm(vm: VMResource, done: Iterable[tuple[Operation, int]]) -> Iterator[VMEvent]:
+    order = sorted(done, key=_in_order)
+    arrivals = [each for each, _ in order if each.task == "migrate_from"]
+    left: set[str] = set()
+    met: list[Operation] = []
+    for operation, number in order:
+        at = operation.at or 0.0
+        if operation.task == "migrate_to" and operation.succeeded:
+            came = next(
+                (a for a in arrivals if a.node == operation.target and (a.at or 0.0) >= at), None
+            )
+            if came is not None and came.succeeded:
+                left.add(operation.node)
+                met.append(came)
+            yield VMEvent(_migrated(vm.id, operation, came), number, vm.id)
+        elif operation.task == "migrate_from" and operation.succeeded and operation not in met:
+            yield VMEvent(_arrived(vm.id, operation), number, vm.id)
+        elif operation.task == "stop" and operation.succeeded and operation.node in left:
+            left.remove(operation.node)  # the last step of a migration, no stop of the guest
+        elif operation.task in ("start", "stop") and operation.succeeded:
+            yield VMEvent(_started_or_stopped(vm, operation), number, vm.id)
+        elif not operation.succeeded and not _finds_nothing(operation):
+            yield VMEvent(_failed(vm.id, operation), number, vm.id)
+
+
+def _in_order(each: tuple[Operation, int]) -> tuple[float, bool, int]:
+    """Histories have whole seconds, and call ids count on each node alone. A VM is stopped on one
+    node before it is started on another."""
+    operation, _ = each
+    return operation.at or 0.0, operation.task == "start", operation.call_id
+
+
+def _finds_nothing(operation: Operation) -> bool:
+    """Whether a probe found, as it should, that the VM does not run. A recurring monitor should
+    find it running."""
+    probe = operation.task == "monitor" and not operation.interval_ms
+    return probe and operation.rc == NOT_RUNNING and operation.status == 0
+
+
+def _migrated(vm: str, left: Operation, came: Operation | None) -> Entry:
+    way = f"{left.node} → {left.target or '?'}"
+    at = left.at or 0.0
+    if came is None or came.at is None or not came.succeeded:
+        return Entry(
+            at,
+            "migration-open",
+            Severity.WARNING,
+            f"{vm} was copied {way}, but its arrival is not recorded",
+            *(vm, left.node, left.target),
+            took_s=left.exec_ms / 1000,
+        )
+    took_s = came.at + came.exec_ms / 1000 - at
+    text = f"{vm} migrated {way} in {took_s:.0f} s"
+    return Entry(at, "migrated", Severity.GOOD, text, vm, left.node, left.target, took_s=took_s)
+
+
+def _arrived(vm: str, came: Operation) -> Entry:
+    """A migration of which only the arrival is recorded, because the source has left the cluster
+    with its history."""
+    text = f"{vm} migrated {came.source or '?'} → {came.node}"
+    at = (came.at or 0.0) + came.exec_ms / 1000
+    return Entry(at, "migrated", Severity.GOOD, text, vm, came.source, came.node)
+
+
+def _started_or_stopped(vm: VMResource, operation: Operation) -> Entry:
+    started = operation.task == "start"
+    verb = "started" if started else "stopped"
+    took_s, limit_s = operation.exec_ms / 1000, vm.shutdown_limit_s
+    text = f"{vm.id} was {verb} on {operation.node} in {took_s:.0f} s"
+    reason = None
+    if not started and limit_s == 0:
+        reason = f"{POWER_CUT} (force_stop)"
+    elif not started and limit_s is not None and took_s >= limit_s:
+        reason = f"it did not shut down within {limit_s:.0f} s, and {POWER_CUT}"
+    return Entry(
+        operation.at or 0.0,
+        verb,
+        Severity.NEUTRAL if started else Severity.WARNING,
+        f"{text}: {reason}" if reason else text,
+        vm.id,
+        operation.node,
+        operation.node if started else None,
+        took_s=took_s,
+        reason=reason,
+    )
+
+
+def _failed(vm: str, operation: Operation) -> Entry:
+    return Entry(
+        operation.at or 0.0,
+        f"{operation.task}-{'timed-out' if operation.status == TIMED_OUT else 'failed'}",
+        Severity.BAD,
+        failure_text(vm, operation),
+        vm,
+        operation.node,
+        operation.target,
+        took_s=operation.exec_ms / 1000,
+        reason=_failure_reason(operation),
+    )
+
+
+def failure_text(vm: str, operation: Operation) -> str:
+    """What failed, and why, in one phrase."""
+    words = {
+        "migrate_to": f"the migration of {vm} {operation.node} → {operation.target or '?'}",
+        "migrate_from": f"the arrival of {vm} on {operation.node}",
+        "monitor": f"the monitor of {vm} on {operation.node}",
+    }
+    what = words.get(operation.task, f"the {operation.task} of {vm} on {operation.node}")
+    verb = "timed out" if operation.status == TIMED_OUT else "failed"
+    return f"{what} {verb}: {_failure_reason(operation)}"
+
+
+def _failure_reason(operation: Operation) -> str:
+    said = operation.exit_reason
+    if operation.rc == NOT_RUNNING:
+        return f"{DID_NOT_RUN}{f' ({said})' if said else ''}"
+    if said:
+        return said
+    if operation.status == TIMED_OUT:
+        return f"no answer within {operation.exec_ms / 1000:.0f} s"
+    return f"it ended with exit code {operation.rc}"
+
+
+def active_on(each: TransitionInput, vm: str) -> tuple[str, ...]:
+    """The nodes on which a VM runs according to the last operation there."""
+    newest: dict[str, bool] = {}
+    done = sorted(each.cib.history.get(vm, ()), key=lambda operation: operation.at or 0.0)
+    for operation in done:
+        if operation.pending:
+            continue
+        if operation.task in ("start", "migrate_from", "monitor"):
+            newest[operation.node] = operation.rc == 0
+        elif operation.task in ("stop", "migrate_to") and operation.succeeded:
+            newest[operation.node] = False
+            if operation.target is not None:  # it runs there before that is recorded
+                newest[operation.target] = True
+    return tuple(node for node, runs in newest.items() if runs)
+
+
+def vms_down(inputs: Sequence[TransitionInput]) -> Iterator[Entry]:
+    """The VMs that went down with their node, and have not run since."""
+    if not inputs:
+        return
+    for vm in inputs[-1].cib.vms:
+        lost = _lost(vm.id, inputs)
+        if lost is not None:
+            at, node = lost
+            text = f"{vm.id} was on {node}, and has not been started elsewhere"
+            yield Entry(at, "vm-down", Severity.BAD, text, vm.id, node)
+
+
+def _lost(vm: str, inputs: Sequence[TransitionInput]) -> tuple[float, str] | None:
+    """When a VM went down, and with which node; `None` if it runs or was stopped properly."""
+    place: str | None = None
+    lost: tuple[float, str] | None = None
+    for each in inputs:
+        active = active_on(each, vm)
+        standing = [node for node in active if each.nodes.get(node) not in GONE]
+        if standing:
+            place, lost = standing[-1], None
+        elif lost is None:
+            place = active[-1] if active else place
+            if place is not None and each.nodes.get(place) in GONE:
+                lost = each.at, place
+            elif not active:
+                place = None
+    return lost

@@ -1,0 +1,1 @@
+"""Why an event happened, and what would have prevented it."""

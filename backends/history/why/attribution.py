@@ -1,0 +1,96 @@
+"""What happened in a span, each event under the change that made the scheduler decide on it."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable, Mapping, Sequence
+from math import inf
+
+from msgspec import Struct, field
+
+from backends.history.inputs.transition import TransitionInput
+from backends.history.record import ClusterHistory
+from backends.history.timeline.builder import (
+    UngroupedTimeline,
+    ungrouped_timeline,
+    unwanted_outages,
+)
+from backends.history.timeline.correct_outages_from_logs import NOTICED_S
+from backends.history.why.causes import Decisions
+from backends.model.timeline import Entry, Severity, outages
+
+EventFilter = Callable[[Entry], bool]
+
+_LEADS_TO_OUTAGE_S = 60.0
+"""A migration or a stop that fails does so shortly before the outage that it causes."""
+
+
+class ExplainedTimeline(Struct, frozen=True):
+    """`entries`: the timeline, sorted by time. `inputs`: those of the cluster.
+
+    `decided`: by VM and time of an event, the input on which the scheduler first decided on it.
+    """
+
+    entries: tuple[Entry, ...] = ()
+    inputs: Sequence[TransitionInput] = ()
+    decided: Mapping[tuple[str | None, str, float], TransitionInput] = field(default_factory=dict)
+
+    def decision_on(self, event: Entry) -> TransitionInput | None:
+        return self.decided.get((event.vm, event.kind, event.at))
+
+
+async def explain_timeline(
+    record: ClusterHistory,
+    inputs: Sequence[TransitionInput],
+    fencings: Sequence[Entry],
+    until: float | None = None,
+) -> ExplainedTimeline:
+    """The timeline of these inputs, with causes. `until`: the scheduler is not asked about later
+    events."""
+    events = await read_events(record, inputs, fencings)
+    return await explain_events(record, events, lambda each: until is None or each.at <= until)
+
+
+async def read_events(
+    record: ClusterHistory, inputs: Sequence[TransitionInput], fencings: Sequence[Entry]
+) -> UngroupedTimeline:
+    """The events of these inputs, with exact times from the logs that can be read."""
+    vms = {vm.id: vm for each in inputs for vm in each.cib.vms}
+    since = inputs[0].at - NOTICED_S if inputs else time.time()
+    ends, logged = await asyncio.gather(
+        record.guest_ends(tuple(vms.values())), record.logged_times(since)
+    )
+    return ungrouped_timeline(inputs, fencings, ends, logged)
+
+
+async def explain_events(
+    record: ClusterHistory, events: UngroupedTimeline, is_wanted: EventFilter = lambda _: True
+) -> ExplainedTimeline:
+    """Ask the scheduler for the causes of the wanted events. Raises nothing: for the other events,
+    and where it cannot be asked, the order of events counts."""
+    decisions = Decisions(record, events, is_wanted)
+    entries = events.grouped(await decisions.causes())
+    decided = {
+        (entry.vm, entry.kind, entry.at): events.inputs[each.number]
+        for number, each in decisions.decisive.items()
+        for entry in (events.noted[number].entry,)
+    }
+    return ExplainedTimeline(entries, events.inputs, decided)
+
+
+def since_outages_that_ended(entries: Sequence[Entry], since: float) -> EventFilter:
+    """Accept the events that may belong to an outage that has ended since then, and later ones."""
+    ended = (each for each in outages(entries) if (each.ended or 0.0) >= since)
+    first = min((min(each.began, each.noticed) for each in ended), default=inf)
+    return lambda each: each.at >= first - _LEADS_TO_OUTAGE_S
+
+
+def newest_or_serious(entries: Sequence[Entry], newest: int, since: float) -> EventFilter:
+    """Accept so many newest events, and the failures and unwanted outages since then."""
+    first = min((each.at for each in entries[-newest:]), default=inf)
+    return lambda each: each.at >= first or (each.at >= since and _is_serious(each))
+
+
+def _is_serious(event: Entry) -> bool:
+    return event.severity is Severity.BAD or bool(unwanted_outages(event))

@@ -1,0 +1,205 @@
+"""Choose the event that is to be explained, and what led to it. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from msgspec import Struct
+
+from backends.history.timeline.grouping import LOST, VM_DOWN
+from backends.model.timeline import Entry, Outage, OutageKind, Severity, outages
+
+CausalChain = tuple[Entry, ...]
+"""The entries from a first cause to one of its effects."""
+
+_SAME_S = 120.0
+"""An event that was seen live is recorded within this time."""
+_SLACK_S = 1.5
+_MINUTE_S = 60.0
+_STANDBY = ("standby", "standby-over")
+
+
+class EventRef(Struct, frozen=True):
+    """Refers to one event: a timeline entry, or what was seen of it live."""
+
+    at: float
+    kind: str
+
+    def is_exactly(self, entry: Entry) -> bool:
+        return (entry.at, entry.kind) == (self.at, self.kind)
+
+
+def chain_of(
+    entries: Sequence[Entry],
+    subject: str,
+    meant: EventRef | None = None,
+    until: float | None = None,
+    near: float | None = None,
+) -> CausalChain:
+    """The entries from the first cause to the event of the subject that matters most: for a VM its
+    newest outage that nobody wanted, or else the worst event.
+
+    `meant`: the event to explain instead. `near`: a time that was given, as it is printed; the
+    event of that time counts. `until`: later events do not count.
+    """
+    ways = [way for entry in entries for way in _chains(entry)]
+    ways = [way for way in ways if until is None or _began(way[-1]) <= until]
+    own = [way for way in ways if subject in (way[-1].vm, way[-1].node)]
+    if meant is not None:
+        way = _nearest(ways, own, subject, meant)
+    else:
+        way = _worst_event(own, own if near is None else _at_time(own, near), subject)
+    return (*_conditions(way, entries), *way) if way else ()
+
+
+def _began(entry: Entry) -> float:
+    """When an event began: an outage may be known much later."""
+    return entry.at if entry.outage is None else min(entry.at, entry.outage.began)
+
+
+def _at_time(own: Sequence[CausalChain], near: float) -> Sequence[CausalChain]:
+    """The events of the subject at a time, or whose outage began then, or those that were caused
+    then, or the outage in which that time lies. If there is none, all of them. Times are printed in
+    whole seconds, and may be given in whole minutes."""
+    for span_s in [1.0, _MINUTE_S] if near % _MINUTE_S == 0 else [1.0]:
+        for found in (
+            [
+                way
+                for way in own
+                if near <= way[-1].at < near + span_s or near <= _began(way[-1]) < near + span_s
+            ],
+            [way for way in own if any(near <= each.at < near + span_s for each in way)],
+        ):
+            if found:
+                return found
+    during = [way for way in own if _covers(way[-1].outage, near)]
+    return during or own
+
+
+def _covers(outage: Outage | None, at: float) -> bool:
+    if outage is None or at < outage.began - _SLACK_S:
+        return False
+    return outage.ended is None or at <= outage.ended + _SLACK_S
+
+
+def _worst_event(
+    own: Sequence[CausalChain], asked: Sequence[CausalChain], subject: str
+) -> CausalChain:
+    """The worst event of the newest outage; if there is none, the worst event. `own`: all events of
+    the subject. `asked`: those among which to choose the outage or the event.
+
+    Of several equally bad ones an effect counts rather than its cause. Then an outage counts from
+    its beginning, and other events from the newest.
+    """
+    known = {each.outage for way in asked for each in way[-1].all() if each.vm == subject}
+    newest = max(
+        (each for each in known if each is not None),
+        key=lambda each: (not each.wanted, each.ended is None, each.began),
+        default=None,
+    )
+    if newest is None or (newest.wanted and len(asked) == len(own)):
+        return max(
+            _without_ends_of_moves(asked),
+            key=lambda way: (
+                *(way[-1].vm == subject, _harm(way[-1]), way[-1].at),
+                len(way),
+            ),
+            default=(),
+        )
+    return max(
+        (way for way in own if any(each.outage == newest for each in way[-1].all())),
+        key=lambda way: (
+            *(way[-1].vm == subject, way[-1].outage in (None, newest)),
+            *(_harm(way[-1]), len(way), -way[-1].at),
+        ),
+    )
+
+
+def _without_ends_of_moves(ways: Sequence[CausalChain]) -> Iterator[CausalChain]:
+    """The removal of a constraint right after a move is part of it: the move is what happened."""
+    moves = [way[-1] for way in ways if way[-1].kind in ("migrated", "moved")]
+    for way in ways:
+        last = way[-1]
+        if last.kind != "cleared" or not any(
+            move.vm == last.vm and 0 <= last.at - move.at <= (move.took_s or 0) + _MINUTE_S
+            for move in moves
+        ):
+            yield way
+
+
+def _harm(entry: Entry) -> int:
+    """How bad an event is. What went well matters as much as what was merely changed."""
+    order = list(Severity)
+    return max(order.index(entry.severity), order.index(Severity.NEUTRAL))
+
+
+def _nearest(
+    ways: Iterable[CausalChain], own: Iterable[CausalChain], subject: str, meant: EventRef
+) -> CausalChain:
+    """The entries that lead to the event that is `meant`. If it was only seen live, the recorded
+    event of the subject that is nearest in time counts. For a node, its own events are preferred to
+    those of VMs on it, since a cluster state may arrive late."""
+    exact = [way for way in ways if meant.is_exactly(way[-1])]
+    same = [way for way in own if meant.is_exactly(way[-1])] or exact
+    if same:
+        return max(same, key=len)
+
+    def distance(way: CausalChain) -> tuple[bool, float]:
+        last = way[-1]
+        return (last.vm or last.node) != subject, abs(last.at - meant.at)
+
+    near = [way for way in own if abs(way[-1].at - meant.at) <= _SAME_S]
+    return min(near, key=distance, default=())
+
+
+def _conditions(way: CausalChain, entries: Sequence[Entry]) -> Iterator[Entry]:
+    """What else it took for the event: the loss of the node with which the VM went down, if it was
+    started again for another reason, and the bans and standbys that kept it from other nodes."""
+    event = way[-1]
+    outage = event.outage
+    lost = _loss(outage, entries) if outage is not None else None
+    stayed_down = lost is not None and lost not in way
+    if event.kind != VM_DOWN and not stayed_down:
+        return
+    began = outage.noticed if outage is not None else event.at
+    every = [entry for top in entries for entry in top.all() if entry.at <= began + _SLACK_S]
+    left: dict[tuple[str | None, bool], Entry] = {}
+    for each in sorted(every, key=lambda entry: entry.at):
+        barrier = each.node, each.kind in _STANDBY
+        if each.kind == "standby" or (each.kind == "ban" and each.vm == event.vm):
+            left[barrier] = each
+        elif each.kind == "standby-over" or (each.kind == "cleared" and each.vm == event.vm):
+            left.pop(barrier, None)
+    yield from (each for each in left.values() if each not in way)
+    if stayed_down and lost is not None:
+        yield lost
+
+
+def _loss(outage: Outage, entries: Sequence[Entry]) -> Entry | None:
+    """The loss of the node with which a VM went down."""
+    if outage.kind is not OutageKind.LOST:
+        return None
+    every = (entry for top in entries for entry in top.all())
+    return next(
+        (
+            each
+            for each in every
+            if each.kind == LOST
+            and each.node == outage.node
+            and abs(each.at - outage.noticed) <= _SLACK_S
+        ),
+        None,
+    )
+
+
+def _chains(entry: Entry) -> Iterator[CausalChain]:
+    yield (entry,)
+    for effect in entry.effects:
+        for way in _chains(effect):
+            yield (entry, *way)
+
+
+def other_outages(entries: Sequence[Entry], vm: str, told: Outage | None) -> tuple[Outage, ...]:
+    """The other outages of a VM that nobody wanted, the newest first."""
+    own = [each for each in outages(entries) if each.vm == vm and each != told and not each.wanted]
+    return tuple(reversed(own))

@@ -1,0 +1,232 @@
+"""What could have been different when a guest was harmed, one change at a time. Pure.
+
+`in_time` changes a recorded input as if a migration had not timed out.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from lxml import etree
+from msgspec import Struct
+
+from backends.history.inputs.partitions import GONE
+from backends.history.inputs.transition import TransitionInput
+from backends.history.timeline.vm_events import active_on
+from backends.model import commands as build_commands
+from backends.model.cluster import Constraint
+from backends.model.joined_names import all_of
+from backends.model.plan import Action, ActionKind, Command
+from backends.model.timeline import Entry
+from backends.pacemaker.cib.parser import VMResource
+from backends.pacemaker.xml import number, parse, truth
+
+ENDS_GUEST = frozenset({ActionKind.STOP, ActionKind.RECOVER, ActionKind.RESTART, ActionKind.MOVE})
+_STARTS = frozenset({ActionKind.START, ActionKind.RECOVER, ActionKind.RESTART, ActionKind.MOVE})
+BLOCK = "block"
+TIMED_OUT = "migrate_to-timed-out"
+_MIGRATIONS = ("migrate_to-", "migrate_from-", "migration-open")
+
+
+class Counterfactual(Struct, frozen=True):
+    """Something that could have been different. `commands`: what would have made it so. `in_time`:
+    whether the migration that timed out is simulated as successful. `without`: the leftover
+    constraints that would not exist. `cib`: the whole input as it would have been."""
+
+    what: str
+    commands: tuple[Command, ...] = ()
+    in_time: bool = False
+    without: tuple[Constraint, ...] = ()
+    cib: bytes | None = None
+
+
+class Case(Struct, frozen=True):
+    """A VM, what the scheduler decided about it, and the input of that decision. `decision`: all
+    actions that were decided on together."""
+
+    vm: str
+    decisive: TransitionInput
+    decided: Action
+    decision: Sequence[Action] = ()
+
+    @property
+    def is_harmed(self) -> bool:
+        return self.decided.kind in ENDS_GUEST
+
+    @property
+    def was_alive(self) -> bool:
+        """Whether the guest was running when that was decided. It was not if its node was lost."""
+        places = active_on(self.decisive, self.vm)
+        return any(self.decisive.nodes.get(node) not in GONE for node in places)
+
+    @property
+    def was_migrating(self) -> bool:
+        """Whether its memory was being copied, or had been, without its arrival being recorded."""
+        history = self.decisive.cib.history.get(self.vm, ())
+        newest = max(history, key=lambda operation: operation.at or 0.0, default=None)
+        return newest is not None and newest.task == "migrate_to"
+
+    def saved_by(self, planned: Sequence[Action]) -> bool:
+        """Whether a running guest would survive, or a dead one would be started that was not."""
+        if self.was_alive:
+            return not any(each.kind in ENDS_GUEST for each in planned)
+        return not _starts(self.decided) and any(map(_starts, planned))
+
+
+def _starts(action: Action) -> bool:
+    return action.kind in _STARTS and action.target is not None
+
+
+def what_ifs(
+    case: Case, chain: Sequence[Entry], slowest_s: float | None
+) -> Iterator[Counterfactual]:
+    """What an operator could have set before, or left alone. `slowest_s`: the longest time that a
+    successful memory copy of the VM took. Only this can show that a longer timeout would have been
+    enough."""
+    vm = next((each for each in case.decisive.cib.vms if each.id == case.vm), None)
+    if vm is None:
+        return
+    if case.was_alive:
+        yield from _of_the_living(vm, chain, slowest_s, case.was_migrating)
+        yield from _with_other_settings(case.decisive)
+    left = tuple(each for each in case.decisive.cib.constraints if each.vm == case.vm)
+    if left:
+        names = ", ".join(each.id for each in left)
+        yield Counterfactual(
+            f"without the leftover {names}", (build_commands.clear(vm.id),), without=left
+        )
+
+
+def _of_the_living(
+    vm: VMResource, chain: Sequence[Entry], slowest_s: float | None, migrating: bool
+) -> Iterator[Counterfactual]:
+    blocks = vm.migrate_to_on_fail == vm.migrate_from_on_fail == BLOCK
+    moving = migrating or any(e.vm == vm.id and e.kind.startswith(_MIGRATIONS) for e in chain)
+    if moving and not blocks and (blocking := _blocking(vm)) is not None:
+        what = f"with on-fail={BLOCK} on its migrate_to and migrate_from"
+        yield Counterfactual(what, (blocking,))
+    if moving and not vm.maintenance:
+        yield Counterfactual(
+            "with the VM in maintenance mode", (build_commands.set_maintenance(vm.id),)
+        )
+    if not vm.allow_migrate:
+        allowing = build_commands.set_meta(vm.id, "allow-migrate", "true")
+        yield Counterfactual("with allow-migrate=true", (allowing,))
+    timeout_s = next((each.took_s for each in chain if _timed_out(each, vm.id)), None)
+    if timeout_s is not None and slowest_s is not None and slowest_s >= timeout_s:
+        what = f"with a timeout longer than {slowest_s:.0f} s for its migrate_to"
+        yield Counterfactual(f"{what} (a successful migration of it took that long)", in_time=True)
+    for each in chain:
+        if each.kind == "cleared" and each.vm == vm.id and each.node and _prefers(each):
+            what = f"with {each.reason} kept until it had arrived"
+            yield Counterfactual(what, (build_commands.move(vm.id, each.node),))
+
+
+def _with_other_settings(decisive: TransitionInput) -> Iterator[Counterfactual]:
+    """Settings of the cluster and of clones that spare running guests. They are the same in every
+    cluster, so they are tried without knowing the cause."""
+    if decisive.quorum is False and decisive.cib.no_quorum_policy == "stop":
+        root = parse(decisive.text, "a recorded input")
+        _set_option(root, "no-quorum-policy", "freeze")
+        yield Counterfactual("with no-quorum-policy=freeze", cib=etree.tostring(root))
+    if b"<clone" in decisive.text or b"<master" in decisive.text:
+        root = parse(decisive.text, "a recorded input")
+        changed = [name for name in _clones(root) if _interleave(root, name)]
+        if changed:
+            what = f"with interleave=true on {all_of(changed)}"
+            yield Counterfactual(what, cib=etree.tostring(root))
+
+
+def _set_option(root: etree._Element, name: str, value: str) -> None:
+    options = root.find("configuration/crm_config/cluster_property_set")
+    for pair in root.findall(f"configuration/crm_config//nvpair[@name='{name}']"):
+        _remove(pair)
+    if options is not None:
+        words = {"id": f"vmferry-{name}", "name": name, "value": value}
+        etree.SubElement(options, "nvpair", words)
+
+
+def _clones(root: etree._Element) -> list[str]:
+    resources = root.iterfind("configuration/resources/*")
+    return [each.get("id", "") for each in resources if each.tag in ("clone", "master")]
+
+
+def _interleave(root: etree._Element, clone: str) -> bool:
+    """Set `interleave` on a clone, unless it has it."""
+    own = next(e for e in root.iterfind("configuration/resources/*") if e.get("id") == clone)
+    pairs = own.findall("meta_attributes/nvpair[@name='interleave']")
+    if any(truth(pair.get("value")) for pair in pairs):
+        return False
+    for pair in pairs:
+        _remove(pair)
+    within = own.find("meta_attributes")
+    if within is None:
+        within = etree.Element("meta_attributes", {"id": f"vmferry-{clone}"})
+        own.insert(0, within)
+    words = {"id": f"vmferry-{clone}-interleave", "name": "interleave", "value": "true"}
+    etree.SubElement(within, "nvpair", words)
+    return True
+
+
+def _timed_out(entry: Entry, vm: str) -> bool:
+    return entry.kind == TIMED_OUT and entry.vm == vm
+
+
+def _prefers(cleared: Entry) -> bool:
+    return (cleared.reason or "").startswith("cli-prefer-")
+
+
+def slowest_copy_s(vm: str, inputs: Sequence[TransitionInput]) -> float | None:
+    """The longest time that a successful memory copy of the VM took, as far as it is recorded."""
+    return max(
+        (
+            operation.exec_ms / 1000
+            for each in inputs
+            for operation in each.cib.history.get(vm, ())
+            if operation.task == "migrate_to" and operation.succeeded
+        ),
+        default=None,
+    )
+
+
+def _blocking(resource: VMResource) -> Command | None:
+    """Set `on-fail=block` on both migration operations; `None` if the VM cannot have its own."""
+    both = (resource.settings.migrate_to, resource.settings.migrate_from)
+    known = [options for options in both if options is not None]
+    return build_commands.block_failed_migrations(resource.id, known) if len(known) == 2 else None
+
+
+STATUS_TIMED_OUT = 2
+"""`PCMK_EXEC_TIMEOUT`"""
+_TASK = "migrate_to"
+
+
+def with_successful_migration(cib: bytes, vm: str) -> bytes:
+    """The CIB as if the VM's migration had succeeded instead of timing out. Raises `BadAnswer`."""
+    root = parse(cib, "a recorded input")
+    for resource in root.iterfind("status/node_state/lrm/lrm_resources/lrm_resource"):
+        if resource.get("id") == vm:
+            _end_well(resource)
+    for pair in root.findall("status/node_state/transient_attributes//nvpair"):
+        name = pair.get("name") or ""
+        if name.startswith((f"fail-count-{vm}#{_TASK}", f"last-failure-{vm}#{_TASK}")):
+            _remove(pair)
+    return etree.tostring(root)
+
+
+def _end_well(resource: etree._Element) -> None:
+    for entry in resource.findall("lrm_rsc_op"):
+        if entry.get("operation") != _TASK or number(entry.get("op-status")) != STATUS_TIMED_OUT:
+            continue
+        if "_last_failure_" in entry.get("id", ""):
+            _remove(entry)
+            continue
+        key = entry.get("transition-key", "")
+        entry.attrib.update({"op-status": "0", "rc-code": "0", "transition-magic": f"0:0;{key}"})
+        entry.set("exit-reason", "")
+
+
+def _remove(element: etree._Element) -> None:
+    parent = element.getparent()
+    if parent is not None:
+        parent.remove(element)

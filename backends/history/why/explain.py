@@ -1,0 +1,234 @@
+"""Explain an event: the scheduler's decision, what led to it, and what would have saved the guest.
+
+The cluster's own scheduler is asked again, with the input that it recorded: once unchanged, for its
+reason, and once for each thing that could have been different. Only what it confirms is offered.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from backends.history.inputs.transition import TransitionInput
+from backends.history.record import ClusterHistory, Moment
+from backends.history.why.attribution import ExplainedTimeline, explain_timeline
+from backends.history.why.chain import CausalChain, EventRef, chain_of, other_outages
+from backends.history.why.counterfactuals import (
+    ENDS_GUEST,
+    TIMED_OUT,
+    Case,
+    Counterfactual,
+    slowest_copy_s,
+    what_ifs,
+)
+from backends.history.why.obstacles import barriers, in_words, remainders
+from backends.history.why.origins import find_barriers, find_origins
+from backends.history.why.reasons import reason_of
+from backends.history.why.text import doubts_about, outage_of, summary, waiting_text
+from backends.model.cluster import NodeState
+from backends.model.errors import VmferryError
+from backends.model.explanation import Alternative, Explanation
+from backends.model.plan import Action
+from backends.model.replace import replace
+from backends.model.timeline import Entry, Outage, OutageKind
+
+__all__ = ["EventRef", "chain_of", "explain", "recorded_until"]
+_SLACK_S = 1.0
+
+
+async def explain(
+    record: ClusterHistory,
+    subject: str,
+    inputs: Sequence[TransitionInput],
+    meant: EventRef | None = None,
+    until: float | None = None,
+    near: float | None = None,
+) -> Explanation:
+    """Explain what matters most of a VM or a node in this span, the event that is `meant`, or that
+    of the time `near`.
+
+    `until`: explain no event after this time. Later inputs are still useful: they say when an
+    outage ended, and the newest one what still stands in the way.
+
+    Raises nothing itself. What cannot be asked is listed in `Explanation.doubts`.
+    """
+    explained = await explain_timeline(record, inputs, await record.fencings(), until)
+    return await explain_in(record, explained, subject, meant, until, near)
+
+
+async def explain_in(
+    record: ClusterHistory,
+    explained: ExplainedTimeline,
+    subject: str,
+    meant: EventRef | None = None,
+    until: float | None = None,
+    near: float | None = None,
+) -> Explanation:
+    """Like `explain`, for a timeline that was told before."""
+    chain = chain_of(explained.entries, subject, meant, until, near)
+    if not chain:
+        return Explanation(subject)
+    event = chain[-1]
+    vm = event.vm or next((each.vm for each in chain if each.vm), None)
+    if vm is None:
+        return Explanation(subject, event, chain, summary=summary(chain))
+    outage = outage_of(event)
+    if outage is not None and _waited_for_its_node(outage, event):
+        chain = (*await find_barriers(record, outage, explained.inputs, chain), *chain)
+    if outage is not None and _waits_for_fencing(outage, explained):
+        said = waiting_text(outage)
+    else:
+        said = summary(chain, _kept_down(vm, outage, explained))
+    told = Explanation(
+        *(subject, event, chain),
+        summary=said,
+        outage=outage,
+        others=other_outages(explained.entries, vm, outage),
+        remainders=remainders(vm, chain, explained.inputs[-1]),
+    )
+    case, doubts = await _decisive(record, vm, chain, explained)
+    doubts += doubts_about(outage) if outage is not None else ()
+    if case is None:
+        return replace(told, doubts=tuple(doubts))
+    return await _with_decision(record, told, case, doubts, explained)
+
+
+def _waited_for_its_node(outage: Outage, event: Entry) -> bool:
+    """Whether a VM was lost with its node, and no other node has started it."""
+    started = [each for each in event.all() if each.kind == "started" and each.vm == outage.vm]
+    elsewhere = any(each.node != outage.node for each in started)
+    return outage.kind is OutageKind.LOST and not elsewhere
+
+
+def _waits_for_fencing(outage: Outage, explained: ExplainedTimeline) -> bool:
+    state = explained.inputs[-1].nodes.get(outage.node or "")
+    return outage.kind is OutageKind.LOST and outage.ended is None and state is NodeState.UNCLEAN
+
+
+def _kept_down(vm: str, outage: Outage | None, explained: ExplainedTimeline) -> str:
+    """What kept a VM from the other nodes when it was lost with its own, if it stayed down."""
+    if outage is None or outage.kind is not OutageKind.LOST or outage.ended is not None:
+        return ""
+    then = [each for each in explained.inputs if each.at <= outage.noticed + _SLACK_S]
+    kept = barriers(vm, then[-1]) if then else ()
+    return in_words([each for each in kept if each.node != outage.node])
+
+
+async def _with_decision(
+    record: ClusterHistory,
+    told: Explanation,
+    case: Case,
+    doubts: list[str],
+    explained: ExplainedTimeline,
+) -> Explanation:
+    """Add the scheduler's decision, and what would have prevented the outage."""
+    chain, inputs = told.chain, explained.inputs
+    savings: list[Alternative] = []
+    if case.is_harmed:
+        slowest_s = slowest_copy_s(case.vm, inputs)
+        doubts += _unproven(chain, slowest_s)
+        for what_if in what_ifs(case, chain, slowest_s):
+            try:
+                own = await _planned(record, case, what_if)
+            except VmferryError as error:
+                doubts.append(f"{what_if.what}: {error.what}")
+                continue
+            if case.saved_by(own):
+                savings.append(Alternative(what_if.what, own))
+                older_origins, unknown = await find_origins(
+                    record, what_if.without, inputs, [*chain, *explained.entries]
+                )
+                chain, doubts = (*older_origins, *chain), [*doubts, *unknown]
+    return replace(
+        told,
+        chain=chain,
+        decided_at=case.decisive.at,
+        decision=_in_full(case, chain),
+        savings=tuple(savings),
+        doubts=tuple(doubts),
+    )
+
+
+def _in_full(case: Case, chain: CausalChain) -> Action:
+    """The decision with its reason."""
+    changed = [each.text for each in chain[:-1]][-1:]
+    reason = reason_of(case.decided, case.decision, case.decisive, "".join(changed))
+    return replace(case.decided, reason=reason)
+
+
+async def _planned(
+    record: ClusterHistory, case: Case, what_if: Counterfactual
+) -> tuple[Action, ...]:
+    """What the scheduler would have done with the VM in that case."""
+    in_time = case.vm if what_if.in_time else None
+    if what_if.cib is not None:
+        planned = await record.decide(case.decisive, what_if.cib)
+    else:
+        planned = await record.simulate(_of(case.decisive), what_if.commands, in_time)
+    return tuple(each for each in planned if each.resource == case.vm)
+
+
+def _unproven(chain: Sequence[Entry], slowest_s: float | None) -> Iterator[str]:
+    for each in chain:
+        if each.kind == TIMED_OUT and (slowest_s is None or slowest_s < (each.took_s or 0)):
+            yield (
+                "whether a longer timeout would have helped: no successful migration that took as "
+                "long is recorded"
+            )
+
+
+def known_as(subject: str, inputs: Sequence[TransitionInput]) -> str | None:
+    """The VM or node with this name in the inputs; for a guest node its VM. `None` if there is
+    none."""
+    for each in reversed(inputs):
+        if subject in each.nodes or any(vm.id == subject for vm in each.cib.vms):
+            return subject
+        if subject in each.node_states.guests:
+            return each.node_states.guests[subject]
+    return None
+
+
+def recorded_until(inputs: Sequence[TransitionInput], at: float) -> Sequence[TransitionInput]:
+    """The inputs up to a time, and the next one: it has the results of what was under way."""
+    later = next((number for number, each in enumerate(inputs) if each.at > at), len(inputs))
+    return inputs[: later + 1]
+
+
+async def _decisive(
+    record: ClusterHistory, vm: str, chain: CausalChain, explained: ExplainedTimeline
+) -> tuple[Case | None, list[str]]:
+    """The decision that harmed the VM, or else the first one that affected it: that on the event or
+    on its effects, as far as it is known, or else one from the first cause to the last effect."""
+    doubts: list[str] = []
+    mildest: Case | None = None
+    for each in _candidates(vm, chain, explained):
+        try:
+            actions = await record.decided(each)
+        except VmferryError as error:
+            doubts.append(f"{each.name}: {error.what}")
+            continue
+        own = [action for action in actions if action.resource == vm]
+        ending = next((action for action in own if action.kind in ENDS_GUEST), None)
+        if ending is not None:
+            return Case(vm, each, ending, actions), doubts
+        if own and mildest is None:
+            mildest = Case(vm, each, own[0], actions)
+    return mildest, doubts
+
+
+def _candidates(vm: str, chain: CausalChain, explained: ExplainedTimeline) -> list[TransitionInput]:
+    event = chain[-1]
+    known = [explained.decision_on(each) for each in event.all() if each.vm == vm]
+    found = [each for each in known if each is not None]
+    if found:
+        return sorted(found, key=lambda each: each.at)
+    began = event.outage.noticed if event.outage is not None else chain[0].at
+    last = max(each.at for each in event.all()) + _SLACK_S
+    recorded = [each for each in explained.inputs if each.file is not None and each.at <= last]
+    later = [each for each in recorded if each.at >= began - _SLACK_S]
+    if later and later[0].at <= began + _SLACK_S:  # it began with this input
+        return later
+    return [*recorded[: len(recorded) - len(later)][-1:], *later]
+
+
+def _of(decision: TransitionInput) -> Moment:
+    return Moment(decision.at, decision, decision.text)

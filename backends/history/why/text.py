@@ -1,0 +1,157 @@
+"""One sentence for an event: what, from when to when, because of what, and by whom. Pure."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Sequence
+
+from backends.history.timeline.grouping import COPIES, ENDED, FAILED_STOPS, FENCED
+from backends.model.explanation import Remainder
+from backends.model.text import moment_text, span_text
+from backends.model.timeline import Entry, Outage, OutageKind, Severity, outages
+
+_WHAT = {
+    OutageKind.REBOOTED: "was rebooted",
+    OutageKind.STOPPED: "was shut down",
+    OutageKind.ENDED: "was found not running on {node}",
+    OutageKind.LOST: "went down with {node}",
+}
+
+
+def summary(chain: Sequence[Entry], kept_down: str = "") -> str:
+    """`chain`: the entries from the first cause to the event itself. `kept_down`: what kept the VM
+    from the other nodes."""
+    event = chain[-1]
+    outage = outage_of(event)
+    what = f"{event.text}{author(event)}" if outage is None else outage_text(outage)
+    if event.vm is None and (down := _guests_down(chain)):
+        return f"{what}. Guests that went down: {', '.join(down)}"
+    if outage is not None and outage.kind is OutageKind.LOST:
+        if (fenced_for := _fenced_for(chain, outage)) is not None:
+            stays = f". No other node could run it ({kept_down})" if kept_down else ""
+            return f"{what}, because {fenced_for}{stays}"
+        bans = [each for each in chain if each.kind == "ban" and each.vm == event.vm]
+        standby = [each for each in chain if each.kind == "standby"]
+        barriers = [f"it was banned from {_all_of(bans)}"] if bans else []
+        many = len({each.node for each in standby}) > 1
+        verb = "were" if many else "was"
+        barriers += [_all_of(standby, f"{verb} in standby")] if standby else []
+        if barriers:
+            return f"{what}, because {' and '.join(barriers)}"
+        return f"{what}, because no other node could run it ({kept_down})" if kept_down else what
+    if outage is not None and event.kind in ("started", "stopped") and event.reason:
+        what = f"{what}; {event.reason}"
+    cause = _cause(chain, outage)
+    if cause is None:
+        return what
+    if event.kind.startswith(COPIES) and outage is None and not _ends_copies(cause):
+        return f"{what}. The migration began because {cause.text}{author(cause)}"
+    return f"{what}, because {cause.text}{author(cause)}{_before(cause, chain)}"
+
+
+def _fenced_for(chain: Sequence[Entry], outage: Outage) -> str | None:
+    """Why a node was fenced that had not been lost: a stop had failed, or somebody asked for it."""
+    for each in (each for each in chain if each.node == outage.node):
+        if each.kind in FAILED_STOPS:
+            return f"{each.text}{_before(each, chain)}; {each.node} had to be fenced for that"
+        if each.kind in ENDED:
+            return each.text if each.kind == FENCED else None
+    return None
+
+
+def _guests_down(chain: Sequence[Entry]) -> tuple[str, ...]:
+    """The VMs that went down because of the last event, and those in its causes that went down as
+    well: after a failed stop, Pacemaker fences the node, and restarts that VM, too."""
+    causes = {each.vm for each in chain}
+    first = (each for each in outages(chain[:1]) if each.vm in causes)
+    found = (each for each in (*first, *outages(chain[-1:])) if not each.wanted)
+    return tuple(dict.fromkeys(each.vm for each in found))
+
+
+def _ends_copies(cause: Entry) -> bool:
+    """Whether a migration can fail because of it: what made Pacemaker begin one does not."""
+    return cause.kind in ENDED or cause.severity is Severity.BAD
+
+
+def _before(cause: Entry, chain: Sequence[Entry]) -> str:
+    """What a failure followed from: what somebody had done, or else the nearest event."""
+    earlier = chain[: chain.index(cause)]
+    if cause.who or not earlier:
+        return ""
+    last = next((each for each in reversed(earlier) if each.who), None)
+    if last is None:
+        return f", after {earlier[-1].text.partition(': ')[0]}"
+    return f", after {last.text}{author(last)}"
+
+
+def outage_of(event: Entry) -> Outage | None:
+    """The outage of the VM itself that the event belongs to, or led to."""
+    found = (each.outage for each in event.all() if each.vm == event.vm)
+    return next((each for each in found if each is not None), None)
+
+
+def _all_of(entries: Sequence[Entry], what: str = "") -> str:
+    """The nodes of several entries, and who is behind them."""
+    *others, last = dict.fromkeys(each.node or "a node" for each in entries)
+    nodes = f"{', '.join(others)} and {last}" if others else last
+    authors = {author(each) for each in entries}
+    said = f"{nodes} {what}".rstrip()
+    return said + (authors.pop() if len(authors) == 1 else "")
+
+
+def author(entry: Entry) -> str:
+    return f" (by {entry.who})" if entry.who else ""
+
+
+def waiting_text(outage: Outage, now: float | None = None) -> str:
+    """For a VM whose node is lost but not fenced yet. Its guest may still run there."""
+    began = moment_text(outage.began, time.time() if now is None else now)
+    return (
+        f"{outage.vm} was on {outage.node}, which was lost at {began}: Pacemaker starts it "
+        f"elsewhere once {outage.node} has been fenced. Do not start it by hand before that"
+    )
+
+
+def outage_text(outage: Outage, now: float | None = None) -> str:
+    """Such as `web1 was rebooted: it was down for 42 s, from 21:24:31 to 21:25:13`. `now`: epoch
+    seconds; times of another day have their date."""
+    now = time.time() if now is None else now
+    what = _WHAT[outage.kind].format(node=outage.node or "its node")
+    began = moment_text(outage.began, now)
+    if outage.ended is None:
+        return f"{outage.vm} {what} at {began}, and was not started again"
+    ended = moment_text(outage.ended, outage.began)
+    span = f"it was down for {span_text(outage.printed_s)}, from {began} to {ended}"
+    return f"{outage.vm} {what}{_AGAIN.get(outage.kind, '')}: {span}"
+
+
+def doubts_about(outage: Outage) -> Iterator[str]:
+    """What is not known about the begin of an outage."""
+    if outage.recorded is None and outage.kind in (OutageKind.LOST, OutageKind.ENDED):
+        yield f"when exactly {outage.vm} went down: the time given is when Pacemaker noticed it"
+    elif outage.began_by is not None:
+        yield (
+            f"whether {outage.node} was dead or only cut off: {outage.vm} may have run until the "
+            f"fencing at {moment_text(outage.began_by, outage.began)}"
+        )
+
+
+_AGAIN = {OutageKind.ENDED: ", and was restarted"}
+
+
+def _cause(chain: Sequence[Entry], outage: Outage | None) -> Entry | None:
+    """What the event rests on: the failure itself if it was one of the VM, or else what made the
+    scheduler decide. A loss of the node is told with the outage."""
+    event = chain[-1]
+    if outage is None:
+        return chain[-2] if len(chain) > 1 else None
+    if event.severity is Severity.BAD and event.kind != "vm-down":
+        return event
+    told = [each for each in chain[:-1] if outage.kind is not OutageKind.LOST or each.who]
+    return told[-1] if told else None
+
+
+def remainder_text(each: Remainder) -> str:
+    """Such as `cli-ban-web1-on-alpha is still set (vmferry clear web1, or c on the board)`."""
+    ways = [way for way in (each.command, f"{each.key} on the board" if each.key else None) if way]
+    return f"{each.text} ({', or '.join(ways)})" if ways else each.text

@@ -1,0 +1,1 @@
+"""What vmferry has begun on a cluster, kept on disk so that it can be finished."""

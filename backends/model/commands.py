@@ -1,0 +1,354 @@
+"""The commands that change a cluster, argument by argument. They work on every distribution.
+
+Sources: crm_resource(8) and crm_standby(8) of Pacemaker 2.1, virsh(1) of libvirt 9. The operator
+sees each command exactly as it is here before it is sent.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from backends.model.cluster import Constraint, ConstraintKind
+from backends.model.plan import Command
+from backends.model.quoting import escaped
+from backends.model.vm_settings import Options
+
+MAINTENANCE = "maintenance"
+ROLLING_REBOOT = "vmferry-rolling-reboot"
+"""The node attribute that tells everybody that a rolling reboot is under way, and whose it is."""
+
+SET_CONSTRAINTS = (
+    "cibadmin",
+    "--modify",
+    "--allow-create",
+    "--scope",
+    "constraints",
+    "--xml-text",
+)
+SET_OPERATION = ("cibadmin", "--modify", "--allow-create", "--scope", "resources", "--xml-text")
+_WHICH = frozenset({"id", "name", "interval"})
+
+
+def move(vm: str, node: str) -> Command:
+    """Prefer `node` with INFINITY. This writes the CIB three times; the last write starts the
+    migration."""
+    return Command(
+        ("crm_resource", "--move", "--resource", vm, "--node", node),
+        f"tell Pacemaker to run {vm} on {node}",
+    )
+
+
+def move_together(places: Mapping[str, str]) -> Command:
+    """Prefer a node for each VM in a single write, so that the VMs migrate in parallel.
+
+    Each write makes Pacemaker plan again, and it starts nothing new while an operation runs: with
+    separate moves, the second would wait for the first. The constraints are those of `crm_resource
+    --move`.
+    """
+    locations = "".join(
+        f'<rsc_location id="cli-prefer-{escaped(vm)}" rsc="{escaped(vm)}" role="Started" '
+        f'node="{escaped(node)}" score="INFINITY"/>'
+        for vm, node in places.items()
+    )
+    told = ", ".join(f"{vm} on {node}" for vm, node in places.items())
+    text = f"<constraints>{locations}</constraints>"
+    return Command((*SET_CONSTRAINTS, text), f"tell Pacemaker to run {told}")
+
+
+def moves(places: Mapping[str, str]) -> Command:
+    """`move` for one VM, `move_together` for several."""
+    if len(places) == 1:
+        return move(*next(iter(places.items())))
+    return move_together(places)
+
+
+def clear_node_history(vm: str, node: str) -> Command:
+    """Delete the VM's operation history on a node where it does not run, and probe it there.
+
+    If the configuration changes during the memory copy, Pacemaker 2.1.5 mistakes the `migrate_from`
+    of an earlier migration to that node for the current one. It then stops the guest and starts it
+    again.
+    """
+    return Command(
+        ("crm_resource", "--refresh", "--resource", vm, "--node", node, "--force"),
+        f"clear the operation history and the failures of {vm} on {node}",
+    )
+
+
+def clear(vm: str) -> Command:
+    """Remove every `cli-prefer-*` and `cli-ban-*` constraint of the VM."""
+    return Command(
+        ("crm_resource", "--clear", "--resource", vm),
+        f"remove the constraints left by moves and bans of {vm}",
+    )
+
+
+def clear_move(vm: str, node: str) -> Command:
+    """Remove the constraint of a move to this node, and a ban on it. Bans on other nodes stay."""
+    return Command(
+        ("crm_resource", "--clear", "--resource", vm, "--node", node),
+        f"remove the constraint of the move of {vm} to {node}",
+    )
+
+
+def ban(vm: str, node: str, lifetime: str | None = None) -> Command:
+    """Keep the VM from a node. `lifetime`: an ISO 8601 duration such as `PT2H`."""
+    words = ("--ban", "--resource", vm, "--node", node)
+    limit = () if lifetime is None else ("--lifetime", lifetime)
+    return Command(("crm_resource", *words, *limit), f"ban {vm} from {node}")
+
+
+def prefer(vm: str, node: str, lifetime: str | None = None) -> Command:
+    """A move whose constraint stays. `crm_resource` refuses the node on which the VM runs."""
+    limit = () if lifetime is None else ("--lifetime", lifetime)
+    return Command((*move(vm, node).argv, *limit), f"let {vm} prefer {node}")
+
+
+def add_constraint(constraint: Constraint) -> Command:
+    """Set a ban or a preference with the elements and ids that `crm_resource` writes."""
+    name, vm, node = map(escaped, (constraint.id, constraint.vm, constraint.node or ""))
+    score, ids = "-INFINITY", [f"{name}-{part}" for part in ("rule", "expr", "lifetime")]
+    if constraint.kind is ConstraintKind.PREFER:
+        score, ids = "INFINITY", [f"cli-prefer-{x}-{vm}" for x in ("rule", "expr", "lifetime-end")]
+    rest = f' node="{node}" score="{score}"/>'
+    if constraint.expires is not None:
+        rest = (
+            f'><rule id="{ids[0]}" score="{score}" boolean-op="and"><expression id="{ids[1]}" '
+            f'attribute="#uname" operation="eq" value="{node}" type="string"/><date_expression '
+            f'id="{ids[2]}" operation="lt" end="{escaped(constraint.expires)}"/>'
+            "</rule></rsc_location>"
+        )
+    text = f'<constraints><rsc_location id="{name}" rsc="{vm}" role="Started"{rest}</constraints>'
+    return Command((*SET_CONSTRAINTS, text), f"set the constraint {constraint.id}")
+
+
+def delete_constraint(name: str) -> Command:
+    """Remove a constraint by its id. `crm_resource --clear` leaves those whose node has left the
+    cluster."""
+    return Command(
+        ("cibadmin", "--delete", "--xml-text", f'<rsc_location id="{escaped(name)}"/>'),
+        f"remove the constraint {name}",
+    )
+
+
+def delete_nvpair(name: str) -> Command:
+    """Remove one value by its id, if several sets contain the same name."""
+    text = f'<nvpair id="{escaped(name)}"/>'
+    return Command(("cibadmin", "--delete", "--xml-text", text), f"remove the value {name}")
+
+
+def set_option(name: str, value: str) -> Command:
+    words = ("--type", "crm_config", "--name", name, "--update", value)
+    return Command(("crm_attribute", *words), f"set {name}={value}")
+
+
+def delete_option(name: str) -> Command:
+    """Let a cluster option have its default again."""
+    words = ("--type", "crm_config", "--name", name, "--delete")
+    return Command(("crm_attribute", *words), f"remove the cluster option {name}")
+
+
+def reprobe(vm: str, node: str | None = None) -> Command:
+    """Delete the VM's operation history, and probe it again. A VM has to be in maintenance.
+
+    `--cleanup` deletes the history only where something failed. What it leaves of an earlier
+    migration to this node then looks like a migration that never arrived, and the scheduler plans a
+    restart (2.1.5). `--force` leaves out the rest of a group, which is not in maintenance. Without
+    a node, this covers all nodes, and waits forever for one whose Pacemaker has stopped while its
+    corosync runs.
+    """
+    where = () if node is None else ("--node", node)
+    return Command(
+        ("crm_resource", "--refresh", "--resource", vm, *where, "--force"),
+        f"clear the operation history of {vm}, and probe where it runs"
+        + (f" (only {node})" if node else ""),
+    )
+
+
+def cleanup(resource: str, node: str) -> Command:
+    """Delete the failures of a resource on a node. Never use it for a VM that is not in
+    maintenance, or for another member of its group."""
+    return Command(
+        ("crm_resource", "--cleanup", "--resource", resource, "--node", node),
+        f"clean up the failures of {resource} on {node}",
+    )
+
+
+def set_meta(vm: str, name: str, value: str) -> Command:
+    words = ("--meta", "--set-parameter", name, "--parameter-value", value)
+    return Command(("crm_resource", "--resource", vm, *words), f"set {name}={value} on {vm}")
+
+
+def delete_meta(vm: str, name: str) -> Command:
+    words = ("--meta", "--delete-parameter", name)
+    return Command(("crm_resource", "--resource", vm, *words), f"remove {name} from {vm}")
+
+
+def restore_meta(vm: str, name: str, before: str | None) -> Command:
+    """Set a meta attribute back to `before`; `None` removes it."""
+    return delete_meta(vm, name) if before is None else set_meta(vm, name, before)
+
+
+def set_maintenance(vm: str) -> Command:
+    """Put the VM into maintenance: Pacemaker no longer starts, stops or moves it."""
+    command = set_meta(vm, MAINTENANCE, "true")
+    return Command(command.argv, f"put {vm} into maintenance mode")
+
+
+def restore_maintenance(vm: str, before: str | None) -> Command:
+    """Set its maintenance attribute back to `before`; `None` removes it."""
+    command = restore_meta(vm, MAINTENANCE, before)
+    return Command(command.argv, f"take {vm} out of maintenance mode")
+
+
+def set_node_maintenance(node: str) -> Command:
+    """Pacemaker no longer starts, stops, moves or monitors anything on the node."""
+    words = ("--node", node, "--name", MAINTENANCE, "--update", "true")
+    return Command(("crm_attribute", *words), f"put {node} into maintenance mode")
+
+
+def end_node_maintenance(node: str) -> Command:
+    words = ("--node", node, "--name", MAINTENANCE, "--delete")
+    return Command(("crm_attribute", *words), f"take {node} out of maintenance mode")
+
+
+def confirm_fencing(node: str) -> Command:
+    """Tell the fencer that the node has no power. If that is wrong, its VMs run twice."""
+    return Command(("stonith_admin", "--confirm", node), f"confirm that {node} is powered off")
+
+
+def mark_for_reboot(node: str, mark: str) -> Command:
+    """Tell everybody that a rolling reboot is going to reboot the node."""
+    words = ("--node", node, "--name", ROLLING_REBOOT, "--update", mark)
+    return Command(("crm_attribute", *words), f"mark {node} as part of a rolling reboot")
+
+
+def unmark_for_reboot(node: str) -> Command:
+    words = ("--node", node, "--name", ROLLING_REBOOT, "--delete")
+    return Command(("crm_attribute", *words), f"remove the rolling reboot mark from {node}")
+
+
+def reboot(node: str, words: Sequence[str]) -> Command:
+    """Reboot a node by the command that the operator has given. Only for an empty one."""
+    return Command(tuple(words), f"reboot {node}", node)
+
+
+def fence(node: str, by: str) -> Command:
+    """Have the cluster's fence device restart a node. `by`: another node, which asks for it."""
+    purpose = f"cut the power to {node} using its fence device"
+    return Command(("stonith_admin", "--reboot", node), purpose, by)
+
+
+def standby(node: str, *, on: bool) -> Command:
+    word = "on" if on else "off"
+    purpose = f"put {node} into standby" if on else f"take {node} out of standby"
+    return Command(("crm_standby", "--node", node, "--update", word), purpose)
+
+
+def delete_standby(node: str) -> Command:
+    """End a standby of either kind. One that lasts until a reboot overrides what `standby` sets."""
+    return Command(("crm_standby", "--node", node, "--delete"), f"take {node} out of standby")
+
+
+def block_on_failure(vm: str, op_id: str) -> Command:
+    """Let a failed migrate_to leave the guest where it is. No other tool sets this on every
+    distribution.
+
+    `--modify` finds the operation by its id and keeps its other attributes. If the id no longer
+    exists, the command ends with 105 (2.1.5).
+    """
+    operation = f'<op id="{escaped(op_id)}" on-fail="block"/>'
+    purpose = f"keep {vm} running if its migration fails (on-fail=block)"
+    return Command(("cibadmin", "--modify", "--xml-text", operation), purpose)
+
+
+def block_failed_migrations(vm: str, operations: Sequence[Options]) -> Command:
+    """Let a failed migration leave the guest where it is, whichever of its two operations fails.
+
+    `operations`: the first attributes of the VM's own `migrate_to` and `migrate_from`, as in
+    `VMSettings`.
+    """
+    changed = "".join(_operation((*options, ("on-fail", "block"))) for options in operations)
+    text = f'<primitive id="{escaped(vm)}"><operations>{changed}</operations></primitive>'
+    return Command(
+        (*SET_OPERATION, text), f"keep {vm} running if its migration fails (on-fail=block)"
+    )
+
+
+def replace_operation(vm: str, operation: str) -> Command:
+    """Give an operation exactly these options, because `--modify` cannot remove one. `operation`:
+    its whole element.
+
+    Without the scope, old releases of Pacemaker elect the DC again after each replacement.
+    """
+    words = ("cibadmin", "--replace", "--scope", "resources", "--xml-text", operation)
+    return Command(words, _RESTORE.format(vm))
+
+
+def delete_operation(vm: str, op_id: str) -> Command:
+    """Let the VM have the operation of its template again, or none."""
+    text = f'<op id="{escaped(op_id)}"/>'
+    return Command(("cibadmin", "--delete", "--xml-text", text), _RESTORE.format(vm))
+
+
+def delete_operations(vm: str) -> Command:
+    """Remove all operations of the VM itself, with the element that contains them."""
+    path = f'//primitive[@id="{vm}"]/operations'
+    return Command(("cibadmin", "--delete", "--xpath", path), _RESTORE.format(vm))
+
+
+_RESTORE = "undo on-fail=block for {0}"
+
+
+def _operation(options: Options) -> str:
+    """An `op` element. If an option is given twice, the last value counts."""
+    words = " ".join(f'{key}="{escaped(value)}"' for key, value in dict(options).items())
+    return f"<op {words}/>"
+
+
+def abort_job(domain: str, source: str) -> Command:
+    """Cancel the memory copy. The guest keeps running on the source."""
+    return Command(("virsh", "domjobabort", domain), f"cancel the migration of {domain}", source)
+
+
+def power_off(domain: str, node: str) -> Command:
+    """End the domain at once. Only for a VM that Pacemaker is stopping, or it starts it again."""
+    return Command(("virsh", "destroy", domain), f"cut the power to {domain}", node)
+
+
+def set_downtime(domain: str, source: str, downtime_ms: int) -> Command:
+    return Command(
+        ("virsh", "migrate-setmaxdowntime", domain, str(downtime_ms)),
+        f"allow {domain} to pause for up to {downtime_ms} ms during switch-over",
+        source,
+    )
+
+
+def set_speed(domain: str, source: str, mib_per_s: int) -> Command:
+    return Command(
+        ("virsh", "migrate-setspeed", domain, str(mib_per_s)),
+        f"set the migration speed limit of {domain} to {mib_per_s} MiB/s",
+        source,
+    )
+
+
+def set_parameter(vm: str, name: str, value: str) -> Command:
+    """Change a parameter of the agent. Pacemaker restarts the VM if it is running."""
+    words = ("--set-parameter", name, "--parameter-value", value)
+    return Command(
+        ("crm_resource", "--resource", vm, *words),
+        f"set the agent parameter {name}={value} of {vm}",
+    )
+
+
+def set_operation(vm: str, options: Mapping[str, str]) -> Command:
+    """Set some options of one operation and keep the others. `id`, `name` and `interval` identify
+    it.
+
+    The operation is created if the VM has none with that id. Only cibadmin can do this on every
+    distribution.
+    """
+    told = [f"{key}={value}" for key, value in options.items() if key not in _WHICH]
+    operation = _operation(tuple(options.items()))
+    text = f'<primitive id="{escaped(vm)}"><operations>{operation}</operations></primitive>'
+    return Command((*SET_OPERATION, text), f"set {' '.join(told)} on {options['name']} of {vm}")

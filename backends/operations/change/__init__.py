@@ -1,0 +1,1 @@
+"""Operations of a few commands, such as stop, cleanup or maintenance."""

@@ -1,0 +1,114 @@
+"""Bans a VM from a node, lets it prefer one, and lifts either. Pure.
+
+The functions return the change with its commands, or why it is not possible now.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from datetime import UTC, datetime
+
+from backends.model import commands
+from backends.model.change import Change, ChangeKind, Outcome, Step
+from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
+
+_SET = {ConstraintKind.BAN: Outcome.AWAY, ConstraintKind.PREFER: Outcome.PREFERRED}
+_LIFTED = {ConstraintKind.BAN: Outcome.ALLOWED, ConstraintKind.PREFER: Outcome.NOT_PREFERRED}
+_UNITS = ((86400, "P{}D"), (3600, "PT{}H"), (60, "PT{}M"), (1, "PT{}S"))
+
+
+def plan_ban(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change | str:
+    """Keep a VM from a node."""
+    old = _having(vm, ConstraintKind.BAN, node)
+    if any(_holds(cluster, each) for each in old):
+        return f"{vm.id} is already banned from {node}"
+    new = Constraint(f"cli-ban-{vm.id}-on-{node}", vm.id, node, ConstraintKind.BAN)
+    ban = Step(commands.ban(vm.id, node, _duration(lifetime_s)), Outcome.AWAY, node)
+    steps, undo = (*map(_lift, old), ban), (_lift(new),)
+    return Change(ChangeKind.BAN, steps, undo, vm.id, vm.node or "", lifetime_s=lifetime_s)
+
+
+def plan_preference(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change | str:
+    """Have a VM run on a node whenever it can."""
+    old = (*_having(vm, ConstraintKind.PREFER), *_having(vm, ConstraintKind.BAN, node))
+    for each in old:
+        if _holds(cluster, each):
+            has = "is banned from" if each.kind is ConstraintKind.BAN else "already prefers"
+            lift = f"vmferry {each.kind} {vm.id} {each.node} --lift"
+            return f"{vm.id} {has} {each.node}: `{lift}` ends that"
+    end = None if lifetime_s is None else _date(cluster.taken_at + lifetime_s)
+    new = Constraint(f"cli-prefer-{vm.id}", vm.id, node, ConstraintKind.PREFER, end)
+    command = commands.prefer(vm.id, node, _duration(lifetime_s))
+    prefer = _set(new) if node == vm.node else Step(command, Outcome.PREFERRED, node)
+    steps, undo = (*map(_lift, old), prefer), (_lift(new),)
+    return Change(ChangeKind.PREFER, steps, undo, vm.id, vm.node or "", lifetime_s=lifetime_s)
+
+
+def plan_lift(cluster: Cluster, vm: VM, kind: ChangeKind, node: str | None) -> Change | str:
+    """Remove the ban or the preference for a node; without a node, the only one."""
+    is_ban = kind is ChangeKind.LIFT_BAN
+    found = _having(vm, ConstraintKind.BAN if is_ban else ConstraintKind.PREFER, node)
+    if not found:
+        has_not = "is not banned from" if is_ban else "does not prefer"
+        return f"{vm.id} {has_not} {node or 'any node'}"
+    lifted = found[0]
+    if len(found) > 1 or lifted.node is None:
+        return f"name the node: `vmferry {lifted.kind} {vm.id} NODE --lift`"
+    undo = (_set(lifted),) if _holds(cluster, lifted) else ()
+    return Change(kind, (_lift(lifted),), undo, vm.id, vm.node or "", undo_until=_end(lifted))
+
+
+def plan_again(cluster: Cluster, removed: Constraint) -> Change | None:
+    """Set a constraint again as it was; `None` if it has expired, or if another has its id."""
+    vm, end = cluster.vm(removed.vm), _end(removed)
+    if vm is None or removed.node is None or not _holds(cluster, removed):
+        return None
+    if any(each.id == removed.id for each in vm.constraints):
+        return None
+    kind = ChangeKind.BAN if removed.kind is ConstraintKind.BAN else ChangeKind.PREFER
+    left_s = None if end is None else end - cluster.taken_at
+    steps, undo = (_set(removed),), (_lift(removed),)
+    return Change(kind, steps, undo, vm.id, vm.node or "", lifetime_s=left_s)
+
+
+def _having(vm: VM, kind: ConstraintKind, node: str | None = None) -> tuple[Constraint, ...]:
+    return tuple(c for c in vm.constraints if c.kind is kind and node in (None, c.node))
+
+
+def _set(constraint: Constraint) -> Step:
+    command = commands.add_constraint(constraint)
+    return Step(command, _SET[constraint.kind], constraint.node or "")
+
+
+def _lift(constraint: Constraint) -> Step:
+    """`crm_resource --clear` would remove both the ban and the preference for the node."""
+    command = commands.delete_constraint(constraint.id)
+    return Step(command, _LIFTED[constraint.kind], constraint.node or "")
+
+
+def _holds(cluster: Cluster, constraint: Constraint) -> bool:
+    """An expired constraint stays in the configuration, but has no effect."""
+    end = _end(constraint)
+    return end is None or cluster.taken_at < end
+
+
+def _end(constraint: Constraint) -> float | None:
+    """When it expires, in epoch seconds; `None` if it does not, or if that is not known."""
+    try:
+        end = datetime.fromisoformat(re.sub(" (?=[-+Z])", "", constraint.expires or ""))
+    except ValueError:
+        return None
+    return end.timestamp() if end.tzinfo is not None else None
+
+
+def _date(moment: float) -> str:
+    """Rounded up to a minute, so that a plan that is made again has the same command."""
+    return f"{datetime.fromtimestamp(math.ceil(moment / 60) * 60, UTC):%Y-%m-%d %H:%M:%SZ}"
+
+
+def _duration(seconds: int | None) -> str | None:
+    """As ISO 8601 has it."""
+    if seconds is None:
+        return None
+    return next(form.format(seconds // unit) for unit, form in _UNITS if seconds % unit == 0)

@@ -1,0 +1,132 @@
+"""Whether the cluster state proves that a step of a change has had its effect. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+
+from backends.analysis.op_history import Call, operation_key
+from backends.model.change import Outcome
+from backends.model.cluster import VM, Cluster, ConstraintKind, VMState
+from backends.model.resources import Resource
+from backends.operations.change.resource_members import are_active, with_members
+
+
+def is_reached(
+    cluster: Cluster, outcome: str, vm: str, node: str, before: Collection[Call] = ()
+) -> bool:
+    """Whether the state proves this `Outcome` for the VM; without a VM for the node, and without
+    either for the cluster. One that this version does not know is never proven. `before`: the
+    VM's operation history when the change began."""
+    if outcome == Outcome.PROBED:
+        return _is_probed(cluster, vm, node, before)
+    if outcome in _AT_A_NODE:
+        there = cluster.vm(vm)
+        return there is not None and _AT_A_NODE[outcome](there, node)
+    if vm:
+        other = cluster.resource(vm)
+        if other is not None:
+            return _is_reached_by(cluster, outcome, other)
+        known = cluster.vm(vm)
+        proof = _OF_A_VM.get(outcome)
+        return known is not None and proof is not None and proof(known)
+    if outcome == Outcome.FENCED:
+        lost = cluster.node(node)
+        return lost is not None and not lost.unclean
+    managed = cluster.node(node) if node else cluster
+    if managed is None or outcome not in (Outcome.IN_MAINTENANCE, Outcome.OUT_OF_MAINTENANCE):
+        return False
+    return bool(managed.maintenance) is (outcome == Outcome.IN_MAINTENANCE)
+
+
+def _is_reached_by(cluster: Cluster, outcome: str, resource: Resource) -> bool:
+    if outcome not in (Outcome.RUNNING, Outcome.STOPPED):
+        return outcome in _OF_A_RESOURCE and _OF_A_RESOURCE[outcome](resource)
+    stopped = outcome == Outcome.STOPPED
+    return (
+        is_stopped_role(resource.own_target_role) is stopped
+        and all(active is not stopped for active in are_active(cluster, resource))
+        and with_members(cluster, resource.id).isdisjoint(cluster.busy_resources)
+    )
+
+
+def is_stopped_role(role: str | None) -> bool:
+    """Whether this target role keeps a resource stopped."""
+    return (role or "").casefold() == "stopped"
+
+
+def is_false(value: str | None) -> bool:
+    """Whether a meta attribute is set, and turns something off."""
+    return value is not None and value.casefold() in ("false", "off", "no", "n", "0")
+
+
+def is_meant_to_stop(vm: VM) -> bool:
+    """Whether its target role keeps it stopped."""
+    return is_stopped_role(vm.target_role)
+
+
+def _is_pending(vm: VM) -> bool:
+    return any(op.pending for op in vm.history)
+
+
+def _is_running(vm: VM) -> bool:
+    runs = vm.state in (VMState.RUNNING, VMState.PAUSED) and len(vm.nodes) == 1
+    return runs and not is_meant_to_stop(vm) and not _is_pending(vm)
+
+
+def _is_stopped(vm: VM) -> bool:
+    stands = vm.state is VMState.STOPPED and not vm.nodes
+    return stands and is_meant_to_stop(vm) and not _is_pending(vm)
+
+
+def _is_stopping(vm: VM) -> bool:
+    return _is_stopped(vm) or any(op.task == "stop" and op.pending for op in vm.history)
+
+
+def _is_unmanaged(vm: VM) -> bool:
+    """By its own attribute: Pacemaker also calls a VM unmanaged while its node is in
+    maintenance."""
+    return is_false(vm.own_managed)
+
+
+def _is_probed(cluster: Cluster, name: str, node: str, before: Collection[Call]) -> bool:
+    """Only VMs have their histories in the state. For another resource its failures must be
+    gone."""
+    if any((each.resource, each.node) == (name, node) for each in cluster.failures):
+        return False
+    vm = cluster.vm(name)
+    if vm is None:
+        return name not in cluster.busy_resources
+    there = {operation_key(op) for op in vm.history if op.node == node}
+    return bool(there) and there.isdisjoint(before) and not _is_pending(vm)
+
+
+def _is_banned(vm: VM, node: str) -> bool:
+    return any(c.kind is ConstraintKind.BAN and c.node == node for c in vm.constraints)
+
+
+def _prefers(vm: VM, node: str) -> bool:
+    return any(c.kind is ConstraintKind.PREFER and c.node == node for c in vm.constraints)
+
+
+_AT_A_NODE: Mapping[str, Callable[[VM, str], bool]] = {
+    Outcome.AWAY: lambda vm, node: _is_banned(vm, node) and node not in vm.nodes,
+    Outcome.PREFERRED: lambda vm, node: _prefers(vm, node) and set(vm.nodes) <= {node},
+    Outcome.NOT_PREFERRED: lambda vm, node: not _prefers(vm, node),
+    Outcome.ALLOWED: lambda vm, node: not _is_banned(vm, node),
+}
+_OF_A_VM: Mapping[str, Callable[[VM], bool]] = {
+    Outcome.RUNNING: _is_running,
+    Outcome.STOPPING: _is_stopping,
+    Outcome.STOPPED: _is_stopped,
+    Outcome.IN_MAINTENANCE: lambda vm: vm.maintenance,
+    Outcome.OUT_OF_MAINTENANCE: lambda vm: not vm.maintenance,
+    Outcome.UNMANAGED: _is_unmanaged,
+    Outcome.MANAGED: lambda vm: not _is_unmanaged(vm),
+}
+_OF_A_RESOURCE: Mapping[str, Callable[[Resource], bool]] = {
+    Outcome.IN_MAINTENANCE: lambda resource: resource.maintenance,
+    Outcome.OUT_OF_MAINTENANCE: lambda resource: not resource.maintenance,
+    Outcome.UNMANAGED: lambda resource: is_false(resource.own_managed),
+    Outcome.MANAGED: lambda resource: not is_false(resource.own_managed),
+}
+"""For those that run no VM."""

@@ -1,0 +1,183 @@
+"""Shared by all workflows: progress reports, journaled commands, waiting for a cluster state."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import aclosing
+from enum import StrEnum
+
+from msgspec import Struct
+
+from backends.analysis.constraints import clear_command, removed_by_move
+from backends.analysis.vm_state_text import standing_text
+from backends.backend import Backend, Writer, ticking
+from backends.journal.store import JournalEntry
+from backends.model.cluster import VM, Cluster, Migration, Node
+from backends.model.errors import Refused, Unknown, WorkflowFailed
+from backends.model.plan import Command
+
+CLEARED_WITHIN_S = 15.0
+WAITING = "waiting until nothing else is being migrated"
+
+
+class Stage(StrEnum):
+    PREPARING = "preparing"
+    MOVING = "moving"
+    FIXING = "curing"
+    """The value stays as it is, because journals contain it."""
+    CHANGING = "changing"
+    FOLLOWING = "following"
+    PROVING = "proving"
+    CLEARING = "clearing"
+    GUARDING = "guarding"
+    ABORTING = "aborting"
+    PROBING = "probing"
+    RELEASING = "releasing"
+    DONE = "done"
+
+
+class Progress(Struct, frozen=True):
+    """What a workflow is doing. `migration` is set while the VM is being migrated."""
+
+    vm: str
+    stage: Stage
+    text: str
+    migration: Migration | None = None
+    partial: bool = False
+    """Whether it has ended as confirmed, but has left work undone."""
+    is_command: bool = False
+    """Whether the text is the purpose of a command, which is in the imperative."""
+
+
+def sending(vm: str, stage: Stage, command: Command) -> Progress:
+    """The report of a command that is about to be sent."""
+    return Progress(vm, stage, command.purpose, is_command=True)
+
+
+ProgressCallback = Callable[[Progress], None]
+"""Workflows take one as `report`, and call it at each step. What it raises ends the workflow."""
+RunWorkflow = Callable[[ProgressCallback], Awaitable[None]]
+"""A workflow with all its arguments but `report`."""
+
+
+async def send(backend: Backend, entry: JournalEntry, stage: Stage, command: Command) -> None:
+    """Write the command to the journal, then send it. Raises what `Writer.send` raises."""
+    await send_for(backend, [entry], stage, command)
+
+
+async def send_for(
+    backend: Backend, entries: Sequence[JournalEntry], stage: Stage, command: Command
+) -> None:
+    """Like `send`, for one command that several journal entries share."""
+    writer = require_writer(backend)
+    for entry in entries:
+        entry.note(stage, command.purpose, command=str(command), node=command.node)
+    await writer.send(command)
+
+
+async def wait_for(
+    backend: Backend,
+    vm: str,
+    condition: Callable[[VM], bool],
+    what: str,
+    *,
+    within_s: float,
+    queued: bool = False,
+) -> VM:
+    """Wait until the condition holds in a current cluster state, and return the VM.
+
+    Time in which no node answers does not count. With `queued`, time in which the cluster is busy
+    does not count either. Raises `WorkflowFailed`, which names `what` was waited for.
+    """
+    left_s = within_s
+    last = time.monotonic()
+    async with aclosing(ticking(backend)) as states:
+        async for cluster in states:
+            now = time.monotonic()
+            if cluster.stale_pacemaker() is None:
+                known = require_vm(cluster, vm)
+                if condition(known):
+                    return known
+                if not (queued and is_busy(cluster)):
+                    left_s -= now - last
+            if left_s <= 0:
+                break
+            last = now
+    known = require_vm(backend.cluster, vm)
+    raise WorkflowFailed(
+        f"timed out after {within_s:.0f} s, waiting for {what}: {standing_text(known)}"
+    )
+
+
+def is_busy(cluster: Cluster) -> bool:
+    """Whether any operation, migration or fencing is running. Pacemaker begins nothing new before
+    it has ended, and a guest or a database may take minutes to stop."""
+    fencing = any(event.status == "pending" for event in cluster.fencing)
+    return bool(cluster.busy_resources or cluster.migrations or fencing)
+
+
+def has_no_migration(cluster: Cluster) -> bool:
+    """Whether the cluster state is current and shows no migration."""
+    return cluster.stale_pacemaker() is None and not cluster.migrations
+
+
+async def wait_until_no_migration(backend: Backend) -> None:
+    """Wait until no migration is running, since a change of the configuration would endanger it."""
+    async with aclosing(ticking(backend)) as states:
+        async for cluster in states:
+            if has_no_migration(cluster):
+                return
+
+
+async def report_until_no_migration(
+    backend: Backend, vm: str, report: ProgressCallback, stage: Stage = Stage.PREPARING
+) -> None:
+    """Like `wait_until_no_migration`, with a report if there is something to wait for."""
+    if backend.cluster.migrations:
+        report(Progress(vm, stage, WAITING))
+        await wait_until_no_migration(backend)
+
+
+async def clear_constraints(
+    backend: Backend, entry: JournalEntry, report: ProgressCallback
+) -> None:
+    """Remove the constraints that moves have left on the entry's VM. Raises `WorkflowFailed`."""
+    vm, target = entry.intent.vm, entry.intent.target
+    known = require_vm(backend.cluster, vm)
+    if not removed_by_move(known, target):
+        return
+    command = clear_command(known, target)
+    report(sending(vm, Stage.CLEARING, command))
+    await send(backend, entry, Stage.CLEARING, command)
+    await wait_for(
+        backend,
+        vm,
+        lambda vm: not removed_by_move(vm, target),
+        "its constraints to be removed",
+        within_s=CLEARED_WITHIN_S,
+    )
+
+
+def require_writer(backend: Backend) -> Writer:
+    """The backend's writer. Raises `Refused` if vmferry was started read-only."""
+    if backend.writer is None:
+        raise Refused("vmferry was started read-only", fix="start it without --read-only")
+    return backend.writer
+
+
+def require_node(cluster: Cluster, name: str) -> Node:
+    """The node by its name. Raises `Unknown`."""
+    node = cluster.node(name)
+    if node is None:
+        known = ", ".join(node.name for node in cluster.nodes)
+        raise Unknown(f"no node {name!r} in this cluster", fix=f"the nodes are: {known}")
+    return node
+
+
+def require_vm(cluster: Cluster, vm_id: str) -> VM:
+    """The VM with this id. Raises `Unknown`."""
+    vm = cluster.vm(vm_id)
+    if vm is None:
+        raise Unknown(f"no VM {vm_id!r} in this cluster")
+    return vm

@@ -1,0 +1,1 @@
+"""Move all VMs off a node, and put it into standby."""

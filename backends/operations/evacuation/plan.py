@@ -1,0 +1,223 @@
+"""Predict what the evacuation of a node would do, by standby or VM by VM."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping, Sequence
+from types import MappingProxyType
+
+from backends.analysis.hosts import why_cannot_host, why_no_libvirt
+from backends.analysis.moves.assign_targets_that_fit import targets_that_fit
+from backends.analysis.moves.balance import best_target
+from backends.analysis.moves.verdict import refusal
+from backends.analysis.pacemaker_too_old import why_unsupported
+from backends.analysis.preconditions import standby_unset
+from backends.analysis.quorum import why_no_move
+from backends.audit.impact import audit_moves
+from backends.backend import Backend
+from backends.doctor.advice import adjust_verdict, age_in_words, failures
+from backends.model import commands
+from backends.model import findings as doctor
+from backends.model.audit import Audit, PlannedMoves
+from backends.model.cluster import Cluster, NodeState
+from backends.model.errors import Refused
+from backends.model.findings import Report
+from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
+from backends.model.replace import replace
+from backends.operations.core.preflight import predict_side_effects
+from backends.operations.core.protection import protections, with_on_fail_block
+from backends.operations.core.steps import require_node, require_vm
+from backends.operations.evacuation.rules import (
+    EvacuatedVM,
+    EvacuationPlan,
+    EvacuationWay,
+    Outcome,
+    make_evacuation_plan,
+    on_node,
+    with_risks,
+)
+
+_NOT_NOW = {
+    NodeState.STANDBY: "it is already in standby",
+    NodeState.MAINTENANCE: "it is in maintenance mode: Pacemaker moves nothing from there",
+    NodeState.PENDING: "it is still joining the cluster",
+    NodeState.UNCLEAN: "it is unclean: it will be fenced",
+    NodeState.OFFLINE: "it is offline",
+}
+
+
+async def plan_evacuation(
+    backend: Backend,
+    node: str,
+    report: doctor.Report | None = None,
+    *,
+    protect: bool = False,
+    wished: Mapping[str, str] = MappingProxyType({}),
+) -> EvacuationPlan:
+    """Plan the evacuation of a node, both by standby and VM by VM. Sends nothing.
+
+    `protect`: plan with `on-fail=block` set first, so that no failure restarts a guest and several
+    VMs can migrate at the same time. `wished`: the nodes that VMs go to if they can. With the
+    doctor's `report`, no VM is planned to migrate live if that is expected to fail. Raises
+    `Unknown`, `Refused` with the reason why the node cannot be evacuated now, and what
+    `Backend.simulate` raises.
+    """
+    cluster = await backend.wait_for_answer()
+    if reason := objection(cluster, node):
+        raise Refused(reason, where=node)
+    before = cluster
+    if protect:
+        cluster = with_on_fail_block(cluster, [vm.id for vm in on_node(cluster, node)])
+    standby = await predict_side_effects(backend, [commands.standby(node, on=True)])
+    report = report or doctor.Report(())
+    targets = await _live_targets(backend, cluster, node, standby, report, wished)
+    plan = make_evacuation_plan(cluster, node, standby, targets)
+    if any(load.fits is False for load in plan.loads(EvacuationWay.VM_BY_VM)):
+        targets = await _with_room(backend, cluster, plan, report) or targets
+        plan = make_evacuation_plan(cluster, node, standby, targets)
+    if protect:
+        vms = [require_vm(before, leaving.vm) for leaving in plan.vms]
+        plan = replace(plan, protections=protections(vms))
+    return adjust_evacuation(cluster, plan, report, time.time())
+
+
+def objection(cluster: Cluster, name: str) -> str | None:
+    """Why the node cannot be evacuated now; `None` if it can. Raises `Unknown`."""
+    node = require_node(cluster, name)
+    if (reason := why_unsupported(cluster)) is not None:
+        return reason
+    if cluster.stale_pacemaker() is not None:
+        return "Pacemaker does not answer on any node"
+    if (lost := why_no_move(cluster, on_node(cluster, name))) is not None:
+        return lost
+    if cluster.maintenance:
+        return "the cluster is in maintenance mode"
+    if (never := why_cannot_host(cluster, name)) is not None:
+        return f"{never}: there is no VM to move away"
+    if node.state is not NodeState.ONLINE:
+        return _NOT_NOW[node.state]
+    if (down := why_no_libvirt(cluster, name)) is not None and on_node(cluster, name):
+        return (
+            f"{down}: no guest there can be migrated or shut down, and Pacemaker may fence the "
+            "node. Start libvirt first: the guests keep running"
+        )
+    if (unmet := standby_unset(node)) is not None:
+        return str(unmet)
+    for migration in cluster.migrations:
+        if name in (migration.source, migration.target):
+            return f"{migration.vm} is being migrated from or to it: wait until that has ended"
+    return None
+
+
+async def _live_targets(
+    backend: Backend,
+    cluster: Cluster,
+    node: str,
+    standby: Sequence[Action],
+    report: doctor.Report,
+    wished: Mapping[str, str],
+) -> dict[str, str]:
+    """The node to which each VM can migrate live: the wished one if possible, or the scheduler's
+    choice, else another. VMs that cannot migrate live are left out."""
+    planned = {**{action.resource: action.target for action in standby}, **wished}
+    able = [vm.id for vm in on_node(cluster, node) if vm.live_migration.possible is not False]
+    places = {vm: place for vm in able if (place := planned.get(vm)) is not None}
+    allowed = {vm: to for vm, to in places.items() if refusal(cluster, (vm,), to) is None}
+    predicted = await backend.simulate([commands.moves(allowed)]) if allowed else ()
+    targets = {
+        action.resource: allowed[action.resource]
+        for action in predicted
+        if action.kind is ActionKind.MIGRATE
+        if action.resource in allowed and action.target == allowed[action.resource]
+        if not failures(report, action)
+    }
+    targets |= await _elsewhere(
+        backend, cluster, [vm for vm in places if vm not in targets], report
+    )
+    return {vm: targets[vm] for vm in able if vm in targets}
+
+
+async def _with_room(
+    backend: Backend, cluster: Cluster, plan: EvacuationPlan, report: doctor.Report
+) -> dict[str, str] | None:
+    """Other targets for the live migrations, with which all VMs fit; `None` if none were found."""
+    choices = {each.vm: [to] for each in plan.vms if (to := each.goes_to(EvacuationWay.VM_BY_VM))}
+    live = [move.vm for move in plan.moves]
+    known = sorted(((free, node) for node, free in plan.free_bytes if free), reverse=True)
+    names = [node for _, node in known]
+    for vm, verdicts in (await backend.preview_separately(live, names)).items():
+        kinds = {n: adjust_verdict(cluster, verdicts[n], report).kind for n in names}
+        choices[vm] += [n for n in names if kinds[n] is VerdictKind.LIVE and n not in choices[vm]]
+    found = targets_that_fit(cluster, choices)
+    if not (found and live):
+        return None
+    targets = {vm: found[vm] for vm in live}
+    predicted = await backend.simulate([commands.moves(targets)])
+    arrive = {a.resource: a.target for a in predicted if a.kind is ActionKind.MIGRATE}
+    return targets if targets.items() <= arrive.items() else None
+
+
+async def _elsewhere(
+    backend: Backend, cluster: Cluster, vms: Sequence[str], report: doctor.Report
+) -> dict[str, str]:
+    """The best node to which each of these VMs can migrate live, if there is one."""
+    if not vms:
+        return {}
+    found = {}
+    names = [node.name for node in cluster.nodes]
+    for vm, verdicts in (await backend.preview_separately(vms, names)).items():
+        adjusted = {name: adjust_verdict(cluster, each, report) for name, each in verdicts.items()}
+        if (best := best_target(cluster, adjusted)) is not None:
+            found[vm] = best
+    return found
+
+
+def adjust_evacuation(
+    cluster: Cluster, plan: EvacuationPlan, report: Report, now: float
+) -> EvacuationPlan:
+    """Replace the live migrations of an evacuation that are expected to fail.
+
+    A VM whose failure Pacemaker would block stays on its node. One that Pacemaker would stop and
+    start again is restarted, which has to be confirmed like any reboot.
+    """
+    vms = tuple(_advised(cluster, plan.node, leaving, report) for leaving in plan.vms)
+    age = age_in_words(report, now) if vms != plan.vms else None
+    plan = replace(plan, vms=vms, warnings=(*plan.warnings, *([age] if age else [])))
+    return with_risks(cluster, plan)
+
+
+def _advised(cluster: Cluster, node: str, leaving: EvacuatedVM, report: Report) -> EvacuatedVM:
+    if leaving.target is not None and _verdict(cluster, leaving, node, leaving.target, report):
+        leaving = replace(leaving, target=None)
+    if leaving.by_standby is not Outcome.LIVE or leaving.standby_target is None:
+        return leaving
+    verdict = _verdict(cluster, leaving, node, leaving.standby_target, report)
+    if verdict is None:
+        return leaving
+    rebooted = verdict.kind is VerdictKind.REBOOT
+    return replace(
+        leaving,
+        by_standby=Outcome.REBOOT if rebooted else Outcome.STAY,
+        standby_target=leaving.standby_target if rebooted else None,
+        why=verdict.reasons[0],
+    )
+
+
+def _verdict(
+    cluster: Cluster, leaving: EvacuatedVM, source: str, target: str, report: Report
+) -> Verdict | None:
+    """The adjusted verdict if this migration is expected to fail, otherwise `None`."""
+    action = Action(ActionKind.MIGRATE, leaving.vm, source, target)
+    live = Verdict((leaving.vm,), target, VerdictKind.LIVE, actions=(action,))
+    advised = adjust_verdict(cluster, live, report)
+    return advised if advised != live else None
+
+
+async def audited_evacuation(
+    backend: Backend, plan: EvacuationPlan, way: EvacuationWay, before: Audit | None = None
+) -> EvacuationPlan:
+    """The plan, with a warning if another node must not fail while this one is in standby."""
+    places = {move.vm: move.node for move in plan.moves if way is EvacuationWay.VM_BY_VM}
+    planned = PlannedMoves(places, plan.commands(way, allow_reboot=True))
+    change = await audit_moves(backend, planned, before, f"with {plan.node} in standby")
+    return replace(plan, warnings=(*plan.warnings, *change.warnings))

@@ -1,0 +1,308 @@
+"""What happens to each VM when its node is evacuated. Pure."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from enum import StrEnum
+from statistics import median
+
+from msgspec import Struct
+
+from backends.analysis.constraints import clear_command
+from backends.analysis.hosts import why_no_libvirt, why_start_fails
+from backends.analysis.moves.batches import at_once, batches, needs_own_batch
+from backends.analysis.moves.queue import Move
+from backends.analysis.moves.queue_time_left import OVERHEAD_S
+from backends.analysis.moves.risks import automatic_protection, risks
+from backends.analysis.moves.verdict import free_memory_bytes, ordinary_memory_bytes
+from backends.analysis.op_history import ran_on_before
+from backends.analysis.shutdown_limits_text import shutdown_warnings
+from backends.analysis.stops import INTERRUPTING, stopped_guests, why_migration_fails
+from backends.analysis.vm_state_text import state_text
+from backends.model import commands as build_commands
+from backends.model.cib_version import CibVersion
+from backends.model.cluster import VM, Cluster
+from backends.model.plan import Action, ActionKind, Command, VerdictKind
+from backends.model.replace import replace
+
+
+class EvacuationWay(StrEnum):
+    VM_BY_VM = "VM by VM"
+    """Live moves in a queue, then standby for the other VMs, then the constraints are removed."""
+    STANDBY = "by standby"
+    """All at once, in the order that Pacemaker chooses."""
+
+
+class Outcome(StrEnum):
+    LIVE = "moves live"
+    REBOOT = "is restarted elsewhere"
+    STOP = "is stopped"
+    STAY = "stays"
+
+
+class EvacuatedVM(Struct, frozen=True):
+    """One VM. Sometimes a move can migrate it live and a standby cannot, because the standby also
+    stops what the VM depends on."""
+
+    vm: str
+    by_standby: Outcome
+    standby_target: str | None = None
+    target: str | None = None
+    """Where a move would migrate it live; `None` if no node qualifies."""
+    why: str | None = None
+    """Why a standby does not migrate it live."""
+    alone: bool = True
+    """Whether no other VM may migrate in parallel."""
+    stayed_on: tuple[str, ...] = ()
+    """The nodes where it ran before, as far as Pacemaker remembers."""
+    memory_bytes: int | None = None
+    shutdown_limit_s: float | None = None
+    """How long its guest has to shut down if it is stopped."""
+    clear: Command | None = None
+    """Removes the constraint of its move."""
+
+    def fate(self, way: EvacuationWay) -> Outcome:
+        moved = way is EvacuationWay.VM_BY_VM and self.target is not None
+        return Outcome.LIVE if moved else self.by_standby
+
+    def goes_to(self, way: EvacuationWay) -> str | None:
+        moved = way is EvacuationWay.VM_BY_VM and self.target is not None
+        return self.target if moved else self.standby_target
+
+
+class Load(Struct, frozen=True):
+    """The memory that a target would have to provide. `free_bytes` is `None` if its libvirt does
+    not report it."""
+
+    node: str
+    needed_bytes: int
+    free_bytes: int | None
+
+    @property
+    def fits(self) -> bool | None:
+        return None if self.free_bytes is None else self.needed_bytes <= self.free_bytes
+
+
+class EvacuationPlan(Struct, frozen=True):
+    """Both ways to evacuate a node, for the operator to choose one and confirm it."""
+
+    node: str
+    vms: tuple[EvacuatedVM, ...]
+    also: tuple[Action, ...] = ()
+    """What the standby does to resources that are not VMs."""
+    free_bytes: tuple[tuple[str, int | None], ...] = ()
+    """The free memory of each other node."""
+    warnings: tuple[str, ...] = ()
+    """Warnings that apply to both ways."""
+    move_risks: tuple[str, ...] = ()
+    """What may go wrong VM by VM."""
+    standby_risks: tuple[str, ...] = ()
+    """What may go wrong by standby."""
+    eta_s: float | None = None
+    """Duration of the live moves, from earlier measurements; `None` if there are none."""
+    version: CibVersion | None = None
+    at_once: int = 1
+    protections: tuple[Command, ...] = ()
+    """Sent first, so that no failed migration restarts a guest."""
+    failing_starts: tuple[str, ...] = ()
+    """Why the standby would keep guests down for longer."""
+
+    def all_warnings(self, way: EvacuationWay) -> tuple[str, ...]:
+        """All warnings that apply to this way."""
+        return (*self.failing_starts, *self.shutdown_limits(way), *self.risks(way))
+
+    def risks(self, way: EvacuationWay) -> tuple[str, ...]:
+        """What may go wrong."""
+        risks = self.move_risks if way is EvacuationWay.VM_BY_VM else self.standby_risks
+        return (*risks, *self.warnings)
+
+    def shutdown_limits(self, way: EvacuationWay) -> tuple[str, ...]:
+        """How long the guests that would be stopped have to shut down."""
+        ends = self.interrupted(way)
+        return tuple(
+            shutdown_warnings((e.vm, e.shutdown_limit_s) for e in self.vms if e.vm in ends)
+        )
+
+    def having(self, way: EvacuationWay, *fates: Outcome) -> tuple[str, ...]:
+        """The VMs with one of these outcomes."""
+        return tuple(leaving.vm for leaving in self.vms if leaving.fate(way) in fates)
+
+    def interrupted(self, way: EvacuationWay) -> tuple[str, ...]:
+        """The VMs whose guests would be stopped. Enter alone does not confirm that."""
+        return self.having(way, Outcome.REBOOT, Outcome.STOP)
+
+    def loads(self, way: EvacuationWay) -> tuple[Load, ...]:
+        """The memory that each target would have to provide. VMs of unknown size count as 0."""
+        needed: dict[str, int] = defaultdict(int)
+        for leaving in self.vms:
+            target = leaving.goes_to(way)
+            if target is not None:
+                needed[target] += leaving.memory_bytes or 0
+        free = dict(self.free_bytes)
+        return tuple(Load(node, needed[node], free.get(node)) for node in sorted(needed))
+
+    @property
+    def moves(self) -> tuple[Move, ...]:
+        """The live moves. Each allows what was confirmed with the whole plan: live side effects,
+        and a shortage of memory where the plan shows one. The constraints are removed once the node
+        is in standby."""
+        loads = self.loads(EvacuationWay.VM_BY_VM)
+        worst = {e.node: VerdictKind.RETURNS if e.fits else VerdictKind.NO_ROOM for e in loads}
+        return tuple(
+            Move(leaving.vm, leaving.target, worst[leaving.target], keep=True)
+            for leaving in self.vms
+            if leaving.target is not None
+        )
+
+    def commands(self, way: EvacuationWay, *, allow_reboot: bool = False) -> tuple[Command, ...]:
+        """The exact commands. If guests would be stopped and `allow_reboot` is not set, an
+        evacuation VM by VM leaves out the standby."""
+        standby = build_commands.standby(self.node, on=True)
+        if way is EvacuationWay.STANDBY:
+            return (*self.protections, *_forgets(self.vms, way), standby)
+        back = tuple(leaving.clear for leaving in self.vms if leaving.target and leaving.clear)
+        ends = allow_reboot or not self.interrupted(way)
+        rest = [leaving for leaving in self.vms if leaving.target is None]
+        end = (*_forgets(rest, way), standby) if ends else ()
+        return (*self.protections, *self._there(), *end, *back)
+
+    def _there(self) -> Iterator[Command]:
+        """The commands for the live moves, in the batches that the queue would start."""
+        live = {leaving.vm: leaving for leaving in self.vms if leaving.target is not None}
+        trips = {vm: (self.node, leaving.target or "") for vm, leaving in live.items()}
+        alone = [leaving.vm for leaving in self.vms if leaving.alone]
+        for wave in batches(trips, alone, self.at_once):
+            yield from _forgets([live[vm] for vm in wave], EvacuationWay.VM_BY_VM)
+            yield build_commands.moves({vm: live[vm].target or "" for vm in wave})
+
+
+def _forgets(leaving: Sequence[EvacuatedVM], way: EvacuationWay) -> Iterator[Command]:
+    for each in leaving:
+        target = each.goes_to(way)
+        if target in each.stayed_on and each.fate(way) is Outcome.LIVE:
+            yield build_commands.clear_node_history(each.vm, target or "")
+
+
+def on_node(cluster: Cluster, node: str) -> tuple[VM, ...]:
+    """The VMs that run there, or that Pacemaker considers active there."""
+    return tuple(vm for vm in cluster.vms if vm.node == node or node in vm.nodes)
+
+
+def make_evacuation_plan(
+    cluster: Cluster, node: str, standby: Sequence[Action], targets: Mapping[str, str]
+) -> EvacuationPlan:
+    """The plan for a node. `standby`: what the scheduler would do in response to a standby.
+    `targets`: where a move would migrate each VM live."""
+    planned = {action.resource: action for action in standby}
+    here = [vm.id for vm in on_node(cluster, node)]
+    names = dict.fromkeys((*here, *stopped_guests(cluster, standby)))
+    vms = [vm for vm in map(cluster.vm, names) if vm is not None]
+    plan = EvacuationPlan(
+        node=node,
+        vms=tuple(_leaving(cluster, vm, planned.get(vm.id), targets.get(vm.id)) for vm in vms),
+        also=tuple(action for action in standby if cluster.vm(action.resource) is None),
+        free_bytes=tuple((n.name, free_memory_bytes(n)) for n in cluster.nodes if n.name != node),
+        eta_s=_eta_s(cluster, [vm for vm in vms if vm.id in targets]),
+        version=cluster.version,
+        at_once=at_once(cluster),
+        warnings=tuple(_what_a_stop_ends_in(cluster, node)) if vms else (),
+        failing_starts=tuple(filter(None, (why_start_fails(cluster, each) for each in standby))),
+    )
+    return with_risks(cluster, plan)
+
+
+def _what_a_stop_ends_in(cluster: Cluster, node: str) -> Iterator[str]:
+    """Without libvirt, VirtualDomain cannot stop a guest, and its stop operation fails."""
+    if (down := why_no_libvirt(cluster, node)) is not None:
+        fenced = cluster.fencing_enabled is not False
+        end = f"fences {node}, with all its guests" if fenced else "leaves them blocked there"
+        yield f"{down}: if Pacemaker cannot shut the guests down either, it {end}"
+
+
+def with_risks(cluster: Cluster, plan: EvacuationPlan) -> EvacuationPlan:
+    """The plan with the risks of its live migrations."""
+    vms = [vm for vm in (cluster.vm(leaving.vm) for leaving in plan.vms) if vm is not None]
+
+    def live(way: EvacuationWay) -> list[VM]:
+        return [vm for vm in vms if vm.id in plan.having(way, Outcome.LIVE)]
+
+    def goes(way: EvacuationWay) -> dict[str, str | None]:
+        return {leaving.vm: leaving.goes_to(way) for leaving in plan.vms}
+
+    moved = {move.vm for move in plan.moves}
+    by_move = risks(cluster, live(EvacuationWay.VM_BY_VM), goes(EvacuationWay.VM_BY_VM))
+    guards = automatic_protection(cluster, [vm for vm in vms if vm.id in moved])
+    sent = live(EvacuationWay.STANDBY)
+    by_standby = (
+        *risks(cluster, sent, goes(EvacuationWay.STANDBY)),
+        *automatic_protection(cluster, sent, moved=False),
+    )
+    return replace(plan, move_risks=(*by_move, *guards), standby_risks=by_standby)
+
+
+def _leaving(cluster: Cluster, vm: VM, action: Action | None, target: str | None) -> EvacuatedVM:
+    fate, why = Outcome.STAY, "Pacemaker would leave it there"
+    failing = why_migration_fails(cluster, action) if action is not None else None
+    if failing is not None and vm.migrate_to_on_fail == "block":
+        why = f"its migration would fail, and it would stay there, blocked: {failing}"
+    elif failing is not None:
+        fate, why = Outcome.REBOOT, f"its migration would fail: {failing}"
+    elif action is not None:
+        fate = _fate(action)
+        why = vm.live_migration.reason or action.reason or "the scheduler gives no reason"
+    elif not vm.managed:
+        why = "it is unmanaged"
+    elif vm.maintenance:
+        why = "it is in maintenance mode"
+    elif vm.failed:
+        why = f"it {state_text(vm)}"
+    return EvacuatedVM(
+        vm=vm.id,
+        by_standby=fate,
+        standby_target=(
+            action.target
+            if action is not None and not failing and fate is not Outcome.STOP
+            else None
+        ),
+        target=target,
+        why=None if fate is Outcome.LIVE else why,
+        shutdown_limit_s=vm.shutdown_limit_s,
+        memory_bytes=ordinary_memory_bytes(vm),
+        clear=clear_command(vm, target) if target is not None else None,
+        alone=needs_own_batch(vm),
+        stayed_on=tuple(sorted({op.node for op in vm.history if ran_on_before(vm, op.node)})),
+    )
+
+
+def _fate(action: Action) -> Outcome:
+    if action.kind is ActionKind.MIGRATE:
+        return Outcome.LIVE
+    if action.kind is ActionKind.STOP:
+        return Outcome.STOP
+    return Outcome.REBOOT if action.kind in INTERRUPTING else Outcome.STAY
+
+
+def _eta_s(cluster: Cluster, vms: Sequence[VM]) -> float | None:
+    """The sum for all VMs, each at the rate of its own migrations in the operation history. Without
+    any, the median rate of the others counts, up to its speed limit; or that limit alone. `None` if
+    a size or rate is unknown."""
+    measured = [rate for vm in cluster.vms for rate in _measured_bytes_per_s(vm)]
+    usual = median(measured) if measured else None
+    times = []
+    for vm in vms:
+        guessed = min(filter(None, (usual, vm.migration_speed_bytes_per_s)), default=None)
+        rate = median(own) if (own := _measured_bytes_per_s(vm)) else guessed
+        if not vm.memory_bytes or not rate:
+            return None
+        times.append(vm.memory_bytes / rate + OVERHEAD_S)
+    return float(round(sum(times)))
+
+
+def _measured_bytes_per_s(vm: VM) -> list[float]:
+    return [
+        1000 * vm.memory_bytes / operation.exec_ms
+        for operation in vm.history
+        if operation.task == "migrate_to" and operation.succeeded
+        if vm.memory_bytes and operation.exec_ms
+    ]

@@ -1,0 +1,346 @@
+"""The steps of an evacuation after its moves: standby, follow, remove the constraints, report.
+
+The constraints of the moves stay until the node is in standby. If they were removed earlier, a VM
+could go back to the node. Nothing is changed while a migration is running.
+
+`finish_partial` ends an evacuation in which some VMs stay on the node, as the operator wanted.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import aclosing
+from typing import NoReturn
+
+from backends.analysis.constraints import clear_command, removed_by_move
+from backends.analysis.moves.outcome import MoveOutcome, outcome_so_far
+from backends.analysis.op_history import calls
+from backends.analysis.preconditions import unprotected
+from backends.analysis.stops import stopped_guests
+from backends.analysis.vm_state_text import standing_text, state_text
+from backends.backend import Backend, ticking
+from backends.journal.store import Evacuee, JournalEntry
+from backends.model import commands
+from backends.model.cluster import VM, Cluster, ConstraintKind, VMState
+from backends.model.errors import Refused, VmferryError, WorkflowFailed
+from backends.operations.core.preflight import wait_until_safe
+from backends.operations.core.steps import (
+    CLEARED_WITHIN_S,
+    Progress,
+    ProgressCallback,
+    Stage,
+    is_busy,
+    require_vm,
+    send,
+    sending,
+    wait_for,
+    wait_until_no_migration,
+)
+from backends.operations.evacuation.rules import EvacuatedVM, on_node
+from backends.operations.move.queue import STOPPED
+from backends.operations.rescue.hazards import EndangeredCopies, UntrackedCopies
+from backends.operations.rescue.run import guard_all
+
+IDLE_S = 60.0
+"""If Pacemaker does nothing for this long, it will do nothing more."""
+SETTLED_S = 5.0
+"""A VM that is at rest on another node for this long has arrived, even if its history was
+deleted."""
+
+
+async def to_standby(
+    backend: Backend,
+    entry: JournalEntry,
+    node: str,
+    check: Callable[[], None],
+    report: ProgressCallback,
+) -> None:
+    """Put the node into standby, if that stops only guests whose stop was confirmed, and `check`
+    does not refuse. Otherwise give the evacuation up."""
+    command = commands.standby(node, on=True)
+    confirmed = {evacuee.vm for evacuee in entry.intent.evacuees if evacuee.reboot}
+    await wait_until_no_migration(backend)
+    if _stands_by(backend, node):
+        return
+    try:
+        await wait_until_safe(backend, entry, command, report, confirmed)
+        check()
+    except Refused as error:
+        await give_up(backend, entry, error.what, None, report)
+    if not _stands_by(backend, node):
+        report(sending("", Stage.MOVING, command))
+        await send(backend, entry, Stage.MOVING, command)
+
+
+def _stands_by(backend: Backend, node: str) -> bool:
+    known = backend.cluster.node(node)
+    return known is None or known.standby
+
+
+async def give_up(
+    backend: Backend,
+    entry: JournalEntry,
+    why: str,
+    failure: VmferryError | None,
+    report: ProgressCallback,
+) -> NoReturn:
+    """End the evacuation early. Of the moves' constraints, only those stay that keep a VM from
+    going back to the node. Raises `WorkflowFailed`."""
+    node = entry.intent.source or ""
+    await clear(backend, entry, node, report)
+    entry.close(f"given up: {why}")
+    cluster = backend.cluster
+    held = [
+        vm.id for vm in map(cluster.vm, _vms_with_move_constraint(cluster, entry)) if vm is not None
+    ]
+    stay = [vm.id for vm in on_node(cluster, node)]
+    cause = f"{why}: {failure}" if failure is not None else why
+    still = f"{_names(stay)} on it" if stay else "nothing on it"
+    raise WorkflowFailed(
+        f"the evacuation ended early; {node} is not in standby, and has {still}: {cause}",
+        where=node,
+        fix=(
+            f"the constraints of {_names(held)} remain, because these VMs would return without "
+            "them. To remove them: vmferry clear VM"
+            if held
+            else None
+        ),
+    )
+
+
+async def follow(
+    backend: Backend, entry: JournalEntry, node: str, report: ProgressCallback
+) -> None:
+    """Wait until every VM has left the node, or until Pacemaker does nothing more.
+
+    A VM whose migration would end in a restart is guarded (`guard_all`).
+    """
+    said: dict[str, Progress] = {}
+    seen: object = None
+    copies, arrivals = UntrackedCopies(), EndangeredCopies(backend)
+    quiet_since = time.monotonic()
+    async with aclosing(ticking(backend)) as states:
+        async for cluster in states:
+            vms = [vm for vm in (cluster.vm(e.vm) for e in entry.intent.evacuees) if vm is not None]
+            moving = [m for m in cluster.migrations if m.source == node]
+            silent = cluster.stale_pacemaker() is not None
+            now = [(vm.state, vm.nodes, vm.history) for vm in vms]
+            if seen != (seen := now) or moving or silent or is_busy(cluster):
+                quiet_since = time.monotonic()
+            for vm in vms:
+                migration = cluster.migration(vm.id)
+                progress = Progress(vm.id, Stage.FOLLOWING, standing_text(vm), migration)
+                if said.get(vm.id) != progress:
+                    said[vm.id] = progress
+                    report(progress)
+            if silent:
+                continue
+            endangered = await arrivals.find([vm.id for vm in vms])
+            newest = backend.cluster  # `cluster` is old if guarding took a while
+            here = [vm for vm in map(newest.vm, (vm.id for vm in vms)) if vm is not None]
+            lost = [vm for vm in here if copies.is_untracked(newest, vm) or vm.id in endangered]
+            unsafe = [vm for vm in lost if unprotected(newest, vm) is None]
+            if unsafe:
+                await guard_all(backend, entry, unsafe, node, report)
+                continue
+            quiet_s = time.monotonic() - quiet_since
+            known = cluster.node(node)
+            standby = known is None or known.standby
+            waiting = [e for e in entry.intent.evacuees if not _ended(cluster, e, node, quiet_s)]
+            # Also one that made room for another, and came here before the standby.
+            leaving = [vm for vm in on_node(cluster, node) if not _stays(vm)]
+            if (standby and not waiting and not leaving) or quiet_s > IDLE_S:
+                return
+
+
+def _ended(cluster: Cluster, evacuee: Evacuee, node: str, quiet_s: float) -> bool:
+    vm = cluster.vm(evacuee.vm)
+    if vm is None or _stays(vm):
+        return True
+    if cluster.migration(vm.id) is not None:
+        return False
+    if not vm.nodes:
+        # It is stopped: on the way to another node, or for good.
+        return evacuee.target is None or quiet_s > IDLE_S / 2
+    if node in vm.nodes:
+        return False
+    end = _standing(cluster, evacuee, vm, node)
+    return end in (MoveOutcome.MOVED, MoveOutcome.REBOOTED) or quiet_s > SETTLED_S
+
+
+def _stays(vm: VM) -> bool:
+    """Whether Pacemaker leaves the VM where it is."""
+    return not vm.managed or vm.maintenance or vm.state is VMState.BLOCKED
+
+
+def _standing(cluster: Cluster, evacuee: Evacuee, vm: VM, node: str) -> MoveOutcome:
+    place = vm.node if vm.node not in (None, node) else evacuee.target
+    in_flight = cluster.migration(vm.id) is not None
+    return outcome_so_far(evacuee.calls, vm, place or "", in_flight=in_flight)
+
+
+async def clear(backend: Backend, entry: JournalEntry, node: str, report: ProgressCallback) -> None:
+    """Remove the constraints of the moves, except where that would bring a VM back to the node or
+    stop a guest."""
+    await wait_until_no_migration(backend)
+    await backend.refresh()
+    ends = {e.vm: e.target for e in entry.intent.evacuees}
+    kept = _vms_with_move_constraint(backend.cluster, entry)
+    if kept and await _removal_does_harm(backend, kept, node, ends):
+        kept = [vm for vm in kept if not await _removal_does_harm(backend, [vm], node, ends)]
+    for vm in kept:
+        command = clear_command(require_vm(backend.cluster, vm), ends[vm])
+        report(sending(vm, Stage.CLEARING, command))
+        await send(backend, entry, Stage.CLEARING, command)
+    for vm in kept:
+        await wait_for(
+            backend,
+            vm,
+            lambda vm: not removed_by_move(vm, ends[vm.id]),
+            "its constraints to be removed",
+            within_s=CLEARED_WITHIN_S,
+        )
+    await wait_until_no_migration(backend)
+
+
+async def _removal_does_harm(
+    backend: Backend, vms: Collection[str], node: str, ends: Mapping[str, str | None]
+) -> bool:
+    """Whether their removal would stop a guest or bring a VM back to the node."""
+    known = [require_vm(backend.cluster, vm) for vm in vms]
+    predicted = await backend.simulate([clear_command(vm, ends[vm.id]) for vm in known])
+    stopped = stopped_guests(backend.cluster, predicted)
+    back = [action for action in predicted if action.target == node and action.resource in vms]
+    return bool(stopped or back)
+
+
+def _vms_with_move_constraint(cluster: Cluster, entry: JournalEntry) -> list[str]:
+    """The VMs that still have the constraint of their move, and are neither migrating nor
+    blocked."""
+    return [
+        evacuee.vm
+        for evacuee in entry.intent.evacuees
+        if (vm := cluster.vm(evacuee.vm)) is not None
+        and vm.state is not VMState.BLOCKED
+        and cluster.migration(vm.id) is None
+        and has_move_constraint(vm, evacuee.target)
+    ]
+
+
+def moved_by(cluster: Cluster, entry: JournalEntry) -> bool:
+    """Whether any VM has left the node since the evacuation began, or is kept away by a
+    constraint."""
+    node = entry.intent.source
+    vms = [vm for vm in (cluster.vm(evacuee.vm) for evacuee in entry.intent.evacuees) if vm]
+    return bool(_vms_with_move_constraint(cluster, entry)) or any(
+        node not in vm.nodes for vm in vms
+    )
+
+
+def has_move_constraint(vm: VM, target: str | None) -> bool:
+    """Whether the VM has the constraint that a move to that node sets."""
+    return any(c.kind is ConstraintKind.PREFER and c.node == target for c in vm.constraints)
+
+
+def close_and_report(
+    backend: Backend, entry: JournalEntry, node: str, report: ProgressCallback
+) -> None:
+    """Close the journal entry and report the result. Raises `WorkflowFailed` if that is not what
+    was confirmed."""
+    cluster = backend.cluster
+    moved: list[str] = []
+    restarted: list[str] = []
+    wrong: list[str] = []
+    for evacuee in entry.intent.evacuees:
+        vm = cluster.vm(evacuee.vm)
+        if vm is None:
+            continue
+        if node in vm.nodes or vm.node == node:
+            wrong.append(f"{vm.id} stays on it ({_state(vm)})")
+        elif vm.node is None:
+            words = f"{vm.id} {state_text(vm)}"
+            (restarted if evacuee.reboot else wrong).append(words)
+        elif _standing(cluster, evacuee, vm, node) is not MoveOutcome.REBOOTED:
+            # One that an earlier evacuation moved is only here for its constraint.
+            if not set(calls(vm)) <= set(evacuee.calls):
+                moved.append(vm.id)
+        elif evacuee.reboot:
+            restarted.append(vm.id)
+        else:
+            wrong.append(f"{vm.id} was restarted on {vm.node}")
+    wrong += [
+        f"{vm.id} is on it now ({_state(vm)})"
+        for vm in on_node(cluster, node)
+        if vm.id not in {evacuee.vm for evacuee in entry.intent.evacuees}
+    ]
+    wrong += [f"the constraint of {vm} remains" for vm in _vms_with_move_constraint(cluster, entry)]
+    entry.close("; ".join(wrong) or "empty")
+    known = cluster.node(node)
+    place = f"{node} is {'in standby' if known and known.standby else 'not in standby'}"
+    if wrong:
+        raise WorkflowFailed(f"{place}, but {'; '.join(wrong)}", where=node)
+    results = [f"{len(moved)} moved live"] if moved or not restarted else []
+    results += [f"{_names(restarted)} restarted, as confirmed"] if restarted else []
+    text = f"{place} and empty: {'; '.join(results)}"
+    report(Progress("", Stage.DONE, text))
+
+
+def _state(vm: VM) -> str:
+    return "unmanaged" if not vm.managed else vm.state.value
+
+
+def _names(names: Collection[str]) -> str:
+    return ", ".join(names)
+
+
+def still_there(
+    cluster: Cluster, node: str, staying: Iterable[EvacuatedVM]
+) -> tuple[EvacuatedVM, ...]:
+    """Those of the `staying` VMs that are still on the node, and so keep it out of standby."""
+    here = {vm.id for vm in on_node(cluster, node)}
+    return tuple(leaving for leaving in staying if leaving.vm in here)
+
+
+def describe_remaining(node: str, staying: Sequence[EvacuatedVM]) -> str:
+    """Say which VMs stay on the node, and why."""
+    return "; ".join(f"{each.vm} stays on {node}: {each.why}" for each in staying)
+
+
+def describe_stopped_queue(cluster: Cluster, node: str) -> str:
+    """Say which VMs are on the node after the operator has stopped the queue."""
+    here = ", ".join(vm.id for vm in on_node(cluster, node))
+    return f"{STOPPED}, with {here or 'nothing'} on {node}"
+
+
+async def finish_partial(
+    backend: Backend, entry: JournalEntry, stays: str, report: ProgressCallback
+) -> None:
+    """End an evacuation in which some VMs stay: remove the constraints of the others, and report.
+    The node does not go into standby."""
+    node = entry.intent.source or ""
+    await clear(backend, entry, node, report)
+    cluster = backend.cluster
+    gone, held = [], []
+    for evacuee in entry.intent.evacuees:
+        vm = cluster.vm(evacuee.vm)
+        if vm is not None and vm.node != node and node not in vm.nodes:
+            gone.append(vm.id)
+            held += [vm.id] if has_move_constraint(vm, evacuee.target) else []
+    known = ""
+    if held:
+        many = len(held) > 1
+        known = (
+            f"; the constraint{'s' * many} of {_names(held)} {'remain' if many else 'remains'}, "
+            f"so that {'they do' if many else 'it does'} not move back"
+        )
+    state = "NOT empty, and" if on_node(cluster, node) else "empty, but"
+    entry.close(f"left behind: {stays}")
+    report(
+        Progress(
+            "",
+            Stage.DONE,
+            (f"{node} is {state} not in standby. {len(gone)} moved live; {stays}{known}"),
+            partial=True,
+        )
+    )

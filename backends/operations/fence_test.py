@@ -1,0 +1,202 @@
+"""Find out whether the cluster's fence device really cuts the power of a node.
+
+The device's own word proves nothing: only a new boot id does. A device that reports success and
+cuts nothing lets Pacemaker start the VMs of a lost node a second time.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable
+
+from backends.aio.threads import run_in_thread
+from backends.backend import Backend
+from backends.history.protocol import HasHistory
+from backends.journal.store import Intent, Journal, JournalEntry, Note
+from backends.model import commands
+from backends.model.cluster import Cluster
+from backends.model.errors import (
+    CommandFailed,
+    Refused,
+    TimedOut,
+    VmferryError,
+    WorkflowFailed,
+)
+from backends.model.plan import Command
+from backends.operations.core.permissions import require_permission
+from backends.operations.core.steps import (
+    Progress,
+    ProgressCallback,
+    Stage,
+    require_node,
+    require_writer,
+    send,
+    sending,
+)
+from backends.operations.evacuation.rules import on_node
+from backends.operations.reboot.boot_id import (
+    boot_id,
+    require_empty,
+    wait_for_new_boot,
+    wait_until_joined,
+)
+from backends.operations.reboot.rules import why_not_now
+from backends.pacemaker.cib.resource_settings import parse_resource_settings
+from backends.pacemaker.config.defaults import RENAMED
+
+KIND = "fence test"
+PROVEN, DISPROVEN = "fencing proven", "fencing disproven"
+"""The stages of the last note of a test."""
+CUT_WITHIN_S = 60.0
+"""How long after its success a device may take to cut the power."""
+
+
+async def plan_fence_test(backend: Backend, node: str) -> Command:
+    """The command that tests the fence device of this node. Raises `Unknown`, and `Refused` with
+    the reason why the node must not lose its power now."""
+    cluster = await backend.settled()
+    if (reason := objection(cluster, node)) is not None:
+        raise Refused(reason, where=node)
+    await _require_no_panic(backend)
+    # Imported here, so that the board appears before all this is loaded.
+    from backends.audit.run import audit
+
+    for report in (await audit(backend)).reports:
+        if report.loss.nodes == (node,) and not report.loss.quorum:
+            raise Refused("without it the cluster has no quorum", where=node)
+    await require_empty(backend, node)
+    others = [each.name for each in cluster.nodes if each.can_host and each.name != node]
+    if not others:
+        raise Refused("no other node could fence it", where=node)
+    return commands.fence(node, others[0])
+
+
+async def _require_no_panic(backend: Backend) -> None:
+    """Raises `Refused` if a device that cuts nothing would pass the test."""
+    settings = await run_in_thread(parse_resource_settings, await backend.configuration())
+    for each in settings.options:
+        if RENAMED.get(each.name, each.name) == "fence-reaction" and each.value.lower() == "panic":
+            raise Refused(
+                f"with {each.name}=panic a node reboots itself when it hears that it was fenced, "
+                "so a new boot id proves nothing",
+                fix=f"set {each.name}=stop during the test",
+            )
+
+
+def objection(cluster: Cluster, name: str) -> str | None:
+    """Why the power of this node must not be cut now; `None` if it may. Raises `Unknown`."""
+    node = require_node(cluster, name)
+    if not node.standby or on_node(cluster, name):
+        return f"it has to be empty and in standby first: `vmferry evacuate {name}`"
+    if cluster.fencing_enabled is False:
+        return "fencing is off (stonith-enabled=false)"
+    return why_not_now(cluster, name, node.rolling_reboot or "")
+
+
+async def prove_fencing(
+    backend: Backend, node: str, command: Command, journal: Journal, report: ProgressCallback
+) -> None:
+    """Have the node fenced, and wait until it has booted anew.
+
+    Raises `Refused` if nothing was sent; `WorkflowFailed` if the device does not do its work, or if
+    the node does not come back.
+    """
+    require_writer(backend)
+    await require_permission(backend, "", [command], report)
+    if (reason := objection(backend.cluster, node)) is not None:
+        raise Refused(reason, where=node)
+    await require_empty(backend, node)
+    before = await boot_id(backend, node)
+    if before is None:
+        raise Refused("its boot id cannot be read, so a power cut could not be proven", where=node)
+    cluster = backend.cluster
+    intent = Intent(KIND, cluster.name, "", node, None, False, time.time())
+    entry = journal.create_entry(intent, cluster)
+    try:
+        await _fence(backend, entry, node, command, before, report)
+        entry.write(Note(backend.cluster.taken_at, PROVEN, f"{node} has a new boot id", node=node))
+        await wait_until_joined(backend, node, report)
+        entry.close("proven")
+    finally:
+        entry.release()
+    report(
+        Progress(
+            "",
+            Stage.DONE,
+            f"the fence device has cut the power to {node}, and {node} has booted again. It is "
+            f"still in standby: `vmferry unstandby {node}`",
+        )
+    )
+
+
+async def _fence(
+    backend: Backend,
+    entry: JournalEntry,
+    node: str,
+    command: Command,
+    before: str,
+    report: ProgressCallback,
+) -> None:
+    report(sending("", Stage.MOVING, command))
+    try:
+        await send(backend, entry, Stage.MOVING, command)
+    except TimedOut:
+        pass  # the fencer goes on; the boot id will tell
+    except CommandFailed as error:
+        what = f"the fence device does not work: {error.what}"
+        raise _disproven(backend, entry, what) from error
+    try:
+        await wait_for_new_boot(backend, node, before, report, goes_down_within_s=CUT_WITHIN_S)
+    except WorkflowFailed as error:
+        if await boot_id(backend, node) != before:
+            raise
+        what = f"the fence device reports success, but does not cut the power: {error.what}"
+        raise _disproven(backend, entry, what) from error
+
+
+def _disproven(backend: Backend, entry: JournalEntry, what: str) -> WorkflowFailed:
+    node = entry.intent.source
+    entry.write(Note(backend.cluster.taken_at, DISPROVEN, what, node=node))
+    entry.close("disproven")
+    return WorkflowFailed(
+        what,
+        where=node,
+        fix=(
+            f"if {node} fails, its VMs are not started elsewhere, or run twice: repair the device. "
+            f"Pacemaker may have stopped on {node}: start it there"
+        ),
+    )
+
+
+async def finish_fence_test(
+    backend: Backend, entry: JournalEntry, report: ProgressCallback
+) -> None:
+    """An interrupted test proves nothing, and leaves nothing to do."""
+    node = entry.intent.source or ""
+    entry.close("interrupted")
+    report(Progress("", Stage.DONE, f"the fence test of {node} was interrupted: repeat it"))
+
+
+async def last_fencings(backend: Backend, journal: Journal) -> dict[str, float | None]:
+    """By node, when its power was last cut by a fence device, in epoch seconds; `None` if that is
+    not known. What a device said before a test disproved it does not count."""
+    cluster = backend.cluster
+    notes = journal.notes(cluster)
+    false = _newest((note.node, note.at) for note in notes if note.stage == DISPROVEN)
+    found = [(note.node, note.at) for note in notes if note.stage == PROVEN]
+    if isinstance(backend, HasHistory):
+        try:
+            await backend.record.ready()
+            events = await backend.record.fencings()
+        except VmferryError:
+            events = ()
+        found += [(each.node, each.at) for each in events if each.kind == "node-fenced"]
+    proven = _newest((node, at) for node, at in found if at > false.get(node or "", 0.0))
+    return {node.name: proven.get(node.name) for node in cluster.nodes}
+
+
+def _newest(found: Iterable[tuple[str | None, float]]) -> dict[str, float]:
+    newest: dict[str, float] = {}
+    for node, at in found:
+        newest[node or ""] = max(at, newest.get(node or "", 0.0))
+    return newest

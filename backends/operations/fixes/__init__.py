@@ -1,0 +1,1 @@
+"""Apply the doctor's fixes."""

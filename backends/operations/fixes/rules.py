@@ -1,0 +1,90 @@
+"""The fixes for the doctor's findings that vmferry can apply itself. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from enum import StrEnum
+
+from msgspec import Struct
+
+from backends.analysis.stops import stopped_guests
+from backends.model.cluster import VM, Cluster, VMState
+from backends.model.findings import Report
+from backends.model.plan import Action, Command
+
+
+class When(StrEnum):
+    NOW = "now"
+    AT_NEXT_STOP = "at its next stop"
+
+
+class VmFix(Struct, frozen=True):
+    """Changes to one VM that are made together. Those that restart it are a separate fix."""
+
+    vm: str
+    commands: tuple[Command, ...]
+    restarts: bool
+    checks: tuple[str, ...]
+    """The names of the doctor's checks whose findings it fixes."""
+
+    @property
+    def when(self) -> When:
+        """The time to propose."""
+        return When.AT_NEXT_STOP if self.restarts else When.NOW
+
+
+def vm_fixes(report: Report, vm: str | None = None) -> tuple[VmFix, ...]:
+    """The fixes that vmferry can apply itself, for all VMs or for one, in the order of
+    the report."""
+    found: dict[str, dict[bool, dict[Command, str]]] = {}
+    for finding in report.findings:
+        if finding.vm is not None and vm in (None, finding.vm):
+            for fix in report.fixes(finding):
+                if fix.command is not None:
+                    of_vm = found.setdefault(finding.vm, {False: {}, True: {}})
+                    of_vm[fix.restarts].setdefault(fix.command, finding.check)
+    return tuple(
+        VmFix(name, _in_order(told), restarts, tuple(dict.fromkeys(told.values())))
+        for name, of_vm in found.items()
+        for restarts, told in of_vm.items()
+        if told
+    )
+
+
+def _in_order(commands: Collection[Command]) -> tuple[Command, ...]:
+    """Puts `--clear` last, because it may make the VM move. The other changes may allow live
+    migration by then."""
+    return tuple(sorted(commands, key=lambda command: "--clear" in command.argv))
+
+
+def guests_stopped(cluster: Cluster, fix: VmFix, actions: Sequence[Action]) -> tuple[str, ...]:
+    """The VMs whose guests the fix would stop, by the predicted actions and by the fix's own
+    `restarts`."""
+    vm = cluster.vm(fix.vm)
+    own = (fix.vm,) if fix.restarts and vm is not None and not is_fully_stopped(cluster, vm) else ()
+    return tuple(dict.fromkeys((*own, *stopped_guests(cluster, actions))))
+
+
+def is_fully_stopped(cluster: Cluster, vm: VM) -> bool:
+    """Whether the VM is stopped everywhere, none of its operations is pending, and no VM is
+    migrating."""
+    return (
+        vm.state is VMState.STOPPED
+        and not vm.nodes
+        and not any(operation.pending for operation in vm.history)
+        and not cluster.migrations
+        and cluster.stale_pacemaker() is None
+    )
+
+
+def in_short(commands: Sequence[Command]) -> str:
+    """The commands in a few words each, such as `force_stop=true on vm1`."""
+    return ", ".join(map(_in_short, commands))
+
+
+def _in_short(command: Command) -> str:
+    match command.argv:
+        case ("crm_resource", "--resource", vm, *_, "--set-parameter", name, _, value):
+            return f"{name}={value} on {vm}"
+        case _:
+            return command.purpose

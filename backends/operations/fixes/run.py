@@ -1,0 +1,244 @@
+"""Apply the doctor's fixes: simulate, journal, send, wait until the change shows, verify.
+
+Every fix changes only the configuration. Before each command the scheduler is asked what it would
+do. If that would stop a guest without the operator's confirmation, nothing is sent. A changed
+parameter restarts a running VM, because Pacemaker compares a digest of the parameters that it was
+started with. So by default such a fix waits for the VM's next stop
+(`backends.operations.fixes.deferred`).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import aclosing, suppress
+
+from backends.analysis.op_history import Call, calls, was_started
+from backends.analysis.vm_state_text import standing_text
+from backends.backend import Backend, ticking
+from backends.journal.store import Intent, Journal, JournalEntry
+from backends.model.errors import CommandFailed, NotPermitted, Refused, VmferryError, WorkflowFailed
+from backends.model.plan import Action, Command
+from backends.operations.core.permissions import require_permission
+from backends.operations.core.preflight import predict_side_effects, wait_until_safe
+from backends.operations.core.settling import settled
+from backends.operations.core.steps import (
+    Progress,
+    ProgressCallback,
+    Stage,
+    require_vm,
+    require_writer,
+    send,
+    sending,
+)
+from backends.operations.fixes.rules import VmFix, When, guests_stopped, in_short, is_fully_stopped
+from backends.pacemaker.cib.edits import effective_commands
+
+KIND = "cure"
+SHOWN_WITHIN_S = 15.0
+
+
+async def is_stopped_for_good(backend: Backend, vm_id: str) -> bool:
+    """Whether the VM is stopped and the scheduler would leave it so. Between a stop and a start it
+    would not. Raises what `Backend.simulate` raises."""
+    vm = backend.cluster.vm(vm_id)
+    if vm is None or not is_fully_stopped(backend.cluster, vm):
+        return False
+    return all(action.resource != vm_id for action in await backend.simulate(()))
+
+
+async def apply_fix(
+    backend: Backend,
+    fix: VmFix,
+    journal: Journal,
+    report: ProgressCallback,
+    when: When = When.NOW,
+    *,
+    allow_reboot: bool = False,
+    shown: Sequence[Action] | None = None,
+) -> None:
+    """Apply the fix now, or leave it in the journal until the VM's next stop.
+
+    A VM that is stopped already is changed at once. `shown`: the actions that were predicted when
+    the operator confirmed. Raises `Unknown`; `Refused` before anything was sent; `WorkflowFailed`,
+    with the state of the VM, afterwards.
+    """
+    require_writer(backend)
+    vm = require_vm(await backend.wait_for_answer(), fix.vm)
+    if not await _to_do(backend, fix.commands):
+        report(Progress(vm.id, Stage.DONE, f"{in_short(fix.commands)}: already done"))
+        return
+    if when is When.AT_NEXT_STOP and not await is_stopped_for_good(backend, vm.id):
+        _defer(backend, fix, journal)
+        report(Progress(vm.id, Stage.DONE, f"{in_short(fix.commands)}: {when}"))
+        return
+    confirmed = await _confirmed(backend, fix, allow_reboot=allow_reboot, shown=shown)
+    await require_permission(backend, vm.id, fix.commands, report)
+    entry = journal.create_entry(
+        _intent(backend, fix, When.NOW, reboot=bool(confirmed)), backend.cluster
+    )
+    try:
+        await finish_fix(backend, entry, report, confirmed)
+    finally:
+        entry.release()
+
+
+async def finish_fix(
+    backend: Backend, entry: JournalEntry, report: ProgressCallback, confirmed: Collection[str] = ()
+) -> None:
+    """Send the commands that are still needed, and verify the result.
+
+    A fix that waits for its VM's next stop stays open in the journal while the VM is not stopped. A
+    later run does not begin a restart that was confirmed, since whoever confirmed it may be gone.
+    Raises `WorkflowFailed`, and what `Writer.send` raises.
+    """
+    intent = entry.intent
+    vm_id, told = intent.vm, in_short(intent.commands)
+    before = {vm.id: calls(vm) for vm in backend.cluster.vms}
+    waited = intent.way == When.AT_NEXT_STOP
+    if waited:
+        del before[vm_id]  # its operator may stop and start it at any time
+    else:
+        before[vm_id] = intent.calls
+    to_do = await _to_do(backend, intent.commands)
+    if waited and to_do and not await is_stopped_for_good(backend, vm_id):
+        report(Progress(vm_id, Stage.DONE, f"{told}: {When.AT_NEXT_STOP}"))
+        return
+    for command in to_do:
+        try:
+            await wait_until_safe(backend, entry, command, report, confirmed)
+        except Refused as error:
+            entry.close("not completed")
+            raise WorkflowFailed(
+                f"{told}: stopped before `{command}`: {error.what}; {_standing(backend, vm_id)}",
+                fix="check the doctor's findings again",
+            ) from error
+        actions = await predict_side_effects(backend, [command])
+        report(sending(vm_id, Stage.FIXING, command))
+        try:
+            await send(backend, entry, Stage.FIXING, command)
+        except (CommandFailed, NotPermitted):
+            entry.close("refused by the cluster")
+            raise
+        await _wait_until_configured(backend, vm_id, command)
+        if actions:
+            report(Progress(vm_id, Stage.FOLLOWING, " and ".join(map(str, actions))))
+            await settled(backend, {action.resource for action in actions})
+    if intent.reboot:
+        await settled(backend, {vm_id})
+    restarted = _prove(backend, entry, before, {*confirmed, *([vm_id] if intent.reboot else ())})
+    if waited:
+        how = "while it was stopped"
+    elif vm_id in restarted:
+        how = "restarted, as confirmed"
+    else:
+        how = "not restarted yet" if intent.reboot else "nothing was restarted"
+    report(Progress(vm_id, Stage.DONE, f"{told} ({how})"))
+
+
+def _intent(backend: Backend, fix: VmFix, when: When, *, reboot: bool) -> Intent:
+    vm = require_vm(backend.cluster, fix.vm)
+    return Intent(
+        kind=KIND,
+        cluster=backend.cluster.name,
+        vm=vm.id,
+        source=vm.node,
+        target=None,
+        reboot=reboot,
+        at=time.time(),
+        calls=calls(vm),
+        way=when.value,
+        commands=fix.commands,
+    )
+
+
+def _defer(backend: Backend, fix: VmFix, journal: Journal) -> None:
+    """Write the fix to the journal, unless the same one waits there already."""
+    intent = _intent(backend, fix, When.AT_NEXT_STOP, reboot=False)
+    if _what(intent) not in (_what(known) for _, known in journal.unfinished(backend.cluster)):
+        journal.create_entry(intent, backend.cluster).release()
+
+
+def _what(intent: Intent) -> tuple[object, ...]:
+    return (intent.kind, intent.cluster, intent.way, intent.commands)
+
+
+async def _confirmed(
+    backend: Backend, fix: VmFix, *, allow_reboot: bool, shown: Sequence[Action] | None
+) -> tuple[str, ...]:
+    """The VMs whose guests the fix stops, with the operator's confirmation. Raises `Refused` if
+    that is missing, if a migration is running, or if the prediction has changed."""
+    cluster = backend.cluster
+    if silent := cluster.stale_pacemaker():
+        raise Refused(f"Pacemaker does not answer on any node: {silent.reason}")
+    if cluster.migrations:
+        migrating = ", ".join(migration.vm for migration in cluster.migrations)
+        raise Refused(
+            f"a migration is running ({migrating}), and a change now could restart its guest",
+            fix="wait until it has ended",
+        )
+    actions = await predict_side_effects(backend, fix.commands)
+    if shown is not None and {each.what for each in shown} != {each.what for each in actions}:
+        now = " and ".join(map(str, actions)) or "do nothing"
+        raise Refused(
+            f"the cluster has changed since: Pacemaker would now {now}", fix="review the new plan"
+        )
+    stopped = guests_stopped(cluster, fix, actions)
+    if fix.restarts and not stopped and not await is_stopped_for_good(backend, fix.vm):
+        stopped = (fix.vm,)  # it is between a stop and a start
+    if stopped and not allow_reboot:
+        raise Refused(
+            f"{in_short(fix.commands)}: it restarts {', '.join(stopped)}",
+            fix="defer it until the next stop, or confirm the restart",
+        )
+    return stopped
+
+
+async def _to_do(backend: Backend, commands: Sequence[Command]) -> tuple[Command, ...]:
+    return effective_commands(await backend.configuration(), commands)
+
+
+async def _wait_until_configured(backend: Backend, vm: str, command: Command) -> None:
+    """Wait until the configuration has the change, so that sending the command again would change
+    nothing. Raises `WorkflowFailed`."""
+    end = time.monotonic() + SHOWN_WITHIN_S
+    with suppress(VmferryError):
+        await backend.refresh()
+    async with aclosing(ticking(backend)) as states:
+        async for _ in states:
+            if not await _to_do(backend, [command]):
+                return
+            if time.monotonic() > end:
+                raise WorkflowFailed(
+                    f"timed out after {SHOWN_WITHIN_S:.0f} s: the configuration does not show "
+                    f"`{command}`; {_standing(backend, vm)}"
+                )
+
+
+def _prove(
+    backend: Backend,
+    entry: JournalEntry,
+    before: Mapping[str, tuple[Call, ...]],
+    confirmed: Collection[str],
+) -> set[str]:
+    """Close the journal entry and return the VMs that were restarted. Raises `WorkflowFailed` if a
+    restart was not confirmed."""
+    restarted = {
+        vm.id for vm in backend.cluster.vms if vm.id in before and was_started(before[vm.id], vm)
+    }
+    entry.note(Stage.PROVING, f"restarted: {', '.join(sorted(restarted)) or 'nothing'}")
+    entry.close("cured")
+    if unconfirmed := sorted(restarted - set(confirmed)):
+        raise WorkflowFailed(
+            f"{', '.join(unconfirmed)} restarted unexpectedly during this change; "
+            f"{_standing(backend, entry.intent.vm)}",
+            fix="the change itself has been made; check the failed actions for the reason",
+        )
+    return restarted
+
+
+def _standing(backend: Backend, vm_id: str) -> str:
+    vm = backend.cluster.vm(vm_id)
+    if vm is None:
+        return f"{vm_id} is no longer in the configuration"
+    return standing_text(vm)

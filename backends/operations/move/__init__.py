@@ -1,0 +1,1 @@
+"""Move VMs to a node, singly or in a queue."""

@@ -1,0 +1,67 @@
+"""What a move that did not end as planned tells the operator. Pure."""
+
+from __future__ import annotations
+
+from backends.analysis.moves.outcome import MoveOutcome
+from backends.analysis.op_history import runs_on_after_failure
+from backends.analysis.vm_state_text import standing_text
+from backends.journal.store import Intent
+from backends.model.cluster import Cluster
+from backends.model.errors import WorkflowFailed
+from backends.model.joined_names import some_of
+
+
+def failed_move(
+    before: Cluster, cluster: Cluster, intent: Intent, end: MoveOutcome
+) -> WorkflowFailed:
+    """The error that says where the VM is now, what became of its guest, and what to do next.
+
+    `before`: the cluster when the move was sent.
+    """
+    vm = cluster.vm(intent.vm)
+    now = standing_text(vm) if vm is not None else f"{intent.vm} is no longer in the configuration"
+    # A fencing deletes the failed actions of its node, but not what is recorded.
+    why = f"see what happened with w on the board, or `vmferry why {intent.vm}`"
+    match end:
+        case MoveOutcome.REBOOTED:
+            what = f"the guest was restarted: {now}"
+            fix = f"{why}; its constraint was removed"
+        case MoveOutcome.MOVED:
+            what = f"the move was live, though a restart was expected: {now}"
+            fix = "nothing is left to do"
+        case MoveOutcome.UNPROVEN:
+            what = (
+                f"{now}, but its history was cleaned up meanwhile: it is not known whether it was "
+                "restarted"
+            )
+            fix = "check the uptime of the guest"
+        case MoveOutcome.BLOCKED:
+            runs_on = (runs_on_after_failure(vm) if vm is not None else None) or intent.source
+            what = f"the move failed: {now}"
+            fix = (
+                f"its guest keeps running on {runs_on}. Recover {intent.vm}: that does not "
+                f"restart its guest. Until then cli-prefer-{intent.vm} remains"
+            )
+        case MoveOutcome.DISTURBED:
+            what = f"{end.value}: {now}, and was not restarted"
+            fix = "check who else is moving it"
+        case MoveOutcome.FORGOTTEN | MoveOutcome.ENDANGERED:
+            what = f"{end.value}: {now}, and was not restarted"
+            fix = "nothing needs cleaning up; move it again"
+        case MoveOutcome.CALLED_OFF:
+            what = f"the move was called off: {now}"
+            fix = "nothing is left to do"
+        case _:
+            what = f"the move {end.value}: {now}"
+            fix = f"{why}; its constraint was removed"
+    return WorkflowFailed(what + _fencing_text(before, cluster, intent), fix=fix)
+
+
+def _fencing_text(before: Cluster, cluster: Cluster, intent: Intent) -> str:
+    """Which other guests were killed by a fencing of the source: a stop that fails leads to one."""
+    fenced = [fencing for fencing in cluster.fencing if fencing not in before.fencing]
+    if not any(f.node == intent.source and f.status == "success" for f in fenced):
+        return ""
+    others = [vm.id for vm in before.vms if vm.node == intent.source and vm.id != intent.vm]
+    ended = f", which also took down {some_of(others)}" if others else ""
+    return f"; {intent.source} was fenced meanwhile{ended}"

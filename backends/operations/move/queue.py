@@ -1,0 +1,339 @@
+"""A queue of moves: the order can change, a few run at once, and a failure stops it."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable, Sequence
+
+from backends.aio.latest import Latest
+from backends.aio.race import cancel
+from backends.analysis.moves.batches import at_once, needs_own_batch
+from backends.analysis.moves.queue import ItemState, Move, QueueItem, QueueState
+from backends.analysis.moves.queue_time_left import eta_s
+from backends.backend import Backend
+from backends.journal.store import Journal, JournalEntry
+from backends.model.cluster import VM
+from backends.model.errors import Refused, VmferryError
+from backends.model.plan import Plan, Verdict
+from backends.model.replace import replace
+from backends.operations.core.permissions import commands_of_move, require_permission
+from backends.operations.core.preflight import can_run_together
+from backends.operations.core.protection import set_on_fail_block
+from backends.operations.core.steps import (
+    Progress,
+    ProgressCallback,
+    Stage,
+    require_vm,
+    require_writer,
+    wait_until_no_migration,
+)
+from backends.operations.move.run import complete_migration
+from backends.operations.move.start import open_entries, send_moves
+
+STOPPED = "stopped by the operator"
+ABORTED = "aborted by the operator"
+ABORTING = "is being aborted"
+QUIET = "waits until no other migration is running"
+
+
+class MoveQueue:
+    """Carries out moves, and plans each again right before it is sent.
+
+    VMs move at the same time if the limit allows it, if no failure would restart them, and if the
+    scheduler migrates them live together. All others move alone. The next moves begin when all of
+    these have ended, because Pacemaker begins nothing new before.
+
+    `advised`: adjusts a verdict to the doctor's findings. `run` carries out the moves, and `states`
+    shows their progress. The other methods may be called at any time. Raises `Refused` if a VM is
+    given twice, and `Unknown`.
+    """
+
+    def __init__(
+        self,
+        backend: Backend,
+        journal: Journal,
+        moves: Sequence[Move],
+        *,
+        limit: int | None = None,
+        advised: Callable[[Verdict], Verdict] | None = None,
+    ) -> None:
+        self._backend = backend
+        self._advised = advised
+        self._journal = journal
+        self._wave: asyncio.Task[None] | None = None
+        self._report: ProgressCallback = lambda _: None
+        self._changed = asyncio.Event()
+        self._error: VmferryError | None = None
+        self._aborting: set[str] = set()
+        """VMs whose running moves the operator aborts."""
+        self._state = QueueState(self._items(moves), limit or at_once(backend.cluster))
+        self.states: Latest[QueueState] = Latest()
+        self._publish()
+
+    @property
+    def state(self) -> QueueState:
+        return self._state
+
+    def add(self, moves: Sequence[Move]) -> None:
+        """Append moves. Raises `Refused` if the queue has ended or already has the VM."""
+        if self._state.finished or self._state.stopped is not None:
+            raise Refused("the queue has ended")
+        new = self._items(moves)
+        names = {item.vm for item in new}
+        for item in self._state.having(ItemState.QUEUED, ItemState.RUNNING):
+            if item.vm in names:
+                raise Refused(f"{item.vm} is already in the queue", fix="remove it first")
+        kept = tuple(item for item in self._state.items if item.vm not in names)
+        self._change(replace(self._state, items=(*kept, *new)))
+
+    def _items(self, moves: Sequence[Move]) -> tuple[QueueItem, ...]:
+        cluster, now = self._backend.cluster, time.time()
+        items = tuple(_item(require_vm(cluster, move.vm), move, now) for move in moves)
+        if len({item.vm for item in items}) < len(items):
+            raise Refused("a VM cannot be moved to two nodes at once", fix="name it once")
+        return items
+
+    def pause(self) -> None:
+        """Begin no more moves for now. Running ones continue."""
+        self._change(replace(self._state, paused=True))
+
+    def resume(self) -> None:
+        """Continue after a pause."""
+        self._change(replace(self._state, paused=False))
+
+    def expect_abort(self, vm: str) -> bool:
+        """The operator aborts the running move of this VM: that does not stop the others.
+
+        They are paused, because nothing may begin before the VM is out of maintenance again; call
+        `resume` then. Returns whether any others wait.
+        """
+        running = {item.vm: item for item in self._state.having(ItemState.RUNNING)}
+        if vm not in running:
+            return False
+        self._aborting.add(vm)
+        self._put(replace(running[vm], text=ABORTING, migration=None))
+        if self._over or self._state.paused:
+            return False
+        self.pause()
+        return True
+
+    def abort_failed(self, vm: str) -> None:
+        """The move of this VM goes on, and is reported again. The others stay paused."""
+        self._aborting.discard(vm)
+
+    def stop(self) -> None:
+        """Begin no more moves at all. Running ones continue to their end."""
+        if not self._state.finished:
+            self._halt(STOPPED)
+
+    def move_up(self, vm: str) -> None:
+        """Let a waiting VM begin before the one that waits above it."""
+        self._change(self._state.with_earlier(vm))
+
+    def set_limit(self, limit: int) -> None:
+        """Set how many VMs may leave or enter a node at once. Running moves are not affected."""
+        self._change(replace(self._state, limit=max(1, limit)))
+
+    def remove(self, vm: str) -> None:
+        """Remove a waiting VM from the queue."""
+        self._change(self._state.without(vm))
+
+    async def run(self, report: ProgressCallback) -> None:
+        """Carry out the moves. If this is cancelled, running migrations continue in the cluster.
+
+        Raises `Refused` before anything was sent, and the error of the first move that failed.
+        """
+        require_writer(self._backend)
+        self._report = report
+        try:
+            while True:
+                self._begin()
+                if self._wave is None and self._over:
+                    break
+                await self._changed.wait()
+                self._changed.clear()
+                self._reap()
+        finally:
+            if self._wave is not None:
+                await cancel(self._wave)
+            self.states.close()
+        if self._error is not None:
+            raise self._error
+        if aborted := [
+            item.vm for item in self._state.having(ItemState.SKIPPED) if item.vm in self._aborting
+        ]:
+            arrived = len(self._state.having(ItemState.DONE))
+            text = f"{arrived} moved; aborted: {', '.join(sorted(aborted))}"
+            report(Progress("", Stage.DONE, text))
+
+    @property
+    def _over(self) -> bool:
+        waits = self._state.having(ItemState.QUEUED)
+        return not waits or self._state.stopped is not None
+
+    def _begin(self) -> None:
+        wave = self._state.wave()
+        if not wave or self._wave is not None:
+            return
+        self._put(replace(wave[0], state=ItemState.RUNNING, text=QUIET))
+        self._wave = asyncio.create_task(self._carry_out(wave), name="wave of moves")
+        self._wave.add_done_callback(lambda _: self._changed.set())
+
+    def _reap(self) -> None:
+        if self._wave is not None and self._wave.done():
+            wave, self._wave = self._wave, None
+            wave.result()
+
+    async def _carry_out(self, wave: Sequence[QueueItem]) -> None:
+        """Move the first of these VMs, and those of the others that can move at the same time."""
+        try:
+            await wait_until_no_migration(self._backend)
+            if self._state.paused or self._state.stopped is not None:
+                self._put(wave[0])
+                if self._state.stopped is not None:
+                    self._change(self._state.with_none_waiting(self._state.stopped))
+                return
+            plans = await self._plans(wave)
+            going = [plan for plan in plans if self._waits(*plan.vms)]
+            if going:
+                await self._move(going)
+        except VmferryError as error:
+            for item in self._state.having(ItemState.RUNNING):
+                self._fail(item.vm, error)
+
+    def _waits(self, vm: str) -> bool:
+        """Whether the VM has not been removed from the queue meanwhile."""
+        ahead = self._state.having(ItemState.RUNNING, ItemState.QUEUED)
+        return any(item.vm == vm for item in ahead)
+
+    async def _move(self, plans: Sequence[Plan]) -> None:
+        entries = open_entries(self._backend, plans, self._journal, self._state.items)
+        try:
+            for entry in entries:
+                item, now = self._state.item(entry.intent.vm), self._backend.cluster.taken_at
+                self._put(replace(item, state=ItemState.RUNNING, began_at=now))
+            await send_moves(self._backend, entries, plans, self._on_progress)
+            await asyncio.gather(*map(self._follow, entries))
+        finally:
+            for entry in entries:
+                entry.release()
+
+    async def _follow(self, entry: JournalEntry) -> None:
+        vm = entry.intent.vm
+        try:
+            confirmed = entry.intent.confirmed
+            await complete_migration(self._backend, entry, self._on_progress, confirmed)
+        except VmferryError as error:
+            self._fail(vm, error)
+        else:
+            self._end(vm, ItemState.DONE, "")
+
+    async def _plans(self, items: Sequence[QueueItem]) -> list[Plan]:
+        """The plans of the moves that begin now, from the first on. Raises the reason if the first
+        cannot begin."""
+        plans: list[Plan] = []
+        for item in items:
+            try:
+                if not self._is_due(item):
+                    continue
+                plan = await self._plan(item)
+            except VmferryError:
+                if plans:
+                    break  # it is tried again when these have arrived
+                raise
+            vm = require_vm(self._backend.cluster, item.vm)
+            alone = plan.reboots or needs_own_batch(vm)
+            if plans and alone:
+                break
+            plans.append(plan)
+            if alone:
+                break
+        if len(plans) > 1 and not await can_run_together(self._backend, plans):
+            del plans[1:]
+        return plans
+
+    async def _plan(self, item: QueueItem) -> Plan:
+        if item.move.protect:
+            vm = require_vm(self._backend.cluster, item.vm)
+            needed = commands_of_move(vm, item.move.node, protect=True)
+            await require_permission(self._backend, item.vm, needed, self._report)
+            await set_on_fail_block(self._backend, [item.vm], self._report)
+        await self._backend.refresh()
+        plan = await self._backend.plan([item.vm], item.move.node, keep=item.move.keep)
+        if self._advised is not None:
+            plan = replace(plan, verdict=self._advised(plan.verdict))
+        if not item.move.allows(plan.verdict):
+            reason = f" ({plan.verdict.reasons[0]})" if plan.verdict.reasons else ""
+            raise Refused(
+                (
+                    f"moving {item.vm} to {item.move.node} is now "
+                    f"{plan.verdict.kind.value}{reason}, but {item.move.confirmed.value} was "
+                    "confirmed"
+                ),
+                fix="check the new plan",
+            )
+        return plan
+
+    def _is_due(self, item: QueueItem) -> bool:
+        """Whether the VM is still where it was. If not, somebody else moved it, or it followed
+        another VM; then it is skipped."""
+        if not self._waits(item.vm):
+            return False
+        node = require_vm(self._backend.cluster, item.vm).node
+        if node != item.source:
+            left = (
+                f"it is no longer on {item.source}" if item.source else "it was started meanwhile"
+            )
+            why = f"{left}, but on {node}" if item.source and node else left
+            self._end(item.vm, ItemState.SKIPPED, why)
+        return node == item.source
+
+    def _on_progress(self, progress: Progress) -> None:
+        if progress.vm in self._aborting:
+            self._report(progress)
+            return
+        now = self._state.item(progress.vm)
+        migration = progress.migration or now.migration
+        rate = (migration and migration.rate_bytes_per_s) or now.rate_bytes_per_s
+        self._put(replace(now, text=progress.text, migration=migration, rate_bytes_per_s=rate))
+        self._report(progress)
+
+    def _fail(self, vm: str, error: VmferryError) -> None:
+        if vm in self._aborting:
+            self._end(vm, ItemState.SKIPPED, ABORTED)
+            if len(self._state.items) > 1:
+                return
+        else:
+            self._end(vm, ItemState.FAILED, str(error))
+        self._error = self._error or error
+        self._halt(f"the move of {vm} {'was aborted' if vm in self._aborting else 'failed'}")
+
+    def _halt(self, why: str) -> None:
+        stopped = replace(self._state, stopped=self._state.stopped or why)
+        self._change(stopped.with_none_waiting(why))
+
+    def _end(self, vm: str, state: ItemState, text: str) -> None:
+        ended_at = self._backend.cluster.taken_at
+        item = replace(
+            self._state.item(vm), state=state, text=text, migration=None, ended_at=ended_at
+        )
+        self._put(item)
+
+    def _put(self, item: QueueItem) -> None:
+        self._state = self._state.with_item(item)
+        self._publish()
+
+    def _change(self, state: QueueState) -> None:
+        self._state = state
+        self._publish()
+        self._changed.set()
+
+    def _publish(self) -> None:
+        going = [item for item in self._state.items if item.vm not in self._aborting]
+        self._state = replace(self._state, eta_s=eta_s(going, self._state.limit))
+        self.states.publish(self._state)
+
+
+def _item(vm: VM, move: Move, now: float) -> QueueItem:
+    return QueueItem(move, vm.node, memory_bytes=vm.memory_bytes, queued_at=now)

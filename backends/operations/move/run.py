@@ -1,0 +1,320 @@
+"""A move as a transaction: prepare, journal, move, follow, verify, remove the constraint.
+
+It is the same for every backend: progress is read from the cluster state, and the plan's commands
+go through the `Writer`. Constraints are not changed while a migration is running.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection, Sequence
+from contextlib import aclosing
+
+from backends.analysis.constraints import clear_command, clearing_all, removed_by_move
+from backends.analysis.moves.outcome import MoveOutcome, called_off, is_preferred_on, outcome_so_far
+from backends.analysis.op_history import calls
+from backends.analysis.preconditions import unprotected
+from backends.analysis.stops import stopped_guests
+from backends.analysis.vm_state_text import standing_text
+from backends.backend import Backend, ticking
+from backends.journal.store import Intent, Journal, JournalEntry, Note
+from backends.model import commands
+from backends.model.cluster import VM, Migration, Phase
+from backends.model.errors import Refused, WorkflowFailed
+from backends.model.plan import Action, ActionKind, Plan
+from backends.operations.core.preflight import predict_side_effects, wait_until_safe
+from backends.operations.core.steps import (
+    CLEARED_WITHIN_S,
+    Progress,
+    ProgressCallback,
+    Stage,
+    is_busy,
+    require_vm,
+    require_writer,
+    send,
+    sending,
+    wait_for,
+)
+from backends.operations.move.failure import failed_move
+from backends.operations.move.start import open_entries, send_moves
+from backends.operations.rescue.hazards import EndangeredCopies, UntrackedCopies
+from backends.operations.rescue.steps import finish_rescue
+
+IDLE_S = 60.0
+"""If the cluster does nothing at all about a move for this long, it will not do it."""
+SETTLED_S = 5.0
+"""A VM that is at rest for this long is left where it is, even if nothing proves how it came there:
+somebody deleted its history, or cancelled the move."""
+
+
+async def migrate(
+    backend: Backend,
+    plan: Plan,
+    journal: Journal,
+    report: ProgressCallback,
+    may_restart: Collection[str] = (),
+) -> None:
+    """Carry out the confirmed plan of one VM and verify the result. For several VMs use
+    `MoveQueue`.
+
+    `may_restart`: the VMs whose guests may be restarted if the migration fails. The operator has
+    accepted that, though the plan expects a live migration. Raises `Refused` before the move was
+    sent; `WorkflowFailed`, with the state of the VM, afterwards.
+    """
+    if len(plan.vms) != 1:
+        raise ValueError(f"{len(plan.vms)} VMs in one move")
+    [entry] = open_entries(backend, [plan], journal)
+    try:
+        await send_moves(backend, [entry], [plan], report, may_restart)
+        await complete_migration(backend, entry, report, entry.intent.confirmed)
+    finally:
+        entry.release()
+
+
+async def complete_migration(
+    backend: Backend, entry: JournalEntry, report: ProgressCallback, confirmed: Collection[str] = ()
+) -> None:
+    """Follow a move that was sent, verify its result, remove its constraint, and close its journal
+    entry.
+
+    `confirmed`: the VMs whose guests the removal may stop. A later run stops none, since whoever
+    confirmed it may be gone. Raises `WorkflowFailed` with the state of the VM.
+    """
+    vm, target = entry.intent.vm, entry.intent.target or ""
+    before = backend.cluster
+    if any(isinstance(line, Note) and line.stage == Stage.GUARDING for line in entry.lines):
+        end = MoveOutcome.DISTURBED
+    else:
+        end = await _monitor(backend, entry, report)
+    if end in (MoveOutcome.DISTURBED, MoveOutcome.FORGOTTEN, MoveOutcome.ENDANGERED):
+        # When the memory copy ends, Pacemaker would plan again, stop the guest on both nodes, and
+        # start it where it should run now. If it finds the guest at rest, it migrates it there
+        # live.
+        await finish_rescue(backend, entry, report)
+        if require_vm(backend.cluster, vm).node != target:
+            raise failed_move(before, backend.cluster, entry.intent, end)
+        return
+    entry.note(Stage.PROVING, end.value)
+    expected = MoveOutcome.REBOOTED if entry.intent.reboot else MoveOutcome.MOVED
+    known = require_vm(backend.cluster, vm)
+    place, now = known.node, standing_text(known)
+    report(Progress(vm, Stage.PROVING, f"{now}: {end.value}"))
+    if end is MoveOutcome.BLOCKED:
+        # The entry stays open until the VM is recovered. Its constraint is removed then, not
+        # before.
+        raise failed_move(before, backend.cluster, entry.intent, end)
+    if not entry.intent.keep:
+        try:
+            if end is not expected:
+                await _check_stays(backend, vm, target)
+            await _clear(backend, entry, confirmed, report)
+        except Refused as error:
+            entry.close(f"{end.value}; its constraint stays")
+            raise WorkflowFailed(
+                (f"{now} after the move ({end.value}), and its constraint remains: {error.what}"),
+                fix=f"vmferry clear {vm} shows what would happen without it",
+            ) from error
+    entry.close(end.value)
+    if end is not expected or place != target:
+        raise failed_move(before, backend.cluster, entry.intent, end)
+    how = "restarted, as confirmed" if entry.intent.reboot else "live, nothing was restarted"
+    report(Progress(vm, Stage.DONE, f"{vm} is on {target} ({how})"))
+
+
+async def _check_stays(backend: Backend, vm: str, target: str) -> None:
+    """Raises `Refused` if the VM would migrate again without the constraint of its move.
+
+    One of its migrations has just failed. The next one may fail too, and restart the guest again.
+    """
+    known = require_vm(backend.cluster, vm)
+    if not removed_by_move(known, target):
+        return
+    for action in await predict_side_effects(backend, [clear_command(known, target)]):
+        if action.resource == vm and action.kind is ActionKind.MIGRATE:
+            raise Refused(f"without it Pacemaker would {action}, and a migration has just failed")
+
+
+async def clear(
+    backend: Backend,
+    vm: str,
+    journal: Journal,
+    report: ProgressCallback,
+    *,
+    shown: Sequence[Action] | None = None,
+) -> None:
+    """Remove the leftover constraints of a VM that is not being migrated.
+
+    `shown`: the actions that were predicted when the operator confirmed, with the guests that they
+    stop. Raises `Refused` if there are no such constraints, if a migration is running or about to
+    begin, or if more would happen than was shown; `WorkflowFailed` if the constraints stay.
+    """
+    require_writer(backend)
+    cluster = backend.cluster
+    known = require_vm(cluster, vm)
+    if cluster.migration(vm) is not None:
+        raise Refused(f"{vm} is being migrated", fix="remove its constraints when that has ended")
+    if cluster.migrations:
+        others = ", ".join(migration.vm for migration in cluster.migrations)
+        raise Refused(
+            f"a migration is running ({others}), and a change now could restart its guest",
+            fix="wait until it has ended",
+        )
+    if not known.constraints:
+        raise Refused(f"{vm} has no leftover constraints")
+    if move := await _begins(backend, known):
+        raise Refused(
+            f"somebody has just moved {vm}: Pacemaker is about to {move}",
+            fix="wait until it has arrived; whoever moved it then removes the constraint",
+        )
+    if shown is not None:
+        await _still_predicted(backend, vm, shown)
+    entry = journal.create_entry(
+        Intent("clear", cluster.name, vm, known.node, None, False, time.time(), calls(known)),
+        cluster,
+    )
+    try:
+        await finish_clear(backend, entry, report, stopped_guests(cluster, shown or ()))
+    finally:
+        entry.release()
+
+
+async def _begins(backend: Backend, vm: VM) -> Action | None:
+    """The move that a constraint of this VM is about to cause. Such a constraint is no leftover."""
+    planned = [a for a in await backend.simulate(()) if a.resource == vm.id and not a.is_blocked]
+    moves = (
+        a
+        for a in planned
+        if a.target not in (None, vm.node) and is_preferred_on(vm, a.target or "")
+    )
+    return next(moves, None)
+
+
+async def finish_clear(
+    backend: Backend, entry: JournalEntry, report: ProgressCallback, confirmed: Collection[str] = ()
+) -> None:
+    """Remove the leftover constraints that still exist.
+
+    A later run does not begin a restart that was confirmed, since whoever confirmed it may be gone.
+    Raises `WorkflowFailed`.
+    """
+    vm = entry.intent.vm
+    try:
+        await _clear(backend, entry, confirmed, report)
+    except Refused as error:
+        entry.close("not cleared")
+        raise WorkflowFailed(
+            f"the constraints of {vm} remain: {error.what}",
+            fix=f"vmferry clear {vm} shows what would happen without them",
+        ) from error
+    entry.close("cleared")
+    report(Progress(vm, Stage.DONE, f"{vm} has no leftover constraints"))
+
+
+async def _clear(
+    backend: Backend, entry: JournalEntry, confirmed: Collection[str], report: ProgressCallback
+) -> None:
+    """Remove the constraints that this journal entry is about, if there are any: those of its move,
+    or all of the VM's for a `clear`.
+
+    Raises what `wait_until_safe` raises, and `WorkflowFailed`.
+    """
+    vm, target = require_vm(backend.cluster, entry.intent.vm), entry.intent.target
+    every = entry.intent.kind == "clear"
+    sent = clearing_all(vm) if every else (clear_command(vm, target),)
+    if not (vm.constraints if every else removed_by_move(vm, target)):
+        return
+    for command in sent:
+        await wait_until_safe(backend, entry, command, report, confirmed, Stage.CLEARING)
+        report(sending(vm.id, Stage.CLEARING, command))
+        await send(backend, entry, Stage.CLEARING, command)
+    await wait_for(
+        backend,
+        vm.id,
+        lambda vm: not (vm.constraints if every else removed_by_move(vm, target)),
+        "its constraints to be removed",
+        within_s=CLEARED_WITHIN_S,
+    )
+
+
+async def _still_predicted(backend: Backend, vm: str, shown: Sequence[Action]) -> None:
+    """Raises `Refused` if more would happen than was shown."""
+    known = {action.what for action in shown}
+    predicted = await predict_side_effects(backend, [commands.clear(vm)])
+    if new := [action for action in predicted if action.what not in known]:
+        raise Refused(
+            f"the cluster has changed since: Pacemaker would now {' and '.join(map(str, new))}",
+            fix="review the new plan",
+        )
+
+
+async def _monitor(backend: Backend, entry: JournalEntry, report: ProgressCallback) -> MoveOutcome:
+    """Follow the VM until the move has ended in one way or another. Raises `WorkflowFailed`."""
+    vm_id, target = entry.intent.vm, entry.intent.target or ""
+    said: Progress | None = None
+    seen: object = None
+    copies, arrivals = UntrackedCopies(), EndangeredCopies(backend)
+    quiet_since = time.monotonic()
+    async with aclosing(ticking(backend)) as states:
+        async for cluster in states:
+            vm, migration = cluster.vm(vm_id), cluster.migration(vm_id)
+            if vm is None:
+                raise WorkflowFailed(f"{vm_id} is no longer in the configuration")
+            held = migration is not None or vm.maintenance
+            now = outcome_so_far(entry.intent.calls, vm, target, in_flight=held)
+            silent = cluster.stale_pacemaker()
+            busy = silent or is_busy(cluster)
+            if seen != (seen := (vm.state, vm.nodes, vm.history)) or busy:
+                quiet_since = time.monotonic()
+            quiet_s = time.monotonic() - quiet_since
+            text = f"no node answers: {silent.reason}" if silent else _words(vm, migration, target)
+            progress = Progress(vm_id, Stage.FOLLOWING, text, migration)
+            if progress != said:
+                said = progress
+                report(progress)
+            if silent or (now is MoveOutcome.UNPROVEN and quiet_s < SETTLED_S):
+                continue
+            if (
+                _copying(migration, target)
+                and not is_preferred_on(vm, target)
+                and not vm.maintenance
+            ):
+                now = MoveOutcome.DISTURBED
+            # If the requirements of a rescue are not met, the migration is left alone, as the plan
+            # has said.
+            can_be_saved = unprotected(cluster, vm) is None
+            if now is MoveOutcome.DISTURBED and not can_be_saved:
+                now = MoveOutcome.UNDERWAY
+            if copies.is_untracked(cluster, vm) and now is MoveOutcome.UNDERWAY and can_be_saved:
+                now = MoveOutcome.FORGOTTEN
+            copying = _copying(migration, target) and not entry.intent.reboot and can_be_saved
+            if now is MoveOutcome.UNDERWAY and copying and await arrivals.find([vm_id]):
+                now = MoveOutcome.ENDANGERED
+            if now is MoveOutcome.UNDERWAY and quiet_s > SETTLED_S and called_off(vm, target):
+                now = MoveOutcome.CALLED_OFF
+            if now is not MoveOutcome.UNDERWAY:
+                break
+            if quiet_s > IDLE_S:
+                raise WorkflowFailed(
+                    f"Pacemaker did nothing for {IDLE_S:.0f} s: {standing_text(vm)}",
+                    fix=_why_idle(vm, target),
+                )
+    return now
+
+
+def _why_idle(vm: VM, target: str) -> str | None:
+    if vm.maintenance:
+        return "it is in maintenance mode: Pacemaker continues when that ends"
+    if is_preferred_on(vm, target):
+        return f"the constraint cli-prefer-{vm.id} is still set: vmferry clear {vm.id}"
+    return None
+
+
+def _copying(migration: Migration | None, target: str) -> bool:
+    return migration is not None and migration.phase is Phase.COPYING and migration.target == target
+
+
+def _words(vm: VM, migration: Migration | None, target: str) -> str:
+    if migration is None:
+        return standing_text(vm)
+    percent = f" {migration.percent:.0f} %" if migration.percent is not None else ""
+    return f"{vm.id} {migration.source} → {migration.target or target}: {migration.phase}{percent}"

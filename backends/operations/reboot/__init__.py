@@ -1,0 +1,1 @@
+"""Reboot the nodes one after the other."""

@@ -1,0 +1,112 @@
+"""Prove that a node was rebooted: by a new boot id, not by its state in the cluster."""
+
+from __future__ import annotations
+
+import re
+from contextlib import aclosing, suppress
+
+from backends.backend import Backend, ticking
+from backends.model.cluster import LOST, Cluster, HypervisorState
+from backends.model.errors import Refused, VmferryError, WorkflowFailed
+from backends.model.findings import Probe, ProbeResult
+from backends.model.text import span_text
+from backends.operations.core.steps import Progress, ProgressCallback, Stage
+from backends.operations.evacuation.rules import on_node
+from backends.operations.reboot.readiness import let_pass
+from backends.operations.rescue.absence import PROCESSES
+
+BOOT_ID = Probe.of("boot id", "cat", "/proc/sys/kernel/random/boot_id")
+GOES_DOWN_WITHIN_S = 300.0
+"""A node that still has its old boot id after this long is not being rebooted."""
+BOOTS_WITHIN_S = 1800.0
+"""Servers with much memory need many minutes."""
+JOINS_WITHIN_S = 600.0
+_ASK_EVERY_S = 2.0
+_REPORT_EVERY_S = 60.0
+_GUEST = re.compile(r"^\s*\d+ \S*(?:qemu|kvm)\S* .*?(?:-name guest=|guest=|-name )([^,\s]+)")
+
+
+async def boot_id(backend: Backend, node: str) -> str | None:
+    """What the kernel of the node draws at each boot; `None` if the node does not answer."""
+    facts = await backend.collect(node, [BOOT_ID])
+    output = facts.outputs.get(BOOT_ID.name, ProbeResult())
+    return output.stdout.strip() or None if output.ok else None
+
+
+async def require_empty(backend: Backend, node: str) -> None:
+    """Raises `Refused` if a guest runs on the node, also one that Pacemaker does not know, or if
+    that cannot be found out."""
+    here = [vm.id for vm in on_node(backend.cluster, node)]
+    if not here:
+        facts = await backend.collect(node, [PROCESSES])
+        output = facts.outputs.get(PROCESSES.name, ProbeResult())
+        if not output.ok or not output.lines:
+            raise Refused(
+                f"not known whether a guest runs on {node}: its processes could not be listed"
+            )
+        here = [found[1] for found in map(_GUEST.match, output.lines) if found is not None]
+    if here:
+        raise Refused(f"still running on {node}: {', '.join(here)}")
+
+
+async def wait_for_new_boot(
+    backend: Backend,
+    node: str,
+    before: str,
+    report: ProgressCallback,
+    *,
+    goes_down_within_s: float | None = None,
+) -> None:
+    """Wait until the node answers with another boot id than `before`. Raises `WorkflowFailed`."""
+    began = backend.cluster.taken_at
+    limit_s = GOES_DOWN_WITHIN_S if goes_down_within_s is None else goes_down_within_s
+    report(Progress("", Stage.PROVING, f"waiting until {node} answers with a new boot id"))
+    reported_s = 0.0
+    while (now := await boot_id(backend, node)) in (None, before):
+        passed_s = backend.cluster.taken_at - began
+        if now == before and passed_s > limit_s:
+            raise WorkflowFailed(
+                f"{node} was not rebooted: {span_text(passed_s)} later it still has the boot id "
+                f"{before}",
+                fix=f"reboot {node} by hand, or find out why the command does nothing",
+            )
+        if passed_s > BOOTS_WITHIN_S:
+            raise WorkflowFailed(
+                f"{node} has not come back {span_text(passed_s)} after its reboot",
+                fix=f"look at the console of {node}",
+            )
+        if passed_s - reported_s >= _REPORT_EVERY_S:
+            reported_s = passed_s
+            state = "has not gone down" if now else "is not back"
+            limit = span_text(limit_s if now else BOOTS_WITHIN_S)
+            text = f"{node} {state} after {span_text(passed_s)}; vmferry waits up to {limit}"
+            report(Progress("", Stage.PROVING, text))
+        await let_pass(backend, _ASK_EVERY_S)
+
+
+async def wait_until_joined(backend: Backend, node: str, report: ProgressCallback) -> None:
+    """Wait until the node is a member of the cluster again, and its libvirt answers. Raises
+    `WorkflowFailed`."""
+    began = backend.cluster.taken_at
+    report(Progress("", Stage.PROVING, f"waiting until {node} has joined the cluster"))
+    with suppress(VmferryError):
+        await backend.refresh()  # the last state may be from before the reboot
+    async with aclosing(ticking(backend)) as states:
+        async for cluster in states:
+            missing = _missing(cluster, node)
+            if missing is None:
+                return
+            if cluster.taken_at - began > JOINS_WITHIN_S:
+                raise WorkflowFailed(
+                    f"{node} has booted, but {missing}",
+                    fix=f"start it there, and enable it, so that it starts when {node} boots",
+                )
+
+
+def _missing(cluster: Cluster, name: str) -> str | None:
+    """Why the node cannot run VMs yet, apart from its standby."""
+    node = cluster.node(name)
+    if node is None or node.state in LOST or cluster.stale_pacemaker() is not None:
+        return "Pacemaker is not running there"
+    answers = {each.name for each in cluster.nodes if each.hypervisor.state is HypervisorState.UP}
+    return "libvirt does not answer" if answers and name not in answers else None

@@ -1,0 +1,120 @@
+"""Move VMs back to the nodes where they were, in an order that fits into their memory."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from functools import partial
+from itertools import takewhile
+
+from msgspec import Struct
+
+from backends.aio.threads import run_in_thread
+from backends.analysis.moves.memory import Wave, order_that_fits
+from backends.analysis.moves.queue import Move
+from backends.backend import Backend
+from backends.doctor.advice import adjust_verdict
+from backends.model import findings as doctor
+from backends.model.errors import WorkflowFailed
+from backends.model.plan import Verdict, VerdictKind
+from backends.operations.core.steps import Progress, ProgressCallback, Stage, require_vm
+from backends.operations.reboot.readiness import let_pass
+from backends.operations.reboot.rules import away_from
+
+MEASURED_WITHIN_S = 10.0
+"""After this long, the cluster state shows the memory that a VM has left behind."""
+
+
+class ReturnOfVMs(Struct, frozen=True):
+    """`homes`: node by VM. `restarted`: the VMs whose restart the operator has confirmed. `move`
+    carries moves out."""
+
+    backend: Backend
+    homes: Mapping[str, str]
+    restarted: Collection[str]
+    findings: doctor.Report
+    move: Callable[[Sequence[Move]], Awaitable[None]]
+
+    async def run(self, report: ProgressCallback) -> None:
+        """A VM stays away if Pacemaker would only move it away again. Raises `WorkflowFailed` if
+        any other cannot return."""
+        for _ in range(2 * len(self.homes) + 1):
+            verdicts = await self._verdicts(away_from(self.backend.cluster, self.homes))
+            # Those without side effects go first: after them, the others may have none either.
+            verdicts.sort(key=lambda verdict: verdict.kind.rank)
+            going = [verdict for verdict in verdicts if verdict.returns_to is None]
+            if not going:
+                for each in verdicts:
+                    why = f"Pacemaker would move it to {each.returns_to} again"
+                    text = f"{each.vms[0]} does not return to {each.node}: {why}"
+                    report(Progress("", Stage.MOVING, text))
+                return
+            for wave in await self._order(going):
+                if not await self._move_wave(wave):
+                    break
+        names = ", ".join(away_from(self.backend.cluster, self.homes))
+        raise WorkflowFailed(f"whenever one VM returns, Pacemaker moves another away: {names}")
+
+    async def _order(self, verdicts: Sequence[Verdict]) -> list[Wave]:
+        targets = {verdict.vms[0]: verdict.node for verdict in verdicts}
+        order = await run_in_thread(partial(order_that_fits, self.backend.cluster, targets))
+        if order is None:
+            await let_pass(self.backend, MEASURED_WITHIN_S)
+            detours = await self._detours(list(targets))
+            search = partial(order_that_fits, self.backend.cluster, targets, detours)
+            order = await run_in_thread(search)
+        if order is None:
+            names = ", ".join(f"{vm} to {node}" for vm, node in targets.items())
+            raise WorkflowFailed(
+                f"there is too little free memory to move {names} back",
+                fix="make room, or move them by hand with `vmferry migrate`",
+            )
+        return order
+
+    async def _detours(self, vms: Sequence[str]) -> dict[str, list[str]]:
+        """The nodes to which each VM could migrate live without side effects, if they had room."""
+        cluster = self.backend.cluster
+        found = await self.backend.preview_separately(vms, [node.name for node in cluster.nodes])
+        detours = {}
+        for vm, verdicts in found.items():
+            if nodes := [n for n, each in verdicts.items() if _is_plain(self._advised(each))]:
+                detours[vm] = [*nodes, *require_vm(cluster, vm).nodes]
+        return detours
+
+    async def _move_wave(self, wave: Wave) -> bool:
+        """Returns whether the order still holds: side effects end it."""
+        verdicts = await self._verdicts(wave)
+        if any(verdict.kind is VerdictKind.NO_ROOM for verdict in verdicts):
+            await let_pass(self.backend, MEASURED_WITHIN_S)
+            verdicts = await self._verdicts(wave)
+        live = list(takewhile(lambda verdict: verdict.kind is VerdictKind.LIVE, verdicts))
+        self._require_confirmed(verdicts[0])
+        await self.move([Move(v.vms[0], v.node, v.kind, v.reboots) for v in live or verdicts[:1]])
+        return live == verdicts
+
+    def _require_confirmed(self, verdict: Verdict) -> None:
+        impossible = verdict.kind in (VerdictKind.NO_ROOM, VerdictKind.REFUSED)
+        blocked = {*verdict.expected_failures} - {*verdict.reboots}
+        if impossible or blocked or {*verdict.reboots} - {*self.restarted}:
+            vm, why = verdict.vms[0], "; ".join(verdict.reasons) or verdict.kind.value
+            by_hand = shlex.join(("vmferry", "migrate", vm, verdict.node))
+            raise WorkflowFailed(
+                f"{vm} cannot return to {self.homes[vm]}: {why}",
+                fix=f"fix that, or move it by hand: `{by_hand}`",
+            )
+
+    async def _verdicts(self, targets: Mapping[str, str]) -> list[Verdict]:
+        """On each of these moves by itself, in their order."""
+        found: dict[str, dict[str, Verdict]] = {}
+        for node in dict.fromkeys(targets.values()):
+            vms = [vm for vm in targets if targets[vm] == node]
+            found |= await self.backend.preview_separately(vms, [node])
+        return [self._advised(found[vm][node]) for vm, node in targets.items()]
+
+    def _advised(self, verdict: Verdict) -> Verdict:
+        return adjust_verdict(self.backend.cluster, verdict, self.findings)
+
+
+def _is_plain(verdict: Verdict) -> bool:
+    """Whether the VM migrates live, and nothing else happens."""
+    return verdict.kind.is_live and len(verdict.actions) == 1 and not verdict.expected_failures

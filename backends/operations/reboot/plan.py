@@ -1,0 +1,172 @@
+"""Plan a rolling reboot. Changes nothing."""
+
+from __future__ import annotations
+
+import getpass
+import socket
+import time
+from collections.abc import Collection, Mapping, Sequence
+from types import MappingProxyType
+
+from backends.backend import Backend
+from backends.model import commands
+from backends.model import findings as doctor
+from backends.model.cluster import Cluster
+from backends.model.errors import Refused, Unknown
+from backends.model.reboot import Pause, RollingReboot
+from backends.model.replace import replace
+from backends.operations.core.protection import protections, with_on_fail_block
+from backends.operations.core.steps import require_node, require_vm
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.rules import EvacuationPlan
+from backends.operations.reboot.protection import unprotecting
+from backends.operations.reboot.readiness import Examination, find_problems
+from backends.operations.reboot.rules import (
+    WAY,
+    RollingRebootPlan,
+    Turn,
+    in_order,
+    members,
+    turn_commands,
+    why_left_out,
+    why_not_now,
+    without,
+)
+
+REBOOT = ("reboot",)
+
+
+def new_mark() -> str:
+    """Who reboots from where, and since when."""
+    since = time.strftime("%Y-%m-%d %H:%M:%S %z")
+    return f"{getpass.getuser()}@{socket.gethostname()} since {since}"
+
+
+async def plan_rolling_reboot(
+    backend: Backend,
+    nodes: Sequence[str] = (),
+    *,
+    command: tuple[str, ...] = REBOOT,
+    pauses: Collection[Pause] = (),
+    restarted: Collection[str] = (),
+    shut_down: Collection[str] = (),
+    protect: bool = False,
+    mark: str | None = None,
+    found: Examination | None = None,
+) -> RollingRebootPlan:
+    """The plan for these nodes; without any, for all.
+
+    `command`: reboots a node; empty if the operator works on it by hand. `restarted`, `shut_down`:
+    what becomes of the VMs that cannot migrate live; a node with any other such VM is left out.
+    `protect`: set `on-fail=block` until the end, so that no failed migration restarts its guest.
+    `mark`, `found`: of an earlier plan, so that another variant needs no new examination.
+    Raises `Unknown`, and `Refused` if no node may leave service now.
+    """
+    cluster = await backend.settled()
+    _require_known(cluster, nodes, (*restarted, *shut_down))
+    order = in_order(cluster, dict.fromkeys(nodes) or members(cluster))
+    mark = mark or new_mark()
+    if (reason := why_not_now(cluster, order[0], mark)) is not None:
+        raise Refused(reason)
+    found = found or await find_problems(backend)
+    turns: list[Turn] = []
+    left_out: dict[str, str] = {}
+    undecided: dict[str, tuple[str, ...]] = {}
+    before = () if command else (Pause.BEFORE,)
+    reboot = RollingReboot(
+        nodes=order,
+        mark=mark,
+        command=command,
+        pauses=tuple(dict.fromkeys(each.value for each in (*before, *pauses))),
+        restarted=tuple(restarted),
+        shut_down=tuple(shut_down),
+        accepted=tuple(each.key for each in found.problems if not each.passes),
+        protect=protect,
+    )
+    for name in order:
+        if name in found.indispensable:
+            left_out[name] = "without it the cluster has no quorum"
+            continue
+        try:
+            whole = await plan_evacuation(backend, name, found.report, protect=protect)
+        except Refused as error:
+            left_out[name] = error.what
+            continue
+        stopped = whole.interrupted(WAY)
+        if open_ := tuple(vm for vm in stopped if vm not in (*restarted, *shut_down)):
+            undecided[name] = open_
+        ended = [vm for vm in stopped if vm in shut_down]
+        if (why := why_left_out(without(whole, ended), restarted)) is not None:
+            left_out[name] = why
+            continue
+        turns.append(make_turn(cluster, whole, reboot, [turn.node for turn in turns]))
+    reboot = replace(
+        reboot,
+        nodes=tuple(turn.node for turn in turns),
+        left_out=tuple(left_out),
+        targets=tuple(
+            (each.vm, each.target) for turn in turns for each in turn.evacuation.vms if each.target
+        ),
+    )
+    marks = tuple(commands.mark_for_reboot(node, mark) for node in reboot.nodes)
+    sent = [command for turn in turns for command in turn.evacuation.protections]
+    return RollingRebootPlan(
+        reboot,
+        tuple(turns),
+        left_out,
+        undecided,
+        found.problems,
+        marks,
+        last=await unprotecting(backend, None, sent),
+    )
+
+
+def _require_known(cluster: Cluster, nodes: Sequence[str], vms: Sequence[str]) -> None:
+    for name in nodes:
+        require_node(cluster, name)
+    for vm in vms:
+        if cluster.vm(vm) is None:
+            raise Unknown(f"no VM {vm!r} in this cluster")
+
+
+def make_turn(
+    cluster: Cluster,
+    whole: EvacuationPlan,
+    reboot: RollingReboot,
+    earlier: Collection[str],
+    homes: Mapping[str, str] = MappingProxyType({}),
+) -> Turn:
+    """The turn of the node that `whole` empties. `earlier`: the nodes whose turns come before.
+    Their reboot deletes the history there. `homes`: see `turn_commands`."""
+    ended = tuple(vm for vm in whole.interrupted(WAY) if vm in reboot.shut_down)
+    rest = without(whole, ended)
+    if reboot.protect:
+        names = [each.vm for each in rest.vms]
+        rest = replace(rest, protections=protections([require_vm(cluster, vm) for vm in names]))
+        cluster = with_on_fail_block(cluster, names)
+    forgotten = earlier if reboot.command else ()
+    rest = replace(
+        rest,
+        vms=tuple(
+            replace(each, stayed_on=tuple(n for n in each.stayed_on if n not in forgotten))
+            for each in rest.vms
+        ),
+    )
+    vms = [vm for vm in map(cluster.vm, ended) if vm is not None]
+    return Turn(rest, ended, tuple(turn_commands(cluster, rest, reboot, vms, homes)))
+
+
+async def plan_turn(
+    backend: Backend, node: str, reboot: RollingReboot, report: doctor.Report
+) -> EvacuationPlan:
+    """Plan again how the node is emptied now. Raises `Refused` if that is not what the operator has
+    confirmed."""
+    plan = await plan_evacuation(
+        backend, node, report, protect=reboot.protect, wished=dict(reboot.targets)
+    )
+    if any(load.fits is False for load in plan.loads(WAY)):
+        plan = await plan_evacuation(backend, node, report, protect=reboot.protect)
+    rest = without(plan, [vm for vm in plan.interrupted(WAY) if vm in reboot.shut_down])
+    if (why := why_left_out(rest, reboot.restarted)) is not None:
+        raise Refused(f"{node} can no longer be emptied in the way that you confirmed: {why}")
+    return plan

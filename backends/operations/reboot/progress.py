@@ -1,0 +1,105 @@
+"""What the journal entry of a rolling reboot says: how far it has come, and what is left to do."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from pathlib import Path
+
+from backends.analysis.states import node_state_text
+from backends.journal.store import Intent, Journal, JournalEntry, Note, recognizes
+from backends.model.cluster import Cluster
+from backends.model.errors import Refused
+from backends.model.reboot import RollingReboot
+from backends.operations.evacuation.rules import on_node
+from backends.operations.reboot.rules import away_from
+
+KIND = "rolling reboot"
+GO_ON = "vmferry rolling-reboot --continue"
+GIVE_UP = "vmferry rolling-reboot --end"
+
+
+class Mark(StrEnum):
+    """What the notes of the journal entry say of a node."""
+
+    BEGUN = "turn begun"
+    """Its `places` are those of all VMs, to which they return at the end of the turn."""
+    REBOOTING = "rebooting"
+    """Its text is the boot id before the reboot."""
+    REBOOTED = "rebooted"
+    PROTECTED = "on-fail=block"
+    """Of no node: its `blocked` are the operations that have it until the end."""
+    PAUSED = "paused"
+    """Its text is the `Pause`."""
+    DONE = "turn done"
+    ACCEPTED = "accepted"
+    """Of no node: what the operator has accepted since the beginning."""
+
+
+def unfinished_reboot(journal: Journal, cluster: Cluster) -> tuple[Path, Intent] | None:
+    """The rolling reboot that this operator has begun on this cluster, if it has not ended."""
+    for path, intent in journal.unfinished(cluster):
+        if intent.kind == KIND and (recognizes(intent, cluster) or is_marked(cluster, intent)):
+            return path, intent
+    return None
+
+
+def is_marked(cluster: Cluster, intent: Intent) -> bool:
+    """Whether a node still has the mark of this rolling reboot."""
+    known = intent.rolling_reboot
+    return known is not None and any(n.rolling_reboot == known.mark for n in cluster.nodes)
+
+
+def standing(cluster: Cluster, entry: JournalEntry) -> str:
+    """How far it has come, and what the operator has to know of the node whose turn it is."""
+    reboot = reboot_of(entry)
+    done = [node for node in reboot.nodes if notes(entry, Mark.DONE, node)]
+    begun = [n for n in reboot.nodes if n not in done and notes(entry, Mark.BEGUN, n)]
+    waiting = [node for node in reboot.nodes if node not in (*done, *begun)]
+    parts = [f"done: {', '.join(done) or 'no node'}"]
+    for name in begun:
+        if cluster.stale_pacemaker() is not None:
+            parts.append(f"the state of {name} is not known")
+            continue
+        known = cluster.node(name)
+        parts.append(f"{name} is {node_state_text(known.state) if known is not None else 'gone'}")
+        here = [vm.id for vm in on_node(cluster, name)]
+        parts += [f"VMs on it: {', '.join(here)}"] if here else []
+        homeless = [vm for vm in homes(entry, name) if vm in reboot.shut_down]
+        stopped = [vm.id for vm in cluster.vms if vm.id in homeless and vm.node is None]
+        parts += [f"shut down: {', '.join(stopped)}"] if stopped else []
+    if waiting:
+        parts.append(f"not rebooted: {', '.join(waiting)}")
+    return "; ".join(parts)
+
+
+def result_text(cluster: Cluster, entry: JournalEntry) -> str:
+    """What is said when all turns are over."""
+    nodes = reboot_of(entry).nodes
+    begun = (each for each in entry.lines if isinstance(each, Note) and each.stage == Mark.BEGUN)
+    away = ", ".join(away_from(cluster, next((dict(note.places) for note in begun), {})))
+    vms = f"; now on different nodes: {away}" if away else ", and all VMs are back"
+    return f"{len(nodes)} node{'s' * (len(nodes) > 1)} done{vms}"
+
+
+def reboot_of(entry: JournalEntry) -> RollingReboot:
+    reboot = entry.intent.rolling_reboot
+    if reboot is None:
+        raise Refused(f"{entry.path} does not say what is to be rebooted")
+    return reboot
+
+
+def notes(entry: JournalEntry, mark: Mark, node: str | None = None) -> list[Note]:
+    lines = (line for line in entry.lines if isinstance(line, Note))
+    return [note for note in lines if note.stage == mark and note.node == node]
+
+
+def homes(entry: JournalEntry, node: str) -> dict[str, str]:
+    """Where each VM was when the turn of this node began."""
+    begun = notes(entry, Mark.BEGUN, node)
+    return dict(begun[0].places) if begun else {}
+
+
+def accepted_problems(entry: JournalEntry) -> frozenset[str]:
+    """The keys of the problems that the operator has confirmed, at first or since."""
+    since = (key for note in notes(entry, Mark.ACCEPTED) for key in note.accepted)
+    return frozenset((*reboot_of(entry).accepted, *since))

@@ -1,0 +1,62 @@
+"""`on-fail=block` for the time of a rolling reboot: at its end the configuration is as before."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+
+from backends.analysis.stops import stopped_guests
+from backends.backend import Backend
+from backends.journal.store import JournalEntry, Note
+from backends.model.errors import Refused
+from backends.model.plan import Command
+from backends.operations.core.preflight import predict_side_effects
+from backends.operations.core.steps import (
+    ProgressCallback,
+    Stage,
+    send,
+    sending,
+    wait_until_no_migration,
+)
+from backends.operations.reboot.progress import Mark, notes
+from backends.pacemaker.cib.on_fail import blocked_by, restoring
+
+
+async def note_protections(
+    backend: Backend, entry: JournalEntry, protections: Sequence[Command]
+) -> None:
+    """Note which operations these commands are about to change, and what they are like now."""
+    if protections:
+        blocked = blocked_by(await backend.configuration(), protections)
+        entry.write(Note(time.time(), Mark.PROTECTED, Mark.PROTECTED.value, blocked=blocked))
+
+
+async def unprotecting(
+    backend: Backend, entry: JournalEntry | None, protections: Sequence[Command] = ()
+) -> tuple[Command, ...]:
+    """The commands that take `on-fail=block` back where this rolling reboot has set it.
+    `protections`: commands that are going to set it before."""
+    noted = notes(entry, Mark.PROTECTED) if entry is not None else ()
+    blocked = [operation for note in noted for operation in note.blocked]
+    if not (blocked or protections):
+        return ()
+    cib = await backend.configuration()
+    return restoring(cib, (*blocked, *blocked_by(cib, protections)), protections)
+
+
+async def unprotect(backend: Backend, entry: JournalEntry, report: ProgressCallback) -> None:
+    """Take `on-fail=block` back. Raises `Refused` if only that keeps a guest running."""
+    commands = await unprotecting(backend, entry)
+    if not commands:
+        return
+    await wait_until_no_migration(backend)
+    effects = await predict_side_effects(backend, commands)
+    if stopped := stopped_guests(backend.cluster, effects):
+        raise Refused(
+            f"without on-fail=block, Pacemaker would now stop {', '.join(stopped)}",
+            fix=" and ".join(f"`vmferry abort {vm}`" for vm in stopped),
+        )
+    for command in commands:
+        await wait_until_no_migration(backend)
+        report(sending("", Stage.CLEARING, command))
+        await send(backend, entry, Stage.CLEARING, command)

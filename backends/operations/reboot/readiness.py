@@ -1,0 +1,129 @@
+"""Ask audit and doctor whether a node may leave service now."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection, Iterator
+from contextlib import aclosing
+
+from msgspec import Struct
+
+from backends.audit.text import reasons
+from backends.backend import Backend, ticking
+from backends.doctor.advice import in_words
+from backends.model import findings as doctor
+from backends.model.audit import LossReport
+from backends.model.errors import Refused
+from backends.model.reboot import Problem
+from backends.operations.core.steps import (
+    Progress,
+    ProgressCallback,
+    Stage,
+    report_until_no_migration,
+)
+from backends.operations.reboot.rules import why_not_now
+
+ASK_EVERY_S = 20.0
+PASSED_WITHIN_S = 4 * 3600.0
+"""How long a resync may take."""
+
+
+class Examination(Struct, frozen=True):
+    report: doctor.Report
+    problems: tuple[Problem, ...]
+    indispensable: frozenset[str]
+    """The nodes without which the others have no quorum."""
+
+
+async def find_problems(backend: Backend) -> Examination:
+    """What audit and doctor find wrong now. Raises what they raise."""
+    # Imported here, so that the board appears before all this is loaded.
+    from backends.audit.run import audit
+    from backends.doctor.examine import examine
+
+    report = await examine(backend)
+    losses = (await audit(backend)).reports
+    problems = (
+        *(problem for loss in losses if loss.loss.quorum for problem in _of_loss(loss)),
+        *_of_doctor(report),
+    )
+    alone = (node for loss in losses if not loss.loss.quorum for node in loss.loss.nodes)
+    return Examination(report, problems, frozenset(alone))
+
+
+def _of_loss(report: LossReport) -> Iterator[Problem]:
+    for each in report.down:
+        why = "; ".join(reasons(each, time.time()))
+        text = f"without {report.loss} {each.vm} {each.fate.value}{f': {why}' if why else ''}"
+        yield Problem(f"{each.vm} without {report.loss}", text)
+
+
+def _of_doctor(report: doctor.Report) -> Iterator[Problem]:
+    """What passes by itself, and what is wrong with the cluster or a node. Whether a VM can migrate
+    live is no matter of these: the evacuation is planned with the same report."""
+    for found in report.findings:
+        general = found.vm is None and not found.concerns and found.effect is None
+        if found.passes or (general and found.state is doctor.State.WRONG):
+            subject = found.vm or found.node or "the cluster"
+            key = f"{found.topic.value}: {found.check} of {subject}"
+            yield Problem(key, in_words(found), found.passes)
+
+
+async def require_ready(
+    backend: Backend, node: str, mark: str, accepted: Collection[str], report: ProgressCallback
+) -> doctor.Report:
+    """Check that nothing speaks against taking this node out of service, and return the doctor's
+    report. Waits for running migrations and for what passes by itself.
+
+    `accepted`: the keys of the problems that the operator has confirmed. Raises `Refused`.
+    """
+    began = backend.cluster.taken_at
+    while True:
+        await report_until_no_migration(backend, "", report)
+        require_in_service(backend, node, mark)
+        found = await find_problems(backend)
+        if node in found.indispensable:
+            raise Refused(f"without {node} the cluster has no quorum")
+        new = [each for each in found.problems if each.passes or each.key not in accepted]
+        if not new:
+            require_in_service(backend, node, mark)  # the examination has taken a while
+            return found.report
+        told = "; ".join(each.text for each in new)
+        waited_s = backend.cluster.taken_at - began
+        if not all(each.passes for each in new) or waited_s > PASSED_WITHIN_S:
+            raise Refused(f"new since you confirmed the plan: {told}")
+        report(Progress("", Stage.PREPARING, f"waiting for this to clear: {told}"))
+        await let_pass(backend, ASK_EVERY_S)
+
+
+async def examine_after_resync(backend: Backend, report: ProgressCallback) -> doctor.Report:
+    """The doctor's report, once all is over that passes by itself: the storage of a node that was
+    rebooted has to catch up. Raises `Refused` if that takes too long."""
+    # Imported here, so that the board appears before the doctor is loaded.
+    from backends.doctor.examine import examine
+
+    began = backend.cluster.taken_at
+    while True:
+        found = await examine(backend)
+        told = "; ".join(in_words(each) for each in found.findings if each.passes)
+        if not told:
+            return found
+        if backend.cluster.taken_at - began > PASSED_WITHIN_S:
+            raise Refused(f"this has still not cleared: {told}")
+        report(Progress("", Stage.PREPARING, f"waiting for this to clear: {told}"))
+        await let_pass(backend, ASK_EVERY_S)
+
+
+def require_in_service(backend: Backend, node: str, mark: str) -> None:
+    """Raises `Refused` if another node is out of service, or the cluster is not healthy."""
+    if (reason := why_not_now(backend.cluster, node, mark)) is not None:
+        raise Refused(reason)
+
+
+async def let_pass(backend: Backend, seconds: float) -> None:
+    """Wait until the cluster state is that much newer."""
+    end = backend.cluster.taken_at + seconds
+    async with aclosing(ticking(backend)) as states:
+        async for cluster in states:
+            if cluster.taken_at >= end:
+                return

@@ -1,0 +1,139 @@
+"""Find out what is left of a rolling reboot that has paused or stopped. Changes nothing."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+
+from backends.backend import Backend
+from backends.journal.store import Journal, JournalEntry
+from backends.model import commands
+from backends.model.change import Change, ChangeKind, Step
+from backends.model.cluster import Cluster, VMState
+from backends.model.plan import Command
+from backends.operations.change.rules import plan_change
+from backends.operations.core.steps import require_node
+from backends.operations.evacuation.rules import EvacuationPlan, on_node
+from backends.operations.reboot.boot_id import boot_id
+from backends.operations.reboot.plan import make_turn, plan_turn
+from backends.operations.reboot.progress import Mark, accepted_problems, homes, notes, reboot_of
+from backends.operations.reboot.protection import unprotecting
+from backends.operations.reboot.readiness import find_problems, require_in_service
+from backends.operations.reboot.rules import RollingRebootPlan, Turn, in_order, rebooted, way_home
+
+
+def nodes_left(cluster: Cluster, entry: JournalEntry) -> tuple[str, ...]:
+    """The node whose turn has begun, then the others in their order. The DC may have changed."""
+    left = [n for n in reboot_of(entry).nodes if not notes(entry, Mark.DONE, n)]
+    begun = [node for node in left if notes(entry, Mark.BEGUN, node)]
+    return tuple(dict.fromkeys((*begun, *in_order(cluster, left))))
+
+
+def boot_id_before(entry: JournalEntry, node: str) -> str | None:
+    """The boot id of the node when its reboot was sent; `None` if it was not."""
+    noted = notes(entry, Mark.REBOOTING, node)
+    return noted[-1].text if noted else None
+
+
+async def is_being_rebooted(backend: Backend, entry: JournalEntry, node: str) -> bool:
+    """Whether an earlier run has sent the reboot, and the node is down or has come back. If the
+    operator works by hand, the pause before has been made."""
+    if not reboot_of(entry).command:
+        return bool(notes(entry, Mark.PAUSED, node))
+    before = boot_id_before(entry, node)
+    return before is not None and await boot_id(backend, node) != before
+
+
+def is_emptied(cluster: Cluster, entry: JournalEntry, node: str) -> bool:
+    """Whether its turn has begun, and it is in standby with nothing on it."""
+    begun = bool(notes(entry, Mark.BEGUN, node))
+    return begun and require_node(cluster, node).standby and not on_node(cluster, node)
+
+
+def shut_down_there(cluster: Cluster, entry: JournalEntry, node: str) -> tuple[str, ...]:
+    """The VMs that were shut down for the reboot of this node, and have not been started yet."""
+    ended = [vm for vm, home in homes(entry, node).items() if home == node]
+    stopped = {vm.id for vm in cluster.vms if vm.state is VMState.STOPPED}
+    return tuple(vm for vm in ended if vm in reboot_of(entry).shut_down and vm in stopped)
+
+
+def marks_missing(cluster: Cluster, nodes: Sequence[str], mark: str) -> tuple[Command, ...]:
+    """Tell everybody which of these nodes are going to be rebooted."""
+    unmarked = [node for node in nodes if require_node(cluster, node).rolling_reboot is None]
+    return tuple(commands.mark_for_reboot(node, mark) for node in unmarked)
+
+
+def unmarking(cluster: Cluster, entry: JournalEntry) -> tuple[Command, ...]:
+    """Remove the marks that are left."""
+    mark = reboot_of(entry).mark
+    marked = [node.name for node in cluster.nodes if node.rolling_reboot == mark]
+    return tuple(map(commands.unmark_for_reboot, marked))
+
+
+async def commands_to_end(backend: Backend, entry: JournalEntry) -> tuple[Command, ...]:
+    """What giving it up sends."""
+    return (*await unprotecting(backend, entry), *unmarking(backend.cluster, entry))
+
+
+def undo_of_shutdown(journal: Journal, cluster: Cluster, vm: str) -> tuple[Step, ...]:
+    """What takes back the shutdown of this VM."""
+    for intent in journal.finished(cluster):
+        if intent.kind == ChangeKind.STOP and intent.vm == vm:
+            return intent.undo
+    start = plan_change(cluster, ChangeKind.START, vm)
+    return start.steps if isinstance(start, Change) else ()
+
+
+async def plan_rest(backend: Backend, journal: Journal, entry: JournalEntry) -> RollingRebootPlan:
+    """What is left of the turn that has begun, or the next turn. The turns after it are planned
+    when they come: until then a node may be missing.
+
+    Its `problems` are those that the operator has not confirmed. There are none while the node is
+    out of service: then the cluster cannot be compared with what it was before. Raises `Refused`
+    if the turn cannot begin.
+    """
+    cluster, reboot = await backend.settled(), reboot_of(entry)
+    left_out = dict.fromkeys(reboot.left_out, "as you confirmed")
+    left = nodes_left(cluster, entry)
+    if not left:
+        last = await unprotecting(backend, entry)
+        return RollingRebootPlan(reboot, (), left_out, {}, last=last)
+    node, known = left[0], accepted_problems(entry)
+    found = await find_problems(backend) if require_node(cluster, node).can_host else None
+    if found is not None and not notes(entry, Mark.REBOOTED, node):
+        require_in_service(backend, node, reboot.mark)
+        whole = await plan_turn(backend, node, reboot, found.report)
+        done = [each for each in reboot.nodes if each not in left]
+        turn = make_turn(cluster, whole, reboot, done, homes(entry, node))
+    else:
+        rest = [command async for command in _rest_of_turn(backend, journal, entry, node)]
+        turn = Turn(EvacuationPlan(node, ()), (), tuple(rest))
+    protections = turn.evacuation.protections
+    return RollingRebootPlan(
+        reboot,
+        (turn,),
+        left_out,
+        {},
+        tuple(p for p in found.problems if not p.passes and p.key not in known) if found else (),
+        marks_missing(cluster, left, reboot.mark),
+        left[1:],
+        await unprotecting(backend, entry, protections) if len(left) == 1 else (),
+    )
+
+
+async def _rest_of_turn(
+    backend: Backend, journal: Journal, entry: JournalEntry, node: str
+) -> AsyncIterator[Command]:
+    """The commands that are left once the node is empty."""
+    cluster, reboot = backend.cluster, reboot_of(entry)
+    done = notes(entry, Mark.REBOOTED, node) or await is_being_rebooted(backend, entry, node)
+    if reboot.command:
+        cluster = rebooted(cluster, node)
+        if not done:
+            yield commands.reboot(node, reboot.command)
+    if require_node(cluster, node).standby:
+        yield commands.delete_standby(node)
+    ended = {
+        vm: undo_of_shutdown(journal, cluster, vm) for vm in shut_down_there(cluster, entry, node)
+    }
+    for command in way_home(cluster, node, homes(entry, node), ended, reboot.restarted):
+        yield command

@@ -1,0 +1,233 @@
+"""The plan of a rolling reboot: whose turn it is, who goes where and comes home, by which
+commands. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from types import MappingProxyType
+
+from msgspec import Struct
+
+from backends.analysis.moves.batches import move_commands
+from backends.analysis.moves.memory import order_that_fits
+from backends.analysis.op_history import failed_migration
+from backends.analysis.pacemaker_too_old import why_unsupported
+from backends.analysis.quorum import without_quorum
+from backends.analysis.states import node_state_text
+from backends.model import commands as build_commands
+from backends.model.change import Change, ChangeKind, Step
+from backends.model.change import Outcome as Reached
+from backends.model.cluster import VM, Cluster, NodeKind
+from backends.model.plan import Command
+from backends.model.reboot import Problem, RollingReboot
+from backends.model.replace import replace
+from backends.model.text import span_text
+from backends.operations.change.rules import VM_CHANGES
+from backends.operations.evacuation.rules import EvacuationPlan, EvacuationWay, Outcome
+
+WAY = EvacuationWay.VM_BY_VM
+
+
+class Turn(Struct, frozen=True):
+    """One node: it is emptied, rebooted, and gets its VMs back."""
+
+    evacuation: EvacuationPlan
+    """Without the VMs that are shut down before."""
+    shut_down: tuple[str, ...]
+    commands: tuple[Command, ...]
+
+    @property
+    def node(self) -> str:
+        return self.evacuation.node
+
+
+class RollingRebootPlan(Struct, frozen=True):
+    """`undecided`: by node that is left out, the VMs for which the operator has to decide what
+    becomes of them. `left_out`: why each of these nodes is not rebooted."""
+
+    reboot: RollingReboot
+    turns: tuple[Turn, ...]
+    left_out: Mapping[str, str]
+    undecided: Mapping[str, tuple[str, ...]]
+    problems: tuple[Problem, ...] = ()
+    """What the audit and the doctor find wrong already now."""
+    marks: tuple[Command, ...] = ()
+    """Sent first: they tell everybody which nodes are going to be rebooted."""
+    later: tuple[str, ...] = ()
+    """The nodes whose turns are planned when they come: those of a rolling reboot that goes on."""
+    last: tuple[Command, ...] = ()
+    """Sent after the last turn: they take `on-fail=block` back."""
+
+    @property
+    def stopped(self) -> tuple[str, ...]:
+        """The VMs whose guests are restarted or shut down."""
+        restarted = (vm for turn in self.turns for vm in turn.evacuation.interrupted(WAY))
+        return (*restarted, *(vm for turn in self.turns for vm in turn.shut_down))
+
+    @property
+    def commands(self) -> tuple[Command, ...]:
+        """All commands, in their order."""
+        turns = (command for turn in self.turns for command in turn.commands)
+        return (*self.marks, *turns, *self.last)
+
+    @property
+    def eta_s(self) -> float | None:
+        """How long the migrations take, there and back; `None` if that is not known."""
+        etas = [turn.evacuation.eta_s for turn in self.turns]
+        known = [eta for eta in etas if eta is not None]
+        return 2 * sum(known) if len(known) == len(etas) else None
+
+    @property
+    def duration_text(self) -> str | None:
+        """`None` if no VM migrates."""
+        if self.eta_s is None:
+            return "not known how long the migrations take: none was measured, or a size is missing"
+        if not self.eta_s:
+            return None
+        return (
+            f"the migrations take about {span_text(self.eta_s)}, there and back, plus the reboots"
+        )
+
+
+def in_order(cluster: Cluster, nodes: Collection[str]) -> tuple[str, ...]:
+    """The nodes in the order of their turns: the DC comes last, so that it changes only once."""
+    return tuple(sorted(nodes, key=lambda name: name == cluster.dc))
+
+
+def members(cluster: Cluster) -> tuple[str, ...]:
+    return tuple(node.name for node in cluster.nodes if node.kind is NodeKind.MEMBER)
+
+
+def why_not_now(cluster: Cluster, name: str, mark: str) -> str | None:
+    """Why this node must not leave service now; `None` if nothing speaks against it. `mark`: that
+    of the rolling reboot that asks."""
+    if (reason := why_unsupported(cluster)) is not None:
+        return reason
+    if (stale := cluster.stale_pacemaker()) is not None:
+        return f"Pacemaker does not answer on any node: {stale.reason}"
+    if cluster.maintenance:
+        return "the cluster is in maintenance mode"
+    if (lost := without_quorum(cluster)) is not None:
+        return lost
+    return next(_objections(cluster, name, mark), None)
+
+
+def _objections(cluster: Cluster, name: str, mark: str) -> Iterator[str]:
+    for node in cluster.nodes:
+        if node.rolling_reboot not in (None, mark):
+            yield (
+                f"another rolling reboot is under way: {node.rolling_reboot} ({node.name}). If "
+                f"that is over, remove its mark: {build_commands.unmark_for_reboot(node.name)}"
+            )
+    for node in cluster.nodes:
+        if node.name != name and node.kind is NodeKind.MEMBER and not node.can_host:
+            state = node_state_text(node.state)
+            yield f"{node.name} is {state}, and only one node may be out of service"
+    for event in cluster.fencing:
+        if event.status == "pending":
+            yield f"{event.node} is being fenced"
+    for failure in cluster.failures:
+        name, vm = failure.resource, cluster.vm(failure.resource)
+        migration = vm is not None and failed_migration(vm) is not None
+        yield (
+            f"{failure.task} of {name} has failed on {failure.node}: fix that, then run "
+            f"`vmferry {'abort' if migration else 'cleanup'} {name}`"
+        )
+
+
+def why_left_out(plan: EvacuationPlan, restarted: Collection[str]) -> str | None:
+    """Why this node cannot be emptied as it was decided; `None` if it can."""
+    for each in plan.vms:
+        fate = each.fate(WAY)
+        if fate is Outcome.STAY:
+            return f"{each.vm} stays there: {each.why}"
+        if fate is not Outcome.LIVE and each.vm not in restarted:
+            return f"{each.vm} cannot migrate live: {each.why}"
+    for load in plan.loads(WAY):
+        if load.fits is False:
+            return f"its VMs do not fit on {load.node}"
+    return None
+
+
+def without(plan: EvacuationPlan, vms: Collection[str]) -> EvacuationPlan:
+    return replace(plan, vms=tuple(each for each in plan.vms if each.vm not in vms))
+
+
+def turn_commands(
+    cluster: Cluster,
+    plan: EvacuationPlan,
+    reboot: RollingReboot,
+    shut_down: Sequence[VM],
+    homes: Mapping[str, str] = MappingProxyType({}),
+) -> Iterator[Command]:
+    """The commands of one turn. VMs that prefer the node go home by themselves: then those for
+    their way home are left out. `homes`: where the VMs return to that are away already."""
+    for vm in shut_down:
+        yield from (step.command for step in VM_CHANGES[ChangeKind.STOP].steps(vm))
+    yield from plan.commands(WAY, allow_reboot=True)
+    if reboot.command:
+        yield build_commands.reboot(plan.node, reboot.command)
+    yield build_commands.delete_standby(plan.node)
+    away = {each.vm: to for each in plan.vms if (to := each.goes_to(WAY)) is not None}
+    after = _moved(cluster, away)
+    yield from way_home(
+        rebooted(after, plan.node) if reboot.command else after,
+        plan.node,
+        {**homes, **dict.fromkeys(away, plan.node)},
+        {vm.id: VM_CHANGES[ChangeKind.STOP].undo(vm) for vm in shut_down},
+        plan.interrupted(WAY),
+    )
+
+
+def _moved(cluster: Cluster, away: Mapping[str, str]) -> Cluster:
+    """The cluster once these VMs are on their targets."""
+    vms = (
+        replace(vm, node=away[vm.id], nodes=(away[vm.id],)) if vm.id in away else vm
+        for vm in cluster.vms
+    )
+    return replace(cluster, vms=tuple(vms))
+
+
+def rebooted(cluster: Cluster, node: str) -> Cluster:
+    """The cluster once that node was rebooted: it has no operation history any more."""
+    vms = (
+        replace(vm, history=tuple(each for each in vm.history if each.node != node))
+        for vm in cluster.vms
+    )
+    return replace(cluster, vms=tuple(vms))
+
+
+def way_home(
+    cluster: Cluster,
+    node: str,
+    homes: Mapping[str, str],
+    shut_down: Mapping[str, Sequence[Step]],
+    restarted: Collection[str],
+) -> Iterator[Command]:
+    """The commands at the end of a turn, when the node is in service again. `shut_down`: with what
+    takes each shutdown back."""
+    for vm, undo in shut_down.items():
+        yield from (step.command for step in start_there(vm, node, undo).steps)
+    away = dict(sorted(away_from(cluster, homes).items(), key=lambda each: each[0] in restarted))
+    for wave in order_that_fits(cluster, away) or [away]:
+        yield from move_commands(cluster, wave, alone=restarted)
+    yield build_commands.unmark_for_reboot(node)
+
+
+def away_from(cluster: Cluster, homes: Mapping[str, str]) -> dict[str, str]:
+    """The homes of those VMs that run on another node."""
+    return {
+        vm.id: home
+        for vm in cluster.vms
+        if (home := homes.get(vm.id)) is not None and vm.node not in (None, home)
+    }
+
+
+def start_there(vm: str, node: str, undo: Sequence[Step]) -> Change:
+    """Start a VM that was shut down, on this node. `undo`: what takes the shutdown back."""
+    steps = (
+        Step(build_commands.move_together({vm: node}), Reached.STOPPED),
+        *undo,
+        Step(build_commands.clear_move(vm, node), Reached.RUNNING),
+    )
+    return Change(ChangeKind.START, steps, vm=vm, node=node)

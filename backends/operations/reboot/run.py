@@ -1,0 +1,367 @@
+"""Reboot the nodes one after the other, while their VMs keep running elsewhere.
+
+A rolling reboot is one journal entry that stays open until the last node is back. The turn of a
+node consists of workflows that have entries of their own: VMs are shut down, the node is emptied,
+its standby ends, its VMs come home. Between them, this entry notes the boot id before the reboot,
+and that another one was seen after it. So whoever goes on finds out from the notes and from the
+cluster what is left to do, and does nothing twice.
+
+Whatever goes wrong ends it there and leaves everything as it is. It goes on only when the operator
+says so: `resume.py` never continues it.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
+from functools import partial
+
+from backends.analysis.moves.queue import Move
+from backends.backend import Backend
+from backends.doctor.advice import adjust_verdict
+from backends.journal.fingerprint import fingerprint
+from backends.journal.store import Intent, Journal, JournalEntry, Note
+from backends.model import commands
+from backends.model.change import Change, ChangeKind
+from backends.model.errors import (
+    Refused,
+    TimedOut,
+    Unreachable,
+    VmferryError,
+    WorkflowFailed,
+)
+from backends.model.plan import Command
+from backends.model.reboot import Pause
+from backends.operations.change.rules import plan_change
+from backends.operations.change.run import make_change
+from backends.operations.core.permissions import require_permission
+from backends.operations.core.steps import (
+    Progress,
+    ProgressCallback,
+    Stage,
+    require_node,
+    require_writer,
+    send,
+    sending,
+    wait_until_no_migration,
+)
+from backends.operations.evacuation.run import Evacuation
+from backends.operations.move.queue import MoveQueue
+from backends.operations.reboot.boot_id import (
+    boot_id,
+    require_empty,
+    wait_for_new_boot,
+    wait_until_joined,
+)
+from backends.operations.reboot.failback import ReturnOfVMs
+from backends.operations.reboot.plan import plan_turn
+from backends.operations.reboot.progress import (
+    GIVE_UP,
+    GO_ON,
+    KIND,
+    Mark,
+    accepted_problems,
+    homes,
+    notes,
+    reboot_of,
+    result_text,
+    standing,
+    unfinished_reboot,
+)
+from backends.operations.reboot.protection import note_protections, unprotect
+from backends.operations.reboot.readiness import (
+    examine_after_resync,
+    require_in_service,
+    require_ready,
+)
+from backends.operations.reboot.remaining import (
+    boot_id_before,
+    is_being_rebooted,
+    is_emptied,
+    marks_missing,
+    nodes_left,
+    shut_down_there,
+    undo_of_shutdown,
+    unmarking,
+)
+from backends.operations.reboot.rules import (
+    WAY,
+    RollingRebootPlan,
+    away_from,
+    start_there,
+    why_not_now,
+)
+from backends.operations.unstandby import end_standby
+
+OnQueue = Callable[[MoveQueue], None]
+"""Is given each queue of moves before it runs."""
+
+
+async def rolling_reboot(
+    backend: Backend,
+    plan: RollingRebootPlan,
+    journal: Journal,
+    report: ProgressCallback,
+    on_queue: OnQueue = lambda _: None,
+) -> None:
+    """Carry out a plan that the operator has confirmed, up to its end or its first pause.
+
+    Raises `Refused` if no node was touched; `WorkflowFailed` afterwards, which says how it stands.
+    """
+    require_writer(backend)
+    if not plan.turns:
+        raise Refused("no node can be rebooted")
+    cluster = backend.cluster
+    if unfinished_reboot(journal, cluster) is not None:
+        raise Refused(
+            "an earlier rolling reboot has not ended", fix=f"`{GO_ON}`, or `{GIVE_UP}` first"
+        )
+    await require_permission(backend, "", plan.commands, report)
+    intent = Intent(
+        kind=KIND,
+        cluster=cluster.name,
+        vm="",
+        source=None,
+        target=None,
+        reboot=bool(plan.stopped),
+        at=time.time(),
+        rolling_reboot=plan.reboot,
+    )
+    entry = journal.create_entry(intent, cluster)
+    await _Run(backend, journal, entry, report, on_queue).run()
+
+
+async def continue_rolling_reboot(
+    backend: Backend,
+    entry: JournalEntry,
+    journal: Journal,
+    report: ProgressCallback,
+    on_queue: OnQueue = lambda _: None,
+    *,
+    accepted: Collection[str] = (),
+) -> None:
+    """Go on with one that has stopped or paused. `accepted`: problems that the operator has
+    confirmed meanwhile. Raises what `rolling_reboot` raises."""
+    require_writer(backend)
+    if accepted:
+        entry.write(Note(time.time(), Mark.ACCEPTED, "accepted", accepted=tuple(accepted)))
+    await _Run(backend, journal, entry, report, on_queue).run()
+
+
+async def end_rolling_reboot(
+    backend: Backend, entry: JournalEntry, report: ProgressCallback
+) -> None:
+    """Give up one that has stopped. Its marks are removed, and `on-fail=block` is taken back; the
+    nodes stay as they are. Raises `Refused` if a guest needs `on-fail=block` now."""
+    try:
+        await unprotect(backend, entry, report)
+        await _remove_marks(backend, entry)
+        entry.close("given up")
+        report(
+            Progress(
+                "", Stage.DONE, f"the rolling reboot has ended; {standing(backend.cluster, entry)}"
+            )
+        )
+    finally:
+        entry.release()
+
+
+async def _remove_marks(backend: Backend, entry: JournalEntry) -> None:
+    await wait_until_no_migration(backend)
+    for command in unmarking(backend.cluster, entry):
+        await _unmark(backend, entry, command)
+
+
+async def _unmark(backend: Backend, entry: JournalEntry, command: Command) -> None:
+    """Without marks, a later run recognizes the cluster only by a fresh fingerprint."""
+    known = fingerprint(backend.cluster)
+    entry.write(Note(time.time(), Stage.CLEARING, "the cluster as it is now", fingerprint=known))
+    await send(backend, entry, Stage.CLEARING, command)
+    await backend.refresh()
+
+
+class _Run:
+    """Works on a rolling reboot until it ends, pauses or fails."""
+
+    def __init__(
+        self,
+        backend: Backend,
+        journal: Journal,
+        entry: JournalEntry,
+        report: ProgressCallback,
+        on_queue: OnQueue,
+    ) -> None:
+        self._backend = backend
+        self._journal = journal
+        self._entry = entry
+        self._report = report
+        self._on_queue = on_queue
+        self._reboot = reboot_of(entry)
+
+    async def run(self) -> None:
+        node: str | None = None
+        try:
+            await self._mark()
+            while left := nodes_left(self._backend.cluster, self._entry):
+                node = left[0]
+                if (pause := await self._take_turn(node)) is not None:
+                    self._say_done(f"paused: {_PAUSED[pause].format(node)}. `{GO_ON}` resumes it")
+                    return
+            node = None
+            await unprotect(self._backend, self._entry, self._report)
+            self._entry.close("done")
+            self._say_done(result_text(self._backend.cluster, self._entry))
+        except VmferryError as error:
+            await self._stop(node, error)
+        finally:
+            self._entry.release()
+
+    async def _stop(self, node: str | None, error: VmferryError) -> None:
+        """Raise what the operator has to know. If no turn has begun, nothing is left behind."""
+        if not any(notes(self._entry, Mark.BEGUN, each) for each in self._reboot.nodes):
+            await _remove_marks(self._backend, self._entry)
+            self._entry.close(f"not begun: {error.what}")
+            raise error
+        cluster = self._backend.cluster
+        steps = [error.fix] if error.fix else []
+        if node and cluster.stale_pacemaker() is None:
+            first = why_not_now(cluster, node, self._reboot.mark)
+            steps += [first] if first is not None and first not in error.text else []
+        before = "".join(f"{step}; then " for step in steps)
+        raise WorkflowFailed(
+            f"the rolling reboot has stopped{f' at {node}' if node else ''}: {error.text}. "
+            f"Everything stays as it is: {standing(cluster, self._entry)}",
+            fix=f"{before}`{GO_ON}` resumes it, `{GIVE_UP}` abandons it",
+        ) from error
+
+    def _say_done(self, text: str) -> None:
+        self._report(Progress("", Stage.DONE, text))
+
+    def _note(
+        self, mark: Mark, node: str, text: str = "", places: tuple[tuple[str, str], ...] = ()
+    ) -> None:
+        self._entry.write(Note(time.time(), mark, text or mark.value, node=node, places=places))
+
+    async def _mark(self) -> None:
+        """Tell everybody which nodes are going to be rebooted. Raises `Refused` if another operator
+        has just done the same."""
+        backend, mark = self._backend, self._reboot.mark
+        await wait_until_no_migration(backend)
+        left = nodes_left(backend.cluster, self._entry)
+        for command in marks_missing(backend.cluster, left, mark):
+            await send(backend, self._entry, Stage.PREPARING, command)
+        await backend.refresh()
+        for node in backend.cluster.nodes:
+            if node.rolling_reboot not in (None, mark):
+                raise Refused(f"another rolling reboot is under way: {node.rolling_reboot}")
+
+    async def _take_turn(self, node: str) -> Pause | None:
+        """Reboot one node and bring its VMs home. Returns where it pauses, if it does."""
+        if not notes(self._entry, Mark.REBOOTED, node):
+            if not await is_being_rebooted(self._backend, self._entry, node):
+                await self._empty(node)
+                if self._pauses(node, Pause.BEFORE):
+                    return Pause.BEFORE
+                await self._send_reboot(node)
+            if (before := boot_id_before(self._entry, node)) is not None:
+                await wait_for_new_boot(self._backend, node, before, self._report)
+            await wait_until_joined(self._backend, node, self._report)
+            self._note(Mark.REBOOTED, node)
+        if self._pauses(node, Pause.AFTER):
+            return Pause.AFTER
+        await self._return_to_service(node)
+        await _unmark(self._backend, self._entry, commands.unmark_for_reboot(node))
+        self._note(Mark.DONE, node)
+        return None
+
+    def _pauses(self, node: str, pause: Pause) -> bool:
+        """Whether to pause here; each pause is made once."""
+        made = any(note.text == pause for note in notes(self._entry, Mark.PAUSED, node))
+        if made or pause not in self._reboot.pauses:
+            return False
+        self._note(Mark.PAUSED, node, pause)
+        return True
+
+    async def _empty(self, node: str) -> None:
+        """Bring the node into standby, with nothing on it."""
+        backend = self._backend
+        if is_emptied(backend.cluster, self._entry, node):
+            return
+        accepted = accepted_problems(self._entry)
+        found = await require_ready(backend, node, self._reboot.mark, accepted, self._report)
+        plan = await plan_turn(backend, node, self._reboot, found)
+        if not notes(self._entry, Mark.BEGUN, node):
+            places = tuple((vm.id, vm.node) for vm in backend.cluster.vms if vm.node is not None)
+            self._note(Mark.BEGUN, node, places=places)
+        if ended := [vm for vm in plan.interrupted(WAY) if vm in self._reboot.shut_down]:
+            for vm in ended:
+                await self._change(plan_change(backend.cluster, ChangeKind.STOP, vm), (vm,))
+            plan = await plan_turn(backend, node, self._reboot, found)
+        advised = partial(adjust_verdict, backend.cluster, report=found)
+        evacuation = Evacuation(
+            backend,
+            plan,
+            WAY,
+            self._journal,
+            allow_reboot=True,
+            advised=advised,
+            before_standby=partial(require_in_service, backend, node, self._reboot.mark),
+        )
+        if evacuation.queue is not None:
+            self._on_queue(evacuation.queue)
+        await note_protections(backend, self._entry, plan.protections)
+        await evacuation.run(self._report)
+        if not require_node(backend.cluster, node).standby:
+            raise WorkflowFailed(f"{node} is not in standby: its evacuation was stopped")
+
+    async def _change(self, change: Change | str, confirmed: tuple[str, ...] = ()) -> None:
+        if isinstance(change, str):
+            raise Refused(change)
+        await make_change(self._backend, change, self._journal, self._report, confirmed=confirmed)
+
+    async def _send_reboot(self, node: str) -> None:
+        """Reboot the node, if nothing runs there and no other node is out of service."""
+        if not self._reboot.command:
+            return
+        backend = self._backend
+        await wait_until_no_migration(backend)
+        await backend.refresh()
+        require_in_service(backend, node, self._reboot.mark)
+        await require_empty(backend, node)
+        before = await boot_id(backend, node)
+        if before is None:
+            raise WorkflowFailed(
+                f"the boot id of {node} cannot be read, so a reboot could not be proven"
+            )
+        self._note(Mark.REBOOTING, node, before)
+        command = commands.reboot(node, self._reboot.command)
+        self._report(sending("", Stage.MOVING, command))
+        # The connection ends with the node. The boot id will say whether it was rebooted.
+        with suppress(Unreachable, TimedOut):
+            await send(backend, self._entry, Stage.MOVING, command)
+
+    async def _return_to_service(self, node: str) -> None:
+        """End the standby, and bring everybody home who was there."""
+        backend, restarted = self._backend, self._reboot.restarted
+        await wait_until_no_migration(backend)
+        if require_node(backend.cluster, node).standby:
+            await end_standby(backend, node, self._journal, self._report, confirmed=restarted)
+        for vm in shut_down_there(backend.cluster, self._entry, node):
+            undo = undo_of_shutdown(self._journal, backend.cluster, vm)
+            await self._change(start_there(vm, node, undo))
+        places = homes(self._entry, node)
+        if away_from(backend.cluster, places):
+            found = await examine_after_resync(backend, self._report)
+            await ReturnOfVMs(backend, places, restarted, found, self._move).run(self._report)
+
+    async def _move(self, moves: Sequence[Move]) -> None:
+        queue = MoveQueue(self._backend, self._journal, moves)
+        self._on_queue(queue)
+        await queue.run(self._report)
+
+
+_PAUSED = {
+    Pause.BEFORE: "{0} is empty and in standby",
+    Pause.AFTER: "{0} is back, still in standby",
+}

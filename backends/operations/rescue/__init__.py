@@ -1,0 +1,1 @@
+"""Abort, guard or recover a migration, so that its guest keeps running."""

@@ -1,0 +1,93 @@
+"""Prove that a guest does not run on a node where Pacemaker does not probe.
+
+A VM in maintenance keeps running when Pacemaker stops on its node, and also when the node is only
+cut off. If it is then started elsewhere, two guests use one disk. A libvirt that does not answer
+proves nothing. There are two proofs: the node has been fenced since, or its own process list does
+not have the guest.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Collection
+
+from backends.backend import Backend
+from backends.journal.format import Intent
+from backends.model.cluster import LOST, Cluster, Fencing, Node
+from backends.model.findings import Facts, Probe
+
+_XEN = re.compile(r"^(\S*/)?o?xenstored(\s|$)")
+PROCESSES = Probe("running guests", "ps -e -ww -o pid= -o args=", limit_s=4)
+
+
+def can_be_probed(node: Node) -> bool:
+    """Whether Pacemaker probes resources on this node. It does not where it is about to stop."""
+    return node.state not in LOST and not node.shutting_down
+
+
+async def nodes_in_doubt(
+    backend: Backend, intent: Intent, fenced_before: Collection[Fencing]
+) -> tuple[str, ...]:
+    """The nodes on which the guest may run unseen, because nothing proves that it does not."""
+    cluster = backend.cluster
+    vm = cluster.vm(intent.vm)
+    seen = {node.name for node in cluster.nodes if can_be_probed(node)}
+    had_it = _possible_nodes(intent) | {*(vm.nodes if vm is not None else ())}
+    unseen = [
+        name  # also of a node that was removed from the cluster: its guests go on running
+        for name in sorted(had_it - seen)
+        if not _was_fenced(cluster, name, intent, fenced_before)
+    ]
+    answers = await asyncio.gather(*(backend.collect(name, [PROCESSES]) for name in unseen))
+    domain = (vm.domain if vm is not None else None) or intent.vm
+    return tuple(facts.node for facts in answers if not is_absent(facts, domain))
+
+
+def _possible_nodes(intent: Intent) -> frozenset[str]:
+    """The nodes where the guest may be: source, target, and those whose last recorded operation is
+    not a stop."""
+    last = {node: task for node, task, *_ in intent.calls if task != "monitor"}
+    named = {intent.source, intent.target, *(n for n, t in last.items() if t != "stop")}
+    return frozenset(name for name in named if name)
+
+
+def _was_fenced(cluster: Cluster, node: str, intent: Intent, before: Collection[Fencing]) -> bool:
+    """Whether the node was fenced after the workflow began.
+
+    Up to Pacemaker 2.1.5 a fencing event has no time that can be compared. Then it must be missing
+    in `before`, or the VM's history on that node must be gone: Pacemaker deletes it once the node
+    is fenced, and nothing else does while the node is away.
+    """
+    events = [e for e in cluster.fencing if (e.node, e.status) == (node, "success")]
+    events = [event for event in events if event.action != "on"]
+    there = (at for name, _, _, at in intent.calls if name == node and at is not None)
+    since = max((intent.at, *there))  # the clock here may be slow, that of the node is its own
+    if any(e not in before or (e.at is not None and e.at > since) for e in events):
+        return True
+    vm = cluster.vm(intent.vm)
+    known = any(call[0] == node for call in intent.calls)
+    erased = vm is not None and not any(operation.node == node for operation in vm.history)
+    return bool(events) and known and erased
+
+
+def is_absent(facts: Facts, domain: str) -> bool:
+    """Whether the node lists all its processes, and none of them runs this domain.
+
+    If a login sees only its own processes, process 1 is missing or has no arguments. Such a list
+    proves nothing. Nor does that of a Xen host, whose guests need no process.
+    """
+    output = facts.outputs.get(PROCESSES.name)
+    if output is None or not output.ok:
+        return False
+    processes = dict(line.split(maxsplit=1) for line in output.lines if len(line.split()) > 1)
+    first = processes.get("1", "[")
+    name = re.compile(rf"(guest=|-name ){re.escape(domain.replace(',', ',,'))}(,(?!,)|\s|$)")
+    if first.startswith("[") or any(map(_XEN.search, processes.values())):
+        return False
+    return not any(map(name.search, processes.values()))
+
+
+def fenced_nodes(cluster: Cluster) -> frozenset[Fencing]:
+    """The successful fencing events so far."""
+    return frozenset(event for event in cluster.fencing if event.status == "success")

@@ -1,0 +1,126 @@
+"""Detect running migrations that would end in a restart of the guest.
+
+Either Pacemaker has lost track of the migration (`UntrackedCopies`), or it would no longer let the
+VM arrive (`EndangeredCopies`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from msgspec import Struct
+
+from backends.analysis.op_history import Call, operation_key
+from backends.backend import Backend
+from backends.model.cib_version import CibVersion
+from backends.model.cluster import LOST, VM, Cluster, Phase
+from backends.model.errors import VmferryError
+from backends.model.plan import ActionKind
+
+_GOING_ON = (Phase.COPYING, Phase.SWITCHING, Phase.STOPPING)
+
+
+class _Copy(Struct, frozen=True):
+    source: str
+    dc: str | None
+    asked: frozenset[Call]
+    before: frozenset[Call]
+
+
+class UntrackedCopies:
+    """Finds memory copies that go on although Pacemaker has lost track of them.
+
+    A new DC does not know which operations are running. The old DC does not know those on a node
+    that was unreachable for a moment. Nobody knows them after the history was deleted. Pacemaker
+    2.1.5 then requests the same migration again. That request waits until the first has ended,
+    finds no domain to migrate, and fails. Then the guest is stopped and started.
+    """
+
+    def __init__(self) -> None:
+        self._seen: dict[str, _Copy] = {}
+
+    def is_untracked(self, cluster: Cluster, vm: VM) -> bool:
+        """Whether this VM was being copied, and Pacemaker no longer waits for the end of that.
+
+        Call it with each new cluster state. It is true only once for each copy, and never in
+        maintenance, where the VM is taken care of already.
+        """
+        migration, copy = cluster.migration(vm.id), self._seen.get(vm.id)
+        if vm.maintenance:
+            self._seen.pop(vm.id, None)
+            return False
+        if copy is None:
+            if migration is not None and migration.phase is Phase.COPYING:
+                ended = frozenset(operation_key(op) for op in vm.history if not op.pending)
+                asked = _asked(vm, migration.source)
+                self._seen[vm.id] = _Copy(migration.source, cluster.dc, asked, ended)
+            return False
+        source = cluster.node(copy.source)
+        if source is None or source.state in LOST:
+            return False  # it may come back unfenced, and the copy goes on
+        if _has_ended(vm, copy):
+            del self._seen[vm.id]
+            return False
+        goes_on = migration is not None and migration.phase in _GOING_ON
+        asked_again = not _asked(vm, copy.source) <= copy.asked
+        if goes_on and not asked_again and cluster.dc in (copy.dc, None):
+            return False
+        del self._seen[vm.id]
+        return True
+
+
+def _asked(vm: VM, source: str) -> frozenset[Call]:
+    running = (op for op in vm.history if op.pending and op.node == source)
+    return frozenset(operation_key(op) for op in running if op.task == "migrate_to")
+
+
+def _has_ended(vm: VM, copy: _Copy) -> bool:
+    """Whether the migration has ended, or the VM was started again because its source died."""
+    return any(
+        (op.task == "start" or (op.node == copy.source and op.task in ("migrate_to", "stop")))
+        and not op.pending
+        and operation_key(op) not in copy.before
+        for op in vm.history
+    )
+
+
+class EndangeredCopies:
+    """Finds memory copies after which Pacemaker would stop the guest and start it elsewhere.
+
+    That happens after a ban, a standby or a shutdown of the target, a change of its health
+    attributes, or a failure of a resource there. So the scheduler is asked again whenever anything
+    in the cluster has changed.
+    """
+
+    def __init__(self, backend: Backend) -> None:
+        self._backend = backend
+        self._asked: CibVersion | None = None
+
+    async def find(self, vms: Collection[str]) -> frozenset[str]:
+        """Those of these VMs that are being copied in vain. The result is empty if nothing has
+        changed since the scheduler was last asked, or if it cannot be asked now."""
+        cluster = self._backend.cluster
+        copied = _copied(cluster, vms)
+        if not copied or cluster.version == self._asked:
+            return frozenset()
+        try:
+            predicted = await self._backend.simulate(())
+        except VmferryError:
+            return frozenset()  # the next cluster state asks again
+        self._asked = cluster.version
+        arrive = {(a.resource, a.target) for a in predicted if a.kind is ActionKind.MIGRATE}
+        still = copied & _copied(self._backend.cluster, vms)
+        return frozenset(vm for vm, _ in still - arrive)
+
+
+def _copied(cluster: Cluster, vms: Collection[str]) -> set[tuple[str, str | None]]:
+    """The VMs that are being copied, with their targets. In maintenance a VM is taken care of
+    already."""
+    return {
+        (migration.vm, migration.target)
+        for migration in cluster.migrations
+        if migration.vm in vms
+        and migration.phase is Phase.COPYING
+        and (vm := cluster.vm(migration.vm)) is not None
+        and not vm.maintenance
+    }

@@ -1,0 +1,184 @@
+"""Find out where a guest runs while it is in maintenance."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Collection
+from functools import partial
+
+from backends.analysis.op_history import calls, operation_key
+from backends.analysis.preconditions import unprotected
+from backends.backend import Backend
+from backends.journal.store import JournalEntry
+from backends.model import commands
+from backends.model.cluster import LOST, VM, Cluster, Fencing, NodeState
+from backends.model.errors import WorkflowFailed
+from backends.model.joined_names import all_of
+from backends.model.plan import Command
+from backends.operations.core.steps import (
+    Progress,
+    ProgressCallback,
+    Stage,
+    require_vm,
+    send,
+    sending,
+    wait_for,
+)
+from backends.operations.rescue.absence import can_be_probed, nodes_in_doubt
+from backends.operations.rescue.jobs import end_job
+
+ENDED_WITHIN_S = 3600.0
+"""Long, because a guarded migration may take as long as it needs."""
+PROBED_WITHIN_S = 60.0
+FENCED_WITHIN_S = 300.0
+"""How long to wait until a lost node is fenced or comes back."""
+LOOK_AGAIN_S = 1.0
+MIGRATION_TASKS = ("migrate_to", "migrate_from")
+
+
+class MaintenanceEnded(Exception):
+    """Somebody else has ended the maintenance. To delete the VM's history now could restart it."""
+
+
+async def require_maintenance(backend: Backend, vm: str) -> None:
+    """Raises `MaintenanceEnded` if the VM is no longer in maintenance."""
+    await backend.refresh()
+    if not require_vm(backend.cluster, vm).maintenance:
+        raise MaintenanceEnded
+
+
+async def locate_guest(
+    backend: Backend,
+    entry: JournalEntry,
+    fenced_before: Collection[Fencing],
+    report: ProgressCallback,
+    *,
+    ends: bool,
+) -> None:
+    """Have Pacemaker probe where the guest runs, because its record of that may be wrong.
+
+    After a failed `migrate_to`, Pacemaker considers the VM active on both nodes. After one that
+    succeeded in maintenance, it considers the VM stopped if the VM was on the target before
+    (2.1.5). Also, libvirt's job may outlast the operation that timed out. Until that job has ended,
+    the domain exists on both nodes, and nobody knows where the guest will stay. `ends`: end the
+    job.
+
+    A guest that is found nowhere may be started only if no node is in doubt. `fenced_before`: the
+    fencing events before the rescue began. Raises `WorkflowFailed` and `MaintenanceEnded`.
+    """
+    intent = entry.intent
+    vm = intent.vm
+    began = time.monotonic()
+    places: tuple[str, ...] | None = None
+    while time.monotonic() < began + ENDED_WITHIN_S:
+        if leaving := _leaving(backend):
+            report(Progress(vm, Stage.PROBING, f"waiting until {leaving} has left the cluster"))
+            await wait_for(
+                backend,
+                vm,
+                lambda _: not _leaving(backend),
+                f"{leaving} to leave the cluster",
+                within_s=ENDED_WITHIN_S,
+            )
+        await require_maintenance(backend, vm)
+        if reason := unprotected(backend.cluster, require_vm(backend.cluster, vm)):
+            raise WorkflowFailed(f"{vm} stays in maintenance mode: {reason.reason}", fix=reason.fix)
+        report(sending(vm, Stage.PROBING, commands.reprobe(vm)))
+        found = await _look_anew(backend, entry)
+        # For a node where Pacemaker does not probe, the history shows the past, not the present.
+        seen = {node.name for node in backend.cluster.nodes if can_be_probed(node)}
+        if any(op.node in seen and op.task in MIGRATION_TASKS for op in found.history):
+            # It ended only after the history had been deleted. With that in its history, Pacemaker
+            # would restart the guest instead of migrating it live.
+            report(Progress(vm, Stage.PROBING, "the migration has only just ended: looking again"))
+            continue
+        before, places = places, tuple(node for node in found.nodes if node in seen)
+        if len(places) == 1 and places == found.nodes:
+            return
+        doubt = () if len(places) > 1 else await nodes_in_doubt(backend, intent, fenced_before)
+        # To start a guest that still runs somewhere would corrupt its disks. So it must be found
+        # nowhere twice in a row.
+        if not doubt and (len(places) == 1 or before == places == ()):
+            return
+        if doubt and time.monotonic() > began + _patience_s(backend.cluster, doubt):
+            raise _in_doubt(vm, doubt)
+        if doubt:
+            text = f"it may still run on {all_of(doubt)}: waiting until that is clear"
+            report(Progress(vm, Stage.PROBING, text))
+        if len(places) > 1 and ends:
+            abort = partial(send, backend, entry, Stage.ABORTING)
+            await end_job(backend, found, intent.source or "", abort, report)
+        await asyncio.sleep(LOOK_AGAIN_S)
+    where = f"still active on {all_of(places)}" if places else "Pacemaker cannot find it anywhere"
+    raise WorkflowFailed(
+        f"{vm} is in maintenance mode, and {where}",
+        fix="check with virsh where it runs",
+    )
+
+
+def _patience_s(cluster: Cluster, nodes: Collection[str]) -> float:
+    """How long to wait for proof. Fencing takes its time, but a node that left the cluster cleanly
+    will not be fenced."""
+    lost = (cluster.node(name) for name in nodes)
+    is_unclean = any(node is not None and node.state is NodeState.UNCLEAN for node in lost)
+    return FENCED_WITHIN_S if is_unclean else PROBED_WITHIN_S
+
+
+def _in_doubt(vm: str, nodes: Collection[str]) -> WorkflowFailed:
+    names = all_of(nodes)
+    confirm = " and ".join(f"stonith_admin --confirm {node}" for node in nodes)
+    return WorkflowFailed(
+        (
+            f"{vm} stays in maintenance mode: it may still run on {names}, where Pacemaker "
+            "does not probe it; starting it elsewhere could corrupt its disks"
+        ),
+        fix=f"start Pacemaker on {names}. Only if you have seen {names} powered off: {confirm}",
+    )
+
+
+def probe_commands(cluster: Cluster, vm: VM, nodes: Collection[str] = ()) -> tuple[Command, ...]:
+    """The commands that find out where the VM runs. `nodes`: nodes that know it besides those in
+    its history.
+
+    If Pacemaker has stopped on a node that is still a member of the cluster, the others are probed
+    one by one: a probe of all nodes would wait for that one forever.
+    """
+    if not any(node.state is NodeState.PENDING for node in cluster.nodes):
+        return (commands.reprobe(vm.id),)
+    known = {op.node for op in vm.history} | set(nodes)
+    asked = [node.name for node in cluster.nodes if node.name in known and can_be_probed(node)]
+    return tuple(commands.reprobe(vm.id, node) for node in asked)
+
+
+async def _look_anew(backend: Backend, entry: JournalEntry) -> VM:
+    """Probe the VM on every node that knows it, and return it when all have answered.
+
+    The nodes are also taken from the intent, since the history may be empty when a rescue is
+    resumed.
+    """
+    known = require_vm(backend.cluster, entry.intent.vm)
+    old = set(calls(known))
+    nodes = {node for node, *_ in (*old, *entry.intent.calls)}
+    for look in probe_commands(backend.cluster, known, nodes):
+        await send(backend, entry, Stage.PROBING, look)
+
+    def probed(vm: VM) -> bool:
+        alive = {node.name for node in backend.cluster.nodes if can_be_probed(node)}
+        answered = {op.node for op in vm.history if operation_key(op) not in old}
+        forgotten = not any(operation_key(op) in old for op in vm.history if op.node in alive)
+        expected = (nodes & alive) - {*vm.settings.unprobed_nodes}
+        return forgotten and bool(answered) and expected <= answered and not is_pending(vm)
+
+    what = "Pacemaker to find out where it runs"
+    return await wait_for(backend, known.id, probed, what, within_s=PROBED_WITHIN_S, queued=True)
+
+
+def _leaving(backend: Backend) -> str:
+    """The names of the nodes that are shutting down. They answer no probe."""
+    nodes = backend.cluster.nodes
+    return ", ".join(n.name for n in nodes if n.shutting_down and n.state not in LOST)
+
+
+def is_pending(vm: VM) -> bool:
+    return any(operation.pending for operation in vm.history)

@@ -1,0 +1,211 @@
+"""What vmferry has done last on a cluster, and what would take each of it back."""
+
+from __future__ import annotations
+
+import shlex
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import islice
+
+from msgspec import Struct
+
+from backends.analysis.moves.outcome import MoveOutcome
+from backends.journal.format import Closed, Entry, Note, Trip
+from backends.journal.store import Intent, Journal
+from backends.model.change import Change, ChangeKind
+from backends.model.cluster import Cluster, ConstraintKind
+from backends.model.errors import Unknown
+from backends.model.joined_names import all_of
+from backends.model.replace import replace
+from backends.operations import unstandby
+from backends.operations.change.bans import plan_again
+from backends.operations.change.kinds import TEXTS
+from backends.operations.change.proofs import is_reached
+from backends.operations.change.rules import plan_change
+from backends.operations.change.run import REJECTED
+from backends.operations.core.steps import Stage
+from backends.operations.evacuation import run
+from backends.operations.resume import describe
+
+MOST = 10
+_OPPOSITE: Mapping[ChangeKind, ChangeKind] = {
+    ChangeKind.START: ChangeKind.STOP,
+    ChangeKind.STOP: ChangeKind.START,
+    ChangeKind.POWER_OFF: ChangeKind.START,
+    ChangeKind.MAINTENANCE: ChangeKind.END_MAINTENANCE,
+    ChangeKind.END_MAINTENANCE: ChangeKind.MAINTENANCE,
+    ChangeKind.UNMANAGE: ChangeKind.MANAGE,
+    ChangeKind.MANAGE: ChangeKind.UNMANAGE,
+    ChangeKind.NODE_MAINTENANCE: ChangeKind.END_NODE_MAINTENANCE,
+    ChangeKind.END_NODE_MAINTENANCE: ChangeKind.NODE_MAINTENANCE,
+    ChangeKind.CLUSTER_MAINTENANCE: ChangeKind.END_CLUSTER_MAINTENANCE,
+    ChangeKind.END_CLUSTER_MAINTENANCE: ChangeKind.CLUSTER_MAINTENANCE,
+    ChangeKind.BAN: ChangeKind.LIFT_BAN,
+    ChangeKind.LIFT_BAN: ChangeKind.BAN,
+    ChangeKind.PREFER: ChangeKind.LIFT_PREFERENCE,
+    ChangeKind.LIFT_PREFERENCE: ChangeKind.PREFER,
+}
+_NOT_ARRIVED = ("not sent", MoveOutcome.FAILED, MoveOutcome.CALLED_OFF)
+
+
+class PastAction(Struct, frozen=True):
+    """Something that vmferry has done, and how it is taken back. Only one of `change`, `moves`,
+    `standby` and `why_not` is set."""
+
+    at: float
+    what: str
+    """Such as `shutting down web1`."""
+    change: Change | None = None
+    """Takes it back."""
+    moves: tuple[tuple[str, str], ...] = ()
+    """The VMs that have to move back, each with its node."""
+    standby: str | None = None
+    """The node whose standby has to end."""
+    why_not: str = ""
+    """Why it cannot be taken back."""
+
+    @property
+    def command(self) -> str | None:
+        """Another command line than `vmferry undo` that takes it back, if there is one."""
+        if self.moves:
+            return " && ".join(shlex.join(("vmferry", "migrate", *each)) for each in self.moves)
+        return None if self.standby is None else shlex.join(("vmferry", "unstandby", self.standby))
+
+
+class _Done(Struct, frozen=True):
+    """A workflow that has changed something."""
+
+    intent: Intent
+    trips: tuple[Trip, ...]
+    end: Closed
+
+
+def past_actions(journal: Journal, cluster: Cluster) -> tuple[PastAction, ...]:
+    """The last things that vmferry has done on this cluster, the newest first.
+
+    Moves that were confirmed together are one action. An action stays in the list until all of it
+    is undone: its commands, then the places of its VMs, then constraints that moves have removed.
+    """
+    found = (_done(*each) for each in journal.finished_entries(cluster))
+    ended = sorted(filter(None, found), key=lambda done: done.intent.at)
+    evacuations = [done for done in ended if done.intent.kind == run.KIND]
+    actions: dict[float, list[_Done]] = defaultdict(list)
+    for done in ended:
+        if not any(_is_part_of(done.intent, each) for each in evacuations):
+            actions[done.intent.undoes or done.intent.queued_at or done.intent.at].append(done)
+    past = (_action(cluster, at, actions[at]) for at in sorted(actions, reverse=True))
+    return tuple(islice(filter(None, past), MOST))
+
+
+def _done(intent: Intent, lines: Sequence[Entry]) -> _Done | None:
+    notes, end = [line for line in lines if isinstance(line, Note)], lines[-1]
+    sent = [note for note in notes if note.command and note.stage != Stage.PREPARING]
+    if not sent or not isinstance(end, Closed):
+        return None
+    if end.outcome == REJECTED and len(sent) == 1:
+        return None
+    if intent.kind == "move" and not end.outcome.startswith(_NOT_ARRIVED):
+        return _Done(intent, ((intent.vm, intent.source, intent.target),), end)
+    return _Done(intent, tuple(trip for note in notes for trip in note.trips), end)
+
+
+def _is_part_of(intent: Intent, emptying: _Done) -> bool:
+    during = emptying.intent.at <= intent.at <= emptying.end.at
+    return during and (intent.kind, intent.source) == ("move", emptying.intent.source)
+
+
+def _action(cluster: Cluster, at: float, workflows: Sequence[_Done]) -> PastAction | None:
+    """`workflows`: those of one action, and those that have undone it. `None` if all is undone."""
+    own = [done.intent for done in workflows if done.intent.undoes is None]
+    is_undone = len(own) < len(workflows)
+    if not own:
+        return None
+    if own[0].kind != "move" and not is_undone:
+        return _past(cluster, own[0])
+    what = describe(own[0])
+    if len(own) > 1:
+        targets = dict.fromkeys(each.target or "" for each in own)
+        what = f"moving {all_of(each.vm for each in own)} to {all_of(targets)}"
+    if moves := tuple(_ways_back(cluster, workflows)):
+        return PastAction(at, f"{what} (partly undone)" if is_undone else what, moves=moves)
+    if is_undone and (again := next(_constraints_back(cluster, workflows), None)):
+        return PastAction(at, f"{what} (partly undone)", replace(again, undoes=at))
+    why = "; ".join(_where(cluster, each.vm) for each in own)
+    return None if is_undone else PastAction(at, what, why_not=why)
+
+
+def _ways_back(cluster: Cluster, workflows: Sequence[_Done]) -> Iterator[tuple[str, str]]:
+    """The VMs that are still where these workflows have left them, with their nodes from before."""
+    trips = [trip for done in workflows for trip in done.trips]
+    homes = {vm: source for vm, source, _ in reversed(trips)}
+    for name, place in {vm: target for vm, _, target in trips}.items():
+        vm, home = cluster.vm(name), homes[name]
+        if vm is not None and home and place and home != place == vm.node:
+            yield name, home
+
+
+def _constraints_back(cluster: Cluster, workflows: Sequence[_Done]) -> Iterator[Change]:
+    """Changes that restore the bans and preferences that these moves have removed, each once. The
+    constraint that a move has kept is not one of them."""
+    kept = {done.intent.vm for done in workflows if done.intent.keep}
+    for number, done in enumerate(workflows):
+        later = [each.intent.steps for each in workflows[number:]]
+        for constraint in done.intent.removed:
+            is_own = constraint.vm in kept and constraint.kind is ConstraintKind.PREFER
+            again = None if is_own else plan_again(cluster, constraint)
+            if again is not None and again.steps not in later:
+                yield again
+
+
+def _where(cluster: Cluster, name: str) -> str:
+    vm = cluster.vm(name)
+    return f"{name} is on {vm.node} now" if vm and vm.node else f"{name} is not running now"
+
+
+def rest_of_undo(journal: Journal, cluster: Cluster, at: float | None) -> str | None:
+    """What is left to undo of the action of this time; `None` if nothing is."""
+    for each in past_actions(journal, cluster) if at is not None else ():
+        if each.at == at and each.moves:
+            ways = all_of(f"{vm} back to {node}" for vm, node in each.moves)
+            return f"Undo it once more to move {ways}."
+        if each.at == at and each.change is not None:
+            return f"Undo it once more to {each.change.steps[0].command.purpose} again."
+    return None
+
+
+def _past(cluster: Cluster, intent: Intent) -> PastAction:
+    past = PastAction(intent.at, describe(intent))
+    if intent.kind in tuple(ChangeKind):
+        return _past_change(cluster, intent, past)
+    match intent.kind:
+        case run.KIND if intent.source is not None:
+            node = cluster.node(intent.source)
+            if node is None or not node.standby:
+                why = f"{intent.source} is not in standby; b on the board moves its VMs back"
+                return replace(past, why_not=why)
+            return replace(past, standby=intent.source)
+        case unstandby.KIND:
+            return replace(past, why_not=f"evacuate {intent.source} again instead")
+        case "clear":
+            return replace(past, why_not="vmferry did not record the constraints that it removed")
+        case _:
+            return replace(past, why_not="vmferry cannot undo this kind of action")
+
+
+def _past_change(cluster: Cluster, intent: Intent, past: PastAction) -> PastAction:
+    kind = ChangeKind(intent.kind)
+    opposite = _OPPOSITE.get(kind)
+    left_s = None if intent.undo_until is None else intent.undo_until - cluster.taken_at
+    if not intent.undo or opposite is None or (left_s is not None and left_s <= 0):
+        return replace(past, why_not=TEXTS[kind].no_undo or "vmferry cannot undo it")
+    last, node = intent.undo[-1], intent.source or ""
+    if is_reached(cluster, last.until, intent.vm, last.node or node):
+        return replace(past, why_not="it has already been undone")
+    try:
+        planned = plan_change(cluster, opposite, intent.vm or node, last.node or None)
+    except Unknown as error:
+        return replace(past, why_not=error.what)
+    if isinstance(planned, str):
+        return replace(past, why_not=planned)
+    undo = replace(planned, steps=intent.undo, undoes=intent.at, lifetime_s=left_s)
+    return replace(past, change=undo)

@@ -1,0 +1,1 @@
+"""The CIB: parse it, and edit copies of it."""

@@ -1,0 +1,375 @@
+"""Applies commands to a copy of the CIB, without sending them. Pure.
+
+This covers only those commands of `backends.model.commands` that write to the CIB. They
+produce the same elements as the real ones (compared with Pacemaker 2.1.5 in the tests).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from lxml import etree
+
+from backends.model.commands import SET_CONSTRAINTS, SET_OPERATION
+from backends.model.errors import BadAnswer
+from backends.model.plan import Command
+from backends.pacemaker.cib.locations import is_cli_constraint, node_of
+from backends.pacemaker.config.node_attributes import names_of_nodes
+from backends.pacemaker.xml import number, parse
+
+
+def apply_commands(cib: etree._Element, commands: Iterable[Command]) -> None:
+    """Apply the commands to this copy of a CIB. Raises `ValueError` for an unknown command."""
+    for command in commands:
+        match command.argv:
+            case ("crm_resource", "--move", "--resource", vm, "--node", node, *_lifetime):
+                _move(cib, vm, node)
+            case ("crm_resource", "--ban", "--resource", vm, "--node", node, *_lifetime):
+                _ban(cib, vm, node)  # as long as it lasts, it has the same effect
+            case ("crm_resource", "--clear", "--resource", vm):
+                _clear(cib, vm)
+            case ("crm_resource", "--clear", "--resource", vm, "--node", node):
+                _clear_node(cib, vm, node)
+            case ("crm_resource", "--resource", vm, "--meta", "--set-parameter", name, _, value):
+                _set_meta(cib, vm, name, value)
+            case ("crm_resource", "--resource", vm, "--meta", "--delete-parameter", name):
+                _delete_meta(cib, vm, name)
+            case ("cibadmin", "--modify", "--xml-text", element):
+                _modify(cib, element)
+            case ("cibadmin", "--delete", "--xml-text", element):
+                _delete(cib, element)
+            case ("cibadmin", "--delete", "--xpath", path):
+                _delete_first(cib, path)
+            case ("cibadmin", "--replace", "--scope", "resources", "--xml-text", element):
+                _replace(cib, element)
+            case ("crm_resource", "--resource", vm, "--set-parameter", name, _, value):
+                _set(_primitive(cib, vm), "instance_attributes", vm, name, value)
+            case (*words, text) if tuple(words) == SET_OPERATION:
+                _set_operation(cib, text)
+            case ("crm_resource", "--cleanup", "--resource", name, "--node", node):
+                _forget(cib, name, node)
+            case ("crm_resource", "--refresh", "--resource", vm, "--node", node, "--force"):
+                _forget(cib, vm, node)
+            case ("crm_resource", "--refresh", "--resource", vm, "--force"):
+                _probe_again(cib, vm)
+            case ("virsh", "domjobabort" | "destroy", _):
+                pass  # the next probes correct what Pacemaker records of it
+            case (*words, text) if tuple(words) == SET_CONSTRAINTS:
+                _set_constraints(cib, text)
+            case ("crm_standby", "--node", node, "--update", value):
+                _set_node_attribute(cib, node, "standby", value)
+            case ("crm_standby", "--node", node, "--delete"):
+                _delete_standby(cib, node)
+            case ("crm_attribute", "--node", node, "--name", name, "--update", value):
+                _set_node_attribute(cib, node, name, value)
+            case ("crm_attribute", "--node", node, "--name", name, "--delete"):
+                _remove_pairs(_node(cib, node).iterfind("instance_attributes"), name)
+            case ("crm_attribute", "--type", "crm_config", "--name", name, "--update", value):
+                _set_option(cib, name, value)
+            case ("crm_attribute", "--type", "crm_config", "--name", name, "--delete"):
+                _remove_pairs(cib.iterfind("configuration/crm_config/cluster_property_set"), name)
+            case ("stonith_admin", "--confirm", node):
+                _confirm_fencing(cib, node)
+            case _:
+                raise ValueError(f"what `{command}` does to a CIB is not known")
+
+
+def effective_commands(cib: bytes, commands: Iterable[Command]) -> tuple[Command, ...]:
+    """The commands that would change this CIB, if they are applied one after the other. Raises
+    `BadAnswer`."""
+    root = parse(cib, "cibadmin")
+    before = etree.tostring(root)
+    changed: list[Command] = []
+    for command in commands:
+        try:
+            apply_commands(root, [command])
+        except ValueError as error:
+            raise BadAnswer(str(error)) from error
+        after = etree.tostring(root)
+        if after != before:
+            changed.append(command)
+        before = after
+    return tuple(changed)
+
+
+def _constraints(cib: etree._Element) -> etree._Element:
+    found = cib.find("configuration/constraints")
+    if found is None:
+        raise ValueError("the CIB has no constraints section")
+    return found
+
+
+def _clear(cib: etree._Element, vm: str) -> None:
+    """Like crm_resource, this goes through the existing nodes (`cli_resource_clear` of 2.1.5 and
+    3.0.1). Constraints that name other nodes stay."""
+    constraints, there = _constraints(cib), names_of_nodes(cib)
+    for location in constraints.findall("rsc_location"):
+        ours = location.get("rsc") == vm and is_cli_constraint(location.get("id", ""))
+        if ours and node_of(location) in there:
+            constraints.remove(location)
+
+
+def _clear_node(cib: etree._Element, vm: str, node: str) -> None:
+    """Removes the preference if it is for this node, and the ban on this node."""
+    constraints = _constraints(cib)
+    for location in constraints.findall("rsc_location"):
+        name = location.get("id")
+        prefers = name == f"cli-prefer-{vm}" and node_of(location) == node
+        if prefers or name == f"cli-ban-{vm}-on-{node}":
+            constraints.remove(location)
+
+
+def _move(cib: etree._Element, vm: str, node: str) -> None:
+    """The new preference replaces the old one and lifts the ban on its node. Other bans stay."""
+    constraints = _constraints(cib)
+    prefer, ban = f"cli-prefer-{vm}", f"cli-ban-{vm}-on-{node}"
+    for location in constraints.findall("rsc_location"):
+        if location.get("id") in (prefer, ban):
+            constraints.remove(location)
+    attributes = {"id": prefer, "rsc": vm, "role": "Started", "node": node, "score": "INFINITY"}
+    etree.SubElement(constraints, "rsc_location", attributes)
+
+
+def _ban(cib: etree._Element, vm: str, node: str) -> None:
+    """The new ban replaces an older one on the node. A preference for the node stays."""
+    constraints, name = _constraints(cib), f"cli-ban-{vm}-on-{node}"
+    for location in constraints.findall("rsc_location"):
+        if location.get("id") == name:
+            constraints.remove(location)
+    attributes = {"id": name, "rsc": vm, "role": "Started", "node": node, "score": "-INFINITY"}
+    etree.SubElement(constraints, "rsc_location", attributes)
+
+
+def _set_constraints(cib: etree._Element, text: str) -> None:
+    """A constraint replaces an older one with the same id."""
+    constraints = _constraints(cib)
+    for wanted in parse(text.encode(), "set_constraints"):
+        for location in constraints.findall("rsc_location"):
+            if location.get("id") == wanted.get("id"):
+                constraints.remove(location)
+        constraints.append(wanted)
+
+
+def _forget(cib: etree._Element, vm: str, name: str) -> None:
+    """The history and the fail counts of the resource on the node, as the next probe there would
+    leave them."""
+    for state in cib.iterfind("status/node_state"):
+        if state.get("uname") != name:
+            continue
+        for resource in state.findall("lrm/lrm_resources/lrm_resource"):
+            if resource.get("id") != vm:
+                continue
+            runs = _runs_there(resource)
+            for operation in resource.findall("lrm_rsc_op"):
+                if not runs or operation.get("rc-code") != "0":
+                    resource.remove(operation)
+            if not runs and (history := resource.getparent()) is not None:
+                history.remove(resource)
+        for each in state.iterfind("transient_attributes/instance_attributes"):
+            for pair in each.findall("nvpair"):
+                if pair.get("name", "").partition("#")[0] in (
+                    f"fail-count-{vm}",
+                    f"last-failure-{vm}",
+                ):
+                    each.remove(pair)
+
+
+def _runs_there(history: etree._Element) -> bool:
+    """Whether the last operation that was no recurring monitor started the resource on this node,
+    or found it running."""
+    once = [each for each in history.findall("lrm_rsc_op") if each.get("interval", "0") == "0"]
+    last = max(once, key=lambda each: number(each.get("call-id")) or 0, default=None)
+    return last is not None and _shows_it_running(last)
+
+
+def _probe_again(cib: etree._Element, vm: str) -> None:
+    """The history as probes would leave it after the copy has ended: the VM runs where it was
+    before, and nowhere else.
+
+    Only the latest entries of a migration are removed. The entry that started the VM stays.
+    """
+    for resource in cib.findall("status/node_state/lrm/lrm_resources/lrm_resource"):
+        if resource.get("id") != vm:
+            continue
+        for operation in resource.findall("lrm_rsc_op"):
+            pending = operation.get("op-status") == "-1"
+            if pending or operation.get("operation") == "migrate_to":
+                resource.remove(operation)
+        if not any(_shows_it_running(operation) for operation in resource):
+            parent = resource.getparent()
+            if parent is not None:
+                parent.remove(resource)
+
+
+def _shows_it_running(operation: etree._Element) -> bool:
+    started = operation.get("operation") in ("start", "migrate_from", "monitor")
+    return started and operation.get("rc-code") == "0"
+
+
+def _primitive(cib: etree._Element, vm: str) -> etree._Element:
+    for primitive in cib.iterfind("configuration/resources//primitive"):
+        if primitive.get("id") == vm:
+            return primitive
+    raise ValueError(f"the CIB has no resource {vm}")
+
+
+def _resource(cib: etree._Element, name: str) -> etree._Element:
+    """A primitive, a group, a clone or a bundle."""
+    for section in cib.iterfind("configuration/resources"):
+        for resource in section.iter("primitive", "group", "clone", "master", "bundle"):
+            if resource.get("id") == name:
+                return resource
+    raise ValueError(f"the CIB has no resource {name}")
+
+
+def _set_meta(cib: etree._Element, vm: str, name: str, value: str) -> None:
+    _set(_resource(cib, vm), "meta_attributes", vm, name, value)
+
+
+def _set(primitive: etree._Element, tag: str, vm: str, name: str, value: str) -> None:
+    for nvset in primitive.iterfind(tag):
+        for pair in nvset.iterfind("nvpair"):
+            if pair.get("name") == name:
+                pair.set("value", value)
+                return
+    group = f"{vm}-{tag}"
+    found = primitive.find(tag)
+    if found is None:
+        found = etree.SubElement(primitive, tag, {"id": group})
+    etree.SubElement(found, "nvpair", {"id": f"{group}-{name}", "name": name, "value": value})
+
+
+def _set_operation(cib: etree._Element, text: str) -> None:
+    wanted = parse(text.encode(), "set_operation")
+    primitive, changed = _primitive(cib, wanted.get("id", "")), wanted.findall("operations/op")
+    if not changed:
+        raise ValueError(f"no operation in {text}")
+    operations = primitive.find("operations")
+    if operations is None:
+        operations = etree.SubElement(primitive, "operations")
+    for op in changed:
+        known = next((each for each in operations if each.get("id") == op.get("id")), None)
+        if known is not None:
+            known.attrib.update(op.attrib)
+        elif cib.find(f"configuration//*[@id={_quoted(op.get('id', ''))}]") is not None:
+            raise ValueError(f"something else in the CIB has the id {op.get('id')}")
+        else:
+            operations.append(op)
+
+
+def _quoted(text: str) -> str:
+    return f'"{text}"' if '"' not in text else f"'{text}'"
+
+
+def _delete_meta(cib: etree._Element, vm: str, name: str) -> None:
+    for meta in _resource(cib, vm).iterfind("meta_attributes"):
+        for pair in meta.findall("nvpair"):
+            if pair.get("name") == name:
+                meta.remove(pair)
+
+
+def _modify(cib: etree._Element, text: str) -> None:
+    """Sets these attributes on the element with the same tag and id."""
+    change = etree.fromstring(text, etree.XMLParser(resolve_entities=False, no_network=True))
+    for element in cib.iter(change.tag):
+        if element.get("id") == change.get("id"):
+            element.attrib.update(change.attrib)
+            return
+    raise ValueError(f"the CIB has no {change.tag} {change.get('id')}")
+
+
+def _delete(cib: etree._Element, text: str) -> None:
+    """Removes the element with this tag and id. Like `cibadmin`, this succeeds if there is none."""
+    gone = etree.fromstring(text, etree.XMLParser(resolve_entities=False, no_network=True))
+    for element in list(cib.iterfind(f"configuration//{gone.tag}")):
+        parent = element.getparent()
+        if element.get("id") == gone.get("id") and parent is not None:
+            parent.remove(element)
+
+
+def _delete_first(cib: etree._Element, path: str) -> None:
+    """Removes the first element that this XPath finds."""
+    found = cib.xpath(path)
+    element = found[0] if isinstance(found, list) and found else None
+    if isinstance(element, etree._Element) and (parent := element.getparent()) is not None:
+        parent.remove(element)
+
+
+def _replace(cib: etree._Element, text: str) -> None:
+    """Puts this element in the place of the one with the same tag and id."""
+    new = parse(text.encode(), "replace")
+    for element in cib.iterfind(f"configuration/resources//{new.tag}"):
+        parent = element.getparent()
+        if element.get("id") == new.get("id") and parent is not None:
+            parent.replace(element, new)
+            return
+    raise ValueError(f"the CIB has no {new.tag} {new.get('id')}")
+
+
+def _set_option(cib: etree._Element, name: str, value: str) -> None:
+    """Sets a cluster option where it is set already, otherwise in the set that all tools use."""
+    path = "configuration/crm_config/cluster_property_set"
+    for pair in cib.iterfind(f"{path}/nvpair"):
+        if pair.get("name") == name:
+            pair.set("value", value)
+            return
+    group = "cib-bootstrap-options"
+    options = next((each for each in cib.iterfind(path) if each.get("id") == group), None)
+    if options is None:
+        config = cib.find("configuration/crm_config")
+        if config is None:
+            raise ValueError("the CIB has no crm_config section")
+        options = etree.SubElement(config, "cluster_property_set", {"id": group})
+    etree.SubElement(options, "nvpair", {"id": f"{group}-{name}", "name": name, "value": value})
+
+
+def _set_node_attribute(cib: etree._Element, host: str, name: str, value: str) -> None:
+    """Sets a node attribute that persists across reboots, the default of `crm_standby`."""
+    node = _node(cib, host)
+    group = f"nodes-{node.get('id')}"
+    attributes = node.find("instance_attributes")
+    if attributes is None:
+        attributes = etree.SubElement(node, "instance_attributes", {"id": group})
+    _remove_pairs([attributes], name)
+    words = {"id": f"{group}-{name}", "name": name, "value": value}
+    etree.SubElement(attributes, "nvpair", words)
+
+
+def _node(cib: etree._Element, name: str) -> etree._Element:
+    """A remote node has no entry of its own until the first attribute is set on it, so it is added
+    here."""
+    for node in cib.iterfind("configuration/nodes/node"):
+        if node.get("uname") == name:
+            return node
+    nodes = cib.find("configuration/nodes")
+    if nodes is None or name not in names_of_nodes(cib):
+        raise ValueError(f"the CIB has no node {name}")
+    return etree.SubElement(nodes, "node", {"id": name, "type": "remote", "uname": name})
+
+
+def _confirm_fencing(cib: etree._Element, name: str) -> None:
+    """The node is down for certain, and nothing runs there."""
+    for state in cib.iterfind("status/node_state"):
+        if state.get("uname") == name:
+            state.set("in_ccm", "false")
+            state.set("crmd", "offline")
+            state.set("join", "down")
+            state.set("expected", "down")
+            for part in (*state.findall("lrm"), *state.findall("transient_attributes")):
+                state.remove(part)
+
+
+def _delete_standby(cib: etree._Element, name: str) -> None:
+    """Without a lifetime, `crm_standby` removes both the permanent attribute and the one that lasts
+    until a reboot."""
+    _remove_pairs(_node(cib, name).iterfind("instance_attributes"), "standby")
+    for state in cib.iterfind("status/node_state"):
+        if state.get("uname") == name:
+            _remove_pairs(state.iterfind("transient_attributes/instance_attributes"), "standby")
+
+
+def _remove_pairs(sets: Iterable[etree._Element], name: str) -> None:
+    for each in sets:
+        for pair in each.findall("nvpair"):
+            if pair.get("name") == name:
+                each.remove(pair)

@@ -1,0 +1,226 @@
+"""Location constraints: a site's own, and those that moves and bans leave behind. Pure.
+
+Sources: "Pacemaker Explained" 2.1, "Deciding Which Nodes a Resource Can Run On" and "Rules".
+`barred` ignores rules that depend on anything but the nodes' permanent attributes. It also ignores
+the constraints of moves and bans, which are meant to be removed.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Mapping
+
+from lxml import etree
+
+from backends.model.cluster import Obstacle
+from backends.pacemaker.config.id_refs import IdIndex
+from backends.pacemaker.config.node_attributes import permanent_attributes
+from backends.pacemaker.config.nvpairs import INFINITY, score_of
+from backends.pacemaker.config.resolver import ResolvedConfig
+from backends.pacemaker.config.rules import Situation, holds
+from backends.pacemaker.xml import primitives, truth
+
+
+def is_cli_constraint(constraint_id: str) -> bool:
+    """Whether `crm_resource --move` or `--ban` created it. The ids of those begin with `cli-`."""
+    return constraint_id.startswith(("cli-prefer-", "cli-ban-", "cli-standby-"))
+
+
+def node_of(location: etree._Element) -> str | None:
+    """The node that a constraint names, either directly or in its rule if it has a lifetime."""
+    if (node := location.get("node")) is not None:
+        return node
+    for expression in location.iterfind(".//expression"):
+        if expression.get("attribute") == "#uname" and expression.get("operation") == "eq":
+            return expression.get("value")
+    return None
+
+
+_EVERY_ROLE = (None, "started")
+_COLLECTIVES = ("group", "clone", "master", "bundle")
+
+
+def members_of(root: etree._Element) -> dict[str, tuple[str, ...]]:
+    """The primitives that an id in a constraint stands for. The id may be that of a primitive,
+    group, clone, bundle, template or tag."""
+    members: dict[str, list[str]] = {}
+    for primitive in primitives(root):
+        name = primitive.get("id", "")
+        above = [each.get("id") for each in primitive.iterancestors(*_COLLECTIVES)]
+        for known in (name, primitive.get("template"), *above):
+            if known is not None:
+                members.setdefault(known, []).append(name)
+    for tag in root.iterfind("configuration/tags/tag"):
+        listed = [each.get("id", "") for each in tag.iterfind("obj_ref")]
+        tagged = [name for each in listed for name in members.get(each, ())]
+        members.setdefault(tag.get("id", ""), tagged)
+    return {known: tuple(names) for known, names in members.items()}
+
+
+def permanent_bans(
+    configured: ResolvedConfig, members: Mapping[str, tuple[str, ...]]
+) -> dict[str, frozenset[str]]:
+    """The nodes from which a primitive is permanently banned, by primitive."""
+    root, nodes = configured.root, permanent_attributes(configured.root, configured.values)
+    release = configured.release
+    situations = {name: Situation(release, clock=None, node=node) for name, node in nodes.items()}
+    banned: dict[str, set[str]] = {}
+    wanted: dict[str, set[str]] = {}
+    looked_for: dict[str, set[str]] = {}
+    for location in root.iterfind("configuration/constraints/rsc_location"):
+        if is_cli_constraint(location.get("id", "")):
+            continue
+        vms = [vm for name in _subjects(root, location) for vm in members.get(name, ())]
+        exclusive = location.get("resource-discovery") == "exclusive"
+        for name, score in _scores(location, configured.tree, situations):
+            for vm in vms:
+                if exclusive:
+                    looked_for.setdefault(vm, set()).add(name)
+                if score <= -INFINITY:
+                    banned.setdefault(vm, set()).add(name)
+                elif score >= 0:
+                    wanted.setdefault(vm, set()).add(name)
+    if truth(configured.options.get("symmetric-cluster")) is False:
+        for vm in {name for names in members.values() for name in names}:
+            banned.setdefault(vm, set()).update(nodes.keys() - wanted.get(vm, set()))
+    for vm, known in looked_for.items():
+        banned.setdefault(vm, set()).update(nodes.keys() - known)
+    return {vm: frozenset(names) for vm, names in banned.items()}
+
+
+def unprobed(
+    configured: ResolvedConfig, members: Mapping[str, tuple[str, ...]]
+) -> dict[str, tuple[str, ...]]:
+    """The nodes where Pacemaker never probes for a primitive, by primitive.
+
+    `exclusive` overrides `never`, which overrides the default (`pcmk__apply_location` of 2.1.5). If
+    a rule cannot be evaluated, the worst is assumed: no probe.
+    """
+    nodes = {name: configured.situation(node=node) for name, node in configured.nodes.items()}
+    silent = {
+        name
+        for name, node in configured.nodes.items()
+        if node.attributes.get("#kind") != "cluster"
+        and truth(node.attributes.get("resource-discovery-enabled")) is False
+    }
+    never: dict[str, set[str]] = {}
+    exclusive: dict[str, set[str]] = {}
+    for location in configured.root.iterfind("configuration/constraints/rsc_location"):
+        mode = location.get("resource-discovery")
+        if mode not in ("never", "exclusive"):
+            continue
+        by_vm = never if mode == "never" else exclusive
+        for name in _subjects(configured.root, location):
+            for vm in members.get(name, ()):
+                named = _named(location, configured.tree, nodes, unknown=mode == "never")
+                by_vm.setdefault(vm, set()).update(named)
+    if not (silent or never or exclusive):
+        return {}
+    found: dict[str, tuple[str, ...]] = {}
+    for vm in {name for names in members.values() for name in names}:
+        alone = exclusive.get(vm)
+        without = never.get(vm, set()) if alone is None else nodes.keys() - alone
+        if without := without | silent:
+            found[vm] = tuple(sorted(without))
+    return found
+
+
+def _named(
+    location: etree._Element, tree: IdIndex, nodes: Mapping[str, Situation], *, unknown: bool
+) -> Iterator[str]:
+    """The nodes to which a constraint applies. `unknown`: include those for which that cannot be
+    determined."""
+    if (node := location.get("node")) is not None:
+        yield node
+    for rule in map(tree.resolved, location.iterfind("rule")):
+        for name, situation in nodes.items():
+            holding = holds(rule, tree, situation) if rule is not None else None
+            if holding or (holding is None and unknown):
+                yield name
+
+
+def current_obstacles(
+    configured: ResolvedConfig, members: Mapping[str, tuple[str, ...]]
+) -> Iterator[tuple[str, Obstacle]]:
+    """Pairs of a primitive and what keeps it from a node now. The constraints of earlier moves are
+    left out, because a move lifts them."""
+    root = configured.root
+    situations = {name: configured.situation(node=node) for name, node in configured.nodes.items()}
+    wanted: dict[str, set[str]] = {}
+    for location in root.iterfind("configuration/constraints/rsc_location"):
+        name = location.get("id", "")
+        vms = [vm for each in _subjects(root, location) for vm in members.get(each, ())]
+        scores = dict(_scores(location, configured.tree, situations))
+        for vm in vms:
+            wanted.setdefault(vm, set()).update(n for n, score in scores.items() if score >= 0)
+        if not is_cli_constraint(name):
+            exclusive = location.get("resource-discovery") == "exclusive"
+            for node, why in _why_not(name, scores, situations, exclusive=exclusive):
+                yield from ((vm, Obstacle(node, why)) for vm in vms)
+    if truth(configured.options.get("symmetric-cluster")) is False:
+        why = "symmetric-cluster is false, and no constraint lets it run there"
+        for vm in {name for names in members.values() for name in names}:
+            for node in situations.keys() - wanted.get(vm, set()):
+                yield vm, Obstacle(node, why)
+
+
+def _why_not(
+    name: str, scores: Mapping[str, int], nodes: Collection[str], *, exclusive: bool
+) -> Iterator[tuple[str, str]]:
+    homes = [node for node, score in scores.items() if score >= INFINITY]
+    for node in nodes:
+        score = scores.get(node)
+        if score is not None and score <= -INFINITY:
+            yield node, f"{name} bans it from there"
+        elif exclusive and score is None:
+            yield (
+                node,
+                f"{name} allows probes for it only on other nodes (resource-discovery)",
+            )
+        elif homes and node not in homes:
+            yield node, f"{name} prefers it on {' or '.join(homes)} with INFINITY, as a move does"
+
+
+def _subjects(root: etree._Element, location: etree._Element) -> Iterator[str]:
+    """The ids that a constraint names. A pattern matches only top-level resources."""
+    for reference in (location, *location.iterfind("resource_set/resource_ref")):
+        yield from filter(None, [reference.get("rsc") or reference.get("id")])
+    pattern = location.get("rsc-pattern")
+    if pattern is not None:
+        try:
+            expression = re.compile(pattern.removeprefix("!"))
+        except re.error:
+            return
+        for element in root.iterfind("configuration/resources/*[@id]"):
+            found = expression.search(element.get("id", "")) is not None
+            if element.tag != "template" and found != pattern.startswith("!"):
+                yield element.get("id", "")
+
+
+def _scores(
+    location: etree._Element, tree: IdIndex, situations: Mapping[str, Situation]
+) -> Iterator[tuple[str, int]]:
+    """Nodes and scores of one constraint, as far as they are certain."""
+    if _role(location) not in _EVERY_ROLE:
+        return
+    node, score = location.get("node"), _score(location)
+    if node is not None and score is not None:
+        yield node, score
+    for rule in map(tree.resolved, location.iterfind("rule")):
+        score = _score(rule) if rule is not None else None
+        if rule is not None and score is not None and _role(rule) in _EVERY_ROLE:
+            yield from (
+                (name, score)
+                for name, situation in situations.items()
+                if holds(rule, tree, situation)
+            )
+
+
+def _role(element: etree._Element) -> str | None:
+    said = element.get("role")
+    return said.lower() if said is not None else None
+
+
+def _score(element: etree._Element) -> int | None:
+    said = element.get("score")
+    return score_of(said) if said is not None else None

@@ -1,0 +1,141 @@
+"""What may keep a VM from a node. Pure.
+
+This can be bans, failures on the node, its health, colocations, tickets, or a lack of capacity.
+Obstacles only explain why the scheduler refuses a node. Whether it does is the scheduler's own
+answer.
+
+Sources: `unpack_constraints`, `apply_node_health` of `pcmk_sched_nodes.c` and
+`pcmk_sched_utilization.c` of 2.1.5.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from msgspec import Struct, field
+
+from backends.model.cluster import Obstacle
+from backends.pacemaker.cib import failures
+from backends.pacemaker.cib.colocations import Colocation, colocations, missing_tickets
+from backends.pacemaker.cib.locations import current_obstacles, members_of
+from backends.pacemaker.config.nvpairs import score_of
+from backends.pacemaker.config.resolver import ResolvedConfig
+from backends.pacemaker.xml import number, truth
+
+_COLOURS = ("red", "yellow")
+
+
+class Obstacles(Struct, frozen=True):
+    """`needs` and `capacity` are empty if the cluster ignores utilization."""
+
+    on_nodes: Mapping[str, tuple[Obstacle, ...]] = field(default_factory=dict)
+    colocations_by_vm: Mapping[str, tuple[Colocation, ...]] = field(default_factory=dict)
+    """The colocations of each VM."""
+    nodes: tuple[str, ...] = ()
+    needs: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    capacity: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    health: Mapping[str, str] = field(default_factory=dict)
+    """The nodes whose health is red or yellow, if the cluster takes that into account."""
+
+    def of(self, vm: str, places: Mapping[str, tuple[str, ...]]) -> tuple[Obstacle, ...]:
+        """What keeps a VM from nodes. `places`: where each resource is active."""
+        return (
+            *self.on_nodes.get(vm, ()),
+            *(
+                each
+                for one in self.colocations_by_vm.get(vm, ())
+                for each in self._with(one, places)
+            ),
+            *self.without_room(vm, places),
+        )
+
+    def _with(self, one: Colocation, places: Mapping[str, tuple[str, ...]]) -> Iterator[Obstacle]:
+        there = places.get(one.other, ())
+        if one.apart:
+            why = f"{one.name} keeps it apart from {one.other}, which is there"
+            yield from (Obstacle(node, why) for node in there)
+        else:
+            why = f"{one.name} requires it on the same node as {one.other}, which is not there"
+            yield from (Obstacle(node, why) for node in self.nodes if node not in there)
+
+    def without_room(self, vm: str, places: Mapping[str, tuple[str, ...]]) -> Iterator[Obstacle]:
+        """The nodes that have too little capacity left for a VM."""
+        for node, capacity in self.capacity.items():
+            there = [r for r, nodes in places.items() if node in nodes and r != vm]
+            for name, said in self.needs.get(vm, {}).items():
+                needed, left = number(said) or 0, number(capacity.get(name)) or 0
+                left -= sum(number(self.needs.get(r, {}).get(name)) or 0 for r in there)
+                if needed > left:
+                    rest = f"only {left} are" if left > 0 else "none is"
+                    yield Obstacle(node, f"it needs {needed} of {name}, but {rest} left there")
+
+
+def obstacles(
+    configured: ResolvedConfig, ended: Mapping[str, Sequence[failures.FinalFailure]]
+) -> Obstacles:
+    """`ended`: the final failures of each resource, which ban it from a node."""
+    root, options = configured.root, configured.options
+    members, nodes = members_of(root), tuple(configured.nodes)
+    health = _health(configured)
+    found: dict[str, list[Obstacle]] = {}
+    for vm, obstacle in (
+        *current_obstacles(configured, members),
+        *failures.obstacles(configured, ended),
+        *(
+            (vm, Obstacle(node, why))
+            for vm, why in missing_tickets(root, members)
+            for node in nodes
+        ),
+        *(
+            (vm, each)
+            for each in _health_obstacles(configured, health)
+            for vm in _needing_healthy_nodes(configured)
+        ),
+    ):
+        found.setdefault(vm, []).append(obstacle)
+    together: dict[str, list[Colocation]] = {}
+    for one in colocations(root, members):
+        together.setdefault(one.vm, []).append(one)
+    counts = options.get("placement-strategy", "default") != "default"
+    return Obstacles(
+        {vm: tuple(each) for vm, each in found.items()},
+        {vm: tuple(each) for vm, each in together.items()},
+        nodes,
+        {each.id: each.utilization() for each in configured.primitives()} if counts else {},
+        {
+            node.get("uname", ""): configured.values(node, "utilization")
+            for node in root.iterfind("configuration/nodes/node")
+        }
+        if counts
+        else {},
+        health,
+    )
+
+
+def _needing_healthy_nodes(configured: ResolvedConfig) -> Iterator[str]:
+    for primitive in configured.primitives():
+        if truth(primitive.meta().get("allow-unhealthy-nodes")) is not True:
+            yield primitive.id
+
+
+def _health_obstacles(configured: ResolvedConfig, health: Mapping[str, str]) -> Iterator[Obstacle]:
+    strategy = configured.options.get("node-health-strategy", "none")
+    for node, colour in health.items():
+        why = f"the node's health is {colour} (node-health-strategy is {strategy})"
+        yield Obstacle(node, why)
+
+
+def _health(configured: ResolvedConfig) -> dict[str, str]:
+    """The worst colour of each node, among those that the strategy counts against a node."""
+    strategy = configured.options.get("node-health-strategy", "none")
+    counted = {"migrate-on-red": _COLOURS[:1], "none": ()}.get(strategy, _COLOURS)
+    if strategy in ("progressive", "custom"):  # yellow counts as 0 by default
+        worth = score_of(configured.options.get("node-health-yellow"))
+        counted = _COLOURS if worth is not None and worth < 0 else _COLOURS[:1]
+    found: dict[str, str] = {}
+    for name, node in configured.nodes.items():
+        seen = {v.lower() for k, v in node.attributes.items() if k.startswith("#health")}
+        worst = next((colour for colour in counted if colour in seen), None)
+        if worst is not None:
+            found[name] = worst
+    return found

@@ -1,0 +1,72 @@
+"""How the settings of a VM can be changed, given the current CIB. Pure."""
+
+from __future__ import annotations
+
+from itertools import count
+
+from lxml import etree
+
+from backends.model.vm_settings import Options, VMSettings
+from backends.pacemaker.config.resolver import Primitive
+
+MAINTENANCE = "maintenance"
+_ATTRIBUTES = frozenset({"timeout", "on-fail", "enabled", "record-pending", "role", "start-delay"})
+"""The attributes that `resources.rng` allows on an operation, in addition to its name and
+interval."""
+
+
+def settings(primitive: Primitive) -> VMSettings:
+    """All settings except `unprobed_nodes`, which comes from the constraints."""
+    return VMSettings(
+        maintenance_in_the_way=_maintenance_in_the_way(primitive.own),
+        migrate_to=own_operation(primitive, "migrate_to"),
+        migrate_from=own_operation(primitive, "migrate_from"),
+    )
+
+
+def _maintenance_in_the_way(own: etree._Element) -> tuple[str, ...]:
+    """The ids of values that keep a command from setting maintenance reliably. If several sets of
+    the resource contain it, `crm_resource` exits with 109. If a set has a rule, its value counts
+    only while that rule holds."""
+    sets = own.iterchildren("meta_attributes")
+    pairs = [p for each in sets for p in each.iterfind("nvpair") if p.get("name") == MAINTENANCE]
+    ruled = any(pair.getparent().find("rule") is not None for pair in pairs)  # type: ignore[union-attr]
+    return tuple(pair.get("id", "") for pair in pairs) if ruled or len(pairs) > 1 else ()
+
+
+def own_operation(primitive: Primitive, name: str) -> Options | None:
+    """The attributes to start from when one option of the operation `name` is to be changed.
+
+    If the resource has this operation, its id is enough, because `cibadmin --modify` keeps the
+    other options. Otherwise a new operation is needed. It replaces the template's operation
+    completely, so it starts with all options of that. `None` if these cannot be written as
+    attributes, or if the resource's operations are a shared reference.
+    """
+    own = primitive.operation_id(name)
+    if own is not None:
+        return (("id", own),)
+    operations = primitive.own.find("operations")
+    if operations is not None and operations.get("id-ref") is not None:
+        return None
+    known = {"id": _new_id(primitive, name), "name": name, "interval": "0s"}
+    entry = primitive.entry(name)
+    if entry is not None:
+        if entry.find("instance_attributes") is not None or entry.find(".//rule") is not None:
+            return None
+        for pair in entry.iterfind("meta_attributes/nvpair"):
+            if pair.get("name") not in _ATTRIBUTES or pair.get("value") is None:
+                return None
+            known[pair.get("name", "")] = pair.get("value", "")
+        if any(each.get("id-ref") is not None for each in entry.iter("*")):
+            return None
+        known |= {str(k): str(v) for k, v in entry.attrib.items() if k not in ("id", "name")}
+    return tuple(known.items())
+
+
+def _new_id(primitive: Primitive, name: str) -> str:
+    """The id that `pcs` would use, with a number if it is taken."""
+    taken = primitive.configured.ids
+    first = f"{primitive.id}-{name}-interval-0s"
+    return next(
+        each for n in count(1) if (each := first if n == 1 else f"{first}-{n}") not in taken
+    )

@@ -1,0 +1,362 @@
+"""Builds the cluster state, with VMs and migrations, from crm_mon's output and the CIB. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+from backends.analysis.op_history import only_possible_node, runs_on_after_failure
+from backends.model import commands
+from backends.model.cluster import (
+    LOST,
+    VM,
+    Cluster,
+    Constraint,
+    LiveMigration,
+    Migration,
+    Node,
+    NodeState,
+    Obstacle,
+    Operation,
+    Phase,
+    VMState,
+)
+from backends.model.replace import replace
+from backends.pacemaker.agents import KNOWN, Agents
+from backends.pacemaker.cib.parser import Cib, VMResource
+from backends.pacemaker.cib.resources import with_state
+from backends.pacemaker.config.nvpairs import INFINITY
+from backends.pacemaker.status import Resource, Status
+
+_ROLES = {
+    "Started": VMState.RUNNING,
+    "Promoted": VMState.RUNNING,
+    "Unpromoted": VMState.RUNNING,
+    "Master": VMState.RUNNING,
+    "Slave": VMState.RUNNING,
+    "Starting": VMState.STARTING,
+    "Stopping": VMState.STOPPING,
+    "Migrating": VMState.MIGRATING,
+    "Stopped": VMState.STOPPED,
+}
+
+
+def build_cluster(status: Status, cib: Cib, agents: Agents = KNOWN) -> Cluster:
+    """The cluster state as Pacemaker knows it, without the data from libvirt."""
+    resources = _by_id(status.resources)
+    states = {node.name: node.state for node in status.nodes}
+    places = {name: resource.nodes for name, resource in resources.items()}
+    migrations = {
+        migration.vm: migration
+        for vm in cib.vms
+        for migration in in_flight(vm.id, cib.history.get(vm.id, ()), states)
+    }
+    migrations.update({m.vm: m for m in _waiting(status, cib, migrations)})
+    constraints = _by_resource(cib.constraints)
+    vms = (
+        *(
+            _vm(vm, resources.get(vm.id), cib, states, migrations, places, constraints)
+            for vm in cib.vms
+        ),
+        *_orphans(status, cib, agents, states),
+    )
+    return Cluster(
+        name=cib.cluster_name,
+        dc=status.dc,
+        quorum=status.quorum,
+        no_quorum_policy=cib.no_quorum_policy,
+        stops_all=status.stops_all,
+        maintenance=status.maintenance,
+        fencing_enabled=status.fencing_enabled,
+        migration_limit=cib.migration_limit,
+        startup_probes=cib.startup_probes,
+        busy_resources=tuple(_pending(cib, states)),
+        pacemaker_version=status.pacemaker_version,
+        version=cib.version,
+        nodes=tuple(_node(node, cib) for node in status.nodes),
+        vms=vms,
+        resources=tuple(with_state(cib.resources, status.resources, {vm.id for vm in vms})),
+        migrations=tuple(migrations.values()),
+        failures=status.failures,
+        fail_counts=status.fail_counts,
+        fencing=status.fencing,
+    )
+
+
+def _by_resource(constraints: Iterable[Constraint]) -> dict[str, tuple[Constraint, ...]]:
+    found: dict[str, tuple[Constraint, ...]] = {}
+    for constraint in constraints:
+        found[constraint.vm] = (*found.get(constraint.vm, ()), constraint)
+    return found
+
+
+def _pending(cib: Cib, states: Mapping[str, NodeState]) -> Iterator[str]:
+    """The resources with a pending operation. Those on lost nodes do not count: their end is never
+    recorded."""
+    for resource, history in cib.history.items():
+        for operation in history:
+            if operation.pending and states.get(operation.node) not in LOST:
+                yield resource
+                break
+
+
+def _node(node: Node, cib: Cib) -> Node:
+    return replace(
+        node,
+        health=cib.obstacles.health.get(node.name),
+        standby_until_reboot=cib.standby_until_reboot.get(node.name) is True,
+        standby_off_until_reboot=cib.standby_until_reboot.get(node.name) is False,
+        standby_in_the_way=cib.standby_in_the_way.get(node.name, ()),
+        rolling_reboot=cib.rolling_reboots.get(node.name),
+    )
+
+
+def _by_id(resources: Iterable[Resource]) -> dict[str, Resource]:
+    """One resource for each id. The instances of a clone (`vm`, or `vm:0` if they are numbered) are
+    merged: the result is active on all their nodes, and otherwise equals the worst active instance.
+    Orphaned instances count only if there are no others."""
+    instances: dict[str, list[Resource]] = defaultdict(list)
+    for resource in resources:
+        instances[resource.id.partition(":")[0]].append(resource)
+    return {name: _as_one(each) if len(each) > 1 else each[0] for name, each in instances.items()}
+
+
+def _as_one(every: Sequence[Resource]) -> Resource:
+    instances = [each for each in every if not each.orphan] or every
+    nodes = tuple(dict.fromkeys(node for each in instances for node in each.nodes))
+    worst = max(instances, key=lambda each: (bool(each.nodes), each.blocked, each.failed))
+    return worst if worst.nodes == nodes else replace(worst, nodes=nodes)
+
+
+def _orphans(
+    status: Status, cib: Cib, agents: Agents, states: dict[str, NodeState]
+) -> Iterator[VM]:
+    """VMs that still run although they are no longer in the configuration (`stop-orphan-resources`
+    is off, or Pacemaker has not stopped them yet)."""
+    configured = {vm.id for vm in cib.vms}
+    for resource in status.resources:
+        if (
+            resource.orphan
+            and resource.nodes
+            and resource.id not in configured
+            and agents.runs_a_domain(resource.agent)
+        ):
+            yield VM(
+                id=resource.id,
+                state=_state(resource, resource.nodes[0], states, None),
+                node=resource.nodes[0],
+                nodes=resource.nodes,
+                agent=resource.agent,
+                live_migration=LiveMigration(False, ORPHAN),
+                orphan=True,
+                managed=resource.managed,
+                failed=resource.failed,
+                history=cib.history.get(resource.id, ()),
+            )
+
+
+def in_flight(
+    vm: str, history: tuple[Operation, ...], states: dict[str, NodeState]
+) -> Iterator[Migration]:
+    """The migration whose migrate_to is the latest operation on its source, if any.
+
+    While migrate_to is pending, memory is copied. Until migrate_from is recorded on the target, the
+    guest switches over. Then the source is stopped, until that stop is recorded (the sequence of
+    Pacemaker 2.1.5). A failed migrate_from ends the migration, even if the target was stopped
+    since.
+    """
+    newest: dict[str, Operation] = {}
+    left: dict[str, Operation] = {}
+    for operation in history:
+        if operation.task != "monitor":
+            newest[operation.node] = operation
+        if operation.task == "migrate_to":
+            left[operation.node] = operation
+    for node, operation in left.items():
+        target, last = operation.target, newest[node]
+        if states.get(node, NodeState.OFFLINE) in LOST:
+            continue
+        if operation.pending:
+            yield Migration(vm, node, target, Phase.COPYING)
+        elif operation.succeeded and target is not None and states.get(target) not in LOST:
+            arrived = newest.get(target)
+            came = arrived if arrived is not None and arrived.task == "migrate_from" else None
+            if came is not None and came.succeeded:
+                if last is operation or (last.task == "stop" and last.pending):
+                    yield Migration(vm, node, target, Phase.STOPPING)
+            elif (
+                last is operation
+                and (came is None or came.pending)
+                and not _migrate_from_failed(operation, history)
+            ):
+                yield Migration(vm, node, target, Phase.SWITCHING)
+
+
+def _migrate_from_failed(sent: Operation, history: Iterable[Operation]) -> bool:
+    """Whether the migrate_from that belongs to this migrate_to has failed. One that is older
+    belongs to an earlier migration between the same nodes."""
+    return any(
+        came.task == "migrate_from"
+        and (came.source, came.node) == (sent.node, sent.target)
+        and not (came.pending or came.succeeded)
+        and (came.at is None or sent.at is None or came.at >= sent.at)
+        for came in history
+    )
+
+
+def _waiting(status: Status, cib: Cib, running: dict[str, Migration]) -> Iterator[Migration]:
+    """VMs that should move, but have to wait because of the migration-limit. Pacemaker reports them
+    nowhere.
+
+    The limit applies to each node, and counts the migrations from it and to it together
+    (`te_should_perform_action` of Pacemaker's controller).
+    """
+    if cib.migration_limit is None:
+        return
+    moving = Counter(node for m in running.values() for node in (m.source, m.target))
+    full = {node for node, count in moving.items() if count >= cib.migration_limit}
+    places = {
+        resource.id: resource.nodes
+        for resource in status.resources
+        if resource.managed and not (resource.blocked or resource.failed)
+    }
+    online = {node.name for node in status.nodes if node.can_host}
+    migratable = {vm.id for vm in cib.vms if vm.allow_migrate}
+    for constraint in cib.constraints:
+        place = places.get(constraint.vm, ())
+        if (
+            constraint.id == f"cli-prefer-{constraint.vm}"
+            and constraint.vm in migratable - set(running)
+            and len(place) == 1
+            and constraint.node in online - {place[0]}
+            and not full.isdisjoint((place[0], constraint.node))
+        ):
+            yield Migration(constraint.vm, place[0], constraint.node, Phase.WAITING)
+
+
+def _vm(
+    vm: VMResource,
+    resource: Resource | None,
+    cib: Cib,
+    states: dict[str, NodeState],
+    migrations: dict[str, Migration],
+    places: Mapping[str, tuple[str, ...]],
+    constraints: Mapping[str, tuple[Constraint, ...]],
+) -> VM:
+    nodes = resource.nodes if resource is not None else ()
+    migration = migrations.get(vm.id)
+    node = migration.source if migration is not None else _standing(nodes, states)
+    known = VM(
+        id=vm.id,
+        state=_state(resource, node, states, migration),
+        domain=vm.domain,
+        node=node,
+        nodes=nodes,
+        agent=vm.agent,
+        live_migration=_live_migration(vm),
+        managed=resource.managed if resource is not None else True,
+        failed=resource.failed if resource is not None else False,
+        maintenance=vm.maintenance,
+        own_maintenance=vm.own_maintenance,
+        target_role=vm.target_role,
+        own_target_role=vm.own_target_role,
+        own_managed=vm.own_managed,
+        group=vm.group,
+        memory_bytes=vm.memory_bytes,
+        constraints=constraints.get(vm.id, ()),
+        group_constraints=(
+            tuple(c for c in constraints.get(vm.group, ()) if not c.node_left) if vm.group else ()
+        ),
+        migrate_to_timeout_s=vm.migrate_to_timeout_s,
+        migrate_from_timeout_s=vm.migrate_from_timeout_s,
+        migrate_to_on_fail=vm.migrate_to_on_fail,
+        migrate_to_op_id=vm.migrate_to_op_id,
+        migrate_from_on_fail=vm.migrate_from_on_fail,
+        stop_on_fail=vm.stop_on_fail,
+        shutdown_limit_s=vm.shutdown_limit_s,
+        needs_quorum=vm.needs_quorum,
+        locked_to=resource.locked_to if resource is not None else None,
+        migration_speed_bytes_per_s=vm.migration_speed_bytes_per_s,
+        history=cib.history.get(vm.id, ()),
+        obstacles=(
+            *cib.obstacles.of(vm.id, places),
+            *_held(vm, node, states),
+            *_waits(vm, nodes, states, places),
+        ),
+        settings=replace(vm.settings, unprobed_nodes=cib.unprobed.get(vm.id, ())),
+    )
+    if migration is not None or len(nodes) < 2:
+        return known
+    # After a failed migration Pacemaker names both nodes, but the guest runs on only one.
+    proven = runs_on_after_failure(known) or only_possible_node(known) or node
+    return replace(known, node=proven, state=_state(resource, proven, states, migration))
+
+
+def _waits(
+    vm: VMResource,
+    nodes: Sequence[str],
+    states: Iterable[str],
+    places: Mapping[str, tuple[str, ...]],
+) -> Iterator[Obstacle]:
+    """What keeps a VM that runs nowhere from starting: the member before it in its group."""
+    if nodes:
+        return
+    first = next((each for each in reversed(vm.after) if not places.get(each)), None)
+    if first is not None:
+        why = f"{first} comes before it in {vm.group}, and does not run"
+        yield from (Obstacle(node, why) for node in states)
+
+
+def _held(vm: VMResource, node: str | None, states: Mapping[str, NodeState]) -> Iterator[Obstacle]:
+    """A stickiness of INFINITY keeps the VM on its node: a preference has the same score, and
+    cannot outweigh it."""
+    if node is not None and vm.stickiness >= INFINITY:
+        lower = "set a lower one"
+        if vm.group is None:
+            lower += f" first, with {commands.set_meta(vm.id, 'resource-stickiness', '1000')}"
+        why = (
+            f"its resource-stickiness is INFINITY, which no preference outweighs: {lower}, or put "
+            f"{node} into standby"
+        )
+        yield from (Obstacle(other, why) for other in states if other != node)
+
+
+def _standing(nodes: Sequence[str], states: dict[str, NodeState]) -> str | None:
+    """The first node that is not lost, when nothing more is known."""
+    for node in nodes:
+        if node in states and states[node] not in LOST:
+            return node
+    return nodes[0] if nodes else None
+
+
+ORPHAN = "it is no longer in the configuration"
+
+
+def _live_migration(vm: VMResource) -> LiveMigration:
+    if vm.allow_migrate is None:
+        return LiveMigration(
+            None, "allow-migrate depends on a rule that only Pacemaker can evaluate"
+        )
+    if vm.allow_migrate:
+        return LiveMigration(True)
+    said = f"allow-migrate is {vm.allow_migrate_said or 'not set'} on it"
+    return LiveMigration(False, said)
+
+
+def _state(
+    resource: Resource | None,
+    node: str | None,
+    states: dict[str, NodeState],
+    migration: Migration | None,
+) -> VMState:
+    if resource is None:
+        return VMState.UNKNOWN
+    if node is not None and states.get(node, NodeState.OFFLINE) in LOST:
+        return VMState.UNKNOWN
+    if resource.blocked:
+        return VMState.BLOCKED
+    if migration is not None and migration.phase is not Phase.WAITING:
+        return VMState.MIGRATING
+    if resource.failed:
+        return VMState.FAILED
+    return _ROLES.get(resource.pending or "", _ROLES.get(resource.role, VMState.UNKNOWN))

@@ -1,0 +1,1 @@
+"""The values of options, resolved as Pacemaker resolves them."""

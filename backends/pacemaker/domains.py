@@ -1,0 +1,48 @@
+"""Reads domain names and the use of huge pages from the VMs' configuration files."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from html import unescape
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from backends.pacemaker.cib.parser import VMResource
+
+SCRIPT = "LC_ALL=C grep -aosEH '<name>[^<]*(</name>)?|<hugepages' -- \"$@\"; true"
+"""One process reads all files. For each match it prints the path, a colon and the match."""
+_HUGE_PAGES = "<hugepages"
+_NAME = re.compile(r"<name>\s*(\S.*?)\s*</name>")
+
+
+def command(files: Sequence[str]) -> tuple[str, ...]:
+    return ("sh", "-c", SCRIPT, "vmferry", *files)
+
+
+def parse(answer: bytes) -> dict[str, str]:
+    """The domain's name for each file that contains one. It is the file's first `<name>`."""
+    first: dict[str, str] = {}
+    for file, text in _matches(answer):
+        if text != _HUGE_PAGES:
+            first.setdefault(file, text)
+    names = {file: _NAME.fullmatch(text) for file, text in first.items()}
+    return {file: unescape(name[1]) for file, name in names.items() if name is not None}
+
+
+def on_huge_pages(answer: bytes) -> dict[str, bool]:
+    """Whether the domain uses huge pages, for each file that contains a name."""
+    huge = {file for file, text in _matches(answer) if text == _HUGE_PAGES}
+    return {file: file in huge for file in parse(answer)}
+
+
+def _matches(answer: bytes) -> Iterator[tuple[str, str]]:
+    for line in answer.decode(errors="replace").split("\n"):
+        file, _, rest = line.partition(":<")
+        yield file, f"<{rest}"
+
+
+def by_vm(vms: Sequence[VMResource], names: Mapping[str, str]) -> dict[str, str]:
+    """The domain's name for each VM, if it is known."""
+    found = ((vm.id, vm.domain or names.get(vm.config or "")) for vm in vms)
+    return {vm: name for vm, name in found if name}

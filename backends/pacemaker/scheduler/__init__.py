@@ -1,0 +1,1 @@
+"""Questions for crm_simulate, and its answers."""

@@ -1,0 +1,42 @@
+"""What actions and views can use."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from msgspec import Struct
+
+from tui.actions.move import MoveAction
+from tui.session.audit import AuditService
+from tui.session.doctor import DoctorService
+from tui.session.events import SessionEvents
+from tui.session.forecasts import MigrationWarnings
+from tui.session.health import HealthMonitor
+from tui.session.history import SessionHistory
+from tui.session.logs import LogService, LogSubject
+from tui.session.queue import QueueService
+from tui.session.resources import ResourceSettingsService
+from tui.session.runner import ActionRunner
+from widgets.board import Board
+
+
+class Services(Struct, frozen=True):
+    """Each action and each view is given the services it needs, by name."""
+
+    runner: ActionRunner
+    doctor: DoctorService
+    audits: AuditService
+    resource_settings: ResourceSettingsService
+    queue: QueueService
+    moving: MoveAction
+    copies: MigrationWarnings
+    session_events: SessionEvents
+    session_history: SessionHistory
+    health_monitor: HealthMonitor
+    board: Board
+    checklist: Callable[[str], None]
+    """Opens the checklist of the VM with this name."""
+    logs: LogService
+    open_logs: Callable[[LogSubject], None]
+    """Opens the view of the logs for this."""
+    clock: Callable[[], float]

@@ -1,0 +1,151 @@
+"""The text of the dialog that says why a VM or a node is in its state. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from textual.content import Content
+
+from backends.analysis.health.events import Event
+from backends.analysis.health.problems import Problem, one_for_each_fault
+from backends.analysis.op_history import runs_on_after_failure
+from backends.analysis.placement import in_words
+from backends.history.timeline.grouping import FENCED
+from backends.history.why.text import author, outage_text
+from backends.model.cluster import Cluster, VMState
+from backends.model.explanation import Explanation, Place, PlacementReasons
+from backends.model.text import moment_text
+from backends.model.timeline import Severity, outages
+from tui.actions.logs import OPEN_LOGS
+from tui.actions.rescue import ABORT, GUARD
+from tui.actions.tuning import DOWNTIME
+from widgets.base.content import heading, styled
+from widgets.base.event_line import MARKS
+from widgets.base.facts import keyed
+from widgets.base.marks import GRADE_MARKS, Tone
+
+_MOST_SEEN = 3
+
+
+def explanation_text(
+    now: PlacementReasons | None,
+    past: Explanation | None,
+    at: float,
+    problems: Sequence[Problem] = (),
+    ways_out: Sequence[KeyThatHelps] = (),
+    seen: Sequence[Event] = (),
+) -> Content:
+    """Whether and where it runs, what is wrong with it now, and what happened to it last; then the
+    details. `at`: the time that the screen shows, epoch seconds. `seen`: what happened to the
+    guest while the board was open, and is not recorded."""
+    lines = [styled(now.text, Tone.STRONG)] if now else []
+    lines += _wrong(problems, ways_out)
+    for event in reversed(seen[-_MOST_SEEN:]):
+        glyph, tone = MARKS[event.severity]
+        lines.append(styled(f"{glyph} {event.text}", tone))
+    if outcome := list(_outcome(past, at) if past else ()):
+        lines += [Content(""), *outcome] if lines else outcome
+    lines += _past(past, at) if past else ()
+    lines += _reasons(now) if now else ()
+    return Content("\n").join(lines or [styled("nothing is known about it", Tone.MUTED)])
+
+
+class KeyThatHelps(NamedTuple):
+    key: str
+    text: str
+
+
+def keys_that_help(cluster: Cluster, subject: str) -> tuple[KeyThatHelps, ...]:
+    """What to press for a VM that migrates, or whose migration has failed."""
+    vm = cluster.vm(subject)
+    if cluster.history_position is not None:
+        return ()
+    if vm is not None and cluster.migration(subject) is not None:
+        abort = KeyThatHelps(ABORT.key, "abort the migration without restarting the guest")
+        guard = KeyThatHelps(GUARD.key, "guard it, so that a timeout does not restart the guest")
+        pause = KeyThatHelps(DOWNTIME.key, "allow a longer pause, so that the copy can finish")
+        return (abort, pause) if vm.maintenance else (guard, abort, pause)
+    if vm is not None and vm.state is VMState.BLOCKED and runs_on_after_failure(vm) is not None:
+        logs = KeyThatHelps(OPEN_LOGS.key, "show its logs, with the messages of libvirt")
+        return KeyThatHelps(ABORT.key, "recover it without restarting the guest"), logs
+    return ()
+
+
+def _wrong(problems: Sequence[Problem], ways_out: Sequence[KeyThatHelps]) -> Iterator[Content]:
+    """What is wrong now, and the keys that help."""
+    for problem in one_for_each_fault(problems):
+        mark = GRADE_MARKS[problem.grade]
+        yield styled(f"{mark.glyph} {problem.text}", mark.tone)
+    for way in ways_out:
+        yield keyed(*way)
+
+
+def _outcome(past: Explanation, at: float) -> Iterator[Content]:
+    """What happened last, in a sentence, and what it has left."""
+    if past.event is None or not past.summary:
+        return
+    glyph, tone = MARKS[past.event.severity]
+    if past.outage is not None and not past.outage.wanted:
+        glyph, tone = MARKS[Severity.BAD]
+    when = f"{moment_text(past.event.at, at)} " if past.outage is None else ""
+    yield styled(f"{glyph} {when}{past.summary}", tone)
+    if past.event.vm is None and len(past.chain) > 1 and past.chain[-2].text not in past.summary:
+        yield styled(f"  The cause: {past.chain[-2].text}", tone)
+    for each in past.remainders:
+        yield styled(f"⚠ {each.text}", Tone.WARN)
+        if each.key is not None:
+            what = "remove its constraints" if each.constraints_of else "end the standby"
+            yield keyed(each.key, f"{what} (shows a preview first)")
+    title, others = "Other outages (their causes are in the Events view, key 4)", past.others
+    if past.event.vm != past.subject:
+        title = "Guests that went down"
+        others = tuple(dict.fromkeys((*others, *outages([past.event]))))
+    if others:
+        yield from heading(title)
+        yield from (styled(f"  • {outage_text(each, at)}") for each in others)
+
+
+def _reasons(now: PlacementReasons) -> Iterator[Content]:
+    if now.reasons:
+        yield from heading("Placement")
+    for reason in now.reasons:
+        yield styled(f"  {reason}", Tone.TEXT)
+    if now.places:
+        yield from heading("Scores")
+    width = max((len(place.node) for place in now.places), default=0)
+    for place in now.places:
+        yield _place(place, width)
+
+
+def _place(place: Place, width: int) -> Content:
+    reasons = "; ".join(place.reasons)
+    return Content.assemble(
+        styled(f"  {place.node:{width}}  ", Tone.TEXT),
+        styled(in_words(place.score), Tone.STRONG),
+        styled(f"  {reasons}" if reasons else "", Tone.MUTED),
+    )
+
+
+def _past(past: Explanation, at: float) -> Iterator[Content]:
+    if past.event is None:
+        return
+    yield from heading("What happened")
+    fencings = [e for e in past.event.all() if e.kind == FENCED and e not in past.chain]
+    steps = [(e.at, MARKS[e.severity], f"{e.text}{author(e)}") for e in (*past.chain, *fencings)]
+    if past.decision is not None:
+        reason = f": {past.decision.reason}" if past.decision.reason else ""
+        decided = f"the scheduler decided: {past.decision}{reason}"
+        steps.append((past.decided_at or past.event.at, MARKS[Severity.NEUTRAL], decided))
+    for moment, (glyph, tone), text in sorted(steps, key=lambda step: int(step[0])):
+        when = styled(f"  {moment_text(moment, at)} ", Tone.MUTED)
+        yield Content.assemble(when, styled(f"{glyph} ", tone), styled(text))
+    if past.savings:
+        yield from heading("What would have prevented it, according to the scheduler")
+    for saving in past.savings:
+        then = "; ".join(map(str, saving.planned)) or "Pacemaker would have done nothing to it"
+        yield styled(f"  {saving.what}: {then}", Tone.OK)
+    if past.doubts:
+        yield from heading("What could not be checked")
+    for doubt in past.doubts:
+        yield styled(f"  {doubt}", Tone.MUTED)

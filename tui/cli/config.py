@@ -1,0 +1,326 @@
+"""Reads the configuration file, and combines it with the options.
+
+The file is TOML. It is `vmferry/config.toml` in the user's configuration directory, or the FILE of
+`--config`::
+
+    default = "prod"            # the cluster when neither HOST nor -c is given
+    read_only = false           # this and the next two apply to every cluster
+    log = "~/vmferry.log"
+    theme = "vmferry-light"     # or another theme from the palette of the board
+
+    [[hooks]]                   # run when something has gone wrong, with the event on stdin
+    command = ["/usr/local/bin/page", "vm-team"]
+
+    [clusters.prod]             # vmferry -c prod
+    hosts = ["alpha", "beta"]   # any of its nodes, written as for ssh
+    user = "operator"
+    sudo = true
+    identity = "~/.ssh/prod"
+    ssh_config = "~/.ssh/config"
+    known_hosts = "~/.ssh/known_hosts"
+    read_only = true
+    agents = [                  # other agents that run VMs; also allowed at the top level
+        "ocf:site:Domain",      # its parameters have the names of VirtualDomain's
+        { agent = "ocf:ccni:xcatVirtualDomain", domain = "nodename", transport = "via" },
+    ]                           # the second has its own names for two parameters
+
+Only a cluster's `hosts` are required. Relative paths start at the directory of the configuration
+file. Options on the command line take precedence over the file. `read_only` applies if it is set in
+any of these places.
+"""
+
+from __future__ import annotations
+
+import codecs
+import re
+import tomllib
+from pathlib import Path
+from typing import Annotated, TypeVar
+
+import click
+import msgspec
+import platformdirs
+from msgspec import Struct
+
+from backends.model.errors import BadConfiguration
+from backends.model.replace import replace
+from backends.pacemaker.agents import Agent
+
+T = TypeVar("T")
+
+Words = Annotated[
+    tuple[Annotated[str, msgspec.Meta(min_length=1)], ...], msgspec.Meta(min_length=1)
+]
+
+
+AgentName = Annotated[str, msgspec.Meta(pattern=r"^ocf:[^:\s]+:[^:\s]+$")]
+
+
+class AgentEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A resource agent whose parameters have other names than those of VirtualDomain.
+
+    Each field holds the agent's own name of one parameter.
+    """
+
+    agent: AgentName
+    domain: str | None = None
+    """The parameter with the name of the libvirt domain."""
+    config: str | None = None
+    """The parameter with the path of the domain's XML file."""
+    hypervisor: str | None = None
+    transport: str | None = None
+    """The parameter that VirtualDomain calls `migration_transport`."""
+    options: str | None = None
+    """The parameter that VirtualDomain calls `migrate_options`."""
+
+
+class ClusterEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """One `[clusters.NAME]`."""
+
+    hosts: Words
+    user: str | None = None
+    sudo: bool = False
+    identity: str | None = None
+    ssh_config: str | None = None
+    known_hosts: str | None = None
+    read_only: bool = False
+    agents: tuple[AgentEntry | AgentName, ...] = ()
+
+
+class HookEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """One `[[hooks]]`: a command and its arguments, without a shell."""
+
+    command: Words
+
+
+class Configuration(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The whole file. The table of a cluster is checked only when that cluster is chosen."""
+
+    default: str | None = None
+    read_only: bool = False
+    log: str | None = None
+    theme: str | None = None
+    agents: tuple[AgentEntry | AgentName, ...] = ()
+    clusters: dict[str, dict[str, object]] = {}
+    hooks: tuple[HookEntry, ...] = ()
+
+
+class Target(msgspec.Struct, frozen=True):
+    """Which cluster to connect to, and how. Without hosts it is the one this machine belongs to."""
+
+    hosts: tuple[str, ...] = ()
+    name: str | None = None
+    """The cluster's name in the configuration file."""
+    read_only: bool = False
+    user: str | None = None
+    sudo: bool = False
+    identity: Path | None = None
+    ssh_config: Path | None = None
+    known_hosts: Path | None = None
+    log: Path | None = None
+    theme: str | None = None
+    agents: tuple[Agent, ...] = ()
+    """Agents that run VMs, in addition to those that vmferry knows."""
+    hooks: tuple[tuple[str, ...], ...] = ()
+    """Commands that are run when something has gone wrong."""
+
+    @property
+    def title(self) -> str | None:
+        """What the cluster is called on the screen and in hooks."""
+        return self.name or (self.hosts[0] if self.hosts else None)
+
+
+def default_path() -> Path:
+    """The path of the configuration file if `--config` is not given."""
+    return platformdirs.user_config_path("vmferry") / "config.toml"
+
+
+def known_clusters(path: Path | None) -> tuple[str, ...]:
+    """The names of the clusters in the configuration file. Raises `BadConfiguration`."""
+    configuration = _read(path or default_path(), required=False)
+    return tuple(configuration.clusters) if configuration else ()
+
+
+def resolve(options: Options) -> Target:
+    """Combine the options with the configuration file.
+
+    Raises `BadConfiguration`, and `click.UsageError` when a HOST and a cluster are both given.
+    """
+    if options.hosts and options.cluster:
+        raise click.UsageError("give either a HOST or -c NAME, not both")
+    if "" in options.hosts:
+        raise click.UsageError("a HOST is empty")
+    path = options.config or default_path()
+    written = _read(path, required=options.config is not None)
+    if written is None and options.cluster:
+        raise BadConfiguration(
+            f"there is no configuration file, so there is no cluster {options.cluster!r}",
+            where=str(path),
+            fix="write one with the cluster in it, or name a HOST",
+        )
+    configuration = written or Configuration()
+    name = options.cluster or (None if options.hosts else configuration.default)
+    entry = None if name is None else _entry(configuration, name, path)
+
+    def file(typed: Path | None, written: str | None) -> Path | None:
+        return typed or (None if written is None else path.parent / Path(written).expanduser())
+
+    return Target(
+        hosts=entry.hosts if entry else options.hosts,
+        name=name,
+        read_only=options.read_only
+        or configuration.read_only
+        or (entry is not None and entry.read_only),
+        user=options.user or (entry.user if entry else None),
+        sudo=options.sudo or (entry is not None and entry.sudo),
+        identity=file(options.identity, entry.identity if entry else None),
+        ssh_config=file(options.ssh_config, entry.ssh_config if entry else None),
+        known_hosts=file(options.known_hosts, entry.known_hosts if entry else None),
+        log=file(options.log, configuration.log),
+        theme=configuration.theme,
+        agents=tuple(map(_agent, (*configuration.agents, *(entry.agents if entry else ())))),
+        hooks=tuple(map(_hook, configuration.hooks)),
+    )
+
+
+def _hook(written: HookEntry) -> tuple[str, ...]:
+    program, *arguments = written.command
+    return (str(Path(program).expanduser()), *arguments)
+
+
+def _agent(written: AgentEntry | str) -> Agent:
+    if isinstance(written, str):
+        return Agent(written)
+    theirs = {
+        "config": written.config,
+        "hypervisor": written.hypervisor,
+        "migration_transport": written.transport,
+        "migrate_options": written.options,
+    }
+    meanings = {name: their for name, their in theirs.items() if their is not None}
+    return Agent(written.agent, written.domain, meanings)
+
+
+def _read(path: Path, *, required: bool) -> Configuration | None:
+    """Read the file. `None` if it does not exist and is not `required`."""
+    try:
+        text = _decode(path.read_bytes(), str(path))
+    except (FileNotFoundError, NotADirectoryError) as error:
+        if not required:
+            return None
+        raise BadConfiguration(
+            "this configuration file does not exist", where=str(path), fix="check --config"
+        ) from error
+    except OSError as error:
+        raise BadConfiguration(
+            f"the configuration cannot be read: {error.strerror}", where=str(path)
+        ) from error
+    try:
+        written = tomllib.loads(text)
+    except tomllib.TOMLDecodeError as error:
+        raise BadConfiguration(
+            f"the configuration is not TOML: {error}", where=str(path), fix="correct that line"
+        ) from error
+    return _convert(written, Configuration, str(path), "")
+
+
+def _decode(data: bytes, where: str) -> str:
+    """Decode a file as editors save it: as UTF-8, or with a byte order mark also as UTF-16."""
+    marked = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    try:
+        return data.decode("utf-16" if marked else "utf-8-sig")
+    except UnicodeDecodeError as error:
+        line = data.count(b"\n", 0, error.start) + 1
+        raise BadConfiguration(
+            f"the configuration is not UTF-8: line {line} has the byte 0x{data[error.start]:02x}",
+            where=where,
+            fix="save the file as UTF-8",
+        ) from error
+
+
+def _entry(configuration: Configuration, name: str, path: Path) -> ClusterEntry:
+    table = configuration.clusters.get(name)
+    if table is None:
+        known = ", ".join(sorted(configuration.clusters)) or "none"
+        raise BadConfiguration(
+            f"there is no cluster {name!r} in the configuration",
+            where=str(path),
+            fix=f"the clusters are: {known}",
+        )
+    return _convert(table, ClusterEntry, str(path), f"clusters.{name}")
+
+
+def _convert(written: object, kind: type[T], where: str, table: str) -> T:
+    try:
+        return msgspec.convert(written, kind)
+    except msgspec.ValidationError as error:
+        what, _, place = str(error).partition(" - at `$")
+        key = f"{table}{place.rstrip('`')}".replace("[...]", ".NAME").strip(".")
+        text = f"{key}: {_in_words(what)}" if key else _in_words(what)
+        raise BadConfiguration(text, where=where, fix=_how_to_write(what, key, kind)) from error
+
+
+def _how_to_write(what: str, key: str, kind: type) -> str:
+    """An example of the key. If a key is unknown or missing: the names of all keys."""
+    name = re.sub(r"\[.*?\]", "", key).rpartition(".")[2]
+    if "field" not in what and name in _EXAMPLES:
+        return f"write it like {_EXAMPLES[name]}"
+    known = msgspec.structs.fields(AgentEntry if name == "agents" else kind)
+    return f"the keys are: {', '.join(field.name for field in known)}"
+
+
+_TYPES = {
+    "array": "a list",
+    "object": "a table",
+    "bool": "true or false",
+    "str": "text in quotes",
+    "int": "a number",
+    "float": "a number",
+    "null": "nothing",
+}
+_EXAMPLES = {
+    "hosts": 'hosts = ["alpha", "bravo"]',
+    "read_only": "read_only = true",
+    "sudo": "sudo = true",
+    "clusters": "[clusters.prod]",
+    "agents": 'agents = ["ocf:site:Domain"]',
+    "hooks": "[[hooks]]",
+    "command": 'command = ["/usr/local/bin/page", "vm-team"]',
+    "agent": 'agent = "ocf:site:Domain"',
+}
+
+
+def _in_words(what: str) -> str:
+    """Rewrite an error message of msgspec without its type names."""
+    types = re.fullmatch(r"Expected `(.+)`, got `(.+)`", what)
+    if types is not None:
+        wanted = " or ".join(_TYPES.get(each, each) for each in types[1].split(" | "))
+        return f"{wanted} is needed here, not {_TYPES.get(types[2], types[2])}"
+    what = re.sub(r"^Object contains unknown field", "there is no key", what)
+    what = re.sub(r"^Object missing required field (.+)", r"the key \1 is missing", what)
+    if "matching regex" in what:
+        return "an agent is named ocf:PROVIDER:TYPE"
+    return "it is empty" if "of length >= 1" in what else what
+
+
+class Options(Struct, frozen=True):
+    """The options that were given; `None` or empty if they were not."""
+
+    hosts: tuple[str, ...] = ()
+    cluster: str | None = None
+    read_only: bool = False
+    config: Path | None = None
+    ssh_config: Path | None = None
+    known_hosts: Path | None = None
+    identity: Path | None = None
+    user: str | None = None
+    sudo: bool = False
+    log: Path | None = None
+
+    def after(self, earlier: Options) -> Options:
+        """Combine them with options given earlier. These win; hosts are added to the
+        earlier ones."""
+        values = {
+            name: getattr(self, name) or getattr(earlier, name) for name in self.__struct_fields__
+        }
+        return replace(Options(**values), hosts=(*earlier.hosts, *self.hosts))

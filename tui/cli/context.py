@@ -1,0 +1,61 @@
+"""Give a command its session, and run its coroutine."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from collections.abc import Callable, Coroutine
+from functools import update_wrapper
+from typing import Any, TypeVar
+
+import click
+
+from backends.model.replace import replace
+from tui.cli.completion import host_names
+from tui.cli.config import Options
+from tui.cli.options import options_everywhere
+from tui.cli.output import discard_if_terminal_lost
+from tui.cli.session import given_options
+from tui.cli.signals import on_termination
+from tui.cli.startup import end_loading
+
+T = TypeVar("T")
+
+
+def takes_session(function: Callable[..., int | None]) -> Callable[..., int | None]:
+    """Add the common options to a command or group, and pass its `Session` as the first
+    argument."""
+
+    @click.pass_context
+    def called(ctx: click.Context, /, **parameters: Any) -> int | None:
+        given = given_options(parameters)
+        ctx.obj = replace(ctx.obj, options=given.after(ctx.obj.options))
+        own = parameters.keys() - {"host_words", *Options.__struct_fields__}
+        return function(ctx.obj, **{name: parameters[name] for name in own})
+
+    return options_everywhere(update_wrapper(called, function))
+
+
+def takes_hosts(function: Callable[..., int | None]) -> Callable[..., int | None]:
+    """Like `takes_session`, for a command that also takes HOST arguments."""
+    hosts = click.argument("host_words", metavar="[HOST]...", nargs=-1, shell_complete=host_names)
+    return hosts(takes_session(function))
+
+
+def run(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Run a coroutine to its end. Ctrl-C, SIGTERM and SIGHUP cancel it and raise `Abort`."""
+
+    async def stoppable() -> T:
+        task = asyncio.current_task()
+        assert task is not None
+        on_termination(task.cancel)
+        return await coroutine
+
+    end_loading()
+    try:
+        return asyncio.run(stoppable())
+    except asyncio.CancelledError:
+        discard_if_terminal_lost()
+        if sys.stderr.isatty():
+            click.echo(err=True)  # the terminal has written ^C
+        raise click.Abort from None

@@ -1,0 +1,52 @@
+"""What `audit --json` prints: schema 1, which scripts rely on."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from backends.model.audit import Audit, LossReport, VMFate
+from tui.cli.formats.cluster import SCHEMA, Document
+
+
+def audit_document(
+    audit: Audit, fenced: Mapping[str, float | None], *, cluster: str | None
+) -> Document:
+    """`survives`: whether the cluster would survive each loss that was simulated. `fenced`: when
+    the power of each node was last cut by a fence device."""
+    return {
+        "schema": SCHEMA,
+        "cluster": cluster,
+        "survives": audit.is_survived,
+        "losses": [_loss(report) for report in audit.reports],
+        "not_known": list(audit.doubts),
+        "fencing": [{"node": node, "proven_at": at} for node, at in fenced.items()],
+    }
+
+
+def _loss(report: LossReport) -> Document:
+    return {
+        "nodes": list(report.loss.nodes),
+        "survived": report.is_survived,
+        "quorum": report.loss.quorum,
+        "vms": [_vm(fate) for fate in report.vms],
+    }
+
+
+def _vm(fate: VMFate) -> Document:
+    return {
+        "vm": fate.vm,
+        "node": fate.node,
+        "fate": fate.fate.value,
+        "target": fate.target,
+        "reason": fate.reason,
+        "barriers": [
+            {
+                "node": each.node,
+                "reason": each.reason,
+                "constraint": each.constraint,
+                "who": each.who,
+                "since": each.since,
+            }
+            for each in fate.barriers
+        ],
+    }

@@ -1,0 +1,241 @@
+"""The cluster state and the plan as JSON: schema 1, which scripts rely on.
+
+`null` means "not known", never zero. Units are in the field names, times are epoch seconds, and
+`vm` and `node` are the cluster's own names.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from backends.model.cluster import (
+    VM,
+    Cluster,
+    Constraint,
+    Failure,
+    Fencing,
+    Migration,
+    Node,
+    StaleSource,
+    VMState,
+)
+from backends.model.plan import Action, Command, Plan, VerdictKind
+
+if TYPE_CHECKING:
+    from backends.analysis.health.events import Event
+
+SCHEMA = 1
+
+Document = dict[str, object]
+
+
+def status_document(cluster: Cluster) -> Document:
+    """What `status --json` prints: the cluster state."""
+    return {
+        "schema": SCHEMA,
+        "cluster": cluster_document(cluster),
+        "nodes": [node_document(node) for node in cluster.nodes],
+        "vms": [vm_document(vm) for vm in cluster.vms],
+        "migrations": [migration_document(migration) for migration in cluster.migrations],
+        "failures": [_failure(failure) for failure in cluster.failures],
+        "fencing": [_fencing(fencing) for fencing in cluster.fencing],
+    }
+
+
+def summary_document(cluster: Cluster) -> Document:
+    """The first line of `watch --json`: how many nodes and VMs are in which state."""
+    return {
+        "schema": SCHEMA,
+        "event": "summary",
+        "at": _number(cluster.taken_at),
+        "cluster": cluster_document(cluster),
+        "nodes": _tally(node.state.value for node in cluster.nodes),
+        "vms": _tally(vm.state.value for vm in cluster.vms),
+        "migrations": len(cluster.migrations),
+        "failures": len(cluster.failures),
+    }
+
+
+def event_document(event: Event) -> Document:
+    """Every other line of `watch --json`; `event` is the kind of event."""
+    return {
+        "schema": SCHEMA,
+        "event": event.kind,
+        "at": _number(event.at),
+        "severity": event.severity.value,
+        "text": event.text,
+        "vm": event.vm,
+        "node": event.node,
+    }
+
+
+def plan_document(plan: Plan) -> Document:
+    """What `preview --json` prints: a move before it is made."""
+    return {
+        "schema": SCHEMA,
+        "vm": ", ".join(plan.vms),
+        "vms": list(plan.vms),
+        "node": plan.node,
+        "verdict": _verdict(plan.verdict.kind),
+        "returns_to": plan.verdict.returns_to,
+        "reasons": list(plan.verdict.reasons),
+        "actions": [action_document(action) for action in plan.verdict.actions],
+        "reboots": list(plan.verdict.reboots),
+        "shutdown_limits_s": {vm: _number(limit) for vm, limit in plan.shutdown_limits_s},
+        "expected_failures": list(plan.verdict.expected_failures),
+        "steps": list(plan.steps),
+        "warnings": list(plan.warnings),
+        "improvements": list(plan.improvements),
+        "commands": [command_document(command) for command in plan.commands],
+        "deadline_s": _number(plan.deadline_s),
+    }
+
+
+def _verdict(kind: VerdictKind) -> str:
+    """Schema 1 has five verdicts. The two others count as side effects, and have the fields
+    `returns_to` and `expected_failures`."""
+    newer = kind in (VerdictKind.RETURNS, VerdictKind.FAILS)
+    return (VerdictKind.SIDE_EFFECTS if newer else kind).value
+
+
+def cluster_document(cluster: Cluster) -> Document:
+    return {
+        "name": cluster.name,
+        "quorum": cluster.quorum,
+        "no_quorum_policy": cluster.no_quorum_policy,
+        "dc": cluster.dc,
+        "maintenance": cluster.maintenance,
+        "fencing_enabled": cluster.fencing_enabled,
+        "stale": [_stale(stale) for stale in cluster.stale],
+    }
+
+
+def node_document(node: Node) -> Document:
+    return {
+        "name": node.name,
+        "state": node.state.value,
+        "is_dc": node.is_dc,
+        "standby": node.standby,
+        "maintenance": node.maintenance,
+        "unclean": node.unclean,
+        "rolling_reboot": node.rolling_reboot,
+        "health": node.health,
+        "cpu_percent": _number(node.cpu_percent),
+        "memory_bytes": node.memory_bytes,
+        "memory_used_bytes": node.memory_used_bytes,
+        "hypervisor": {
+            "state": node.hypervisor.state.value,
+            "reason": node.hypervisor.reason,
+            "libvirt": node.hypervisor.libvirt,
+            "qemu": node.hypervisor.emulator,
+        },
+    }
+
+
+def vm_document(vm: VM) -> Document:
+    return {
+        "id": vm.id,
+        "domain": vm.domain,
+        "node": vm.node,
+        "nodes": _nodes_of(vm),
+        "state": vm.state.value,
+        "live_migration": {
+            "possible": vm.live_migration.possible,
+            "reason": vm.live_migration.reason,
+        },
+        "orphan": vm.orphan,
+        "managed": vm.managed,
+        "failed": vm.failed,
+        "vcpus": vm.vcpus,
+        "memory_bytes": vm.memory_bytes,
+        "cpu_percent": _number(vm.cpu_percent),
+        "constraints": [constraint_document(constraint) for constraint in vm.constraints],
+    }
+
+
+def _nodes_of(vm: VM) -> list[str] | None:
+    """The nodes on which Pacemaker considers the VM active: two while it migrates or if it runs
+    twice, none if it is stopped. `None` if not known."""
+    return None if vm.state is VMState.UNKNOWN and not vm.nodes else list(vm.nodes)
+
+
+def migration_document(migration: Migration) -> Document:
+    return {
+        "vm": migration.vm,
+        "source": migration.source,
+        "target": migration.target,
+        "phase": migration.phase.value,
+        "percent": _number(migration.percent),
+        "remaining_bytes": migration.remaining_bytes,
+        "total_bytes": migration.total_bytes,
+        "rate_bytes_per_s": migration.rate_bytes_per_s,
+        "dirty_rate_bytes_per_s": migration.dirty_rate_bytes_per_s,
+        "iteration": migration.iteration,
+        "downtime_ms": migration.downtime_ms,
+        "eta_s": _number(migration.eta_s),
+        "deadline_s": _number(migration.deadline_s),
+    }
+
+
+def constraint_document(constraint: Constraint) -> Document:
+    return {
+        "id": constraint.id,
+        "node": constraint.node,
+        "kind": constraint.kind.value,
+        "expires": constraint.expires,
+    }
+
+
+def _failure(failure: Failure) -> Document:
+    return {
+        "resource": failure.resource,
+        "node": failure.node,
+        "task": failure.task,
+        "rc": failure.rc,
+        "reason": failure.reason,
+        "at": _number(failure.at),
+    }
+
+
+def _fencing(fencing: Fencing) -> Document:
+    return {
+        "node": fencing.node,
+        "action": fencing.action,
+        "status": fencing.status,
+        "completed": fencing.completed,
+    }
+
+
+def _stale(stale: StaleSource) -> Document:
+    return {
+        "source": stale.source,
+        "node": stale.node,
+        "since": _number(stale.since),
+        "reason": stale.reason,
+    }
+
+
+def action_document(action: Action) -> Document:
+    return {
+        "kind": action.kind.value,
+        "resource": action.resource,
+        "source": action.source,
+        "target": action.target,
+        "reason": action.reason,
+    }
+
+
+def command_document(command: Command) -> Document:
+    return {"node": command.node, "command": str(command), "purpose": command.purpose}
+
+
+def _tally(states: Iterable[str]) -> dict[str, int]:
+    return dict(Counter(states))
+
+
+def _number(value: float | None) -> float | None:
+    """Round a number. NaN and infinity become `None`, because JSON has neither."""
+    return round(value, 3) if value is not None and math.isfinite(value) else None

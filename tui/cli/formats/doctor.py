@@ -1,0 +1,66 @@
+"""What `doctor --json` prints: schema 1, which scripts rely on.
+
+- `check`: the name of the check within its topic, the same in every cluster.
+- `concerns`: the VMs that the finding affects, if it is not about a single VM. Empty: all VMs.
+- `effect`: what happens to a live migration that the finding affects: `restarts`, `sending fails`,
+  `arriving fails` or `harms`.
+- `ways`: the migrations that it affects; `null` is any node. Empty: those from and to its node, or
+  all if it has no node.
+
+The fields of a fix, in `cures`:
+
+- `lines`: what to type, or to put into `file`.
+- `node`: where to apply it.
+- `family`: the distributions that it is for: `any`, `debian`, `rhel` or `suse`.
+- `argv`: the command, if vmferry can run it itself.
+- `restarts`: whether the command restarts the VM.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+
+from backends.model.findings import Finding, Fix, State
+from tui.cli.formats.cluster import SCHEMA, Document
+
+
+def report_document(
+    findings: Sequence[Finding], *, cluster: str | None, vm: str | None = None
+) -> Document:
+    """The findings, in the given order: the worst first."""
+    counts = Counter(finding.state for finding in findings)
+    return {
+        "schema": SCHEMA,
+        "cluster": cluster,
+        "vm": vm,
+        "counts": {state.value: counts[state] for state in State},
+        "findings": [_finding(finding) for finding in findings],
+    }
+
+
+def _finding(finding: Finding) -> Document:
+    return {
+        "topic": finding.topic.value,
+        "check": finding.check,
+        "state": finding.state.value,
+        "node": finding.node,
+        "vm": finding.vm,
+        "concerns": list(finding.concerns),
+        "seen": finding.seen,
+        "why": finding.why or None,
+        "effect": finding.effect.value if finding.effect is not None else None,
+        "ways": [{"source": way.source, "target": way.target} for way in finding.paths],
+        "cures": [_fix(fix, finding) for fix in finding.fixes],
+    }
+
+
+def _fix(fix: Fix, finding: Finding) -> Document:
+    return {
+        "lines": list(fix.lines),
+        "file": fix.file,
+        "node": fix.node or finding.node,
+        "family": fix.family.value,
+        "argv": list(fix.command.argv) if fix.command is not None else None,
+        "restarts": fix.restarts,
+    }

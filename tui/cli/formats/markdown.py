@@ -1,0 +1,175 @@
+"""Formats a report for a ticket as Markdown. Pure."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Iterable, Iterator, Sequence
+
+from msgspec import Struct
+
+from backends.doctor.text import FixLine, by_what_was_seen, fix_lines, group_findings, total
+from backends.history.why.text import remainder_text
+from backends.model.cluster import VM, Cluster
+from backends.model.explanation import Explanation
+from backends.model.findings import Report
+from backends.model.timeline import Entry
+from tui.cli.output import literal
+
+_SPECIAL = re.compile(r"([\\`*_{}\[\]<>|#~&$])")
+_LINKS = re.compile(r"(?<=[a-z0-9])(?=://)|(?<=mailto)(?=:)|(?<=xmpp)(?=:)|(?<=www)(?=\.)", re.I)
+"""Positions in an address where a backslash keeps it from becoming a link."""
+_REFERENCES = re.compile(r"(?<=[@#])(?=\w)")
+"""Positions in what GitHub and GitLab take for a person or an issue, even if it is escaped."""
+
+
+class Sent(Struct, frozen=True):
+    """A command that vmferry sent. `at`: epoch seconds."""
+
+    at: float
+    node: str | None
+    command: str
+
+
+class Material(Struct, frozen=True):
+    """The data of a report. `missing`: which records of the period are missing, and why."""
+
+    cluster: Cluster
+    since: float
+    entries: Sequence[Entry]
+    explanations: Sequence[Explanation]
+    doctor: Report | None
+    sent: Sequence[Sent]
+    missing: Sequence[str] = ()
+
+
+def report(material: Material) -> str:
+    """The whole report, ending with a newline."""
+    cluster = material.cluster
+    parts = [
+        [f"# {plain(cluster.name or 'The cluster')}, {moment(cluster.taken_at)}"],
+        _nodes(cluster),
+        _vms(cluster.vms),
+        ["", f"## What happened since {moment(material.since)}", ""],
+        [f"- Not known: {plain(each)}" for each in material.missing],
+        _timeline(material.entries) if material.entries else ["Nothing was recorded."],
+        *(_why(each) for each in material.explanations),
+        _doctor(material.doctor),
+        _sent(material.sent),
+    ]
+    return "\n".join(line for part in parts for line in part) + "\n"
+
+
+def plain(text: str) -> str:
+    """Escape text from the cluster, so that it is shown as it is.
+
+    It contains no markup, link or mention. Control and invisible characters become `�`.
+    """
+    shown = _SPECIAL.sub(r"\\\1", literal(" ".join(text.split())))
+    return _REFERENCES.sub("<!-- -->", _LINKS.sub(r"\\", shown))
+
+
+def code(text: str) -> str:
+    """A command as Markdown code. It can be copied from the rendered text and from the file."""
+    shown = literal(" ".join(text.splitlines()))
+    longest = max(map(len, re.findall(r"`+", shown)), default=0)
+    fence = "`" * (longest + 1)
+    space = " " if shown.startswith("`") or shown.endswith("`") else ""
+    return f"{fence}{space}{shown}{space}{fence}"
+
+
+def moment(at: float) -> str:
+    """Date and time with the time zone, because the reader may be in another one."""
+    return time.strftime("%Y-%m-%d %H:%M:%S %z", time.localtime(at))
+
+
+def _nodes(cluster: Cluster) -> Iterator[str]:
+    quorum = {True: "yes", False: "no", None: "not known"}[cluster.quorum]
+    fencing = {True: "on", False: "off", None: "not known"}[cluster.fencing_enabled]
+    yield ""
+    yield (
+        f"Quorum: {quorum}. DC: {plain(cluster.dc or 'none')}. Fencing: {fencing}. "
+        f"Pacemaker {plain(cluster.pacemaker_version or 'of an unknown release')}."
+    )
+    yield ""
+    yield "| node | state | VMs |"
+    yield "|---|---|---|"
+    for node in cluster.nodes:
+        there = [vm.id for vm in cluster.vms if vm.node == node.name]
+        yield f"| {plain(node.name)} | {node.state.value} | {len(there)} |"
+
+
+def _vms(vms: Iterable[VM]) -> Iterator[str]:
+    yield ""
+    yield "| VM | state | node | constraints left |"
+    yield "|---|---|---|---|"
+    for vm in vms:
+        left = ", ".join(constraint.id for constraint in vm.constraints)
+        yield f"| {plain(vm.id)} | {vm.state.value} | {plain(vm.node or '')} | {plain(left)} |"
+
+
+def _timeline(entries: Iterable[Entry], depth: int = 0) -> Iterator[str]:
+    for entry in entries:
+        author = f" (by {entry.who})" if entry.who else ""
+        yield f"{'  ' * depth}- {moment(entry.at)} {plain(entry.text + author)}"
+        yield from _timeline(entry.effects, depth + 1)
+
+
+def _why(why: Explanation) -> Iterator[str]:
+    if why.event is None:
+        return
+    yield ""
+    yield f"## Why: {plain(why.event.text)}"
+    yield ""
+    yield f"{plain(why.summary)}."
+    yield ""
+    for entry in why.chain:
+        author = f" (by {entry.who})" if entry.who else ""
+        yield f"1. {moment(entry.at)} {plain(entry.text + author)}"
+    if why.decision is not None and why.decided_at is not None:
+        reason = f": {why.decision.reason}" if why.decision.reason else ""
+        decided = plain(f"{why.decision}{reason}")
+        yield f"1. {moment(why.decided_at)} the scheduler decided: {decided}"
+    for each in why.remainders:
+        yield f"- Still in the way: {plain(remainder_text(each))}"
+    for saving in why.savings:
+        then = "; ".join(map(str, saving.planned)) or "Pacemaker would have done nothing to it"
+        yield f"- It would not have happened {plain(f'{saving.what} ({then})')}"
+    for doubt in why.doubts:
+        yield f"- Not known: {plain(doubt)}"
+
+
+def _doctor(examined: Report | None) -> Iterator[str]:
+    yield ""
+    yield "## Doctor"
+    yield ""
+    if examined is None:
+        yield "The cluster could not be examined."
+        return
+    for alike in group_findings(examined.findings):
+        first = alike[0]
+        yield f"- **{first.state.value}** {plain(f'{first.topic.value}: {first.check}')}"
+        for seen, where in by_what_was_seen(alike).items():
+            places = f"{', '.join(where)}: " if where else ""
+            yield f"  - {plain(f'{places}{seen}')}"
+        for line in fix_lines(examined, alike):
+            yield f"  - fix: {_fix(line)}"
+    yield f"- {plain(total(examined.findings))}"
+
+
+def _fix(line: FixLine) -> str:
+    """A fix, with its explanation as text and its command as code."""
+    typed = next((each for each in line.fix.lines if each in str(line)), "")
+    before, _, after = str(line).partition(typed) if typed else (str(line), "", "")
+    return " ".join(filter(None, [plain(before), code(typed) if typed else "", plain(after)]))
+
+
+def _sent(sent: Sequence[Sent]) -> Iterator[str]:
+    yield ""
+    yield "## Commands that vmferry sent"
+    yield ""
+    if not sent:
+        yield "None."
+    for each in sent:
+        where = f" on {plain(each.node)}" if each.node else ""
+        yield f"- {moment(each.at)}{where}: {code(each.command)}"

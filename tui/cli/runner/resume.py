@@ -1,0 +1,77 @@
+"""Finishes what earlier runs left unfinished on this cluster, before a command changes anything."""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial
+
+from backends.backend import Backend
+from backends.journal.store import Journal, JournalEntry
+from backends.model.errors import VmferryError
+from backends.operations.fixes.deferred import waiting
+from backends.operations.resume import describe, find_interrupted, resume
+from tui.cli.runner.consent import ask, can_ask
+from tui.cli.runner.progress import ProgressPrinter
+
+
+async def finish_interrupted(
+    backend: Backend,
+    journal: Journal,
+    printer: ProgressPrinter,
+    *,
+    yes: bool,
+    dry_run: bool = False,
+    except_moves_of: str | None = None,
+) -> tuple[JournalEntry, ...]:
+    """Report the unfinished workflows of earlier runs, and finish them if the operator agrees.
+
+    Moves of the VM `except_moves_of` are not finished, because it is about to be aborted. Their
+    journal entries are returned, still locked. A workflow that cannot be finished is reported, and
+    stays in the journal for the next start. A fix that waits until its VM stops is only reported,
+    and so is everything with `dry_run`.
+    """
+    if backend.writer is None:
+        return ()
+    spared: list[JournalEntry] = []
+    found = find_interrupted(backend, journal)
+    for each in found.left_alone:
+        printer.print_text(str(each))
+    for entry in found.entries:
+        what = describe(entry.intent)
+        if dry_run:
+            entry.release()
+            printer.print_text(
+                f"cut short earlier: {what}; a run without --dry-run finishes it first"
+            )
+        elif entry.intent.kind == "move" and entry.intent.vm == except_moves_of:
+            printer.print_text(f"an earlier run was {what}")
+            spared.append(entry)
+        elif await _granted(what, printer, yes=yes):
+            await _finish(backend, entry, printer)
+        else:
+            entry.release()
+            printer.print_text("it remains unfinished until the next start")
+    for fix in waiting(journal, backend.cluster):
+        printer.print_text(str(fix))
+    return tuple(spared)
+
+
+async def _granted(what: str, printer: ProgressPrinter, *, yes: bool) -> bool:
+    if yes:
+        printer.print_text(f"an earlier run was {what}: finishing that first")
+        return True
+    if not can_ask():
+        printer.print_text(f"an earlier run was cut short while {what}; --yes finishes that first")
+        return False
+    answer = await ask(f"An earlier run was cut short while {what}. Finish that first? [Y/n] ")
+    return answer.lower() in ("", "y", "yes")
+
+
+async def _finish(backend: Backend, entry: JournalEntry, printer: ProgressPrinter) -> None:
+    try:
+        await printer.follow(partial(resume, backend, entry))
+    except VmferryError as error:
+        printer.print_text(f"that failed: {error}")
+    except asyncio.CancelledError:
+        printer.print_text("detached: it remains unfinished until the next start")
+        raise

@@ -1,0 +1,60 @@
+"""The state of a VM or a node when a command ends, as JSON fields and as text."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+from msgspec import Struct
+
+from backends.analysis.states import node_state_text
+from backends.analysis.vm_state_text import state_text
+from backends.backend import Backend
+from backends.model.cluster import VM
+
+
+class Subject(Struct, frozen=True):
+    """The VM or node that a workflow is about, for the report at its end."""
+
+    name: Mapping[str, object]
+    """A field of every JSON line: `{"vm": …}` or `{"node": …}`."""
+    state: Callable[[], Mapping[str, object]]
+    """The JSON fields with its current state."""
+    words: Callable[[], str]
+    """Its current state as text."""
+
+
+def vm_subject(backend: Backend, vm: str) -> Subject:
+    return Subject({"vm": vm}, lambda: state_of(backend, vm), lambda: state_words(backend, vm))
+
+
+def state_of(backend: Backend, vm_id: str) -> dict[str, object]:
+    """The current state and node of the VM as JSON fields; `None` if not known."""
+    vm = _current_vm(backend, vm_id)
+    return {"state": vm.state.value if vm else None, "node": vm.node if vm else None}
+
+
+def state_words(backend: Backend, vm_id: str) -> str:
+    """The current state of the VM as text, with what is left to clean up."""
+    vm = _current_vm(backend, vm_id)
+    if vm is None:
+        return f"it is not known where {vm_id} is now"
+    where = f" on {vm.node}" if vm.node else ""
+    ids = [constraint.id for constraint in vm.constraints]
+    left, (be, them) = ", ".join(ids), ("are", "them") if len(ids) > 1 else ("is", "it")
+    still = f"; {left} {be} set: once {vm_id} has settled, `vmferry clear {vm_id}` removes {them}"
+    kept = "; it is in maintenance mode: `vmferry abort` ends that" if vm.own_maintenance else ""
+    return f"{vm_id} {state_text(vm)}{where}{still if left else ''}{kept}"
+
+
+def _current_vm(backend: Backend, vm_id: str) -> VM | None:
+    cluster = backend.cluster
+    return None if cluster.stale_pacemaker() else cluster.vm(vm_id)
+
+
+def node_state_words(backend: Backend, name: str) -> str:
+    """The current state of the node as text."""
+    cluster = backend.cluster
+    node = cluster.node(name)
+    if node is None or cluster.stale_pacemaker() is not None:
+        return f"the state of {name} is not known"
+    return f"{name} is {node_state_text(node.state)}"

@@ -1,0 +1,347 @@
+"""The dialog that shows a proposal, to be confirmed or cancelled."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from typing import ClassVar
+
+from textual import on, work
+from textual.app import ComposeResult
+from textual.binding import Binding, BindingType
+from textual.containers import Horizontal, Vertical, VerticalScroll
+from textual.content import Content
+from textual.events import Key
+from textual.geometry import Region
+from textual.message import Message
+from textual.strip import Strip
+from textual.style import Style
+from textual.widget import Widget
+from textual.widgets import Button, Input, Static
+from textual.worker import Worker
+
+from backends.model.cib_version import CibVersion
+from backends.model.errors import VmferryError
+from tui.dialogs.content import (
+    READ_ONLY,
+    Answer,
+    Confirmation,
+    Line,
+    Make,
+    Switch,
+    Then,
+    plain,
+    point,
+)
+from tui.dialogs.errors import report_worker_error
+from tui.dialogs.modal import Modal
+from tui.dialogs.notice import RENEWED_EVERY_S, error_content
+from widgets.base.content import styled
+from widgets.base.marks import Tone
+from widgets.base.text import escape_control
+
+_CHANGED = "⚠ The cluster has changed, and so has the plan. Please read it again."
+_TOO_EARLY = "⚠ Enter was pressed before the plan was shown. Nothing was sent yet."
+_MOST_CHANGES = 3
+_READ_ONLY = (
+    f"read-only: {READ_ONLY}. Run these commands yourself, or start vmferry without --read-only."
+)
+
+
+class _ConfirmButton(Button):
+    drawn_at: float | None = None
+    """When it was first drawn for the current proposal, in monotonic seconds."""
+
+    def render_lines(self, crop: Region) -> list[Strip]:
+        if self.drawn_at is None:
+            self.drawn_at = time.monotonic()
+        return super().render_lines(crop)
+
+
+class ConfirmDialog(Modal[Then]):
+    """Returns what to run if an answer was confirmed, else `None`.
+
+    An answer that stops a guest is confirmed only by typing a word. If the cluster has changed
+    since the proposal was made, it is made again, and shown again if it differs.
+    """
+
+    AUTO_FOCUS = ""  # Textual would focus the hidden input line, which would take an early Enter
+    BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("escape", "cancel", "Cancel", id="proposal.cancel", tooltip="Change nothing"),
+        Binding(
+            "o,ctrl+o",
+            "option",
+            "Option",
+            id="proposal.option",
+            tooltip="Toggle the dialog's option",
+        ),
+    ]
+
+    @dataclass
+    class Made(Message):
+        proposal: Confirmation
+
+    @dataclass
+    class Failed(Message):
+        error: VmferryError
+
+    def __init__(
+        self,
+        heading: str,
+        make: Make,
+        version: Callable[[], CibVersion | None],
+        *,
+        read_only: bool,
+    ) -> None:
+        super().__init__()
+        self._heading = heading
+        self._propose = make
+        self._version = version
+        self._read_only = read_only
+        self._proposal: Confirmation | None = None
+        self._pending: Answer | None = None
+        self._variant = 0
+        self._is_outdated = False
+        """Whether another variant was chosen, and is not shown yet."""
+        self._answered: tuple[Line, ...] = ()
+
+    def compose(self) -> ComposeResult:
+        with Vertical(id="dialog") as dialog:
+            dialog.border_title = Content(escape_control(self._heading))
+            with VerticalScroll(can_focus=False):
+                with Vertical(id="lines"):
+                    yield Static("Asking the cluster's scheduler what would happen …")
+                yield Vertical(id="answered")
+            with Vertical(id="foot"):
+                yield Static(id="switches")
+                yield Static(styled(_TOO_EARLY, Tone.WARN), id="early")
+                yield Static(id="hint")
+                yield Input(id="word", compact=True, select_on_focus=False)
+                with Horizontal(id="buttons"):
+                    yield Button("", id="option")
+                    yield _ConfirmButton("", id="confirm", variant="primary")
+                    yield Button("Cancel", id="cancel")
+
+    def on_mount(self) -> None:
+        for name in ("#switches", "#early", "#hint", "#word", "#confirm", "#option"):
+            self.query_one(name).display = False
+        self._make()
+        self.set_interval(RENEWED_EVERY_S, self._replace_if_obsolete)
+
+    def _replace_if_obsolete(self) -> bool:
+        """Show the replacement of a proposal that no longer applies; returns whether it did."""
+        proposal = self._proposal
+        instead = proposal.replacement() if proposal and proposal.replacement else None
+        if instead is not None:
+            self._proposal = None
+            self.post_message(self.Made(instead))
+        return instead is not None
+
+    @work(group="proposal", exclusive=True, exit_on_error=False)
+    async def _make(self) -> None:
+        try:
+            proposal = await self._propose(self._variant)
+        except VmferryError as error:
+            self.post_message(self.Failed(error))
+        else:
+            self.post_message(self.Made(proposal))
+
+    def on_worker_state_changed(self, event: Worker.StateChanged) -> None:
+        report_worker_error(self.app, event)
+
+    @on(Made)
+    async def _made(self, event: Made) -> None:
+        before, self._proposal = self._proposal, event.proposal
+        pending, self._pending = self._pending, None
+        if pending is not None and before == event.proposal:
+            self.dismiss(pending.then)
+            return
+        self.set_class(event.proposal.bad, "-bad")
+        lines = list(event.proposal.lines)
+        if pending is not None:
+            lines[:0] = _what_changed(before, event.proposal)
+        can = event.proposal.enter is not None or event.proposal.typed is not None
+        if self._read_only and can:
+            lines += [plain(""), plain(_READ_ONLY, Tone.WARN)]
+        await self._fill(lines)
+        self._offer(event.proposal)
+        self._is_outdated = False
+
+    @on(Failed)
+    async def _failed(self, event: Failed) -> None:
+        self._proposal = None
+        self.add_class("-bad")
+        await self._fill([Line(error_content(event.error))])
+        self._offer(Confirmation(()))
+
+    async def _fill(self, lines: list[Line]) -> None:
+        self._answered = ()
+        await self.query_one("#answered").remove_children()
+        await _refill(self.query_one("#lines"), lines)
+
+    def _offer(self, proposal: Confirmation) -> None:
+        """Show the buttons and the input line that this proposal needs."""
+        can = not self._read_only
+        typed, enter = can and proposal.typed is not None, can and proposal.enter is not None
+        word, confirm = self.query_one("#word", Input), self.query_one(_ConfirmButton)
+        confirm.drawn_at = None
+        option = self.query_one("#option", Button)
+        hint = self.query_one("#hint", Static)
+        hint.display = word.display = typed
+        confirm.display = typed or enter
+        word.value = ""
+        hint.update(styled(f"Type {' or '.join(proposal.words)} to {proposal.purpose}", Tone.MUTED))
+        option.display = proposal.option is not None and can
+        # While a word is typed, a plain letter is part of it.
+        option.label = styled(f"{'^o' if typed else 'o'} {proposal.option or ''}")
+        option.refresh(layout=True)
+        switches = self.query_one("#switches", Static)
+        switches.display = bool(self._switches())
+        switches.update(_in_one_line(self._switches(), typed=typed))
+        self.query_one("#cancel", Button).label = "Cancel" if typed or enter else "Close"
+        self._show_answer()
+        if typed and not enter:
+            word.focus()
+        elif enter:
+            confirm.focus()
+        else:
+            self.query_one("#cancel").focus()
+
+    def _answer(self) -> Answer | None:
+        """The answer that Enter would confirm now."""
+        proposal = self._proposal
+        if proposal is None or self._read_only:
+            return None
+        typed = self.query_one("#word", Input).value.strip()
+        if typed:
+            return proposal.typed if typed in proposal.words else None
+        return proposal.enter
+
+    def _show_answer(self) -> None:
+        """Show the label and the lines of the answer that Enter would confirm now."""
+        confirm, answer = self.query_one("#confirm", Button), self._answer()
+        confirm.disabled = answer is None
+        proposal = self._proposal
+        offered = (proposal.typed or proposal.enter) if proposal is not None else None
+        shown = answer or offered
+        if shown is not None:
+            confirm.label = shown.label
+            confirm.refresh(layout=True)
+        lines = shown.lines if shown is not None else ()
+        if lines != self._answered:
+            self._answered = lines
+            self.run_worker(
+                _refill(self.query_one("#answered"), lines), group="answer", exclusive=True
+            )
+
+    @on(Input.Changed, "#word")
+    def _typed(self) -> None:
+        self._show_answer()
+
+    def _switches(self) -> tuple[Switch, ...]:
+        return () if self._proposal is None or self._read_only else self._proposal.switches
+
+    def take_key(self, key: Key) -> bool:
+        """Ignore an Enter that was pressed before the proposal was on the screen."""
+        confirm = self.query_one_optional(_ConfirmButton)
+        if key.key != "enter" or confirm is None:
+            return False
+        is_new = self.focused is confirm and (
+            confirm.drawn_at is None or key.time < confirm.drawn_at
+        )
+        if is_early := is_new or (self.focused is None and self._proposal is None):
+            self.query_one("#early").display = True
+        return is_early
+
+    def on_key(self, event: Key) -> None:
+        """If a word has to be typed, letters go to the input line, wherever the focus is."""
+        word = self.query_one("#word", Input)
+        for switch in self._switches():
+            if event.key == f"ctrl+{switch.key}" or (event.key == switch.key and not word.display):
+                event.stop()
+                self.action_switch(switch.key)
+                return
+        if word.display and not word.has_focus and event.is_printable and event.character:
+            event.stop()
+            word.focus()
+            word.insert_text_at_cursor(event.character)
+
+    @on(Input.Submitted, "#word")
+    @on(Button.Pressed, "#confirm")
+    def _confirm(self) -> None:
+        proposal, answer = self._proposal, self._answer()
+        if proposal is None or self._is_outdated or self._replace_if_obsolete():
+            return
+        if answer is None:
+            self.query_one("#hint").add_class("-wanted")
+            return
+        if proposal.version is None or proposal.version == self._version():
+            self.dismiss(answer.then)
+        else:
+            self._pending = answer
+            self.query_one("#confirm", Button).label = "Checking …"
+            self._make()
+
+    @on(Button.Pressed, "#cancel")
+    def action_cancel(self) -> None:
+        self.dismiss(None)
+
+    @on(Button.Pressed, "#option")
+    def action_option(self) -> None:
+        proposal = self._proposal
+        if proposal is not None and proposal.option is not None and not self._read_only:
+            self._variant = (self._variant + 1) % proposal.variants
+            self._make_another()
+
+    def action_scroll(self, lines: int) -> None:
+        proposal = self._proposal
+        if proposal and proposal.lists_variants and 0 <= self._variant + lines < proposal.variants:
+            self._variant += lines
+            self._make_another()
+        else:
+            super().action_scroll(lines)
+
+    def action_switch(self, key: str) -> None:
+        for switch in self._switches():
+            if switch.key == key:
+                switch.turn()
+                self._make_another()
+
+    def _make_another(self) -> None:
+        self._is_outdated, self._pending = True, None
+        self.query_one(VerticalScroll).scroll_home(animate=False)
+        self._make()
+
+
+def _what_changed(before: Confirmation | None, now: Confirmation) -> Iterator[Line]:
+    yield Line(Content.styled(_CHANGED, "bold $warning"))
+    old, new = _texts(before or now), _texts(now)
+    changes = [f"new: {text}" for text in new if text not in old]
+    changes += [f"no longer: {text}" for text in old if text not in new]
+    yield from (point(text, Tone.WARN) for text in changes[:_MOST_CHANGES])
+    yield plain("")
+
+
+def _texts(proposal: Confirmation) -> list[str]:
+    answer = proposal.typed or proposal.enter
+    lines = (*proposal.lines, *(answer.lines if answer is not None else ()))
+    return [text for line in lines if (text := line.text.plain.strip())]
+
+
+def _in_one_line(switches: Iterable[Switch], *, typed: bool) -> Content:
+    """Each switch with its key and its state; a click turns it, too. `typed`: a word has to be
+    typed, and a plain letter is part of it."""
+    return styled(" · ", Tone.MUTED).join(
+        Content.assemble(
+            styled("^" * typed + switch.key, Tone.STRONG),
+            styled(f" {switch.text}: {'on' if switch.on else 'off'}"),
+        ).stylize(Style.from_meta({"@click": f"screen.switch({switch.key!r})"}))
+        for switch in switches
+    )
+
+
+async def _refill(place: Widget, lines: Iterable[Line]) -> None:
+    async with place.batch():
+        await place.remove_children()
+        await place.mount_all(line.widget() for line in lines)

@@ -1,0 +1,176 @@
+"""The content of a confirmation dialog: lines to read, and what happens when they are confirmed."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+
+from textual.app import ComposeResult
+from textual.containers import Horizontal
+from textual.content import Content
+from textual.widget import Widget
+from textual.widgets import Static
+
+from backends.model.cib_version import CibVersion
+from backends.model.plan import Command, VerdictKind
+from widgets.base.content import heading as heading_lines
+from widgets.base.content import styled
+from widgets.base.marks import VERDICT_MARKS, Tone
+
+
+class Item(Horizontal):
+    DEFAULT_CSS = """
+    Item {
+        height: auto;
+        Static { width: 1fr; }
+        .marker { width: auto; min-width: 5; padding: 0 1; }
+    }
+    """
+
+    def __init__(self, marker: Content, text: Content) -> None:
+        super().__init__()
+        self._marker = marker
+        self._text = text
+
+    def compose(self) -> ComposeResult:
+        yield Static(self._marker, classes="marker")
+        yield Static(self._text)
+
+
+class Renewed(Static):
+    def __init__(self, current: Callable[[], Content]) -> None:
+        super().__init__(current())
+        self._current = current
+
+    def on_mount(self) -> None:
+        self.set_interval(1.0, lambda: self.update(self._current()))
+
+
+_MEANINGS = {
+    VerdictKind.LIVE: (Tone.OK, "No guest stops, and nothing else moves."),
+    VerdictKind.SIDE_EFFECTS: (Tone.WARN, "No guest stops, but there are side effects:"),
+    VerdictKind.RETURNS: (Tone.WARN, "No guest stops, but the VM will not stay there:"),
+    VerdictKind.NO_ROOM: (Tone.WARN, "No guest stops, but the node has too little memory:"),
+    VerdictKind.FAILS: (Tone.BAD, "The guest keeps running, but you would have to recover the VM:"),
+    VerdictKind.REBOOT: (Tone.BAD, "This is not a live migration: a guest is shut down."),
+    VerdictKind.REFUSED: (Tone.BAD, "This cannot be done now."),
+}
+MEANINGS = {
+    kind: (VERDICT_MARKS[kind].glyph, tone, text) for kind, (tone, text) in _MEANINGS.items()
+}
+"""Glyph, tone and sentence of each verdict. The board uses the same glyphs."""
+
+Then = Callable[[], object]
+
+
+@dataclass(frozen=True, slots=True)
+class Line:
+    """Text that wraps, beside its marker if it has one."""
+
+    text: Content
+    marker: Content | None = None
+    renew: Callable[[], Content] | None = field(default=None, compare=False)
+    """Returns the text as it is by now, if it changes while it is read."""
+
+    def widget(self) -> Widget:
+        if self.renew is not None:
+            return Renewed(self.renew)
+        return Static(self.text) if self.marker is None else Item(self.marker, self.text)
+
+
+@dataclass(frozen=True, slots=True)
+class Answer:
+    """A way to confirm: the label of the button, and what to run."""
+
+    label: str
+    then: Then = field(compare=False)
+    lines: tuple[Line, ...] = ()
+    """Text for this answer only. It is shown below the proposal while this answer is selected."""
+
+
+@dataclass(frozen=True, slots=True)
+class Switch:
+    """An option that is on or off, with a key of its own."""
+
+    key: str
+    text: str
+    on: bool
+    turn: Then = field(compare=False)
+    """Turns it on or off for the next proposal."""
+
+
+@dataclass(frozen=True, slots=True)
+class Confirmation:
+    """Two of them are equal if the operator reads the same text."""
+
+    lines: tuple[Line, ...]
+    enter: Answer | None = None
+    """What Enter confirms; `None` if Enter is not enough."""
+    typed: Answer | None = None
+    """What typing one of `words` confirms, because it stops a guest."""
+    words: tuple[str, ...] = ()
+    purpose: str = "stop and start the guest"
+    """What the words are typed for."""
+    option: str | None = None
+    """The label of the button that switches to the next variant; `None`: no such button."""
+    variants: int = 2
+    """How many variants that button cycles through."""
+    lists_variants: bool = False
+    """Whether its lines list the variants. Then the arrow keys choose one."""
+    switches: tuple[Switch, ...] = ()
+    """Options that can be combined with each other and with each variant."""
+    bad: bool = False
+    version: CibVersion | None = field(default=None, compare=False)
+    """The cluster's CIB version when it was made; `None` if it does not depend on that."""
+    replacement: Callable[[], Confirmation | None] | None = field(default=None, compare=False)
+    """Returns what to show instead once this one no longer applies, and `None` until then."""
+
+
+Make = Callable[[int], Awaitable[Confirmation]]
+"""Makes the proposal in the given variant; variant 0 is shown first."""
+
+READ_ONLY = "vmferry was started with --read-only"
+
+
+def plain(text: str, tone: Tone = Tone.TEXT) -> Line:
+    return Line(styled(text, tone))
+
+
+def heading(text: str) -> Line:
+    """With an empty line before it."""
+    return Line(Content("\n").join(heading_lines(text)))
+
+
+def point(text: str, tone: Tone = Tone.TEXT, glyph: str = "•") -> Line:
+    return Line(styled(text, tone), styled(glyph, tone))
+
+
+def warning(text: str) -> Line:
+    return Line(styled(text), styled("⚠", Tone.WARN))
+
+
+def numbered(texts: Iterable[str]) -> Iterator[Line]:
+    for number, text in enumerate(texts, 1):
+        yield Line(styled(text), styled(str(number), Tone.MUTED))
+
+
+def verdict_line(kind: VerdictKind, what: str = "") -> Line:
+    glyph, tone, _ = MEANINGS[kind]
+    return Line(styled(f"{glyph} {kind.value} {what}".rstrip(), tone).stylize("bold"))
+
+
+def commands_lines(commands: Sequence[Command]) -> Iterator[Line]:
+    """The exact commands, each with its node if that matters."""
+    if commands:
+        yield heading("Command to be run" if len(commands) == 1 else "Commands to be run")
+    for command in commands:
+        where = styled(f"  on {command.node}" if command.node else "", Tone.MUTED)
+        text = Content.assemble(styled(str(command), Tone.ACCENT), where)
+        yield Line(text, styled("$", Tone.MUTED))
+
+
+def refused(reason: str, *more: Line) -> Confirmation:
+    """A dialog that says why something is not possible."""
+    return Confirmation(
+        (verdict_line(VerdictKind.REFUSED), point(reason, Tone.BAD), *more), bad=True
+    )

@@ -1,0 +1,107 @@
+"""A question or a notice in the middle of the screen."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from functools import partial
+from typing import ClassVar
+
+from textual.app import ComposeResult
+from textual.binding import Binding, BindingType
+from textual.containers import Horizontal, Vertical, VerticalScroll
+from textual.content import Content
+from textual.events import Key
+from textual.widgets import Button
+
+from backends.model.errors import VmferryError
+from tui.dialogs.modal import Modal
+from widgets.base.content import MUTED
+from widgets.base.indented_text import IndentedText
+from widgets.base.text import escape_control
+
+Shown = tuple[Content, Collection[str]]
+"""A text, and the keys that it names."""
+RENEWED_EVERY_S = 0.25
+
+
+class Dialog(Modal[bool]):
+    """Returns whether it was confirmed. Without `confirm` it can only be closed. Enter closes it:
+    to confirm takes a step to the other button, or `confirm_key`. `keys` close it, and go to the
+    screen below. `renew` returns what it shows by now."""
+
+    AUTO_FOCUS = "#close"
+
+    BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("escape", "close", "Close", id="dialog.close", tooltip="Close and do nothing"),
+    ]
+
+    def __init__(
+        self,
+        title: str,
+        body: Content,
+        *,
+        confirm: str | None = None,
+        close: str = "Close",
+        bad: bool = False,
+        keys: Collection[str] = (),
+        confirm_key: str | None = None,
+        renew: Callable[[], Shown] | None = None,
+    ) -> None:
+        super().__init__(classes="-bad" if bad else None)
+        self._heading = title
+        self._body = body
+        self._confirm = confirm
+        self._close = close
+        self._keys_for_below = keys
+        self._confirm_key = confirm_key
+        self._renew = renew
+
+    def compose(self) -> ComposeResult:
+        with Vertical(id="dialog") as dialog:
+            dialog.border_title = Content(escape_control(self._heading))
+            with VerticalScroll(can_focus=False):
+                yield IndentedText(self._body)
+            with Vertical(id="foot"), Horizontal(id="buttons"):
+                if self._confirm is not None:
+                    yield Button(self._confirm, id="confirm", variant="primary")
+                yield Button(self._close, id="close")
+
+    def on_mount(self) -> None:
+        super().on_mount()
+        if self._renew is not None:
+            self.set_interval(RENEWED_EVERY_S, partial(self._show_again, self._renew))
+
+    def _show_again(self, renew: Callable[[], Shown]) -> None:
+        body, self._keys_for_below = renew()
+        if body != self._body:
+            self._body = body
+            self.query_one(IndentedText).content = body
+
+    def on_button_pressed(self, event: Button.Pressed) -> None:
+        self.dismiss(event.button.id == "confirm")
+
+    def on_key(self, event: Key) -> None:
+        if event.key == self._confirm_key:
+            event.stop()
+            self.dismiss(True)
+        elif event.key in self._keys_for_below:
+            event.stop()
+            self.dismiss(False)
+            self.app.call_later(self.app.simulate_key, event.key)
+
+    def action_close(self) -> None:
+        self.dismiss(False)
+
+
+def error_content(error: VmferryError) -> Content:
+    """What failed, where, and what to do, in a paragraph each."""
+    parts = [_lines(error.what).stylize("bold")]
+    if error.where:
+        parts.append(Content.assemble(("Where       ", MUTED), escape_control(error.where)))
+    if error.fix:
+        parts.append(Content.assemble(("What to do  ", MUTED), _lines(error.fix)))
+    return Content("\n\n").join(parts)
+
+
+def _lines(text: str) -> Content:
+    return Content("\n").join(Content(escape_control(line)) for line in text.splitlines())

@@ -1,0 +1,1 @@
+"""The screens, and what connects views and actions on them."""

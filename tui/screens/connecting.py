@@ -1,0 +1,80 @@
+"""The screen that is shown until the cluster answers, and if it does not."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+from typing import ClassVar
+
+from textual.app import ComposeResult
+from textual.binding import Binding, BindingType
+from textual.containers import Vertical
+from textual.content import Content
+from textual.message import Message
+from textual.reactive import reactive
+from textual.screen import Screen
+from textual.widgets import Static
+
+from backends.model.errors import VmferryError
+from backends.model.plan import SentCommand
+from tui.dialogs.notice import error_content
+from widgets.bars.keys import Key, KeyBar
+from widgets.base.content import MUTED
+from widgets.base.text import escape_control
+
+RETRY, QUIT = Key("r", "r", "Try again"), Key("q", "q", "Quit")
+
+
+class ConnectScreen(Screen[None]):
+    """Shows what is being tried; after a failure what failed, where, and what to do."""
+
+    CSS_PATH = str(Path(__file__).with_name("connecting.tcss"))
+    BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("r", "retry", "Try again", id="connect.retry", tooltip="Try to connect again"),
+    ]
+
+    error: reactive[VmferryError | None] = reactive(None)
+    """Why the last attempt failed; `None` during an attempt."""
+
+    @dataclass
+    class Retry(Message):
+        """The operator wants another attempt."""
+
+    def __init__(self, title: str) -> None:
+        super().__init__()
+        self._title = title
+
+    def compose(self) -> ComposeResult:
+        with Vertical(id="connect"):
+            yield Static(Content.assemble(("vmferry", "bold $primary")), id="brand")
+            yield Static(id="tried")
+            yield Static(id="doing")
+        yield KeyBar()
+
+    def show_commands(self, commands: tuple[SentCommand, ...]) -> None:
+        """Show the last command that was sent."""
+        if commands and self.error is None:
+            last = commands[-1]
+            text = Content.assemble(
+                (f"{escape_control(last.node)}: {escape_control(last.command)}", MUTED)
+            )
+            self.query_one("#doing", Static).update(text)
+
+    def watch_error(self, error: VmferryError | None) -> None:
+        self.set_class(error is not None, "-failed")
+        self.query_one(KeyBar).show((QUIT,) if error is None else (RETRY, QUIT))
+        name = escape_control(self._title)
+        heading, text = self.query_one("#tried", Static), self.query_one("#doing", Static)
+        if error is None:
+            heading.update(Content.assemble("connecting to ", (name, "bold"), " …"))
+            text.update(Content(""))
+        else:
+            heading.update(Content.styled(f"✖ not connected to {name}", "bold $error"))
+            text.update(error_content(error))
+
+    def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
+        return action != "retry" or self.error is not None
+
+    def action_retry(self) -> None:
+        self.error = None
+        self.post_message(self.Retry())

@@ -1,0 +1,389 @@
+"""The screen of a connected cluster: views, details, events and keys."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from functools import partial
+from typing import ClassVar
+
+from textual import on
+from textual.app import ComposeResult
+from textual.binding import BindingType
+from textual.containers import Container
+from textual.geometry import Offset
+from textual.reactive import var
+from textual.screen import Screen
+from textual.worker import Worker, WorkerState
+
+from backends.analysis.health.problems import Problem, ProblemKind
+from backends.backend import Backend
+from backends.journal.store import Journal
+from backends.model.cluster import Cluster
+from backends.model.text import moment_text
+from tui import messages
+from tui.actions.menu import ActionMenu
+from tui.actions.registry import SPECS
+from tui.dialogs.errors import report_worker_error
+from tui.dialogs.help import HelpScreen, own_bindings
+from tui.screens.controller import Controller
+from tui.screens.keys import KEYS, offered
+from tui.screens.switcher import ViewSwitcher
+from tui.session import doctor
+from tui.session.logs import LogSubject
+from tui.ui import ScreenInterface
+from tui.views.base import Opened, Opening
+from tui.views.board import BOARD
+from tui.views.commands import COMMANDS
+from tui.views.doctor import DOCTOR
+from tui.views.timeline import TimelineView
+from widgets.bars.clock import Clock
+from widgets.bars.events import EventStrip
+from widgets.bars.filter import FilterLine
+from widgets.bars.keys import KeyBar
+from widgets.bars.status import StatusLine
+from widgets.bars.tabs import TabBar
+from widgets.bars.too_small import HEIGHTS, WIDTHS, TooSmall, size_classes
+from widgets.base.selection import Selection
+from widgets.base.table import KeyedTable
+from widgets.board import Board
+from widgets.details.pane import Details
+from widgets.listing.view import Listing
+from widgets.tables.logs import LogView
+
+_NOT_YET = "No problem found so far. vmferry is still checking."
+_ONLY_MARKS = "Nothing is wrong now. Press A to remove the marks of rebooted guests."
+ERRORS = "Toast.-error"
+"""Notices that stay long, and may cover cards."""
+
+
+class Middle(Container):
+    """Holds the current view and the details. Only in the past does it have a border to draw."""
+
+    @property
+    def BLANK(self) -> bool:  # type: ignore[override]  # noqa: N802
+        return not self.styles.border
+
+
+class MainScreen(Screen[None]):
+    """Draws the current view, and gives keys and messages to the controller."""
+
+    BLANK = True  # its widgets cover it, so Textual need not render it with every update
+    HORIZONTAL_BREAKPOINTS = WIDTHS
+    VERTICAL_BREAKPOINTS = HEIGHTS
+    BINDINGS: ClassVar[list[BindingType]] = [*KEYS]
+
+    details_open = var(False, toggle_class="-details")
+    """Whether the details of the selected VM or node are shown."""
+    paused = var(False, toggle_class="-paused")
+    """New states are received, but not shown."""
+
+    def __init__(
+        self,
+        backend: Backend,
+        journal: Journal,
+        title: str,
+        clock: Callable[[], float] = time.time,
+    ) -> None:
+        super().__init__()
+        self.clock = clock
+        self.board = Board(id=BOARD.name)
+        self.controller = Controller(
+            backend,
+            journal,
+            ScreenInterface(self),
+            self.board,
+            checklist=self._show_checklist,
+            open_logs=self._open_logs,
+            clock=clock,
+        )
+        self.switcher = ViewSwitcher(self.controller)
+        self._title_text = title
+        self._shown: Cluster | None = None
+
+    @property
+    def cluster(self) -> Cluster:
+        """The state that is on the screen."""
+        return self._shown or Cluster()
+
+    @property
+    def selection(self) -> Selection:
+        """What keys act on: the selection of the current view."""
+        return self.switcher.view.highlighted()
+
+    def compose(self) -> ComposeResult:
+        self.add_class(*size_classes(self.app.size))  # Textual sets them after the first paint
+        yield StatusLine(self._title_text, self.clock)
+        yield Clock(self.clock)
+        yield TabBar()
+        with Middle(id="middle"):
+            yield self.switcher
+            yield Details()
+        yield EventStrip()
+        yield FilterLine()
+        yield KeyBar()
+        yield TooSmall()
+
+    def on_mount(self) -> None:
+        self.query_one(StatusLine).read_only = self.controller.runner.read_only
+        # After the next paint, so that the cursor moves first.
+        self.bindings_updated_signal.subscribe(
+            self, lambda _: self.call_after_refresh(self._draw_keys)
+        )
+        self.board.focus()
+
+    def on_screen_resume(self) -> None:
+        self.call_after_refresh(self._draw)
+
+    # What is shown
+
+    def show_cluster(self, cluster: Cluster, only_numbers: bool = False) -> None:
+        """Take a new state of the cluster, and draw. `only_numbers`: only loads and the progress of
+        migrations differ from the last one."""
+        is_shown = self._shown is self.controller.session_events.newest
+        self.controller.update(cluster, only_numbers=only_numbers)
+        self._draw(only_numbers=only_numbers and is_shown)
+
+    def show_commands(self) -> None:
+        """Draw the list of commands, if it is the current view."""
+        if self.switcher.current_name == COMMANDS.name:
+            self._draw()
+
+    def on_redraw(self) -> None:
+        self._draw()
+
+    def _draw(self, *, only_numbers: bool = False) -> None:
+        """Update everything visible; nothing before the screen is built, and while closing."""
+        newest = self.controller.session_events.newest
+        if self.paused or newest is None or not self.board.is_mounted or not self.app.is_running:
+            return
+        is_judged = only_numbers or newest is self._shown
+        self._shown = newest
+        self.set_class(newest.history_position is not None, "-past")
+        self.controller.health_monitor.judge(newest, only_numbers=is_judged)
+        self.query_one(Clock).update()
+        if not only_numbers:
+            self.query_one(StatusLine).cluster = newest
+        self._draw_situation(keys=not only_numbers)
+        self.query_one(EventStrip).if_empty = self.controller.session_history.why_no_events
+        self.query_one(EventStrip).show(self.controller.session_events.recent, newest.taken_at)
+        self.switcher.view.draw(newest)
+        self._draw_whole_event()
+        self._draw_details()
+
+    def _draw_situation(self, *, keys: bool = True) -> None:
+        """Update what is visible in every view."""
+        status = self.query_one(StatusLine)
+        status.health = self.controller.health_monitor.assessment.health
+        status.unread = len(self.controller.health_monitor.unread)
+        status.audit = self.controller.audits.audit
+        status.is_auditing = self.controller.audits.is_checking
+        status.audit_failure = self.controller.audits.failure
+        status.marked = len(self.board.marked)
+        status.filters = self.switcher.filters
+        status.found_nothing = self.switcher.found_nothing
+        self.query_one(TabBar).show(self.switcher.tabs(), self.switcher.current_name)
+        if keys:
+            self._draw_keys()
+
+    def _draw_whole_event(self) -> None:
+        """In the list of events, the strip below it has the whole text of the selected one."""
+        view = self.switcher.view
+        self.query_one(EventStrip).whole = view.event if isinstance(view, TimelineView) else None
+
+    def _draw_keys(self) -> None:
+        if self.is_current:
+            self.query_one(KeyBar).show(
+                offered(self, self.controller, self.cluster, self.selection)
+            )
+
+    @on(Board.SelectionChanged)
+    @on(Listing.Highlighted)
+    @on(KeyedTable.RowHighlighted)
+    @on(LogView.Highlighted)
+    def _selection_changed(self) -> None:
+        self.refresh_bindings()  # draws the keys
+        self._draw_situation(keys=False)
+        self._draw_whole_event()
+        self._draw_details()
+
+    def _draw_details(self) -> None:
+        if self.details_open:
+            chosen = self.selection
+            self.query_one(Details).show(
+                self.cluster,
+                chosen.vm,
+                chosen.node,
+                assessment=self.controller.health_monitor.assessment,
+                since=self.controller.session_events.constraints_since,
+            )
+
+    def go_to(self, chosen: Selection) -> None:
+        """Select a VM or a node on the board."""
+        self._turn_to(BOARD.name)
+        scene = self.board.viewport.scene
+        if scene.filtered and (chosen.vm is None or scene.find(chosen.vm) is None):
+            self.switcher.show_all()
+        self.board.select(chosen.vm, chosen.node)
+
+    def select_and_start(self, name: str, chosen: Selection) -> None:
+        """Select something, and start an action on it as its key does."""
+        if chosen != Selection():
+            self.go_to(chosen)
+        self.controller.begin(name, chosen)
+
+    def _show_checklist(self, vm: str) -> None:
+        self.switcher.open_checklist(vm)
+
+    def _open_logs(self, subject: LogSubject) -> None:
+        self.switcher.open_logs(subject)
+
+    # Keys
+
+    def action_start(self, name: str) -> None:
+        self.controller.begin(name, self.controller.target(name, self.cluster, self.selection))
+
+    @on(TabBar.Wanted)
+    async def _view_wanted(self, event: TabBar.Wanted) -> None:
+        await self.action_view(event.name)
+
+    async def action_view(self, name: str) -> None:
+        if not self.query(ERRORS):
+            self.app.clear_notifications()  # they would cover what was asked for
+        await self.switcher.mount_view(name)
+        self._turn_to(name)
+
+    def _turn_to(self, name: str) -> None:
+        """Each view keeps its own cursor: opening one changes nothing in another."""
+        self.switcher.current = name
+        self._draw()
+        self.controller.views[name].enter()
+        self.refresh_bindings()
+
+    def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
+        """Disable keys for a VM or a node where none is selected."""
+        if action == "start" and parameters:
+            chosen = self.controller.target(str(parameters[0]), self.cluster, self.selection)
+            return SPECS[str(parameters[0])].about.of(chosen) is not None
+        if action == "unfilter":
+            past = self.cluster.history_position is not None
+            more = bool(self.switcher.filters) or self.details_open or past
+            return more or bool(self.query("Toast"))
+        return True
+
+    def action_unfilter(self) -> None:
+        if self.query(ERRORS):
+            self.app.clear_notifications()
+        elif self.switcher.filters:
+            self.switcher.show_all()
+            self._draw()
+        elif self.details_open:
+            self.action_details()
+        else:
+            self.app.clear_notifications()
+            self.post_message(messages.HistoryRequested(home=True))
+
+    async def action_problem(self, step: int) -> None:
+        """Go to the next problem, or the one before."""
+        found = self.controller.health_monitor.step(step)
+        if found is None:
+            said = _NOT_YET if self.controller.is_checking else "Nothing is wrong."
+            marked = self.controller.session_events.marked_restarts
+            self.controller.runner.ui.notify(_ONLY_MARKS if marked else said, timeout_s=3)
+            self._draw()  # what was read last is no longer marked
+            return
+        told, title = found
+        self.app.clear_notifications()
+        if told.vm is not None or told.node is not None:
+            self.go_to(Selection(vm=told.vm, node=told.node))
+        elif isinstance(told, Problem) and told.kind is ProblemKind.DOCTOR:
+            await self.action_view(DOCTOR.name)
+        if isinstance(told, Problem):
+            self.controller.runner.ui.notify(told.text, title, severity="warning")
+        else:
+            when = moment_text(told.at, self.clock())
+            self.controller.runner.ui.notify(f"{when} {told.text}", title)
+        self._draw()
+
+    def action_acknowledge(self) -> None:
+        """Mark all events as read."""
+        self.controller.session_events.read()
+        self._draw()
+
+    def action_menu(self) -> None:
+        self.open_menu(self.switcher.view.cursor_at())
+
+    def open_menu(self, at: Offset | None) -> None:
+        """Open the menu of actions for what is selected, at this place of the screen."""
+        menu = ActionMenu(self.controller.actions, self.cluster, self.selection, at)
+        self.app.push_screen(menu, partial(self._begin, self.selection))
+
+    def _begin(self, chosen: Selection, name: str | None) -> None:
+        if name is not None:  # on what the menu has named, wherever the cursor is by now
+            self.controller.begin(name, chosen)
+
+    @on(Board.DetailsWanted)
+    @on(Listing.DetailsWanted)
+    def action_details(self) -> None:
+        self.board.hold(not self.details_open)
+        self.details_open = not self.details_open
+        self._draw_details()
+
+    def action_filter(self) -> None:
+        if self.switcher.filtered:
+            self.query_one(FilterLine).open(self.switcher.filter_text)
+
+    @on(FilterLine.Changed)
+    def _filter(self, event: FilterLine.Changed) -> None:
+        self.switcher.filter(event.text)
+        self._selection_changed()  # another row may be under the cursor
+
+    @on(FilterLine.Left)
+    @on(Details.Left)
+    def _filtered(self) -> None:
+        self.switcher.view.enter()
+
+    def action_pause(self) -> None:
+        self.paused = not self.paused
+        self.query_one(StatusLine).paused_since = self.clock() if self.paused else None
+        self._draw()
+
+    def action_refresh(self) -> None:
+        self.refresh()
+        self.controller.runner.refresh()
+
+    def action_help(self) -> None:
+        current, *other_views = self.switcher.owners()
+        owners = [current, ("Everywhere", type(self)), *other_views, ("vmferry", type(self.app))]
+        shown = {title: owner for title, owner in owners if any(own_bindings(owner))}
+        others = {name: spec.other_words for name, spec in SPECS.items()}
+        self.app.push_screen(HelpScreen(shown, others))
+
+    @on(Worker.StateChanged)
+    def _worker_changed(self, event: Worker.StateChanged) -> None:
+        report_worker_error(self.app, event)
+        if event.state is WorkerState.SUCCESS and self.app.is_running:
+            self._draw_keys()  # its result may make an action possible
+        if event.worker.group == doctor.GROUP and event.state is WorkerState.ERROR:
+            self.controller.doctor.ended_by_a_bug()
+
+    # From one view to another
+
+    @on(Listing.MarkWanted)
+    def _mark(self, event: Listing.MarkWanted) -> None:
+        self.board.toggle(event.vm)
+        self._draw()
+
+    @on(KeyedTable.RowSelected)
+    @on(LogView.Opened)
+    def _open_row(self) -> None:
+        """Go to where the view says that the row leads."""
+        opened = (
+            self.switcher.view.opened() if isinstance(self.switcher.view, Opening) else Opened()
+        )
+        if opened.moment is not None:
+            self.post_message(messages.HistoryRequested(at=opened.moment, chosen=opened.chosen))
+        elif opened.chosen.anything:
+            self.go_to(opened.chosen)
+        if opened.text is not None:
+            self.controller.runner.ui.show_text(opened.title, opened.text)

@@ -1,0 +1,46 @@
+"""The question before quitting while an action runs, or while a guest is about to be rebooted."""
+
+from __future__ import annotations
+
+from textual.content import Content
+
+from tui.actions.live_dialog import countdown
+from tui.dialogs.notice import Dialog, Shown
+from tui.screens.controller import Controller
+from widgets.base.content import styled
+
+GOES_ON = (
+    "Running migrations continue. Queued moves are not started. "
+    "vmferry cleans up at its next start."
+)
+_PREVENT = "To prevent the reboot, stay and press g to guard the migration, or a to abort it."
+
+
+def reasons_to_stay(controller: Controller) -> list[Content]:
+    """Empty if quitting needs no question."""
+    cluster, under_way = controller.runner.backend.cluster, controller.runner.under_way
+    late = (vm for vm, forecast in controller.migration_warnings.forecasts.items() if forecast.bad)
+    lines = [line for vm in late if (line := countdown(cluster, vm))]
+    if lines and not controller.runner.read_only:
+        lines += [styled(_PREVENT)]
+    if lines and under_way:
+        lines += [Content("")]
+    lines += [styled(f"➜ {action.what}") for action in under_way]
+    return [*lines, Content(""), styled(GOES_ON)] if under_way else lines
+
+
+def quit_dialog(controller: Controller) -> Dialog:
+    def current() -> Shown:
+        lines = reasons_to_stay(controller) or [styled("Nothing is under way any more.")]
+        return Content("\n").join([*lines, styled("Press q again to quit.")]), ("g", "a")
+
+    text, keys = current()
+    return Dialog(
+        "Quit vmferry?",
+        text,
+        confirm="Quit",
+        close="Stay",
+        confirm_key="q",
+        keys=keys,
+        renew=current,
+    )

@@ -1,0 +1,194 @@
+"""Keeps an answer to the question whether the cluster would survive the failure of a node."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import Counter
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from importlib import import_module
+
+from backends.analysis.moves.prediction_cache_key import deciding_for_losses
+from backends.audit.memory import memory_state, most_needed, with_memory
+from backends.model.audit import Audit
+from backends.model.cib_version import CibVersion
+from backends.model.cluster import Cluster
+from backends.model.errors import VmferryError
+from tui.session.runner import ActionRunner
+
+GROUP = "audit"
+AUTHORS = "authors of bans"
+LOOK_EVERY_S = 1.0
+"""A change of the CIB that the board does not show, such as a utilization, brings no new state."""
+RETRY_S = 15.0
+"""After an audit that failed, or that may expire."""
+MANY_VMS = 100
+COMPARE_EVERY_S = 3.0
+"""How often memory is compared in a cluster with more than `MANY_VMS`."""
+CLEARED_WITHIN_S = 2.5
+"""When a VM has arrived, the constraint of its move is usually removed next. One audit does for
+both changes."""
+
+
+@dataclass(slots=True)
+class Budget:
+    """Limits work to a `share` of the time. The first `credit_s` of it need no pause."""
+
+    share: float
+    credit_s: float
+    _paid_at: float = float("-inf")
+
+    def allows(self, now: float) -> bool:
+        return (self._paid_at - now) * self.share <= self.credit_s
+
+    def spend(self, began: float, ended: float) -> None:
+        self._paid_at = max(self._paid_at, began) + (ended - began) / self.share
+
+
+class AuditService:
+    """Asks the scheduler at once if something has changed that is likely to change its answer, and
+    rarely otherwise. Memory is compared without the scheduler."""
+
+    def __init__(
+        self, runner: ActionRunner, monotonic: Callable[[], float] = time.monotonic
+    ) -> None:
+        self._runner = runner
+        self._monotonic = monotonic
+        self._begun = False
+        self._changed = asyncio.Event()
+        self._after_changes = Budget(share=0.1, credit_s=30.0)
+        self._at_rest = Budget(share=0.002, credit_s=1.0)
+        """A node runs at most two schedulers at a time: this is 0.4 % of a core there."""
+        self._compare_at = 0.0
+        self._migrating: set[str] = set()
+        self._awaited: tuple[set[str], float] = (set(), 0.0)
+        """VMs that have just arrived, and until when their constraints are waited for."""
+        self._seen: Cluster | None = None
+        self._deciding: object = None
+        """What decides the answer in `_seen`."""
+        self._answered: object = None
+        """The same in the state that the answer belongs to."""
+        self._version: CibVersion | None = None
+        self._expires_at = 0.0
+        self._answer: Audit | VmferryError | None = None
+        """Without memory."""
+        self._with_memory: tuple[object, Audit] | None = None
+        self._needed: Counter[str] = Counter()
+
+    @property
+    def audit(self) -> Audit | None:
+        """The answer for the cluster as it is now; `None` if there is none yet, or if the scheduler
+        cannot be asked."""
+        cluster = self._runner.backend.cluster
+        if not isinstance(self._answer, Audit) or not self._can_ask() or self._is_outdated():
+            return None
+        now = self._monotonic()
+        if self._with_memory is not None and now < self._compare_at:
+            return self._with_memory[1]
+        self._compare_at = now + (COMPARE_EVERY_S if len(cluster.vms) > MANY_VMS else 0.0)
+        if self._with_memory is None or self._with_memory[0] != memory_state(cluster, self._needed):
+            self._needed = most_needed(cluster, self._answer)
+            memory = memory_state(cluster, self._needed)
+            self._with_memory = memory, with_memory(cluster, self._answer)
+        return self._with_memory[1]
+
+    @property
+    def failure(self) -> str | None:
+        """Why there is no answer; `None` if there is one, or if it is on its way."""
+        if self._runner.backend.cluster.stale_pacemaker() is not None:
+            return "Pacemaker does not answer"
+        return self._answer.what if isinstance(self._answer, VmferryError) else None
+
+    @property
+    def is_checking(self) -> bool:
+        """Whether the answer for the cluster as it is now is still to come."""
+        return self._can_ask() and self._is_outdated()
+
+    def begin(self) -> None:
+        """Ask from now on. Before, the first board and the doctor have precedence."""
+        if not self._begun:
+            self._begun = True
+            self._runner.ui.run_in_background(GROUP, self._keep_up)
+
+    def follow(self) -> None:
+        """Notice a new state of the cluster."""
+        migrating = {each.vm for each in self._runner.backend.cluster.migrations}
+        arrived, now = self._migrating - migrating, self._monotonic()
+        if arrived and now >= self._awaited[1] + CLEARED_WITHIN_S:  # not again and again
+            self._awaited = arrived, now + CLEARED_WITHIN_S
+        self._migrating = migrating
+        if self.is_checking:
+            self._changed.set()
+
+    def _awaits_clearing(self) -> bool:
+        arrived, until = self._awaited
+        vms = filter(None, map(self._runner.backend.cluster.vm, arrived))
+        return self._monotonic() < until and any(vm.constraints for vm in vms)
+
+    def _can_ask(self) -> bool:
+        cluster = self._runner.backend.cluster
+        return cluster.history_position is None and cluster.stale_pacemaker() is None
+
+    def _is_outdated(self) -> bool:
+        cluster = self._runner.backend.cluster
+        if cluster is not self._seen:
+            self._seen = cluster
+            deciding = deciding_for_losses(cluster)
+            self._deciding = self._answered if deciding == self._answered else deciding
+        return self._deciding is not self._answered and self._deciding != self._answered
+
+    async def _keep_up(self) -> None:
+        # In a thread, and not before now: the board does not wait for it.
+        await asyncio.to_thread(import_module, "backends.audit.run")
+        while True:
+            self._changed.clear()
+            budget, began = self._due(), self._monotonic()
+            if budget is not None and budget.allows(began):
+                await self._ask()
+                budget.spend(began, self._monotonic())
+            with suppress(TimeoutError):
+                async with asyncio.timeout(LOOK_EVERY_S):
+                    await self._changed.wait()
+
+    def _due(self) -> Budget | None:
+        """The budget from which to ask now; `None` if there is no reason to ask."""
+        if not self._can_ask() or self._awaits_clearing():
+            return None
+        expired = self._monotonic() >= self._expires_at
+        if self._is_outdated() or (expired and self.failure is not None):
+            return self._after_changes
+        if expired or self._runner.backend.cluster.version != self._version:
+            return self._at_rest
+        return None
+
+    async def _ask(self) -> None:
+        from backends.audit.run import ask_scheduler
+
+        backend, ui = self._runner.backend, self._runner.ui
+        cluster, asked = backend.cluster, self._deciding
+        answer: Audit | VmferryError
+        try:
+            _, answer = await ask_scheduler(backend, cluster)
+        except VmferryError as error:
+            answer = error
+        expires = isinstance(answer, VmferryError) or answer.may_expire
+        self._expires_at = self._monotonic() + RETRY_S if expires else float("inf")
+        self._answered, self._version = asked, cluster.version
+        self._take(answer)
+        if isinstance(answer, Audit) and not answer.is_survived:
+            ui.run_in_background(AUTHORS, partial(self._add_authors, answer), exclusive=True)
+
+    async def _add_authors(self, answer: Audit) -> None:
+        """Reading the history may take long: the next audit does not wait for it."""
+        from backends.audit.run import with_authors
+
+        told = await with_authors(self._runner.backend, answer)
+        if self._answer is answer and told is not answer:
+            self._take(told)
+
+    def _take(self, answer: Audit | VmferryError) -> None:
+        self._answer, self._with_memory = answer, None
+        self._runner.ui.redraw()

@@ -1,0 +1,245 @@
+"""The events of this session, and since when leftover constraints are known."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
+
+from backends.analysis.health.correct_restart_event_from_history import as_recorded, is_estimated
+from backends.analysis.health.events import Event, changes
+from backends.analysis.health.incidents import Incident, IncidentWatch, is_alarm, with_event
+from backends.analysis.health.restarts import RestartWatch
+from backends.journal.store import Journal, constraint_times
+from backends.model.cluster import Cluster
+from backends.model.errors import VmferryError
+from backends.model.replace import replace
+from backends.model.timeline import Entry, Severity
+from backends.operations.core.steps import Progress, Stage
+from backends.operations.planned_events import is_planned
+
+KEPT = 1000
+"""The number of events that are kept."""
+
+
+class EventLog:
+    """The newest events. It counts the dropped ones, so that each event keeps its number."""
+
+    def __init__(self, keep: int = KEPT) -> None:
+        self._events: deque[Event] = deque(maxlen=keep)
+        self._count = 0
+
+    def add(self, events: Iterable[Event]) -> None:
+        for event in events:
+            self._events.append(event)
+            self._count += 1
+
+    def correct(self, corrected: Callable[[Event], Event]) -> None:
+        self._events = deque(map(corrected, self._events), self._events.maxlen)
+
+    @property
+    def events(self) -> Sequence[Event]:
+        """Oldest first."""
+        return self._events
+
+    @property
+    def dropped(self) -> int:
+        return self._count - len(self._events)
+
+
+_VISIBLE_IN_STATE = frozenset({Stage.FOLLOWING, Stage.MOVING, Stage.PROVING, Stage.CLEARING})
+"""Steps of an action that are visible in the cluster's state anyway."""
+
+_WITH_IT = frozenset({Stage.MOVING, Stage.FOLLOWING})
+"""Stages of an action that follows a migration to its end."""
+
+_BY_ABORT = frozenset({"migration-failed", "vm", "failure"})
+"""Events that an abort causes on purpose, until its VM runs again."""
+
+RECENT = 5
+"""The board shows at most so many of the recorded events."""
+
+
+class SessionEvents:
+    """Compares each state of the cluster with the one before, and notes what has changed."""
+
+    def __init__(self, journal: Journal, clock: Callable[[], float]) -> None:
+        self._journal = journal
+        self._clock = clock
+        self.log = EventLog()
+        self.newest: Cluster | None = None
+        self.constraints_since: dict[str, float] = {}
+        """When leftover constraints were set, by their ids, as far as it was seen."""
+        self.before_standby: dict[str, tuple[str, ...]] = {}
+        """The VMs that were seen on each node when its last standby began, whoever began it."""
+        self.recorded: tuple[Event, ...] = ()
+        """What happened before vmferry was started, as the cluster recorded it."""
+        self.unread: tuple[Incident, ...] = ()
+        """What went wrong and was not looked at yet, oldest first."""
+        self.read_restarts: dict[str, float] = {}
+        """When each guest was last rebooted, of the incidents that were looked at."""
+        self._still_marked: dict[str, float] = {}
+        """Those of them that were only seen in the list of events."""
+        self.last_viewed: float | None = None
+        """When the cluster was last viewed before this run, epoch seconds; `None` if never."""
+        self.on_incidents: Callable[[Sequence[Event]], None] = lambda _events: None
+        """Called with the first event of each new incident."""
+        self.on_restart: Callable[[float], None] = lambda _at: None
+        """Called with the time at which a guest ran again, if its downtime is only estimated."""
+        self._incidents = IncidentWatch()
+        self._restarts = RestartWatch()
+        self._ours: set[str] = set()
+        """VMs that our actions move: the actions themselves report their arrival."""
+        self._arrived: dict[str, Event] = {}
+        """The events that the cluster's state would have given for them."""
+        self._said: set[str | None] = set()
+        """VMs whose arrival an action has reported before the cluster's state showed it."""
+        self._aborted: set[str | None] = set()
+        """VMs whose migration one of our actions has aborted."""
+
+    def take(self, cluster: Cluster, *, only_numbers: bool = False) -> None:
+        """`only_numbers`: only loads and the progress of migrations are new."""
+        before, self.newest = self.newest, cluster
+        restarts = tuple(self._restarts.take(before, cluster))
+        if before is None:
+            self.constraints_since = constraint_times(self._journal, cluster)
+        elif only_numbers and not restarts:
+            return
+        elif cluster.history_position is None:  # who steps through the past makes nothing happen
+            self.note(self._not_reported_by_actions((*changes(before, cluster), *restarts)))
+            self._date_constraints(before, cluster)
+            for node in cluster.nodes:
+                if node.standby and (was := before.node(node.name)) and not was.standby:
+                    there = tuple(vm.id for vm in before.vms if vm.node == node.name)
+                    self.before_standby[node.name] = there
+
+    def note(self, events: Iterable[Event]) -> None:
+        """Add events; bad ones are unread until they are looked at."""
+        events = tuple(events)
+        self.log.add(events)
+        if restarts := [event.at for event in events if is_estimated(event)]:
+            self.on_restart(min(restarts))
+        for event in filter(is_alarm, events):
+            self.unread = with_event(self.unread, event)
+        if begun := self._incidents.new(events, self._is_planned):
+            self.on_incidents(begun)
+
+    def _is_planned(self, event: Event) -> bool:
+        return self.newest is not None and is_planned(event, self.newest, self._journal)
+
+    def remember(self, events: Iterable[Event]) -> None:
+        """Take recorded events; those that were also seen are not repeated."""
+        first = next((event.at for event in self.log.events), None)
+        self.recorded = tuple(each for each in events if first is None or each.at < first)
+
+    def correct_downtimes(self, entries: Sequence[Entry]) -> None:
+        """Replace the estimated downtimes with the recorded ones."""
+        corrected = partial(as_recorded, entries=entries)
+        self.log.correct(corrected)
+        self.unread = tuple(
+            replace(each, events=tuple(map(corrected, each.events))) for each in self.unread
+        )
+
+    def catch_up(self, entries: Iterable[Entry]) -> int:
+        """What went wrong since the cluster was last viewed is unread; returns how much it is."""
+        # Imported late: the board is shown before the history is loaded.
+        from tui.session.unread import missed_events
+
+        known = self.unread
+        self.unread = ()
+        for event in missed_events(entries, self.last_viewed, self._clock()):
+            self.unread = with_event(self.unread, event)
+        missed = len(self.unread)
+        for each in known:
+            for event in each.events:
+                self.unread = with_event(self.unread, event)
+        return missed
+
+    @property
+    def recent(self) -> Sequence[Event]:
+        """The newest events, oldest first."""
+        then = self.newest.history_position if self.newest is not None else None
+        if then is None:
+            return (*self.recorded[-RECENT:], *self.log.events)
+        return [event for event in self.recorded if event.at <= then.at][-RECENT:]
+
+    @property
+    def marked_restarts(self) -> dict[str, float]:
+        """The VMs whose cards say that their guest was rebooted, and when that was."""
+        unread = {vm: at for each in self.unread for vm, at in each.restarts.items()}
+        return {**self._still_marked, **unread}
+
+    def listed(self) -> None:
+        """The list of events is on the screen: all are read, but the cards keep their marks."""
+        marked = self.marked_restarts
+        self.read()
+        self._still_marked = marked
+
+    def read(self, incident: Incident | None = None) -> None:
+        """Mark one incident as read, or all. The cards of its guests lose their marks."""
+        if incident is None:
+            self._still_marked = {}
+        for each in self.unread if incident is None else (incident,):
+            for vm, at in each.restarts.items():
+                self.read_restarts[vm] = max(at, self.read_restarts.get(vm, at))
+                self._still_marked.pop(vm, None)
+        left = () if incident is None else self.unread
+        self.unread = tuple(each for each in left if incident and each.key != incident.key)
+
+    def reported(self, report: Progress) -> None:
+        """Note a step of one of our actions."""
+        if report.stage in _WITH_IT:
+            self._ours.add(report.vm)
+        if report.stage is Stage.ABORTING:
+            self._aborted.add(report.vm)
+        if report.stage not in _VISIBLE_IN_STATE:
+            done = report.stage is Stage.DONE
+            severity = Severity.GOOD if done else Severity.NEUTRAL
+            severity = Severity.WARNING if report.partial else severity
+            text = f"vmferry's next step: {report.text}" if report.is_command else report.text
+            self._note("report", severity, text, report.vm)
+            if done and report.vm in self._ours:
+                self._ours.discard(report.vm)
+                if self._arrived.pop(report.vm, None) is None:
+                    self._said.add(report.vm)
+
+    def ended(self, vms: tuple[str, ...], error: VmferryError | None, *, wanted: bool) -> None:
+        """Note why an action on these VMs failed; `wanted`: another action has ended it."""
+        self._ours -= set(vms)
+        unreported = [self._arrived.pop(vm) for vm in vms if vm in self._arrived]
+        self.note(unreported)
+        if error is not None:
+            self._aborted -= set() if wanted else set(vms)
+            vm = next(iter(vms), "")
+            severity = Severity.NEUTRAL if wanted else Severity.BAD
+            self._note("act-failed", severity, str(error), vm)
+
+    def _not_reported_by_actions(self, events: Iterable[Event]) -> Iterator[Event]:
+        """Leave out what an action reports itself; what our own abort caused is no alarm."""
+        for event in events:
+            vm = event.vm
+            if vm in self._aborted and event.kind in _BY_ABORT:
+                if event.severity is Severity.GOOD:
+                    self._aborted.discard(vm)
+                elif event.node is not None:  # it is held somewhere: it was not lost by this
+                    event = replace(event, severity=Severity.NEUTRAL)
+            if event.kind == "migration-started":
+                self._said.discard(vm)
+                self._aborted.discard(vm)
+            if event.kind == "migration-done" and vm in self._said:
+                self._said.discard(vm)
+            elif event.kind == "migration-done" and vm in self._ours:
+                self._arrived[vm] = event
+            else:
+                yield event
+
+    def _note(self, kind: str, severity: Severity, text: str, vm: str) -> None:
+        self.note([Event(self._clock(), kind, severity, text, vm or None)])
+
+    def _date_constraints(self, before: Cluster, cluster: Cluster) -> None:
+        known = {constraint.id for vm in before.vms for constraint in vm.constraints}
+        now = {constraint.id for vm in cluster.vms for constraint in vm.constraints}
+        dated = dict.fromkeys(now - known, cluster.taken_at)
+        self.constraints_since = {
+            name: at for name, at in {**self.constraints_since, **dated}.items() if name in now
+        }

@@ -1,0 +1,64 @@
+"""Follows the migrations under way, and warns of those that will not arrive in time."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from backends.analysis.health.events import Event
+from backends.analysis.moves.forecast import CopyTrend, Forecast, ForecastKind, reboots_in_s
+from backends.analysis.preconditions import unprotected
+from backends.model.cluster import Cluster
+from backends.model.text import clock_text
+from backends.model.timeline import Severity
+from tui.session.runner import ActionRunner
+from widgets.base.text import escape_control
+
+
+class MigrationWarnings:
+    def __init__(self, runner: ActionRunner) -> None:
+        self._runner = runner
+        self._courses: dict[str, CopyTrend] = {}
+        self._told: frozenset[str] = frozenset()
+
+    @property
+    def forecasts(self) -> dict[str, Forecast]:
+        return {vm: course.forecast for vm, course in self._courses.items()}
+
+    def trend(self, vm: str) -> CopyTrend:
+        """The measurements of a VM's migration; empty if there is none."""
+        return self._courses.get(vm, CopyTrend())
+
+    def follow(self, cluster: Cluster) -> Iterator[Event]:
+        """Take a new state; returns a warning once for each migration."""
+        known = self._courses
+        self._courses = {
+            migration.vm: known.get(migration.vm, CopyTrend()).after(migration)
+            for migration in cluster.migrations
+        }
+        self._told &= self._courses.keys()
+        for vm, forecast in self.forecasts.items():
+            if forecast.bad and vm not in self._told:
+                self._told |= {vm}
+                self._warn(cluster, vm, forecast)
+                kind = "stalled" if forecast.kind is ForecastKind.STALLED else "late"
+                yield Event(cluster.taken_at, kind, Severity.WARNING, forecast.text, vm)
+
+    def _warn(self, cluster: Cluster, vm: str, forecast: Forecast) -> None:
+        known = cluster.vm(vm)
+        migration = cluster.migration(vm)
+        if known is None or migration is None:
+            return
+        left_s = reboots_in_s(known, migration)
+        end = "If the migration fails, the guest stays where it is"
+        if left_s is not None:
+            end = f"Pacemaker will REBOOT its guest at {clock_text(cluster.taken_at + left_s)}"
+        barred = unprotected(cluster, known)
+        ways = "Press g to prevent that, or a to abort."
+        if barred is not None:
+            ways = f"It can be neither guarded nor aborted: {barred.option}."
+        self._runner.ui.notify(
+            f"{end}. {ways} D allows a longer pause; S raises the speed limit.",
+            f"The migration of {escape_control(vm)} is {forecast.kind.value}",
+            severity="warning",
+            timeout_s=20,
+        )

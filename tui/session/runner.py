@@ -1,0 +1,268 @@
+"""Runs actions: shows the confirmation, carries it out, reports the result."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from msgspec import Struct
+from textual.content import Content
+
+from backends.analysis.op_history import in_words_where
+from backends.analysis.vm_state_text import state_text
+from backends.backend import Backend
+from backends.journal.store import Journal, JournalEntry
+from backends.model.cib_version import CibVersion
+from backends.model.cluster import VM
+from backends.model.errors import VmferryError, WorkflowFailed
+from backends.operations.core.steps import Progress, RunWorkflow, Stage
+from backends.operations.resume import describe, find_interrupted, resume
+from tui.dialogs.content import READ_ONLY, Make, Then
+from tui.dialogs.notice import error_content
+from tui.session.events import SessionEvents
+from tui.ui import UserInterface
+from widgets.base.content import heading, styled
+from widgets.base.event_line import event_line
+from widgets.base.facts import constraint_text
+from widgets.base.selection import Selection
+
+GROUP = "acts"
+NO_VM = "Select a VM first."
+NO_NODE = "Select a node first."
+_LATEST = 4
+_BUG = "a bug in vmferry has interrupted this"
+_FIX_AFTER_BUG = "it is in the journal: vmferry finishes it at its next start"
+
+
+class RunningAction(Struct, frozen=True):
+    """A confirmed action that has not ended."""
+
+    vms: tuple[str, ...]
+    what: str
+    """Such as `moving web1 to bravo`."""
+    failed: str
+    """The title of the message if it fails."""
+    whole_node: bool = False
+    """Whether nothing else may change the cluster meanwhile."""
+    ended: str = "Done"
+    """The title of the message when it has ended well."""
+    node: str | None = None
+    """The node that it evacuates."""
+    is_rescue: bool = False
+    """Whether it aborts, guards or recovers a migration."""
+
+
+class ActionRunner:
+    """`on_ended` is called when an action has ended, well or not."""
+
+    def __init__(
+        self,
+        backend: Backend,
+        journal: Journal,
+        ui: UserInterface,
+        session_events: SessionEvents,
+        on_ended: Callable[[], None] = lambda: None,
+    ) -> None:
+        self.ui = ui
+        self._session_events = session_events
+        self._on_ended = on_ended
+        self.backend = backend
+        self.journal = journal
+        self.under_way: list[RunningAction] = []
+        """Confirmed actions that have not ended."""
+        self._superseded: set[RunningAction] = set()
+        self._joined: dict[RunningAction, list[RunningAction]] = {}
+
+    @property
+    def read_only(self) -> bool:
+        return self.backend.writer is None
+
+    def refresh(self) -> None:
+        """Read the cluster again now."""
+        self.ui.notify("Reading the cluster again.")
+        self.ui.run_in_background("refresh", self._refresh, exclusive=True)
+
+    async def _refresh(self) -> None:
+        try:
+            await self.backend.refresh()
+        except VmferryError as error:
+            self.show_failure("not refreshed", error)
+
+    # The selection
+
+    def selected_vm(self, chosen: Selection) -> VM | None:
+        """The selected VM, as it is now."""
+        return self.backend.cluster.vm(chosen.vm) if chosen.vm is not None else None
+
+    def vm_or_warn(self, chosen: Selection) -> VM | None:
+        """The selected VM; says so if there is none."""
+        vm = self.selected_vm(chosen)
+        if vm is None:
+            self.warn(NO_VM)
+        return vm
+
+    def node_or_warn(self, chosen: Selection) -> str | None:
+        """The selected node, also if one of its VMs is selected; says so if there is none."""
+        if chosen.node is None:
+            self.warn(NO_NODE)
+        return chosen.node
+
+    def warn(self, text: str, title: str = "") -> None:
+        """Say why something is not done."""
+        self.ui.notify(text, title, severity="warning")
+
+    # Confirmation
+
+    def propose(self, heading: str, make: Make) -> None:
+        """Show what would be done, for the operator to confirm."""
+
+        def version() -> CibVersion | None:
+            return self.backend.cluster.version
+
+        self.ui.confirm(heading, make, version, read_only=self.read_only)
+
+    # Carrying out
+
+    def carry_out(
+        self, action: RunningAction, workflow: RunWorkflow, then: Then | None = None
+    ) -> None:
+        """Start an action; `then` is called when it has ended well."""
+        self.under_way.append(action)
+        self.ui.run_in_background(GROUP, partial(self._carry_out, action, workflow, then))
+
+    async def _carry_out(
+        self, action: RunningAction, workflow: RunWorkflow, then: Then | None
+    ) -> None:
+        if await self._run(action, workflow) and then is not None:
+            then()
+
+    async def _run(self, action: RunningAction, workflow: RunWorkflow) -> bool:
+        """Run it to its end; returns whether it has ended well."""
+        result: Progress | None = None
+        error: VmferryError | None = None
+
+        def report(progress: Progress) -> None:
+            nonlocal result
+            if progress.stage is Stage.DONE and (not progress.vm or action.vms == (progress.vm,)):
+                result = progress
+            self._session_events.reported(progress)
+            self.ui.redraw()
+
+        try:
+            await workflow(report)
+        except VmferryError as failure:
+            error = failure
+        except Exception:
+            self._end(action, result, WorkflowFailed(_BUG, fix=_FIX_AFTER_BUG))
+            raise
+        self._end(action, result, error)
+        return error is None
+
+    def _end(
+        self, action: RunningAction, result: Progress | None, error: VmferryError | None
+    ) -> None:
+        """Remove an action that has ended, and show its result, or why it failed."""
+        self._session_events.ended(action.vms, error, wanted=self.is_superseded(action))
+        self._on_ended()
+        joined = self._joined.pop(action, [])
+        for each in (action, *joined):
+            self.under_way.remove(each)
+        silent = action in self._superseded and not joined
+        self._superseded -= {action, *joined}
+        if error is None and result is not None and result.partial:
+            self.ui.notify(result.text, "Partly done", severity="warning")
+        elif error is None:
+            descriptions = "; ".join(each.what for each in (action, *joined))
+            said = f"finished {descriptions}" if joined or result is None else result.text
+            self.ui.notify(said, "Done" if joined else action.ended)
+        elif not silent:
+            vms = tuple(vm for each in (action, *joined) for vm in each.vms)
+            parts = [error_content(error), *self._states(vms)]
+            heading = "The queue stopped" if joined else action.failed
+            self.ui.show_error(heading, Content("\n").join(parts))
+        self.ui.redraw()
+
+    def join(self, action: RunningAction, host: RunningAction) -> None:
+        """Let a running action carry this one out, and end with it."""
+        self.under_way.append(action)
+        self._joined.setdefault(host, []).append(action)
+
+    def supersede(self, vm: str) -> None:
+        """Another action decides about this VM now: the result of its move is not reported."""
+        self._superseded |= {action for action in self.under_way if action.vms == (vm,)}
+
+    def not_superseded(self, vm: str) -> None:
+        """The other action has failed: the result of the VM's move matters again."""
+        self._superseded -= {action for action in self.under_way if action.vms == (vm,)}
+
+    def is_superseded(self, action: RunningAction | None) -> bool:
+        """Whether another action decides about it."""
+        return action in self._superseded
+
+    def _states(self, vms: tuple[str, ...]) -> list[Content]:
+        """The state of the VMs in words."""
+        known = [vm for vm in map(self.backend.cluster.vm, vms) if vm is not None]
+        lines = [*heading("Current state")] if known else []
+        for vm in known:
+            lines.append(styled(_state(vm)))
+            lines += [styled(f"  ⚑ {c.id}: {constraint_text(c)}") for c in vm.constraints]
+        return lines
+
+    def latest_events(self, vm: str) -> Content:
+        """The last few events of a VM, one on each line."""
+        events = [event for event in self._session_events.log.events if event.vm == vm]
+        now = self.backend.cluster.taken_at
+        return Content("\n").join(event_line(event, now) for event in events[-_LATEST:])
+
+    def show_failure(self, title: str, error: VmferryError) -> None:
+        """Show for a while why something failed."""
+        self.ui.notify(str(error), title, severity="error", timeout_s=15)
+
+    # Actions that an earlier run left unfinished
+
+    def finish_interrupted(self) -> None:
+        """Report what is in the journal, and finish it: it was confirmed."""
+        found_open = find_interrupted(self.backend, self.journal)
+        for each in found_open.left_alone:
+            self.ui.notify(str(each), "Unfinished work of an earlier run", timeout_s=15)
+        entries = list(found_open.entries)
+        if not entries:
+            return
+        found = "; ".join(describe(entry.intent) for entry in entries)
+        if self.backend.writer is None:
+            for entry in entries:
+                entry.release()
+            text = f"{found}. Nothing is done about it: {READ_ONLY}."
+        else:
+            text = f"{found}. vmferry finishes this now."
+            self._finish(entries)
+        self.ui.notify(text, "Unfinished work of an earlier run", timeout_s=15)
+
+    def _finish(self, entries: list[JournalEntry]) -> None:
+        actions = [_left(entry) for entry in entries]
+        self.under_way += actions
+        pairs = list(zip(actions, entries, strict=True))
+        self.ui.run_in_background(GROUP, partial(self._finish_in_order, pairs))
+
+    async def _finish_in_order(self, entries: list[tuple[RunningAction, JournalEntry]]) -> None:
+        """One after the other: a rescue before the move that it ends, whole nodes last."""
+        for action, entry in entries:
+            await self._run(action, partial(resume, self.backend, entry))
+
+
+def _left(entry: JournalEntry) -> RunningAction:
+    intent, what = entry.intent, describe(entry.intent)
+    vms = (intent.vm,) if intent.vm else tuple(evacuee.vm for evacuee in intent.evacuees)
+    return RunningAction(
+        vms, what, f"{what}: an earlier run left this unfinished, and finishing it has failed"
+    )
+
+
+def _state(vm: VM) -> str:
+    where = f" on {in_words_where(vm)}" if vm.nodes or vm.node else ""
+    return f"{vm.id} {state_text(vm)}{where}"
+
+
+def names(vms: tuple[str, ...]) -> str:
+    """The names of a few VMs, or their number."""
+    return ", ".join(vms) if len(vms) <= 3 else f"{len(vms)} VMs"

@@ -1,0 +1,282 @@
+"""The status line: which cluster, how it is, and how old the data are."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator, Sequence
+
+from textual.content import Content
+from textual.events import Click
+from textual.reactive import reactive
+from textual.style import Style
+from textual.timer import Timer
+from textual.widget import Widget
+
+from backends.analysis.health.problems import Grade, Health, Problem
+from backends.audit.text import summary
+from backends.model.audit import Audit
+from backends.model.cluster import LOST, Cluster, NodeState, StaleSource, VMState
+from backends.model.joined_names import all_of
+from backends.model.text import clock_text, duration_text, moment_text
+from backends.model.timeline import HistoryPosition
+from widgets.bars.clock import CLOCK_CELLS
+from widgets.base.content import MUTED, styled
+from widgets.base.marks import GRADE_MARKS, NODE_MARKS, VM_MARKS
+from widgets.base.text import cut, escape_control
+
+MIGRATING = VM_MARKS[VMState.MIGRATING]
+_MOST_STALE = 3
+_LONGEST_FILTER = 24
+_WIDE = (*((n, n) for n in range(92, 44, -8)), *((44, n) for n in range(44, 23, -4)))
+"""Cells for the worst problem, and for whether any node can be lost, beside all other facts."""
+_NARROW = ((44, 24), *((n, 18) for n in range(44, 23, -2)), (24, 0))
+"""The same where other facts have to be left out."""
+_URGENT = ((44, 24), (44, 18), *((n, 0) for n in range(44, 23, -2)))
+"""The same for an error: it gets the room, and only a mark is left of the audit."""
+_ALWAYS = 2
+"""The name of the cluster and its quorum."""
+_DATES_EVERY_S = 60.0
+"""Times are shown with their date once the day is over."""
+
+
+class StatusLine(Widget):
+    """One line, and one more for each source that does not answer and while the display
+    is paused. The first one leaves room for a `Clock`."""
+
+    DEFAULT_CSS = """
+    StatusLine {
+        height: auto;
+        padding: 0 1;
+        background: $panel;
+        text-wrap: nowrap;
+        text-overflow: ellipsis;
+    }
+    """
+
+    cluster: reactive[Cluster | None] = reactive(None)
+    paused_since: reactive[float | None] = reactive(None, layout=True)
+    read_only: reactive[bool] = reactive(False)
+    mouse_released: reactive[bool] = reactive(False)
+    health: reactive[Health] = reactive(Health())
+    audit: reactive[Audit | None] = reactive(None)
+    """What the failure of each node would do, if that is known."""
+    is_auditing: reactive[bool] = reactive(False)
+    """Whether the cluster has changed since the last audit."""
+    audit_failure: reactive[str | None] = reactive(None)
+    """Why there is no audit."""
+    unread: reactive[int] = reactive(0)
+    """How many things went wrong, are over, and were not looked at yet."""
+    marked: reactive[int] = reactive(0)
+    """The number of marked VMs."""
+    filters: reactive[tuple[str, ...]] = reactive(())
+    """The filters of the current view."""
+    found_nothing: reactive[bool] = reactive(False)
+    """Whether they hide everything."""
+
+    def __init__(self, title: str, clock: Callable[[], float] = time.time) -> None:
+        super().__init__()
+        self._title = title
+        self._clock = clock
+        self._age_timer: Timer | None = None
+
+    def on_mount(self) -> None:
+        self.set_interval(_DATES_EVERY_S, self.refresh)
+
+    def watch_cluster(self, before: Cluster | None, now: Cluster | None) -> None:
+        """Lay the screen out again only if the number of lines may change."""
+        if before is None or now is None or before.stale != now.stale or now.history_position:
+            self.refresh(layout=True)
+        self._count_ages(now is not None and bool(now.stale))
+
+    def _count_ages(self, wanted: bool) -> None:
+        """The line of a source that does not answer changes each second."""
+        if wanted and self._age_timer is None:
+            self._age_timer = self.set_interval(1, self.refresh)
+        elif not wanted and self._age_timer is not None:
+            self._age_timer.stop()
+            self._age_timer = None
+
+    def render(self) -> Content:
+        return Content("\n").join([self._first_line(), *self._more_lines()])
+
+    def _first_line(self) -> Content:
+        right = [*self._marks(), Content(" " * CLOCK_CELLS)]
+        tail = Content("  ").join(right)
+        room = self.content_size.width - tail.cell_length - 1
+        left = [*self._fitted(room), *self._lesser_facts()]
+        while len(left) > 1 and _width(left) > room:
+            left.pop()
+        head = Content("  ").join(left)
+        gap = self.content_size.width - head.cell_length - tail.cell_length
+        return Content.assemble(head, " " * max(1, gap), tail)
+
+    def _fitted(self, room: int) -> list[Content]:
+        """The facts, with texts as long as possible. The worst problem gives way last."""
+        for rooms in _WIDE:
+            if _width(facts := list(self._facts(*rooms))) <= room:
+                return facts
+        worst = self.health.worst
+        for rooms in _URGENT if worst and worst.grade is Grade.ERROR else _NARROW:
+            facts = list(self._facts(*rooms))
+            if _width(facts[: _ALWAYS + 1 + (self.health.worst is not None)]) <= room:
+                break
+        return facts
+
+    def _facts(self, longest: int, longest_loss: int) -> Iterator[Content]:
+        """The most important first: the last ones are left out where there is no room."""
+        cluster = self.cluster
+        name = escape_control((cluster.name if cluster else None) or self._title)
+        past = cluster is not None and cluster.history_position is not None
+        if past:
+            yield Content.styled("◀ THE PAST", "bold $warning")
+        yield Content.styled(name, "bold $primary")
+        if cluster is None:
+            return
+        yield _quorum(cluster)
+        yield from self._worst(longest)
+        if self.is_auditing and not past:
+            yield Content.styled("… checking failover", MUTED)
+        elif self.audit is not None and not past:
+            yield self._may_fail(self.audit, longest_loss)
+        elif self.audit_failure is not None and not past:
+            yield Content.styled("? failover unknown", MUTED)
+        if self.unread:
+            yield Content.styled(f"• {_count(self.unread, 'unread event')}", "bold $primary")
+        yield from _lost(cluster, self.health.worst)
+        if cluster.maintenance:
+            yield Content.styled("‖ maintenance", "$warning")
+        if cluster.migrations:
+            yield styled(f"{MIGRATING.glyph} {len(cluster.migrations)} migrating", MIGRATING.tone)
+        yield from _in_standby(cluster)
+        if cluster.fencing_enabled is False:
+            yield Content.styled("⚠ fencing is off", "$warning")
+
+    def _lesser_facts(self) -> Iterator[Content]:
+        if (cluster := self.cluster) is None:
+            return
+        old = "?" if cluster.stale_pacemaker() else ""
+        yield Content.styled(
+            f"DC {escape_control(cluster.dc) if cluster.dc else 'none'}{old}", MUTED
+        )
+        if cluster.queried_node:
+            yield Content.styled(f"via {escape_control(cluster.queried_node)}", MUTED)
+        counts = (_count(len(cluster.nodes), "node"), _count(len(cluster.vms), "VM"))
+        yield Content.styled("  ".join(counts), MUTED)
+
+    def _worst(self, longest: int) -> Iterator[Content]:
+        """The worst problem in words, and how many more there are; `n` goes there."""
+        worst, urgent = self.health.worst, len(self.health.urgent)
+        if worst is not None:
+            mark = GRADE_MARKS[worst.grade]
+            more = f"  +{urgent - 1}" if urgent > 1 else ""
+            text = styled(f"{mark.glyph} {cut(worst.text, longest)}{more}", mark.tone)
+            yield text.stylize(Style.from_meta({"problem": True}))
+
+    async def on_click(self, event: Click) -> None:
+        if event.style.meta.get("problem"):
+            await self.run_action("screen.problem(1)")
+
+    def _may_fail(self, audit: Audit, longest: int) -> Content:
+        """Whether the cluster can lose any node, or which one it cannot, and why."""
+        text = summary(audit, self._clock())
+        if audit.is_survived and audit.nodes_without_libvirt and len(text) > longest:
+            # Cut off, the summary would say the opposite.
+            text = f"failover at risk: libvirt is down on {all_of(audit.nodes_without_libvirt)}"
+        text = cut(escape_control(text), longest) if longest else "failover"
+        well = audit.is_survived and not audit.nodes_without_libvirt
+        if well and not audit.is_memory_known:
+            return Content.styled(f"? {text}", MUTED)
+        return Content.styled(f"{'✔' if well else '⚠'} {text}", "$success" if well else "$warning")
+
+    def _marks(self) -> Iterator[Content]:
+        if self.marked:
+            yield Content.styled(f"◉ {self.marked} marked", "$accent")
+        if self.filters:
+            text = cut(escape_control("  ".join(self.filters)), _LONGEST_FILTER)
+            if self.found_nothing:
+                yield Content.styled(f"{text}: nothing found", "bold $warning")
+            else:
+                yield Content.styled(text, "bold $accent")
+        if self.paused_since is not None:
+            yield Content.styled("‖ PAUSED", "bold $warning")
+        if self.mouse_released:
+            yield Content.styled("mouse released", "$warning")
+        if self.read_only:
+            yield Content.styled("read-only", "$accent")
+
+    def _more_lines(self) -> Iterator[Content]:
+        if self.paused_since is not None:
+            since = moment_text(self.paused_since, self._clock())
+            text = f"‖ The display has been paused since {since}. Press p to resume."
+            yield Content.styled(text, "$warning")
+        if self.cluster and self.cluster.history_position:
+            yield _where_in_the_past(self.cluster.history_position)
+        stale = self.cluster.stale if self.cluster else ()
+        for each in stale[:_MOST_STALE]:
+            yield self._stale_line(each)
+        if (more := len(stale) - _MOST_STALE) > 0:
+            do = "do" if more > 1 else "does"
+            yield Content.styled(f"⚠ and {more} more {do} not answer", "$warning")
+
+    def _stale_line(self, stale: StaleSource) -> Content:
+        where = f" on {escape_control(stale.node)}" if stale.node else ""
+        age = max(0, round(self._clock() - stale.since))
+        since = moment_text(stale.since, self._clock())
+        return Content.assemble(
+            (f"⚠ {escape_control(stale.source)}{where}: unreachable since {since}", "$warning"),
+            (
+                f" ({f'{age} s' if age < 100 else duration_text(age)})"
+                f"  {escape_control(stale.reason)}",
+                MUTED,
+            ),
+        )
+
+
+def _width(parts: Sequence[Content]) -> int:
+    return sum(part.cell_length + 2 for part in parts) - 2
+
+
+def _where_in_the_past(then: HistoryPosition) -> Content:
+    day = time.strftime("%Y-%m-%d", time.localtime(then.at))
+    standing = f"change {then.number} of {then.of}" if then.number else "after the last change"
+    since = round(then.at - then.decided_at)
+    after = f"{duration_text(since)} after " if since else ""
+    return Content.assemble(
+        (f"◀ As it was {day} {clock_text(then.at)}", "bold $warning"),
+        (f"  {after}{standing}", "$warning"),
+        ("  [ ] { } step  Esc: now", MUTED),
+    )
+
+
+def _lost(cluster: Cluster, worst: Problem | None) -> Iterator[Content]:
+    """Lost nodes, unless the worst problem names the only one; their columns may be hidden."""
+    gone = [n for n in cluster.nodes if n.state in LOST and n.state is not NodeState.PENDING]
+    if len(gone) > 1:
+        yield Content.styled(f"✖ {len(gone)} nodes lost", "bold $error")
+    elif gone and (worst is None or worst.node != gone[0].name):
+        yield Content.styled(
+            f"✖ {escape_control(gone[0].name)} {gone[0].state.value}", "bold $error"
+        )
+
+
+def _in_standby(cluster: Cluster) -> Iterator[Content]:
+    """Nodes in standby, which are easily forgotten."""
+    names = [node.name for node in cluster.nodes if node.state is NodeState.STANDBY]
+    if names:
+        mark = NODE_MARKS[NodeState.STANDBY]
+        who = names[0] if len(names) == 1 else f"{len(names)} nodes"
+        yield styled(f"{mark.glyph} {who} {mark.word}", mark.tone)
+
+
+def _count(number: int, what: str) -> str:
+    return f"{number} {what}{'' if number == 1 else 's'}"
+
+
+def _quorum(cluster: Cluster) -> Content:
+    if cluster.stale_pacemaker() is not None:
+        return Content.styled("◌ quorum?", MUTED)
+    if cluster.quorum is None:
+        return Content.styled("? quorum not known", "$warning")
+    if cluster.quorum:
+        return Content.styled("✔ quorum", "$success")
+    return Content.styled("✖ no quorum", "bold $error")

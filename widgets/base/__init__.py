@@ -1,0 +1,1 @@
+"""What all widgets share: text, marks, styles and tables."""

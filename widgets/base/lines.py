@@ -1,0 +1,95 @@
+"""From text and tones to lines of an exact width. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from enum import StrEnum
+from functools import lru_cache
+from typing import TypeAlias
+
+from rich.cells import cell_len
+from rich.segment import Segment
+from rich.style import Style
+
+from widgets.base.marks import Tone
+from widgets.base.text import cut, escape_control, is_plain
+
+
+class Background(StrEnum):
+    """What a piece of text stands on."""
+
+    PLAIN = "plain"
+    CURSOR = "cursor"
+    MARKED = "marked"
+    DRAGGED = "dragged"
+    LIVE = "live"
+    SIDE_EFFECTS = "side-effects"
+    REBOOT = "reboot"
+    REFUSED = "refused"
+    LABEL = "label"
+
+
+StyleLookup: TypeAlias = Callable[[Tone, Background], Style]
+"""A style for each tone on each background."""
+
+Span: TypeAlias = tuple[str, Tone]
+
+
+def plain_look(tone: Tone, ground: Background) -> Style:
+    """Styles without any colour."""
+    return Style()
+
+
+Line: TypeAlias = list[Segment]
+"""One line of a card or header: segments, which are cheaper to make than a `Strip`."""
+
+
+def row(
+    width: int,
+    left: Sequence[Span],
+    right: Sequence[Span] = (),
+    *,
+    look: StyleLookup,
+    ground: Background = Background.PLAIN,
+    fill: Span = (" ", Tone.TEXT),
+) -> Line:
+    """One line of `width` cells. What does not fit is cut from the end of the left part first.
+
+    Control characters are escaped here, so that text from anywhere cannot act on the terminal.
+    """
+    ending: Line = []
+    taken = _write(ending, right, width, look, ground)
+    line: Line = []
+    used = _write(line, left, width - taken, look, ground)
+    if used + taken < width:
+        line.append(Segment(fill[0] * (width - taken - used), look(fill[1], ground)))
+    return line + ending
+
+
+def _write(
+    line: Line, spans: Sequence[Span], room: int, look: StyleLookup, ground: Background
+) -> int:
+    used = 0
+    for text, tone in spans:
+        if used >= room:
+            break
+        fitting, cells = _fitting_text(text, room - used)
+        if fitting:
+            line.append(Segment(fitting, look(tone, ground)))
+            used += cells
+    return used
+
+
+def _fitting_text(text: str, room: int) -> tuple[str, int]:
+    """The segments that fit, and how many cells they take."""
+    return (text, len(text)) if len(text) <= room and is_plain(text) else _anew(text, room)
+
+
+@lru_cache(maxsize=1024)
+def _anew(text: str, room: int) -> tuple[str, int]:
+    text = cut(escape_control(text), room)
+    return text, cell_len(text)
+
+
+def text_of(line: Line) -> str:
+    return "".join(segment.text for segment in line)

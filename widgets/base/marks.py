@@ -1,0 +1,165 @@
+"""A glyph, a word and a tone for every state. Nothing else decides how a state looks.
+
+A tone is a meaning; the theme gives it a colour (`Board.COMPONENT_CLASSES`). Glyph and word tell
+states apart without any colour.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from enum import StrEnum
+from typing import NamedTuple
+
+from backends.analysis.constraints import SEAPATH, deliberate_bans, left_over
+from backends.analysis.health.problems import Grade
+from backends.analysis.moves.forecast import ForecastKind
+from backends.analysis.moves.mobility import Mobility, MobilityKind
+from backends.model.cluster import VM, NodeState, VMState
+from backends.model.findings import State
+from backends.model.plan import VerdictKind
+
+
+class Tone(StrEnum):
+    """What a piece of text means."""
+
+    TEXT = "text"
+    STRONG = "strong"
+    MUTED = "muted"
+    FAINT = "faint"
+    ACCENT = "accent"
+    OK = "ok"
+    BUSY = "busy"
+    TREND = "trend"
+    WARN = "warn"
+    BAD = "bad"
+
+
+class Mark(NamedTuple):
+    glyph: str
+    word: str
+    tone: Tone
+
+
+class Badge(NamedTuple):
+    glyph: str
+    meaning: str
+    tone: Tone
+
+
+NODE_MARKS = {
+    NodeState.ONLINE: Mark("●", "online", Tone.OK),
+    NodeState.STANDBY: Mark("◐", "standby", Tone.WARN),
+    NodeState.MAINTENANCE: Mark("◆", "maintenance", Tone.WARN),
+    NodeState.PENDING: Mark("◔", "pending", Tone.BUSY),
+    NodeState.UNCLEAN: Mark("▲", "unclean", Tone.BAD),
+    NodeState.OFFLINE: Mark("○", "offline", Tone.BAD),
+}
+
+VM_MARKS = {
+    VMState.RUNNING: Mark("●", "running", Tone.OK),
+    VMState.PAUSED: Mark("◫", "paused", Tone.WARN),
+    VMState.STARTING: Mark("△", "starting", Tone.BUSY),
+    VMState.STOPPING: Mark("▽", "stopping", Tone.BUSY),
+    VMState.MIGRATING: Mark("➜", "migrating", Tone.BUSY),
+    VMState.STOPPED: Mark("○", "stopped", Tone.MUTED),
+    VMState.FAILED: Mark("✖", "failed", Tone.BAD),
+    VMState.BLOCKED: Mark("■", "blocked", Tone.BAD),
+    VMState.UNKNOWN: Mark("?", "unknown", Tone.WARN),
+}
+
+STALE_GLYPH = "◌"
+"""Replaces the state's own glyph where the state is only the last known one."""
+
+ARRIVING_GLYPH = "⇠"
+
+VERDICT_MARKS = {
+    VerdictKind.LIVE: Mark("✔", "LIVE", Tone.OK),
+    VerdictKind.SIDE_EFFECTS: Mark("◐", "LIVE, SIDE EFFECTS", Tone.WARN),
+    VerdictKind.RETURNS: Mark("◐", "WILL RETURN", Tone.WARN),
+    VerdictKind.NO_ROOM: Mark("◐", "LIVE, DOES NOT FIT", Tone.WARN),
+    VerdictKind.FAILS: Mark("✖", "WILL FAIL", Tone.BAD),
+    VerdictKind.REBOOT: Mark("⊘", "REBOOT", Tone.BAD),
+    VerdictKind.REFUSED: Mark("✖", "REFUSED", Tone.MUTED),
+}
+
+BEST = Mark("★", "most room", Tone.STRONG)
+"""The node with most room among those that a live migration can reach."""
+
+FORECAST_MARKS = {
+    ForecastKind.LATE: Mark("⚠", "late", Tone.WARN),
+    ForecastKind.STALLED: Mark("⚠", "stalled", Tone.BAD),
+}
+"""Copies that will not arrive before their timeout."""
+
+GUARDED = Mark("‖", "guarded", Tone.OK)
+"""A copy of a VM in maintenance: no timeout restarts its guest."""
+
+GRADE_MARKS = {
+    Grade.ERROR: Mark("✖", "error", Tone.BAD),
+    Grade.WARNING: Mark("⚠", "warning", Tone.WARN),
+    Grade.NOTE: Mark("·", "note", Tone.MUTED),
+    Grade.FINE: Mark("✔", "fine", Tone.OK),
+}
+
+MOBILITY_MARKS = {
+    MobilityKind.LIVE: Mark("⇄", "live", Tone.MUTED),
+    MobilityKind.SIDE_EFFECTS: Mark("◐", "side effects", Tone.WARN),
+    MobilityKind.FAILS: Mark("⊗", "would fail", Tone.BAD),
+    MobilityKind.REBOOT: Mark("⊘", "reboot", Tone.WARN),
+    MobilityKind.STAYS: Mark("‖", "stays", Tone.MUTED),
+    MobilityKind.UNKNOWN: Mark("?", "not known", Tone.MUTED),
+}
+"""What a move of a VM would be, as the scheduler and the doctor said last."""
+
+LIVE_MIGRATABLE = Badge("⇄", "can be migrated live", Tone.MUTED)
+LIVE_WITH_OTHERS = Badge("◐", "can be migrated live, with side effects", Tone.WARN)
+WOULD_FAIL = Badge("⊗", "a live migration would fail", Tone.BAD)
+WOULD_REBOOT = Badge("⊘", "a move would reboot it", Tone.WARN)
+MOVE_UNKNOWN = Badge("?", "not yet known whether it can migrate live", Tone.MUTED)
+CONSTRAINT_LEFT = Badge("⚑", "a move or ban has left a constraint", Tone.WARN)
+HAS_FAILED = Badge("✖", "Pacemaker has recorded a failure", Tone.BAD)
+REBOOTED = Badge("↻", "its guest was rebooted; A removes the mark", Tone.BAD)
+QUEUED = Badge("◷", "its move is queued", Tone.BUSY)
+UNMANAGED = Badge("‖", "Pacemaker does not manage it", Tone.WARN)
+MOBILITY_BADGES = {
+    MobilityKind.LIVE: LIVE_MIGRATABLE,
+    MobilityKind.SIDE_EFFECTS: LIVE_WITH_OTHERS,
+    MobilityKind.FAILS: WOULD_FAIL,
+    MobilityKind.REBOOT: WOULD_REBOOT,
+    MobilityKind.UNKNOWN: MOVE_UNKNOWN,
+}
+BADGES = (*MOBILITY_BADGES.values(), CONSTRAINT_LEFT, HAS_FAILED, UNMANAGED, QUEUED, REBOOTED)
+"""All badges, for the legend."""
+
+
+def badges(vm: VM, mobility: Mobility) -> Iterator[Badge]:
+    """The badges of a VM, in the order of `BADGES`."""
+    if vm.node is not None and mobility.kind in MOBILITY_BADGES:
+        yield MOBILITY_BADGES[mobility.kind]
+    if vm.constraints and (left_over(vm) or (len(deliberate_bans(vm)) > 1 and vm.agent != SEAPATH)):
+        yield CONSTRAINT_LEFT
+    if vm.failed and vm.state is not VMState.FAILED:
+        yield HAS_FAILED
+    if not vm.managed or vm.maintenance:
+        yield UNMANAGED
+
+
+def last_known(mark: Mark) -> Mark:
+    """The mark of a state that nobody confirms now."""
+    return Mark(STALE_GLYPH, f"{mark.word}?", Tone.MUTED)
+
+
+def load_tone(percent: float | None) -> Tone:
+    """How serious a load is."""
+    if percent is None:
+        return Tone.FAINT
+    return Tone.BAD if percent >= 90 else Tone.WARN if percent >= 75 else Tone.OK
+
+
+MARKS = {
+    State.WRONG: Mark("✖", "error", Tone.BAD),
+    State.UNKNOWN: Mark("?", "unknown", Tone.WARN),
+    State.WARNING: Mark("⚠", "warning", Tone.WARN),
+    State.OK: Mark("✔", "ok", Tone.OK),
+    State.NOT_USED: Mark("·", "not used", Tone.MUTED),
+}

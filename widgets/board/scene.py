@@ -1,0 +1,309 @@
+"""From the cluster to columns and cards: which VM is shown where. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from itertools import chain, zip_longest
+from typing import TypeAlias
+
+from msgspec import Struct, field
+
+from backends.analysis.health.problems import Assessment, Grade
+from backends.analysis.moves.forecast import Forecast
+from backends.analysis.moves.mobility import UNKNOWN, Mobility
+from backends.analysis.stale_vms import SILENT, is_stale, silent_nodes
+from backends.model.cluster import (
+    VM,
+    Cluster,
+    Migration,
+    Node,
+    NodeKind,
+)
+from backends.model.replace import replace
+from backends.model.text import moment_text
+from widgets.base.natural_sort import natural_order
+from widgets.board.trends import Trend
+
+CardKey: TypeAlias = tuple[str, bool]
+"""A VM, and whether it arrives: during a migration it has a card on both nodes."""
+
+
+class Card(Struct, frozen=True):
+    vm: VM
+    migration: Migration | None = None
+    arriving: bool = False
+    stale: bool = False
+    """Whether its numbers, and perhaps its state, are old."""
+    forecast: Forecast | None = None
+    """Whether its copy will arrive in time."""
+    mobility: Mobility = UNKNOWN
+    """How it could leave its node."""
+    grade: Grade = Grade.FINE
+    """Its most serious problem."""
+    restarted_at: float | None = None
+    """When its guest was restarted, if the operator has not seen that yet; epoch seconds."""
+    queued_for: str | None = None
+    """The node that it will move to, if its move waits in the queue."""
+
+    @property
+    def key(self) -> CardKey:
+        return self.vm.id, self.arriving
+
+
+Placed: TypeAlias = VM | tuple[VM, Migration]
+"""A VM in a column: there, or arriving."""
+
+
+class ColumnCards(Struct, frozen=True):
+    """The cards of one column, and what they were made from."""
+
+    cards_on: list[Placed] = field(default_factory=list)
+    stale: bool = False
+    cards: tuple[Card, ...] = ()
+    worst: Grade = Grade.FINE
+    """The most serious problem of a VM in it."""
+
+
+class BoardCards(Struct, frozen=True):
+    """All cards, and what besides the VMs they were made from."""
+
+    by_node: Mapping[str | None, ColumnCards] = field(default_factory=dict)
+    """By node; `None` has the VMs that run on no known node."""
+    totals: Mapping[str | None, int] = field(default_factory=dict)
+    """The number of VMs of each, hidden ones included."""
+    assessment: Assessment = field(default_factory=Assessment)
+    migrations: tuple[Migration, ...] = ()
+
+
+def build_cards(
+    cluster: Cluster, filter_text: str, before: BoardCards, assessment: Assessment
+) -> BoardCards:
+    """Make the cards, in natural order. A card that would equal the one `before` is that object.
+
+    So is a whole column: of 2,000 VMs few change from one state to the next.
+    """
+    parts = filter_text.casefold().split()
+    migrations = {migration.vm: migration for migration in cluster.migrations}
+    cards_on: dict[str | None, list[Placed]] = {node.name: [] for node in cluster.nodes}
+    cards_on[None] = []
+    totals = dict.fromkeys(cards_on, 0)
+    vms = cluster.vms
+    for place in natural_order(tuple([vm.id for vm in vms])):
+        vm = vms[place]
+        home = vm.node if vm.node in cards_on else None
+        totals[home] += 1
+        if parts and not _matches(vm, parts, rebooted=vm.id in assessment.last_restarts):
+            continue
+        cards_on[home].append(vm)
+        migration = migrations.get(vm.id) if migrations else None
+        if migration is not None and migration.target != home and migration.target in cards_on:
+            cards_on[migration.target].append((vm, migration))
+    silent = silent_nodes(cluster)
+    alike = replace(assessment, forecasts={}) == replace(before.assessment, forecasts={})
+    moving = {each.vm for each in (*cluster.migrations, *before.migrations)}
+    moving.update(assessment.forecasts, before.assessment.forecasts)
+    their_nodes = {vm.node if vm.node in cards_on else None for vm in map(cluster.vm, moving) if vm}
+    inputs = _CardInputs(
+        migrations, assessment, alike, moving, cluster.stale_pacemaker() is not None
+    )
+    by_node = {}
+    for name, those in cards_on.items():
+        column_cards, stale = before.by_node.get(name, ColumnCards()), name in silent
+        if (
+            not alike
+            or name in their_nodes
+            or column_cards.stale != stale
+            or column_cards.cards_on != those
+        ):
+            column_cards = _column_cards(column_cards, those, stale, inputs)
+        by_node[name] = column_cards
+    return BoardCards(by_node, totals, assessment, cluster.migrations)
+
+
+class _CardInputs(Struct, frozen=True):
+    """What besides a VM decides what its card says."""
+
+    migrations: Mapping[str, Migration]
+    assessment: Assessment
+    alike: bool
+    """Whether all of it is as before, except for the VMs in `moving`."""
+    moving: Collection[str]
+    stale: bool
+
+
+def _column_cards(
+    before: ColumnCards, cards_on: list[Placed], stale: bool, inputs: _CardInputs
+) -> ColumnCards:
+    alike = inputs.alike and before.stale == stale
+    known: Mapping[CardKey, Card] = {}
+    cards = []
+    worst = Grade.FINE
+    for one, card in zip_longest(cards_on, before.cards[: len(cards_on)]):
+        vm, migration = one if isinstance(one, tuple) else (one, None)
+        if card is None or card.vm.id != vm.id or card.arriving is not bool(migration):
+            known = known or {each.key: each for each in before.cards}
+            card = known.get((vm.id, bool(migration)))
+        if migration is not None:
+            card = _card(card, vm, migration, True, inputs.stale)
+        elif not alike or card is None or card.vm is not vm or vm.id in inputs.moving:
+            old = is_stale(vm, node_silent=stale, pacemaker_silent=inputs.stale)
+            card = _card(
+                card, vm, inputs.migrations.get(vm.id), False, old, *inputs.assessment.of(vm)
+            )
+        if card.grade is not Grade.FINE:
+            worst = min(worst, card.grade, key=lambda grade: grade.rank)
+        cards.append(card)
+    return ColumnCards(cards_on, stale, tuple(cards), worst)
+
+
+def _card(
+    before: Card | None,
+    vm: VM,
+    migration: Migration | None,
+    arriving: bool,
+    stale: bool,
+    forecast: Forecast | None = None,
+    mobility: Mobility = UNKNOWN,
+    grade: Grade = Grade.FINE,
+    restarted_at: float | None = None,
+    queued_for: str | None = None,
+) -> Card:
+    """The card from before, if a new one would equal it.
+
+    Problems of a VM are shown where it runs, not where it arrives.
+    """
+    if (
+        before is not None
+        and (before.vm is vm or (before.vm.cpu_percent == vm.cpu_percent and before.vm == vm))
+        and before.stale == stale
+        and before.grade is grade
+        and (before.mobility is mobility or before.mobility == mobility)
+        and before.migration == migration
+        and before.forecast == forecast
+        and before.restarted_at == restarted_at
+        and before.queued_for == queued_for
+    ):
+        return before
+    return Card(vm, migration, arriving, stale, forecast, mobility, grade, restarted_at, queued_for)
+
+
+def _matches(vm: VM, parts: Iterable[str], *, rebooted: bool) -> bool:
+    text = f"{vm.id}\n{vm.domain or ''}\n{vm.node or ''}\n{vm.state.value}".casefold()
+    text += "\nrebooted restarted" if rebooted else ""
+    return all(part in text for part in parts)
+
+
+_KIND_ORDER = {NodeKind.MEMBER: 0, NodeKind.REMOTE: 1, NodeKind.GUEST: 2}
+
+
+class Column(Struct, frozen=True):
+    """A node and its cards; `node` is `None` for VMs that run on no known node."""
+
+    node: Node | None
+    cards: tuple[Card, ...]
+    total: int
+    """The number of its VMs, hidden ones included."""
+    trouble: str | None = None
+    """Why its numbers are old."""
+    numbers_known: bool = True
+    stale: bool = False
+    trend: Trend = ()
+    """Its load over the last minutes."""
+    grade: Grade = Grade.FINE
+    """The most serious problem of the node itself."""
+    worst: Grade = Grade.FINE
+    """The most serious problem of the node or of a VM on it."""
+    emptied: bool = False
+    """Whether vmferry is evacuating it."""
+
+    @property
+    def lost(self) -> bool:
+        return self.node is not None and self.node.state in SILENT
+
+    @property
+    def name(self) -> str | None:
+        return self.node.name if self.node else None
+
+
+class Scene(Struct, frozen=True):
+    columns: tuple[Column, ...] = ()
+    filtered: bool = False
+    stale: bool = False
+
+    def index(self, node: str | None) -> int | None:
+        """The column of a node; of `None`, of the VMs that run nowhere."""
+        return next((i for i, column in enumerate(self.columns) if column.name == node), None)
+
+    def find(self, vm: str) -> tuple[int, int] | None:
+        """Column and index of a VM's card on the node where it runs."""
+        for number, column in enumerate(self.columns):
+            for index, card in enumerate(column.cards):
+                if card.vm.id == vm and not card.arriving:
+                    return number, index
+        return None
+
+    @property
+    def cards(self) -> Iterator[Card]:
+        return chain.from_iterable(column.cards for column in self.columns)
+
+    @property
+    def names(self) -> tuple[str | None, ...]:
+        return tuple(column.name for column in self.columns)
+
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        return tuple(column.name for column in self.columns if column.name is not None)
+
+
+def make_scene(
+    cluster: Cluster,
+    board_cards: BoardCards,
+    trends: Mapping[str, Trend],
+    *,
+    filtered: bool = False,
+) -> Scene:
+    stale = cluster.stale_pacemaker()
+    old_libvirt = {entry.node: entry for entry in cluster.stale if entry.source == "libvirt"}
+    health = board_cards.assessment.health
+    columns = []
+    for node in _in_order(cluster.nodes):
+        column_cards, total = board_cards.by_node[node.name], board_cards.totals[node.name]
+        if node.kind is NodeKind.GUEST and not total and not column_cards.cards:
+            continue
+        entry = old_libvirt.get(node.name)
+        libvirt_since = entry.since if entry else node.hypervisor.since
+        numbers_known = entry is None and not node.hypervisor.is_silent
+        trouble = None
+        if not numbers_known:
+            trouble = f"libvirt: unreachable since {moment_text(libvirt_since, cluster.taken_at)}"
+        elif stale:
+            trouble = f"pacemaker: unreachable since {moment_text(stale.since, cluster.taken_at)}"
+        grade = health.of_node(node.name)
+        columns.append(
+            Column(
+                node,
+                column_cards.cards,
+                total,
+                trouble,
+                numbers_known and node.state not in SILENT,
+                bool(stale),
+                trends.get(node.name, ()),
+                grade,
+                min(grade, column_cards.worst, key=lambda each: each.rank),
+                node.name in board_cards.assessment.emptied,
+            )
+        )
+    if nowhere := board_cards.totals[None]:
+        column_cards = board_cards.by_node[None]
+        columns.append(
+            Column(None, column_cards.cards, nowhere, stale=bool(stale), worst=column_cards.worst)
+        )
+    if filtered:  # what was looked for comes first; the others stay, as targets of a drag
+        columns.sort(key=lambda column: not column.cards)
+    return Scene(tuple(columns), filtered, bool(stale))
+
+
+def _in_order(nodes: tuple[Node, ...]) -> list[Node]:
+    """By kind, then by name."""
+    named = [nodes[place] for place in natural_order(tuple(node.name for node in nodes))]
+    return sorted(named, key=lambda node: _KIND_ORDER[node.kind])

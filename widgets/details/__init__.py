@@ -1,0 +1,1 @@
+"""The details of a VM or a node."""

@@ -1,0 +1,316 @@
+"""Everything known of the selected VM or node."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+
+from textual.app import ComposeResult
+from textual.containers import VerticalScroll
+from textual.content import Content
+from textual.message import Message
+from textual.reactive import reactive
+from textual.widgets import Static
+
+from backends.analysis.health.problems import Assessment, ProblemKind
+from backends.analysis.moves.forecast import Forecast, reboots_in_s
+from backends.analysis.moves.mobility import Mobility
+from backends.analysis.op_history import in_words_where
+from backends.analysis.preconditions import Unmet, unprotected
+from backends.analysis.stale_vms import is_stale, silent_nodes
+from backends.model.cluster import VM, Cluster, Migration, Operation, Phase, VMState
+from backends.model.findings import Report
+from backends.model.text import bytes_text, duration_text, moment_text, percent_text, rate_text
+from widgets.base.content import heading, marked, styled
+from widgets.base.facts import constraint_text, failures_of, field, keyed, problems_of
+from widgets.base.marks import (
+    CONSTRAINT_LEFT,
+    FORECAST_MARKS,
+    GUARDED,
+    MOBILITY_BADGES,
+    MOBILITY_MARKS,
+    VM_MARKS,
+    Tone,
+    last_known,
+)
+from widgets.base.text import gauge_parts
+from widgets.details.chart import LoadSamples, chart
+from widgets.details.node import node_lines
+
+HALF_A_DAY_S = 43200.0
+CHART_WIDTH = 40
+HISTORY = 12
+"""The number of operations that are listed, the newest first."""
+
+
+class Details(VerticalScroll):
+    """Text only; equal text is not drawn again."""
+
+    DEFAULT_CSS = """
+    Details {
+        padding: 0 1;
+        background: $surface;
+        scrollbar-size-vertical: 1;
+    }
+    """
+
+    content: reactive[Content] = reactive(Content(""))
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._loads = LoadSamples()
+
+    @dataclass
+    class Left(Message):
+        """The panel was hidden while it had the focus."""
+
+    def on_hide(self) -> None:
+        if self.has_focus:
+            self.post_message(self.Left())
+
+    def compose(self) -> ComposeResult:
+        yield Static()
+
+    def _chart(self) -> Iterator[Content]:
+        yield from heading("CPU")
+        yield from chart(self._loads, CHART_WIDTH)
+
+    def watch_content(self, content: Content) -> None:
+        self.query_one(Static).update(content)
+
+    def show(
+        self,
+        cluster: Cluster,
+        vm: str | None,
+        node: str | None,
+        *,
+        assessment: Assessment | None = None,
+        since: Mapping[str, float] | None = None,
+    ) -> None:
+        """Draw the VM, or without one the node, with its load since it was first drawn.
+
+        `since`: when constraints were set, by their ids, as far as it was seen.
+        """
+        lines: list[Content]
+        judged = assessment or Assessment()
+        if vm is not None and (known := cluster.vm(vm)) is not None:
+            self._loads = self._loads.after(vm, known.cpu_percent, cluster.taken_at)
+            lines = [*vm_lines(cluster, known, judged, since or {}, self._chart())]
+        elif node is not None and (host := cluster.node(node)) is not None:
+            self._loads = self._loads.after(node, host.cpu_percent, cluster.taken_at)
+            lines = [*node_lines(cluster, host, judged, self._chart())]
+        else:
+            lines = [styled("Nothing is selected.", Tone.MUTED)]
+        self.content = Content("\n").join(lines)
+
+
+def vm_lines(
+    cluster: Cluster,
+    vm: VM,
+    assessment: Assessment,
+    since: Mapping[str, float],
+    chart: Iterable[Content] = (),
+) -> Iterator[Content]:
+    yield styled(vm.id, Tone.STRONG)
+    mark, silent = VM_MARKS[vm.state], cluster.stale_pacemaker() is not None
+    stale = is_stale(vm, node_silent=vm.node in silent_nodes(cluster), pacemaker_silent=silent)
+    yield Content.assemble(marked(last_known(mark) if stale else mark), _place(vm))
+    if (migration := cluster.migration(vm.id)) is not None:
+        forecast = assessment.forecasts.get(vm.id)
+        left_s = reboots_in_s(vm, migration)
+        barred = unprotected(cluster, vm)
+        yield from _migration(migration, forecast, left_s, barred, guarded=vm.maintenance)
+    elif vm.state in (VMState.BLOCKED, VMState.FAILED):
+        yield Content("")
+        yield keyed("a", "recover it: its guest is not restarted")
+    # A low window shows only the first lines, so problems come before facts.
+    if migration is None:
+        yield from _constraints(cluster, vm, since)
+    yield from problems_of(assessment.health.vms.get(vm.id, ()), _TOLD_BELOW)
+    yield from failures_of(cluster, vm.id, None)
+    yield Content("")
+    yield field("domain", vm.domain)
+    yield field("vCPUs", vm.vcpus)
+    yield field("CPU", percent_text(vm.cpu_percent).strip())
+    yield field("memory", bytes_text(vm.memory_bytes))
+    yield field("uptime", _running_since(vm, cluster.taken_at) or "not known")
+    yield field("group", vm.group or "none")
+    yield field("agent", vm.agent)
+    yield field("managed", "yes" if vm.managed else "no: Pacemaker does not manage it")
+    if vm.maintenance:
+        yield field("", "in maintenance mode")
+    if vm.target_role:
+        yield field("target role", vm.target_role)
+    yield from _live(vm, assessment.mobility_of(vm))
+    yield from device_lines(assessment.report, vm.id)
+    yield from chart
+    if migration is not None:
+        yield from _constraints(cluster, vm, since, in_use=True)
+    if vm.history:
+        yield from heading("History")
+        for operation in sorted(vm.history, key=lambda op: op.at or 0, reverse=True)[:HISTORY]:
+            yield _operation(operation, cluster.taken_at)
+
+
+_TOLD_BELOW = frozenset(
+    {ProblemKind.FAILURE, ProblemKind.CONSTRAINT, ProblemKind.MOVE, ProblemKind.COPY}
+)
+"""Kinds of problems with a part of their own in the details."""
+
+
+def _running_since(vm: VM, now: float) -> str | None:
+    """Since when the guest runs. A live migration leaves no start in the history."""
+    began = [op for op in vm.history if op.task in ("start", "migrate_from") and op.succeeded]
+    last = max(began, key=lambda op: op.at or 0.0, default=None)
+    if vm.node is None or last is None or last.at is None or last.node != vm.node:
+        return None
+    what = "since it started" if last.task == "start" else "since it arrived here"
+    return f"{duration_text(now - last.at)}, {what}"
+
+
+def device_lines(report: Report | None, vm: str) -> Iterator[Content]:
+    """The disks and networks of a VM, as the doctor read them."""
+    devices = report.devices.get(vm) if report is not None else None
+    if devices is None:
+        return
+    yield from heading("Disks and networks")
+    for disk in devices.disks:
+        yield field(disk.target, disk.source or "empty")
+    for interface in devices.interfaces:
+        facts = (interface.source, interface.mac, interface.model)
+        yield field("network", "  ".join(filter(None, facts)))
+
+
+def _place(vm: VM) -> Content:
+    if vm.node is None and not vm.nodes:
+        return Content("")
+    return styled(f"  on {in_words_where(vm) if len(vm.nodes) > 1 else vm.node}")
+
+
+def _migration(
+    migration: Migration,
+    forecast: Forecast | None,
+    left_s: float | None,
+    barred: Unmet | None,
+    *,
+    guarded: bool,
+) -> Iterator[Content]:
+    yield from heading("Migration")
+    way = styled(f"{migration.source} → {migration.target or '?'}  ")
+    yield Content.assemble(way, styled(migration.phase.value, Tone.BUSY))
+    percent = migration.percent
+    full, rest = gauge_parts(percent, 24)
+    number = styled(f" {percent_text(percent)}")
+    yield Content.assemble(styled(full, Tone.BUSY), styled(rest, Tone.FAINT), number)
+    yield from _forecast(migration, forecast, left_s, barred, guarded=guarded)
+    left, total = bytes_text(migration.remaining_bytes), bytes_text(migration.total_bytes)
+    yield field("left", f"{left} of {total}")
+    yield field("rate", rate_text(migration.rate_bytes_per_s))
+    yield field("dirty rate", rate_text(migration.dirty_rate_bytes_per_s))
+    yield field("iteration", migration.iteration)
+    yield field("downtime", _downtime(migration))
+    yield field("elapsed", duration_text(migration.elapsed_s))
+    eta = duration_text(forecast.eta_s if forecast is not None else None)
+    yield field("arrives in", f"{eta}, timeout in {duration_text(migration.deadline_s)}")
+
+
+def _forecast(
+    migration: Migration,
+    forecast: Forecast | None,
+    left_s: float | None,
+    barred: Unmet | None,
+    *,
+    guarded: bool,
+) -> Iterator[Content]:
+    """Why a copy will not arrive in time, when its guest is rebooted, and the keys that help.
+    `barred`: why the migration can be neither guarded nor aborted."""
+    bad = forecast is not None and forecast.bad
+    if guarded:
+        yield styled(f"{GUARDED.glyph} {GUARDED.word}: a timeout will not reboot it", GUARDED.tone)
+    if forecast is not None and bad:
+        reboot = f"REBOOT in {duration_text(left_s)}: " if left_s is not None else ""
+        yield styled(f"⚠ {reboot}{forecast.text}", FORECAST_MARKS[forecast.kind].tone)
+    if migration.phase is Phase.COPYING:
+        if bad:
+            yield keyed("D", "allow more downtime")
+            yield keyed("S", "raise its speed limit")
+        if barred is not None and not guarded:
+            why = f"it can be neither guarded nor aborted: {barred.option}"
+            yield styled(why, Tone.WARN)
+            return
+        if not guarded:
+            yield keyed("g", "guard it: no restart at the timeout")
+        yield keyed("a", "abort it: the guest keeps running where it is")
+
+
+def _downtime(migration: Migration) -> str | None:
+    if migration.downtime_ms is None:
+        return None
+    expected = " expected" if migration.phase is Phase.COPYING else ""
+    ms = migration.downtime_ms
+    return f"{ms} ms{expected}" if ms < 1000 else f"{ms / 1000:.1f} s{expected}"
+
+
+def _live(vm: VM, mobility: Mobility) -> Iterator[Content]:
+    yield from heading("Live migration")
+    mark = MOBILITY_MARKS[mobility.kind]
+    badge = MOBILITY_BADGES.get(mobility.kind)
+    why = f": {mobility.why}" if mobility.why else ""
+    yield styled(f"{mark.glyph} {badge.meaning if badge else mark.word}{why}", mark.tone)
+    yield field("migrate_to", _timeout(vm.migrate_to_timeout_s))
+    yield field("migrate_from", _timeout(vm.migrate_from_timeout_s))
+    yield field("on failure", _on_fail(vm.migrate_to_on_fail))
+    limit = vm.migration_speed_bytes_per_s
+    yield field("speed", f"at most {rate_text(limit)}" if limit else "no limit is configured")
+
+
+def _on_fail(said: str | None) -> str | None:
+    return "restart: the guest reboots" if said == "restart" else said
+
+
+def _timeout(timeout_s: float | None) -> str | None:
+    return None if timeout_s is None else f"within {timeout_s:.0f} s"
+
+
+def _constraints(
+    cluster: Cluster, vm: VM, since: Mapping[str, float], *, in_use: bool = False
+) -> Iterator[Content]:
+    if not vm.constraints:
+        return
+    yield from heading("Constraints" if in_use else "Constraints left by moves and bans")
+    for constraint in vm.constraints:
+        age = _age(since.get(constraint.id), cluster.taken_at)
+        yield styled(f"{CONSTRAINT_LEFT.glyph} {constraint.id}", Tone.WARN)
+        yield styled(f"  {age}; {constraint_text(constraint)}", Tone.MUTED)
+    if not in_use:
+        yield keyed("c", "remove them (shows a preview first)")
+
+
+def _age(at: float | None, now: float) -> str:
+    if at is None:
+        return "set before vmferry started"
+    if now - at > HALF_A_DAY_S:
+        return f"set {duration_text(now - at)} ago"
+    return f"set at {moment_text(at, now)}"
+
+
+_NOT_RUNNING = 7
+"""`OCF_NOT_RUNNING`: what a probe finds on every other node."""
+
+
+def _operation(operation: Operation, now: float) -> Content:
+    if operation.pending:
+        end = styled("… runs", Tone.BUSY)
+    elif operation.succeeded:
+        end = styled("✔", Tone.OK)
+    elif operation.task == "monitor" and operation.rc == _NOT_RUNNING:
+        end = styled("not running", Tone.MUTED)
+    else:
+        end = styled(f"rc {operation.rc}", Tone.WARN)
+    took = f" {operation.exec_ms / 1000:.1f} s" if operation.exec_ms else ""
+    return Content.assemble(
+        styled(f"{moment_text(operation.at, now):>8}", Tone.MUTED),
+        styled(f" {operation.task} on {operation.node} "),
+        end,
+        styled(f"{took} {operation.exit_reason}".rstrip(), Tone.MUTED),
+    )

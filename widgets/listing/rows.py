@@ -1,0 +1,101 @@
+"""Which lines the list has, and in which order. Pure."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator, Sequence
+from enum import StrEnum
+
+from msgspec import Struct
+
+from backends.analysis.health.problems import Assessment, Grade
+from backends.analysis.stale_vms import is_stale, silent_nodes
+from backends.model.cluster import Cluster
+from backends.model.text import moment_text
+from widgets.listing.columns import NODE_COLUMNS, VM_COLUMNS, Column, Entry
+
+
+class QuickFilter(StrEnum):
+    """What a quick filter shows."""
+
+    ALL = "all"
+    UNHEALTHY = "unhealthy"
+    MIGRATING = "migrating"
+    MARKED = "marked"
+
+    @property
+    def key(self) -> str:
+        """The key that switches it on and off."""
+        return {"unhealthy": "!", "migrating": "~", "marked": "*"}.get(self.value, "")
+
+
+PROBLEM_COLUMN = "what is wrong"
+"""The column by which the list is sorted at first."""
+
+
+class Order(Struct, frozen=True):
+    """VMs or nodes, sort column and direction, and filters."""
+
+    nodes: bool = False
+    column: str = PROBLEM_COLUMN
+    reverse: bool = False
+    only: QuickFilter = QuickFilter.ALL
+    text: str = ""
+
+    @property
+    def columns(self) -> tuple[Column, ...]:
+        return NODE_COLUMNS if self.nodes else VM_COLUMNS
+
+
+def entries(cluster: Cluster, assessment: Assessment, *, nodes: bool) -> Iterator[Entry]:
+    """All possible lines."""
+    if nodes:
+        counts = Counter(vm.node for vm in cluster.vms)
+        for node in cluster.nodes:
+            problems = assessment.health.nodes.get(node.name, ())
+            stale = cluster.stale_pacemaker() is not None
+            yield Entry(node=node, problems=problems, count=counts[node.name], stale=stale)
+        return
+    migrations = {migration.vm: migration for migration in cluster.migrations}
+    silent, pacemaker_silent = silent_nodes(cluster), cluster.stale_pacemaker() is not None
+    for vm in cluster.vms:
+        problems = assessment.health.vms.get(vm.id, ())
+        stale = is_stale(vm, node_silent=vm.node in silent, pacemaker_silent=pacemaker_silent)
+        mobility, migration = assessment.mobility_of(vm), migrations.get(vm.id)
+        at = assessment.last_restarts.get(vm.id)
+        yield Entry(
+            vm,
+            None,
+            problems,
+            mobility,
+            migration,
+            stale=stale,
+            rebooted="" if at is None else moment_text(at, cluster.taken_at),
+            reboot_unread=vm.id in assessment.restarted,
+        )
+
+
+def ordered(found: Sequence[Entry], order: Order, marked: Collection[str]) -> tuple[Entry, ...]:
+    """The lines in their order; equal ones by name."""
+    parts = order.text.casefold().split()
+    left = [
+        entry
+        for entry in found
+        if _is_meant(entry, order.only, marked) and all(part in entry.words for part in parts)
+    ]
+    column = next(each for each in order.columns if each.title == order.column)
+    left.sort(key=order.columns[0].sorts)
+    left.sort(key=column.sorts, reverse=order.reverse)
+    return tuple(left)
+
+
+def _is_meant(entry: Entry, only: QuickFilter, marked: Collection[str]) -> bool:
+    match only:
+        case QuickFilter.UNHEALTHY:
+            return entry.grade.rank < Grade.NOTE.rank or entry.reboot_unread
+        case QuickFilter.MIGRATING:
+            return entry.migration is not None
+        case QuickFilter.MARKED:
+            return entry.key in marked
+        case _:
+            return True

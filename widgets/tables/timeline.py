@@ -1,0 +1,83 @@
+"""Everything that has happened, oldest first."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import ClassVar
+
+from textual.binding import Binding, BindingType
+from textual.content import Content
+
+from backends.analysis.health.events import Event
+from backends.model.text import moment_text
+from widgets.base.event_line import MARKS, event_line
+from widgets.base.marks import Tone
+from widgets.base.table import Cell, KeyedTable, Row
+
+NEAR_S = 60.0
+"""Events within so many seconds may belong together."""
+
+
+class Timeline(KeyedTable):
+    """Recorded events, then those of this session; the filter finds nodes, VMs and kinds."""
+
+    BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("enter", "select_cursor", "Go there", id="timeline.open",
+                tooltip="The board as it was then; for an event of this session, its VM or node"),
+    ]  # fmt: skip
+
+    def __init__(self, *, id: str | None = None) -> None:  # noqa: A002
+        super().__init__("time", " ", "what", follow=True, lines=6, id=id)
+        self._events: dict[str, Event] = {}
+        self._recorded: dict[str, Event] = {}
+        self._now = 0.0
+
+    def show_events(
+        self, recorded: Sequence[Event], first: int, events: Sequence[Event], now: float
+    ) -> None:
+        """Draw recorded events and these; `first` is the number of older ones that were dropped."""
+        self._now = now
+        self._recorded = dict(_keyed(recorded))
+        seen = {str(first + index): event for index, event in enumerate(events)}
+        self._events = {**self._recorded, **seen}
+        self.show({key: _row(event, now) for key, event in self._events.items()})
+
+    @property
+    def selected_event(self) -> Event | None:
+        return self._events.get(self.selected_key or "")
+
+    def whole(self, event: Event) -> Content:
+        """This event, and what else happened shortly before and after it, whatever the
+        filter is."""
+        near = (each for each in self._events.values() if abs(each.at - event.at) <= NEAR_S)
+        return Content("\n").join(
+            event_line(each, self._now).stylize("bold" if each is event else "") for each in near
+        )
+
+    @property
+    def selected_moment(self) -> float | None:
+        """When the selected event was recorded; `None` for one of this session."""
+        event = self._recorded.get(self.selected_key or "")
+        return event.at if event is not None else None
+
+
+def _keyed(recorded: Sequence[Event]) -> Iterator[tuple[str, Event]]:
+    """An event keeps its key, and so the cursor, when it moves below another cause."""
+    seen: Counter[str] = Counter()
+    for event in recorded:
+        key = f"recorded {event.at} {event.kind} {event.vm} {event.node}"
+        seen[key] += 1
+        yield f"{key} {seen[key]}", event
+
+
+def _row(event: Event, now: float) -> Row:
+    glyph, tone = MARKS[event.severity]
+    return (
+        Cell(moment_text(event.at, now), Tone.MUTED),
+        Cell(glyph, tone),
+        Cell(event.text, tone),
+        Cell(event.vm or ""),
+        Cell(event.node or ""),
+        Cell(event.kind),
+    )
