@@ -17,10 +17,7 @@ from typing import TYPE_CHECKING, Self
 from msgspec import Struct
 
 from backends.aio.latest import Latest
-from backends.analysis.moves.others_stopped_if_migration_fails import (
-    also_stopped,
-    possible_failures,
-)
+from backends.analysis.moves.risks import also_stopped, possible_failures
 from backends.analysis.moves.verdict import assess_move, make_plan, refusal
 from backends.command_log import CommandLog
 from backends.model.cluster import Cluster, HypervisorState, Node

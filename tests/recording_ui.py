@@ -11,7 +11,7 @@ from textual.content import Content
 from backends.aio.race import cancel
 from backends.backend import Backend
 from backends.journal.store import Journal
-from backends.model.cib_version import CibVersion
+from backends.model.cluster import CibVersion
 from backends.model.plan import Verdict
 from tui.actions.fixes import FixAction
 from tui.actions.move import MoveAction

@@ -8,7 +8,7 @@ from typing import Literal, Protocol, TypeVar
 from textual.content import Content
 from textual.screen import Screen
 
-from backends.model.cib_version import CibVersion
+from backends.model.cluster import CibVersion
 from tui.dialogs.confirm import ConfirmDialog
 from tui.dialogs.content import Make, Then
 from tui.dialogs.notice import Dialog, Shown

@@ -9,6 +9,7 @@ plan.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from enum import StrEnum
 
@@ -16,8 +17,13 @@ from msgspec import Struct
 
 from backends.model import commands
 from backends.model.cluster import VM, Cluster, Node
-from backends.model.joined_names import all_of
 from backends.model.plan import Command
+from backends.model.text import all_of
+
+FIRST_WITH_XML = (2, 1)
+"""The first release whose crm_simulate reports its prediction as XML (`--output-as`, 2.1.0)."""
+
+_RELEASE = re.compile(r"(\d+)\.(\d+)(?:\.\d+)?")
 
 
 class Workflow(StrEnum):
@@ -176,3 +182,16 @@ def standby_unended(cluster: Cluster, node: Node) -> Unmet | None:
 def ending_standby(node: Node) -> Command:
     """The command that ends a standby. No attribute is left behind."""
     return commands.delete_standby(node.name)
+
+
+def why_unsupported(cluster: Cluster) -> str | None:
+    """Why this release cannot predict the effect of a change, so that nothing may be changed.
+
+    `None` if it can, or if the cluster does not report its release. In that case the output of
+    crm_simulate will show it.
+    """
+    found = _RELEASE.match(cluster.pacemaker_version or "")
+    if found is None or (int(found[1]), int(found[2])) >= FIRST_WITH_XML:
+        return None
+    needed = ".".join(map(str, FIRST_WITH_XML))
+    return f"Pacemaker {found[0]} cannot simulate changes; {needed}.0 or newer is required"

@@ -1,10 +1,10 @@
-"""The state of a node in words. Pure."""
+"""The state of a node or a VM in words, and whether anybody still reports it. Pure."""
 
 from __future__ import annotations
 
-from backends.model.cluster import NodeState
+from backends.model.cluster import VM, Cluster, NodeState, VMState
 
-_WORDS = {
+_NODE_WORDS = {
     NodeState.STANDBY: "in standby",
     NodeState.MAINTENANCE: "in maintenance mode",
     NodeState.PENDING: "joining the cluster",
@@ -14,10 +14,15 @@ _AS_A_REASON = {
     NodeState.UNCLEAN: "unclean, and must be fenced first",
 }
 
+SILENT = frozenset({NodeState.UNCLEAN, NodeState.OFFLINE})
+"""The states of nodes that say nothing."""
+
+_VM_WORDS = {VMState.FAILED: "has failed", VMState.UNKNOWN: "is in an unknown state"}
+
 
 def node_state_text(state: NodeState) -> str:
     """What follows `it is`: `in standby`, or `offline`."""
-    return _WORDS.get(state, state.value)
+    return _NODE_WORDS.get(state, state.value)
 
 
 def why_no_vm_starts(state: NodeState) -> str | None:
@@ -25,3 +30,30 @@ def why_no_vm_starts(state: NodeState) -> str | None:
     if state is NodeState.ONLINE:
         return None
     return f"it is {_AS_A_REASON.get(state) or node_state_text(state)}"
+
+
+def silent_nodes(cluster: Cluster) -> frozenset[str]:
+    """The nodes whose libvirt does not report on their VMs."""
+    silent = {entry.node for entry in cluster.stale if entry.source == "libvirt"}
+    return frozenset(
+        node.name
+        for node in cluster.nodes
+        if node.state in SILENT or node.name in silent or node.hypervisor.is_silent
+    )
+
+
+def is_stale(vm: VM, *, node_silent: bool, pacemaker_silent: bool) -> bool:
+    """Whether the state of the VM may be old. Without Pacemaker, libvirt's figures prove that its
+    guest runs."""
+    return node_silent or (pacemaker_silent and vm.cpu_percent is None)
+
+
+def state_text(vm: VM) -> str:
+    """What follows the name of the VM: `is running`, or `has failed`."""
+    return _VM_WORDS.get(vm.state, f"is {vm.state.value}")
+
+
+def standing_text(vm: VM) -> str:
+    """The VM, its state and its nodes, such as `web1 is running on alpha`."""
+    where = " and ".join(vm.nodes) or vm.node
+    return f"{vm.id} {state_text(vm)}{f' on {where}' if where else ''}"

@@ -8,9 +8,8 @@ from collections.abc import Iterator
 from backends.analysis.moves.verdict import free_memory_bytes
 from backends.model.audit import Audit, Fate, LossReport, VMFate
 from backends.model.cluster import VM, Cluster, Node
-from backends.model.joined_names import all_of
 from backends.model.replace import replace
-from backends.model.text import bytes_text
+from backends.model.text import all_of, bytes_text
 
 
 def most_needed(cluster: Cluster, audit: Audit) -> Counter[str]:

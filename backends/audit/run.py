@@ -7,11 +7,10 @@ from collections.abc import Mapping, Sequence
 from itertools import combinations
 
 from backends.aio.threads import run_in_thread
-from backends.audit.cluster_after_moves import cluster_after
 from backends.audit.fencing import why_unfenced
 from backends.audit.memory import with_memory
 from backends.audit.obstacles import needs_explanation, read_configured, read_fence_setup
-from backends.audit.rules import judge_loss, members, without_fencing
+from backends.audit.rules import cluster_after, judge_loss, members, without_fencing
 from backends.backend import Backend
 from backends.history.protocol import HasHistory
 from backends.history.why.origins import find_origin

@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterator, Sequence
 
 from backends.model.audit import Audit, AuditChange, Barrier, Fate, LossReport, VMFate
-from backends.model.joined_names import all_of
+from backends.model.text import all_of
 
 _WOULD = {
     Fate.LOST: "would not come back",

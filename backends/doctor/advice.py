@@ -1,4 +1,4 @@
-"""What a doctor's report changes in the plan of a move or an evacuation. Pure.
+"""What a doctor's report changes in a verdict and a plan. Pure.
 
 The scheduler predicts what Pacemaker would do, not whether a live migration succeeds. After a
 failed one, Pacemaker stops the guest and starts it again, unless the operation has `on-fail=block`.
@@ -6,11 +6,11 @@ failed one, Pacemaker stops the guest and starts it again, unless the operation 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from backends.analysis.moves.verdict import make_plan
-from backends.analysis.shutdown_limits_text import shutdown_warnings
-from backends.model.cluster import VM, Cluster
+from backends.analysis.stops import shutdown_warnings
+from backends.model.cluster import VM, Cluster, ConstraintKind
 from backends.model.findings import Effect, Finding, Report, State
 from backends.model.plan import Action, ActionKind, Plan, Verdict, VerdictKind
 from backends.model.replace import replace
@@ -35,6 +35,9 @@ _ALREADY_IN_PLAN = frozenset(
 )
 """Checks that are left out of the remarks: verdict and plan already contain their warnings, from a
 newer cluster state."""
+
+_REMOVE_BANS = frozenset({"leftover constraints", "location"})
+"""The checks whose fix removes the bans of a VM."""
 
 
 def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdict:
@@ -207,3 +210,24 @@ def _stopped(cluster: Cluster, vm: VM, action: Action, bad: tuple[Finding, ...])
         there = (each.id for each in cluster.vms if each.node == fenced)
         return tuple(dict.fromkeys((vm.id, *there)))
     return (vm.id,)
+
+
+def why_bans_protect(vm: VM, findings: Sequence[Finding]) -> Iterator[str]:
+    """A sentence for each ban that should stay until a fault is fixed."""
+    for ban in vm.constraints:
+        if ban.kind is not ConstraintKind.BAN or ban.node is None:
+            continue
+        there = (each for each in findings if each.effect is not None and each.node == ban.node)
+        fault = next((each for each in there if each.affects(vm.id, vm.node or "", ban.node)), None)
+        if fault is not None:
+            what = f"a fault on {ban.node}: {fault.seen}"
+            yield f"{ban.id} protects {vm.id} from {what}. Fix that first"
+
+
+def keep_protective_bans(cluster: Cluster, findings: Sequence[Finding]) -> Iterator[Finding]:
+    """The findings, without fixes that would remove such a ban."""
+    harmful = [each for each in findings if each.effect is not None]
+    for each in findings:
+        vm = cluster.vm(each.vm) if each.vm and each.check in _REMOVE_BANS else None
+        why = "; ".join(why_bans_protect(vm, harmful)) if vm is not None else ""
+        yield replace(each, why=why, fixes=()) if why else each

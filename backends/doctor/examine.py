@@ -4,13 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import shlex
+import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
+from typing import TypeVar
 
-from backends.aio.threads import trim_memory
+from lxml import etree
+
+from backends.aio.threads import run_in_thread, trim_memory
 from backends.analysis.states import node_state_text
 from backends.backend import Backend
 from backends.doctor import probes as common_probes
+from backends.doctor.advice import keep_protective_bans
 from backends.doctor.checks.guest import blockers, cpu, definitions, devices, jobs, memory
 from backends.doctor.checks.network import certificates, hosts, listener, transport
 from backends.doctor.checks.resource import (
@@ -27,14 +32,21 @@ from backends.doctor.checks.resource import (
 )
 from backends.doctor.checks.storage import locking, suite
 from backends.doctor.context import CheckContext
-from backends.doctor.cpu_meter import CpuMeter
-from backends.doctor.disks_and_interfaces import guest_devices
-from backends.doctor.keep_protective_bans import keep_protective_bans
+from backends.doctor.probes import domains
 from backends.doctor.relevance import relevant
 from backends.doctor.resources import parse_configuration
 from backends.doctor.uris import LOCAL_QEMU, hypervisor_of
 from backends.model.errors import VmferryError
-from backends.model.findings import Finding, Probe, Report, State, Topic
+from backends.model.findings import (
+    Finding,
+    GuestDevices,
+    GuestDisk,
+    GuestInterface,
+    Probe,
+    Report,
+    State,
+    Topic,
+)
 from backends.model.plan import Prediction
 from backends.model.replace import replace
 
@@ -95,6 +107,11 @@ TOPICS: tuple[Judges, ...] = (
 PREDICTIONS_S = 5.0
 """Seconds to wait for the scheduler after all nodes have answered. It takes longer for a large or
 busy cluster; what it has not predicted by then is unknown."""
+
+T = TypeVar("T")
+
+_SOURCES = ("file", "dev", "name", "volume", "dir", "bridge", "network", "path")
+"""The attributes of `<source>` that name it, whatever the type of the device."""
 
 
 async def examine(backend: Backend) -> Report:
@@ -209,3 +226,56 @@ def _absent(context: CheckContext) -> Iterator[Finding]:
             seen = f"it was queried as user {user}"
             why = "only root can see some of this: log in as root, or use --sudo"
             yield Finding(Topic.NODE, "login", State.UNKNOWN, seen, why, node.name)
+
+
+class CpuMeter:
+    """Runs work in threads, so that the board stays responsive, and adds up its CPU seconds."""
+
+    def __init__(self) -> None:
+        self.worked_s = 0.0
+
+    async def of(self, work: Callable[[], T]) -> T:
+        """Run `work`, and add its CPU time."""
+        result, took_s = await run_in_thread(_timed, work)
+        self.worked_s += took_s
+        return result
+
+
+def _timed(work: Callable[[], T]) -> tuple[T, float]:
+    started_s = time.thread_time()
+    result = work()
+    return result, time.thread_time() - started_s
+
+
+def guest_devices(context: CheckContext) -> Mapping[str, GuestDevices]:
+    """By VM; a VM whose domain libvirt did not describe is missing."""
+    return {vm: _devices(domain) for vm, domain in domains(context).items()}
+
+
+def _devices(domain: etree._Element) -> GuestDevices:
+    return GuestDevices(
+        tuple(
+            GuestDisk(_attribute(disk, "target", "dev") or "?", _source(disk))
+            for disk in domain.iterfind("devices/disk")
+        ),
+        tuple(
+            GuestInterface(
+                _source(interface),
+                _attribute(interface, "mac", "address"),
+                _attribute(interface, "model", "type"),
+            )
+            for interface in domain.iterfind("devices/interface")
+        ),
+    )
+
+
+def _attribute(device: etree._Element, child: str, name: str) -> str | None:
+    found = device.find(child)
+    return found.get(name) if found is not None else None
+
+
+def _source(device: etree._Element) -> str | None:
+    source = device.find("source")
+    if source is None:
+        return None
+    return next((value for name in _SOURCES if (value := source.get(name))), None)

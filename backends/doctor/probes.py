@@ -5,7 +5,9 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterator, Mapping
+from typing import TypeVar
 
+import msgspec
 from lxml import etree
 
 from backends.doctor.context import CheckContext, cached_per_context
@@ -27,6 +29,8 @@ if [ -n "$words" ]; then virsh -q -c qemu:///system "$words"; fi
 _ALL_NAMES = "names=$(virsh -q -c qemu:///system list --name) || exit"
 USER = Probe.of("user", "id", "-u")
 PROCESSES = Probe.of("processes", "ps", "-eo", "pid=,comm=,args=")
+
+T = TypeVar("T")
 
 
 def probes(context: CheckContext, node: str) -> Iterator[Probe]:
@@ -161,3 +165,11 @@ def unanswered(topic: Topic, check: str, node: str, what: str, output: ProbeResu
     else:
         seen = f"{what}: {output.said or f'exit code {output.exit_status}'}"
     return Finding(topic, check, State.UNKNOWN, seen, node=node)
+
+
+def decode(text: str, kind: type[T], what: str) -> T:
+    """Parse one document. Fields that `kind` does not have are ignored. Raises `BadAnswer`."""
+    try:
+        return msgspec.json.decode(text.encode(errors="replace"), type=kind)
+    except (msgspec.MsgspecError, ValueError, RecursionError) as error:
+        raise BadAnswer(f"{what} returned output that cannot be parsed: {error}") from error

@@ -9,9 +9,9 @@ from functools import cached_property
 
 from msgspec import Struct, field
 
-from backends.model.joined_names import all_of
 from backends.model.plan import Command, Plan
 from backends.model.replace import replace
+from backends.model.text import all_of
 
 
 class Loss(Struct, frozen=True):

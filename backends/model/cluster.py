@@ -13,8 +13,8 @@ from enum import StrEnum
 from functools import cached_property
 
 import msgspec
+from msgspec import Struct
 
-from backends.model.cib_version import CibVersion
 from backends.model.resources import FailCount, Resource
 from backends.model.timeline import HistoryPosition
 from backends.model.vm_settings import VMSettings
@@ -389,3 +389,26 @@ class Cluster:
 
     def stale_pacemaker(self) -> StaleSource | None:
         return next((s for s in self.stale if s.source == "pacemaker"), None)
+
+
+class Author(Struct, frozen=True):
+    """Who changed the CIB last, as Pacemaker records it. What it does not record is empty."""
+
+    user: str = ""
+    client: str = ""
+    origin: str = ""
+
+    def __str__(self) -> str:
+        # Pacemaker 3.0 also records the user as the client.
+        tool = self.client if self.client != self.user else ""
+        by = " with ".join(word for word in (self.user, tool) if word)
+        return f"{by or 'somebody'}{f' on {self.origin}' if self.origin else ''}"
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class CibVersion:
+    admin_epoch: int
+    epoch: int
+    num_updates: int
+    author: Author = field(default=Author(), compare=False)
+    """Who has changed the configuration last."""

@@ -9,8 +9,8 @@ from enum import StrEnum
 from functools import cached_property
 
 import msgspec
+from msgspec import Struct
 
-from backends.model.disks_and_interfaces import GuestDevices
 from backends.model.plan import Command
 from backends.model.replace import replace
 
@@ -306,3 +306,22 @@ def _asked_for(finding: Finding) -> Finding:
     if finding.effect is Effect.RESTARTS and not finding.paths:
         return replace(finding, state=State.WRONG)
     return finding
+
+
+class GuestDisk(Struct, frozen=True):
+    target: str
+    """As the guest sees it: `vda`."""
+    source: str | None = None
+    """A file, a block device, or the name of a network volume; `None` if it is empty."""
+
+
+class GuestInterface(Struct, frozen=True):
+    source: str | None = None
+    """The bridge, the network, or the device of the node."""
+    mac: str | None = None
+    model: str | None = None
+
+
+class GuestDevices(Struct, frozen=True):
+    disks: tuple[GuestDisk, ...] = ()
+    interfaces: tuple[GuestInterface, ...] = ()

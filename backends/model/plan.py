@@ -9,7 +9,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from backends.model.cib_version import CibVersion
+from backends.model.cluster import CibVersion
 from backends.model.replace import replace
 
 

@@ -1,4 +1,4 @@
-"""Bytes, rates, durations and times as text, for every screen and message. Pure.
+"""Names, bytes, rates, durations and times as text, for every screen and message. Pure.
 
 Unknown numbers are shown as `UNKNOWN`.
 """
@@ -6,9 +6,12 @@ Unknown numbers are shown as `UNKNOWN`.
 from __future__ import annotations
 
 import time
+from collections.abc import Iterable, Sequence
 
 UNKNOWN = "–"
 _BINARY = ("B", "KiB", "MiB", "GiB", "TiB", "PiB")
+
+MOST = 6
 
 
 def percent_of(part: float | None, whole: float | None) -> float | None:
@@ -107,3 +110,21 @@ def midnight(moment: float) -> float:
 
 def _three_digits(value: float) -> str:
     return f"{value:.1f}".removesuffix(".0") if abs(value) < 9.95 else f"{value:.0f}"
+
+
+def all_of(names: Iterable[str]) -> str:
+    return _joined([*names], "and")
+
+
+def any_of(names: Iterable[str]) -> str:
+    return _joined([*names], "or")
+
+
+def some_of(names: Sequence[str]) -> str:
+    """The first names, and how many more there are."""
+    more = len(names) - MOST
+    return f"{', '.join(names[:MOST])} and {more} more" if more > 0 else all_of(names)
+
+
+def _joined(names: list[str], word: str) -> str:
+    return f" {word} ".join(filter(None, (", ".join(names[:-1]), *names[-1:])))

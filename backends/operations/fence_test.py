@@ -23,7 +23,7 @@ from backends.model.errors import (
     WorkflowFailed,
 )
 from backends.model.plan import Command
-from backends.operations.core.permissions import require_permission
+from backends.operations.core.preflight import require_permission
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,

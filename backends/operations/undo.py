@@ -3,20 +3,27 @@
 from __future__ import annotations
 
 import shlex
+import time
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 
 from msgspec import Struct
 
+from backends.analysis.moves.batches import move_commands
 from backends.analysis.moves.outcome import MoveOutcome
+from backends.analysis.moves.queue import Move, confirmed
+from backends.backend import Backend
+from backends.doctor.advice import adjust_plan
 from backends.journal.format import Closed, Entry, Note, Trip
 from backends.journal.store import Intent, Journal
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster, ConstraintKind
 from backends.model.errors import Unknown
-from backends.model.joined_names import all_of
+from backends.model.findings import Report
+from backends.model.plan import Command, Plan, VerdictKind
 from backends.model.replace import replace
+from backends.model.text import all_of
 from backends.operations import unstandby
 from backends.operations.change.bans import plan_again
 from backends.operations.change.kinds import TEXTS
@@ -209,3 +216,32 @@ def _past_change(cluster: Cluster, intent: Intent, past: PastAction) -> PastActi
         return replace(past, why_not=planned)
     undo = replace(planned, steps=intent.undo, undoes=intent.at, lifetime_s=left_s)
     return replace(past, change=undo)
+
+
+class MovesBack(Struct, frozen=True):
+    plans: tuple[Plan, ...]
+    """One for each node to which VMs return. Refused ones are included."""
+    moves: tuple[Move, ...]
+    commands: tuple[Command, ...]
+
+    @property
+    def reboots(self) -> tuple[str, ...]:
+        """The VMs whose guests are stopped."""
+        return tuple(dict.fromkeys(vm for move in self.moves for vm in move.reboots))
+
+
+async def plan_moves_back(backend: Backend, past: PastAction, report: Report | None) -> MovesBack:
+    """`report`: the doctor's, if there is one. Raises what `Backend.plan` raises."""
+    # Imported here, so that the board appears before the doctor is loaded.
+    from backends.doctor.recheck import check_plan
+
+    plans = []
+    for node in dict.fromkeys(home for _, home in past.moves):
+        plan = await backend.plan([vm for vm, home in past.moves if home == node], node)
+        plan = replace(plan, warnings=(*plan.warnings, *await backend.stopped_by_failures(plan)))
+        checked = await check_plan(backend, plan, report)
+        plans.append(adjust_plan(backend.cluster, plan, checked, time.time()))
+    possible = [plan.verdict for plan in plans if plan.verdict.kind is not VerdictKind.REFUSED]
+    moves = tuple(replace(move, undoes=past.at) for each in possible for move in confirmed(each))
+    commands = move_commands(backend.cluster, {move.vm: move.node for move in moves})
+    return MovesBack(tuple(plans), moves, tuple(commands))

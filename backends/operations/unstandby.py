@@ -18,9 +18,7 @@ from backends.model import findings as doctor
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Action
-from backends.operations.core.permissions import require_permission
-from backends.operations.core.preflight import wait_until_safe
-from backends.operations.core.settling import settled
+from backends.operations.core.preflight import require_permission, wait_until_safe
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
@@ -29,6 +27,7 @@ from backends.operations.core.steps import (
     require_writer,
     send,
     sending,
+    settled,
     wait_until_no_migration,
 )
 from backends.operations.evacuation.run import BACK, last_evacuees

@@ -7,7 +7,7 @@ from contextlib import suppress
 
 from lxml import etree
 
-from backends.model.cib_version import Author, CibVersion
+from backends.model.cluster import Author, CibVersion
 from backends.model.errors import BadAnswer
 from backends.pacemaker import xml_repair
 

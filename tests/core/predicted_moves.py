@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from backends.analysis.moves.verdict import assess_move, make_plan
-from backends.model.cib_version import CibVersion
-from backends.model.cluster import Cluster, HypervisorState, LibvirtStatus
+from backends.model.cluster import CibVersion, Cluster, HypervisorState, LibvirtStatus
 from backends.model.plan import Action, ActionKind, Plan, Prediction, Verdict
 from backends.model.replace import replace
 from core.clusters import NODES, make_cluster, vm

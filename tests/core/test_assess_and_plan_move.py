@@ -7,8 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from backends.analysis.moves.verdict import assess_move, make_plan
-from backends.model.cib_version import CibVersion
-from backends.model.cluster import HypervisorState, NodeState
+from backends.model.cluster import CibVersion, HypervisorState, NodeState
 from backends.model.plan import Action, ActionKind, Prediction, Verdict, VerdictKind
 from backends.model.replace import replace
 from core.clusters import NODES, GiB, make_cluster, vm

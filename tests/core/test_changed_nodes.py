@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from backends.clusters.live.nodes_to_sample_after_change import affected_nodes
+from backends.clusters.live.merge import affected_nodes
 from backends.model.cluster import Cluster, Migration, NodeState, Phase, VMState
 from backends.model.replace import replace
 from core.clusters import NODES, make_cluster, vm

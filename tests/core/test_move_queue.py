@@ -7,8 +7,7 @@ from collections.abc import Sequence
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backends.analysis.moves.queue import ItemState, Move, QueueItem, QueueState
-from backends.analysis.moves.queue_time_left import eta_s
+from backends.analysis.moves.queue import ItemState, Move, QueueItem, QueueState, eta_s
 from backends.model.cluster import Migration, Phase
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace

@@ -7,8 +7,7 @@ from random import Random
 
 import pytest
 
-from backends.analysis.moves.assign_targets_that_fit import targets_that_fit
-from backends.analysis.moves.memory import Wave, order_that_fits
+from backends.analysis.moves.memory import Wave, order_that_fits, targets_that_fit
 from backends.model.cluster import Cluster, Node, NodeState
 from backends.model.replace import replace
 from core.clusters import make_cluster, vm

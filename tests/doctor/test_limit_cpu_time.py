@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backends.doctor.cpu_meter import CpuMeter
+from backends.doctor.examine import CpuMeter
 from backends.doctor.throttle import SHARE, pause_after
 from backends.doctor.uris import routes
 from backends.model.findings import Finding, Report, State, Topic

@@ -21,8 +21,7 @@ from backends.model.plan import Plan, VerdictKind
 from backends.operations.change.rules import NODE_CHANGES, plan_change
 from backends.operations.change.run import make_change, predict_change
 from backends.operations.move.queue import MoveQueue
-from backends.operations.plan_undo_of_moves import plan_moves_back
-from backends.operations.undo import PastAction, past_actions
+from backends.operations.undo import PastAction, past_actions, plan_moves_back
 from engine.acting import to_and_fro
 from engine.aftermath import Aftermath, configuration
 from engine.conftest import Connect

@@ -6,7 +6,7 @@ import pytest
 
 from backends.history.inputs.guest_ends import GuestEnd, end_of
 from backends.history.inputs.logged_times import parse
-from backends.history.timeline.correct_outages_from_logs import exact
+from backends.history.timeline.outages import exact
 from backends.history.why.text import doubts_about
 from backends.model.timeline import Entry, Outage, OutageKind, Severity
 

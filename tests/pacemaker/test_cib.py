@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from backends.model.cib_version import CibVersion
-from backends.model.cluster import Constraint, ConstraintKind
+from backends.model.cluster import CibVersion, Constraint, ConstraintKind
 from backends.model.errors import BadAnswer, NotPermitted
 from backends.pacemaker.cib.parser import VMResource, parse_cib
 from pacemaker.cibs import answer, cib, op, sample, vm

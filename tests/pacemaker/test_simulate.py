@@ -13,7 +13,7 @@ from xml.sax.saxutils import quoteattr
 import pytest
 
 from backends.model import commands
-from backends.model.cib_version import CibVersion
+from backends.model.cluster import CibVersion
 from backends.model.errors import BadAnswer, CommandFailed
 from backends.model.plan import Action, ActionKind, Prediction
 from backends.pacemaker.scheduler import moves

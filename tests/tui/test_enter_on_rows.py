@@ -16,7 +16,7 @@ from tui.views.logs import LOGS
 from tui.views.queue import QUEUE
 from tui.views.registry import VIEWS
 from widgets.base.table import KeyedTable
-from widgets.tables.cluster_table_rows import TABLE_SPECS
+from widgets.tables.cluster import TABLE_SPECS
 
 NO_TABLES = (BOARD.name, LIST.name, LOGS.name)
 """The Enter of the first two opens the details, that of the logs the whole line."""

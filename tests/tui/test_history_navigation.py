@@ -12,7 +12,7 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.cluster import Cluster
 from tui.screens.main import MainScreen
-from widgets.base.indented_text import IndentedText
+from widgets.base.content import IndentedText
 from widgets.tables.timeline import Timeline
 
 

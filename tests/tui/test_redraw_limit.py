@@ -6,8 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from backends.model.cib_version import CibVersion
-from backends.model.cluster import Cluster, Migration, NodeState, Phase, VMState
+from backends.model.cluster import CibVersion, Cluster, Migration, NodeState, Phase, VMState
 from backends.model.replace import replace
 from sample_clusters import make_cluster, migrating, node, vm, with_node, with_vm
 from tui.terminal.throttle import COPY_S, FIRST_LOAD_S, GATHER_S, LOADS_S, RedrawLimiter

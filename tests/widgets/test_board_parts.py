@@ -15,8 +15,7 @@ from backends.model.cluster import Cluster
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
 from sample_clusters import make_cluster, node, vm, with_node, with_vm
-from widgets.base.diff_painted_lines import changed_spans
-from widgets.base.lines import Background
+from widgets.base.lines import Background, changed_spans
 from widgets.base.marks import Tone
 from widgets.base.selection import Selection
 from widgets.board import drag, messages

@@ -5,7 +5,7 @@ from __future__ import annotations
 from backends.analysis.health.problems import Assessment
 from backends.model.replace import replace
 from core.clusters import NODES, GiB, make_cluster
-from widgets.tables.cluster_table_rows import TABLE_SPECS
+from widgets.tables.cluster import TABLE_SPECS
 
 
 def test_the_table_of_nodes_says_how_full_they_are() -> None:

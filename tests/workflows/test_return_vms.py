@@ -6,8 +6,7 @@ from collections.abc import AsyncIterator, Sequence
 
 import pytest
 
-from backends.analysis.moves.queue import Move
-from backends.analysis.moves.queue_time_left import OVERHEAD_S
+from backends.analysis.moves.queue import OVERHEAD_S, Move
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import GiB, MiB
 from backends.doctor import examine

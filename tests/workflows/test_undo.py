@@ -12,8 +12,7 @@ from backends.model.cluster import VMState
 from backends.operations.change.run import make_change, predict_change
 from backends.operations.move.queue import MoveQueue
 from backends.operations.move.run import migrate
-from backends.operations.plan_undo_of_moves import plan_moves_back
-from backends.operations.undo import past_actions
+from backends.operations.undo import past_actions, plan_moves_back
 from workflow_helpers import carry_out, found
 from workflows.scene import boots, calm, rebooted
 from workflows.test_changes import make

@@ -8,14 +8,13 @@ from functools import partial
 from backends.analysis.constraints import clearing_all, why_on_purpose
 from backends.analysis.health.assessment import confined_by_bans
 from backends.analysis.moves.batches import with_history_cleared
-from backends.analysis.shutdown_limits_text import limits_of
-from backends.analysis.stops import stopped_guests
-from backends.doctor.keep_protective_bans import why_bans_protect
+from backends.analysis.stops import limits_of, stopped_guests
+from backends.doctor.advice import why_bans_protect
 from backends.model import commands
 from backends.model.cluster import VM, Cluster
 from backends.model.findings import Report
-from backends.model.joined_names import all_of
 from backends.model.plan import Action, ActionKind
+from backends.model.text import all_of
 from backends.operations.core.preflight import predict_side_effects
 from backends.operations.move.run import clear
 from tui.action import ActionSpec, Scope

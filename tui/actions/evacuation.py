@@ -9,8 +9,7 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
-from backends.model.joined_names import all_of
-from backends.model.text import bytes_text, duration_text
+from backends.model.text import all_of, bytes_text, duration_text
 from backends.operations.core.protection import protections
 from backends.operations.evacuation.plan import audited_evacuation, objection, plan_evacuation
 from backends.operations.evacuation.rules import (

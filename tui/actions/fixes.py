@@ -8,8 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
-from backends.analysis.shutdown_limits_text import limits_of
-from backends.analysis.stops import stopped_guests
+from backends.analysis.stops import limits_of, stopped_guests
 from backends.journal.store import JournalEntry
 from backends.model.cluster import Cluster
 from backends.model.findings import Report as DoctorsReport

@@ -13,9 +13,8 @@ from msgspec import Struct
 
 from backends.analysis.constraints import deliberate_removed_by_move
 from backends.analysis.moves.balance import best_target
-from backends.analysis.moves.prediction_cache_key import deciding_state
 from backends.analysis.moves.queue import confirmed
-from backends.analysis.moves.verdict import make_plan
+from backends.analysis.moves.verdict import deciding_state, make_plan
 from backends.audit.impact import audit_plan
 from backends.doctor.advice import adjust_plan
 from backends.model.cluster import Cluster

@@ -9,7 +9,7 @@ from contextlib import aclosing, suppress
 from backends.analysis.moves.outcome import endangered
 from backends.analysis.moves.queue import ItemState
 from backends.analysis.op_history import runs_on_after_failure
-from backends.analysis.shutdown_limits_text import limits_of
+from backends.analysis.stops import limits_of
 from backends.backend import Backend, ticking
 from backends.model.cluster import VM, Cluster, Migration, Phase, VMState
 from backends.model.errors import VmferryError

@@ -9,8 +9,7 @@ from backends.model.cluster import Cluster
 from backends.model.replace import replace
 from backends.model.text import moment_text
 from backends.operations.change.run import predict_change
-from backends.operations.plan_undo_of_moves import MovesBack, plan_moves_back
-from backends.operations.undo import PastAction, past_actions
+from backends.operations.undo import MovesBack, PastAction, past_actions, plan_moves_back
 from tui.action import ActionSpec, Scope
 from tui.actions.change import carry_out_change, change_dialog
 from tui.actions.move import WORD

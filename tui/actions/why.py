@@ -11,8 +11,7 @@ from typing import TYPE_CHECKING
 from textual.content import Content
 
 from backends.analysis import placement
-from backends.analysis.health.resets_and_pauses import RESET, RESUMED
-from backends.analysis.health.restarts import UP
+from backends.analysis.health.restarts import RESET, RESUMED, UP
 from backends.history.why.advice import advisable
 from backends.history.why.placement import explain_placement
 from backends.model.cluster import Cluster

@@ -21,7 +21,7 @@ from textual.widget import Widget
 from textual.widgets import Button, Input, Static
 from textual.worker import Worker
 
-from backends.model.cib_version import CibVersion
+from backends.model.cluster import CibVersion
 from backends.model.errors import VmferryError
 from tui.dialogs.content import (
     READ_ONLY,

@@ -11,7 +11,7 @@ from textual.content import Content
 from textual.widget import Widget
 from textual.widgets import Static
 
-from backends.model.cib_version import CibVersion
+from backends.model.cluster import CibVersion
 from backends.model.plan import Command, VerdictKind
 from widgets.base.content import heading as heading_lines
 from widgets.base.content import styled

@@ -15,8 +15,7 @@ from textual.widgets import Button
 
 from backends.model.errors import VmferryError
 from tui.dialogs.modal import Modal
-from widgets.base.content import MUTED
-from widgets.base.indented_text import IndentedText
+from widgets.base.content import MUTED, IndentedText
 from widgets.base.text import escape_control
 
 Shown = tuple[Content, Collection[str]]

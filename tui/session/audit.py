@@ -11,11 +11,10 @@ from dataclasses import dataclass
 from functools import partial
 from importlib import import_module
 
-from backends.analysis.moves.prediction_cache_key import deciding_for_losses
+from backends.analysis.moves.verdict import deciding_for_losses
 from backends.audit.memory import memory_state, most_needed, with_memory
 from backends.model.audit import Audit
-from backends.model.cib_version import CibVersion
-from backends.model.cluster import Cluster
+from backends.model.cluster import CibVersion, Cluster
 from backends.model.errors import VmferryError
 from tui.session.runner import ActionRunner
 

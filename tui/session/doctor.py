@@ -6,11 +6,10 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable
 
-from backends.analysis.stale_vms import silent_nodes
+from backends.analysis.states import silent_nodes
 from backends.backend import Backend
 from backends.doctor.advice import adjust_verdict
-from backends.model.cib_version import CibVersion
-from backends.model.cluster import Cluster
+from backends.model.cluster import CibVersion, Cluster
 from backends.model.errors import VmferryError
 from backends.model.findings import Finding, Report, State, Topic
 from backends.model.plan import Verdict

@@ -6,10 +6,9 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 
-from backends.analysis.health.correct_restart_event_from_history import as_recorded, is_estimated
 from backends.analysis.health.events import Event, changes
 from backends.analysis.health.incidents import Incident, IncidentWatch, is_alarm, with_event
-from backends.analysis.health.restarts import RestartWatch
+from backends.analysis.health.restarts import RestartWatch, as_recorded, is_estimated
 from backends.journal.store import Journal, constraint_times
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError

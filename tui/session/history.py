@@ -9,8 +9,8 @@ from inspect import getattr_static
 from math import inf
 from typing import TYPE_CHECKING
 
-from backends.analysis.health.correct_restart_event_from_history import SEEN_WITHIN_S
 from backends.analysis.health.events import Event
+from backends.analysis.health.restarts import SEEN_WITHIN_S
 from backends.history.protocol import HasHistory
 from backends.model.errors import VmferryError
 from backends.model.timeline import Entry, Severity

@@ -9,11 +9,10 @@ from msgspec import Struct
 from textual.content import Content
 
 from backends.analysis.op_history import in_words_where
-from backends.analysis.vm_state_text import state_text
+from backends.analysis.states import state_text
 from backends.backend import Backend
 from backends.journal.store import Journal, JournalEntry
-from backends.model.cib_version import CibVersion
-from backends.model.cluster import VM
+from backends.model.cluster import VM, CibVersion
 from backends.model.errors import VmferryError, WorkflowFailed
 from backends.operations.core.steps import Progress, RunWorkflow, Stage
 from backends.operations.resume import describe, find_interrupted, resume

@@ -16,8 +16,7 @@ from backends.analysis.health.problems import Grade, Health, Problem
 from backends.audit.text import summary
 from backends.model.audit import Audit
 from backends.model.cluster import LOST, Cluster, NodeState, StaleSource, VMState
-from backends.model.joined_names import all_of
-from backends.model.text import clock_text, duration_text, moment_text
+from backends.model.text import all_of, clock_text, duration_text, moment_text
 from backends.model.timeline import HistoryPosition
 from widgets.bars.clock import CLOCK_CELLS
 from widgets.base.content import MUTED, styled

@@ -136,3 +136,19 @@ def sparkline(percents: Sequence[float | None], width: int) -> str:
 def widest(texts: Iterable[str]) -> int:
     """The width of the widest text, in cells."""
     return max(map(cell_len, texts), default=0)
+
+
+def natural(name: str) -> tuple[tuple[int, int, str], ...]:
+    """A sort key under which web2 comes before web10."""
+    return tuple(
+        (0, int(piece), "") if piece.isdecimal() else (1, 0, piece)
+        for piece in re.split(r"(\d+)", name.casefold())
+        if piece
+    )
+
+
+@lru_cache(maxsize=4)
+def natural_order(names: tuple[str, ...]) -> tuple[int, ...]:
+    """The position of each name; remembered, since names seldom change and comparing them
+    is slow."""
+    return tuple(sorted(range(len(names)), key=lambda place: natural(names[place])))

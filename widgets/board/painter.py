@@ -9,8 +9,7 @@ from rich.segment import Segment
 from textual.geometry import Offset, Region
 from textual.strip import Strip
 
-from widgets.base.diff_painted_lines import changed_spans
-from widgets.base.lines import Background, Line, StyleLookup
+from widgets.base.lines import Background, Line, StyleLookup, changed_spans
 from widgets.base.marks import Tone
 from widgets.base.selection import Selection
 from widgets.board.cards import paint_card

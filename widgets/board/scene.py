@@ -11,7 +11,7 @@ from msgspec import Struct, field
 from backends.analysis.health.problems import Assessment, Grade
 from backends.analysis.moves.forecast import Forecast
 from backends.analysis.moves.mobility import UNKNOWN, Mobility
-from backends.analysis.stale_vms import SILENT, is_stale, silent_nodes
+from backends.analysis.states import SILENT, is_stale, silent_nodes
 from backends.model.cluster import (
     VM,
     Cluster,
@@ -21,7 +21,7 @@ from backends.model.cluster import (
 )
 from backends.model.replace import replace
 from backends.model.text import moment_text
-from widgets.base.natural_sort import natural_order
+from widgets.base.text import natural_order
 from widgets.board.trends import Trend
 
 CardKey: TypeAlias = tuple[str, bool]

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from textual.content import Content
 
 from backends.analysis.health.problems import Assessment, ProblemKind
-from backends.analysis.moves.memory_after_node_loss import without_room
+from backends.analysis.moves.memory import without_room
 from backends.model.cluster import Cluster, HypervisorState, Node
 from backends.model.findings import Report
 from backends.model.text import bytes_text, moment_text, percent_text

@@ -17,7 +17,7 @@ from backends.analysis.moves.forecast import Forecast, reboots_in_s
 from backends.analysis.moves.mobility import Mobility
 from backends.analysis.op_history import in_words_where
 from backends.analysis.preconditions import Unmet, unprotected
-from backends.analysis.stale_vms import is_stale, silent_nodes
+from backends.analysis.states import is_stale, silent_nodes
 from backends.model.cluster import VM, Cluster, Migration, Operation, Phase, VMState
 from backends.model.findings import Report
 from backends.model.text import bytes_text, duration_text, moment_text, percent_text, rate_text

@@ -24,7 +24,7 @@ from widgets.base.marks import (
     last_known,
     load_tone,
 )
-from widgets.base.natural_sort import natural
+from widgets.base.text import natural
 
 SortKey = tuple[float, ...] | tuple[tuple[int, int, str], ...]
 

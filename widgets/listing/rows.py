@@ -9,7 +9,7 @@ from enum import StrEnum
 from msgspec import Struct
 
 from backends.analysis.health.problems import Assessment, Grade
-from backends.analysis.stale_vms import is_stale, silent_nodes
+from backends.analysis.states import is_stale, silent_nodes
 from backends.model.cluster import Cluster
 from backends.model.text import moment_text
 from widgets.listing.columns import NODE_COLUMNS, VM_COLUMNS, Column, Entry

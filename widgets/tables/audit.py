@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from backends.audit.text import reasons
 from backends.model.audit import Audit, Fate, LossReport, VMFate
-from backends.model.joined_names import some_of
+from backends.model.text import some_of
 from widgets.base.marks import Tone
 from widgets.base.table import Cell, KeyedTable, Row
 

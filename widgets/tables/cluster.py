@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
 from typing import ClassVar
 
+from msgspec import Struct
 from textual import on
 from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
@@ -12,9 +14,31 @@ from textual.widget import Widget
 from textual.widgets import TabbedContent, TabPane
 
 from backends.analysis.health.problems import Assessment
-from backends.model.cluster import Cluster
-from widgets.base.table import KeyedTable
-from widgets.tables.cluster_table_rows import TABLE_SPECS
+from backends.analysis.states import is_stale, silent_nodes
+from backends.model.cluster import VM, Cluster, HypervisorState, LibvirtStatus, Node
+from backends.model.text import UNKNOWN, bytes_text, moment_text, percent_of, percent_text
+from widgets.base.content import heading, styled
+from widgets.base.facts import completed_text, constraint_text, field
+from widgets.base.marks import (
+    CONSTRAINT_LEFT,
+    HAS_FAILED,
+    MOBILITY_MARKS,
+    NODE_MARKS,
+    UNMANAGED,
+    VM_MARKS,
+    Mark,
+    Tone,
+    badges,
+    last_known,
+    load_tone,
+)
+from widgets.base.table import Cell, KeyedTable, Row
+from widgets.base.text import cut, escape_control
+
+_UNKNOWN = Cell(UNKNOWN, Tone.MUTED)
+NAME = 40
+
+_NOTED = (CONSTRAINT_LEFT, HAS_FAILED, UNMANAGED)
 
 
 class ClusterTables(Widget):
@@ -122,3 +146,196 @@ class ClusterTables(Widget):
     @property
     def _active(self) -> str:
         return self.query_one(TabbedContent).active or "nodes"
+
+
+def _name(text: str | None) -> Cell:
+    """Cut long names: one must not push the other columns off the screen."""
+    return _UNKNOWN if text is None else Cell(cut(escape_control(text), NAME))
+
+
+def _value(value: int | str | None) -> Cell:
+    return _UNKNOWN if value is None else Cell(str(value))
+
+
+def _mark(mark: Mark, stale: bool = False) -> Cell:
+    mark = last_known(mark) if stale else mark
+    return Cell(f"{mark.glyph} {mark.word}", mark.tone)
+
+
+def _node_rows(cluster: Cluster, assessment: Assessment) -> Mapping[str, Row]:
+    counts: dict[str | None, int] = {}
+    for vm in cluster.vms:
+        counts[vm.node] = counts.get(vm.node, 0) + 1
+    stale = cluster.stale_pacemaker() is not None
+    return {node.name: _node_row(node, counts.get(node.name, 0), stale) for node in cluster.nodes}
+
+
+def _node_row(node: Node, vms: int, stale: bool) -> Row:
+    used = percent_of(node.memory_used_bytes, node.memory_bytes)
+    return (
+        _name(node.name),
+        _mark(NODE_MARKS[node.state], stale),
+        Cell("DC" if node.is_dc else "", Tone.ACCENT),
+        Cell(str(vms)),
+        Cell(percent_text(node.cpu_percent)),
+        _value(node.cpus),
+        Cell(percent_text(used), load_tone(used)),
+        Cell(bytes_text(node.memory_used_bytes)),
+        Cell(bytes_text(node.memory_bytes)),
+        _libvirt(node.hypervisor),
+    )
+
+
+def _libvirt(hypervisor: LibvirtStatus) -> Cell:
+    if hypervisor.state is HypervisorState.UP:
+        return Cell("✔ up", Tone.OK)
+    if hypervisor.is_silent:
+        return Cell(f"⚠ {hypervisor.reason or 'down'}", Tone.WARN)
+    return _UNKNOWN
+
+
+def _vm_rows(cluster: Cluster, assessment: Assessment) -> Mapping[str, Row]:
+    nodes, silent = silent_nodes(cluster), cluster.stale_pacemaker() is not None
+    return {
+        vm.id: _vm_row(
+            vm, assessment, is_stale(vm, node_silent=vm.node in nodes, pacemaker_silent=silent)
+        )
+        for vm in cluster.vms
+    }
+
+
+def _vm_row(vm: VM, assessment: Assessment, stale: bool) -> Row:
+    noted = (badge for badge in badges(vm, assessment.mobility_of(vm)) if badge in _NOTED)
+    notes = [f"{badge.glyph} {badge.meaning}" for badge in noted]
+    return (
+        _name(vm.id),
+        _mark(VM_MARKS[vm.state], stale),
+        _name(vm.node),
+        _mark(MOBILITY_MARKS[assessment.mobility_of(vm).kind]),
+        _value(vm.vcpus),
+        Cell(bytes_text(vm.memory_bytes)),
+        Cell(percent_text(vm.cpu_percent)),
+        Cell("  ".join(notes), Tone.WARN),
+    )
+
+
+def _failure_rows(cluster: Cluster, assessment: Assessment) -> Mapping[str, Row]:
+    return {
+        f"{index}": (
+            Cell(moment_text(failure.at, cluster.taken_at), Tone.MUTED),
+            _name(failure.resource),
+            _name(failure.node),
+            Cell(f"✖ {failure.task}", Tone.BAD),
+            Cell(str(failure.rc)),
+            Cell(failure.reason),
+        )
+        for index, failure in enumerate(cluster.failures)
+    }
+
+
+def _fencing_rows(cluster: Cluster, assessment: Assessment) -> Mapping[str, Row]:
+    tones = {"success": Tone.OK, "failed": Tone.BAD}
+    return {
+        f"{index}": (
+            Cell(completed_text(fencing, cluster.taken_at), Tone.MUTED),
+            _name(fencing.node),
+            Cell(fencing.action),
+            Cell(fencing.status, tones.get(fencing.status, Tone.WARN)),
+        )
+        for index, fencing in enumerate(cluster.fencing)
+    }
+
+
+def _constraint_rows(cluster: Cluster, assessment: Assessment) -> Mapping[str, Row]:
+    return {
+        constraint.id: (
+            _name(constraint.vm),
+            Cell(f"⚑ {constraint.kind.value}", Tone.WARN),
+            _name(constraint.node),
+            Cell(constraint_text(constraint)),
+            Cell(constraint.id, Tone.MUTED),
+        )
+        for vm in cluster.vms
+        for constraint in vm.constraints
+    }
+
+
+def _of_node(_cluster: Cluster, key: str) -> tuple[str | None, str | None]:
+    return None, key
+
+
+def _of_vm(cluster: Cluster, key: str) -> tuple[str | None, str | None]:
+    vm = cluster.vm(key)
+    return key, vm.node if vm is not None else None
+
+
+def _of_failure(cluster: Cluster, key: str) -> tuple[str | None, str | None]:
+    failure = cluster.failures[int(key)]
+    vm = cluster.vm(failure.resource)
+    return (vm.id if vm is not None else None), failure.node
+
+
+def _whole_failure(cluster: Cluster, key: str) -> Content:
+    failure = cluster.failures[int(key)]
+    lines = (
+        field("Action", failure.task),
+        field("Of", failure.resource),
+        field("On", failure.node),
+        field("At", moment_text(failure.at, cluster.taken_at)),
+        field("Exit code", failure.rc),
+        *heading("Why"),
+        styled(failure.reason or "Pacemaker recorded no reason", Tone.BAD),
+    )
+    return Content("\n").join(lines)
+
+
+def _of_fencing(cluster: Cluster, key: str) -> tuple[str | None, str | None]:
+    return None, cluster.fencing[int(key)].node
+
+
+def _of_constraint(cluster: Cluster, key: str) -> tuple[str | None, str | None]:
+    found = (c for vm in cluster.vms for c in vm.constraints if c.id == key)
+    constraint = next(found, None)
+    return (constraint.vm, constraint.node) if constraint is not None else (None, None)
+
+
+class TableSpec(Struct, frozen=True):
+    title: str
+    columns: tuple[str, ...]
+    subject: Callable[[Cluster, str], tuple[str | None, str | None]]
+    """The VM and the node that a row is about, by its key."""
+    rows: Callable[[Cluster, Assessment], Mapping[str, Row]]
+    whole: Callable[[Cluster, str], Content] | None = None
+    """Everything known of a row, for which a line has no room."""
+
+
+TABLE_SPECS = {
+    "nodes": TableSpec(
+        "Nodes",
+        ("node", "state", " ", "VMs", "CPU", "cores", "mem %", "used", "memory", "libvirt"),
+        _of_node,
+        _node_rows,
+    ),
+    "vms": TableSpec(
+        "VMs",
+        ("VM", "state", "node", "if moved", "vCPUs", "memory", "CPU", "notes"),
+        _of_vm,
+        _vm_rows,
+    ),
+    "failures": TableSpec(
+        "Failures",
+        ("when", "resource", "node", "action", "rc", "reason"),
+        _of_failure,
+        _failure_rows,
+        _whole_failure,
+    ),
+    "fencing": TableSpec(
+        "Fencing", ("completed", "node", "action", "result"), _of_fencing, _fencing_rows
+    ),
+    "constraints": TableSpec(
+        "Constraints",
+        ("VM", "kind", "node", "what it does", "id"),
+        _of_constraint,
+        _constraint_rows,
+    ),
+}

@@ -20,7 +20,7 @@ from backends.analysis.moves.forecast import Forecast, ForecastKind, reboots_in_
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.moves.queue import QueueState
 from backends.analysis.op_history import places
-from backends.analysis.vm_state_text import state_text
+from backends.analysis.states import state_text
 from backends.model.cluster import (
     LOST,
     VM,

@@ -9,8 +9,7 @@ from msgspec import Struct
 
 from backends.analysis.op_history import last_operation
 from backends.analysis.states import node_state_text
-from backends.model.cib_version import Author
-from backends.model.cluster import VM, Cluster, Migration, Node, NodeState, VMState
+from backends.model.cluster import VM, Author, Cluster, Migration, Node, NodeState, VMState
 from backends.model.timeline import Severity
 
 

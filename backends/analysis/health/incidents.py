@@ -8,8 +8,7 @@ from itertools import filterfalse, pairwise
 from msgspec import Struct
 
 from backends.analysis.health.events import Event
-from backends.analysis.health.resets_and_pauses import RESET
-from backends.analysis.health.restarts import RESTARTED
+from backends.analysis.health.restarts import RESET, RESTARTED
 from backends.model.replace import replace
 from backends.model.timeline import Severity
 

@@ -1,27 +1,42 @@
-"""Finds guests that were restarted: from running, through a stop, to running again. Pure.
+"""Finds guests that were restarted, rebooted by themselves or were paused. Pure.
 
 A live migration, a probe and a node that answers again start no guest. Only a `start` that was not
 in the operation history before proves a restart.
+
+The board only sees when Pacemaker reports a stop and a start. The history also knows when the guest
+ended. An operator must not get two figures for one outage.
+
+For Pacemaker such a VM runs all the time, and libvirt logs neither. Only who watches can know.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import re
+from collections.abc import Iterator, Sequence
 
 from msgspec import Struct
 
 from backends.analysis.health.events import Event
-from backends.analysis.health.resets_and_pauses import ResetAndPauseWatch
 from backends.model.cluster import LOST, VM, Cluster, Operation, VMState
 from backends.model.replace import replace
-from backends.model.text import span_text
-from backends.model.timeline import Severity
+from backends.model.text import moment_text, span_text
+from backends.model.timeline import Entry, Severity, outages
 
 RESTARTED = "restarted"
 """The kind of the event."""
 UP = frozenset({VMState.RUNNING, VMState.PAUSED, VMState.MIGRATING})
 TIMED_OUT = 2
 """`PCMK_EXEC_TIMEOUT`"""
+
+_ESTIMATE = re.compile(r"\(down about [^)]*\)")
+_FAILED_STOP = ("stop-failed", "stop-timed-out")
+SEEN_WITHIN_S = 10.0
+"""How far apart the board and the history may date the same restart."""
+
+RESET, RESUMED = "reset", "resumed"
+"""The kinds of the events."""
+_ONE_REBOOT_S = 5.0
+"""Firmware may reset the machine once more."""
 
 
 class _Seen(Struct, frozen=True):
@@ -105,3 +120,66 @@ def _why(seen: _Seen, vm: VM) -> str:
         return f"its {where.get(last.task, f'{last.task} on')} {last.node} timed out{after}"
     what = "migration" if last.task.startswith("migrate") else last.task
     return f"its {what} failed on {last.node}{f': {last.exit_reason}' if last.exit_reason else ''}"
+
+
+def is_estimated(event: Event) -> bool:
+    return event.kind == RESTARTED and _ESTIMATE.search(event.text) is not None
+
+
+def as_recorded(event: Event, entries: Sequence[Entry]) -> Event:
+    """The event itself if it has no estimate, or if its outage is not recorded."""
+    if not is_estimated(event):
+        return event
+    found = [
+        (abs(outage.ended - event.at), outage, entry)
+        for entry in entries
+        for outage in outages([entry])
+        if outage.vm == event.vm and outage.ended is not None
+    ]
+    if not found:
+        return event
+    apart_s, outage, first = min(found, key=lambda each: each[0])
+    if apart_s > SEEN_WITHIN_S:
+        return event
+    before, why = _ESTIMATE.split(event.text, maxsplit=1)
+    stop = next((e for e in first.all() if e.kind in _FAILED_STOP and e.node == event.cause), None)
+    if stop is not None:
+        why = f": {event.cause} was fenced after {stop.vm or 'a resource'} failed to stop"
+    elif not why and first.outage != outage:
+        why = f", after {first.text}{f' (by {first.who})' if first.who else ''}"
+    return replace(event, text=f"{before}(down {span_text(outage.printed_s)}){why}")
+
+
+class ResetAndPauseWatch:
+    """Compares successive states of each VM."""
+
+    def __init__(self) -> None:
+        self._reset_at: dict[str, float] = {}
+        self._paused: dict[str, tuple[float, bool]] = {}
+        """When a VM was first seen paused, and whether it was seen running just before."""
+
+    def take(self, before: VM | None, vm: VM, now: float) -> Iterator[Event]:
+        if vm.reset_at is not None and vm.reset_at > self._reset_at.get(vm.id, 0) + _ONE_REBOOT_S:
+            self._reset_at[vm.id] = vm.reset_at
+            text = (
+                f"{vm.id} REBOOTED on {vm.node} at {moment_text(vm.reset_at, now)}: the guest did "
+                "that itself, or it was reset through libvirt"
+            )
+            yield Event(vm.reset_at, RESET, Severity.BAD, text, vm.id, vm.node)
+        if vm.state is VMState.PAUSED:
+            self._paused.setdefault(vm.id, (now, before is not None and _runs(before)))
+        elif vm.state is not VMState.RUNNING:
+            self._paused.pop(vm.id, None)
+        elif vm.id in self._paused and _runs(vm):
+            began, seen = self._paused.pop(vm.id)
+            text = (
+                f"{vm.id} was paused for {'' if seen else 'at least '}{span_text(now - began)}, "
+                f"from {moment_text(began, now)} to {moment_text(now, now)}"
+            )
+            yield Event(now, RESUMED, Severity.WARNING, text, vm.id, vm.node)
+
+
+def _runs(vm: VM) -> bool:
+    """Whether libvirt says so. While it does not answer, a paused guest counts as running, and has
+    no load."""
+    return vm.state is VMState.RUNNING and vm.cpu_percent is not None

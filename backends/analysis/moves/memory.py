@@ -1,4 +1,4 @@
-"""An order of moves in which every VM fits into the memory of its target. Pure.
+"""Targets and an order of moves with which every VM fits into its node's memory. Pure.
 
 A VM takes memory on both nodes while it migrates. So one VM may have to leave a node before another
 can come, and two VMs that change places may need a third node.
@@ -16,7 +16,7 @@ from types import MappingProxyType
 from msgspec import Struct
 
 from backends.analysis.moves.verdict import free_memory_bytes
-from backends.model.cluster import VM, Cluster
+from backends.model.cluster import VM, Cluster, Node
 
 _EFFORT = 1_000_000
 """The search gives up when it has tried this many placements, divided by the number of VMs."""
@@ -138,3 +138,48 @@ def _waves(vms: Sequence[VM], now: _Placement, moves: Sequence[tuple[int, str]])
         now = now.after(index, vm, node)
     if wave:
         yield wave
+
+
+def targets_that_fit(
+    cluster: Cluster, choices: Mapping[str, Sequence[str]]
+) -> dict[str, str] | None:
+    """One of its nodes for each VM; `None` if none were found. Each VM gets the first node with
+    room for it. If that leaves one over, each gets the fullest such node instead."""
+    return _place(cluster, choices, tightly=False) or _place(cluster, choices, tightly=True)
+
+
+def _place(
+    cluster: Cluster, choices: Mapping[str, Sequence[str]], *, tightly: bool
+) -> dict[str, str] | None:
+    """VMs without a choice are placed first, then the largest."""
+    free, found = free_memory(cluster), {}
+    vms = [vm for vm in map(cluster.vm, choices) if vm is not None]
+    for vm in sorted(vms, key=lambda vm: (len(choices[vm.id]) > 1, -(vm.memory_bytes or 0))):
+        size = vm.memory_bytes or 0
+        left = {node: free.get(pool(vm, node), math.inf) - size for node in choices[vm.id]}
+        roomy = [node for node in left if left[node] >= 0]
+        if not roomy:
+            return None
+        node = found[vm.id] = min(roomy, key=left.__getitem__) if tightly else roomy[0]
+        free[pool(vm, node)] = left[node]
+    return found
+
+
+def without_room(cluster: Cluster, node: Node) -> tuple[str, ...] | None:
+    """The VMs of this node for which no other node would have the memory, if each goes where most
+    is left, the largest first; `None` if a size is not known."""
+    others = [other for other in cluster.nodes if other is not node and other.can_host]
+    free = {other.name: free_memory_bytes(other) for other in others}
+    sizes = {vm.id: vm.memory_bytes for vm in cluster.vms if vm.node == node.name}
+    left = {name: size for name, size in free.items() if size is not None}
+    known = {vm: size for vm, size in sizes.items() if size is not None}
+    if len(left) < len(free) or len(known) < len(sizes):
+        return None
+    unplaced = []
+    for vm, size in sorted(known.items(), key=lambda each: -each[1]):
+        roomiest = max(left, key=left.__getitem__, default=None)
+        if roomiest is None or left[roomiest] < size:
+            unplaced.append(vm)
+        else:
+            left[roomiest] -= size
+    return tuple(unplaced)

@@ -9,12 +9,15 @@ from backends.analysis.hosts import why_cannot_host, why_no_libvirt
 from backends.analysis.moves.batches import move_commands
 from backends.analysis.moves.risks import automatic_protection, risks, unknown_libvirt
 from backends.analysis.op_history import in_words_where, places, ran_on_before
-from backends.analysis.pacemaker_too_old import why_unsupported
+from backends.analysis.preconditions import why_unsupported
 from backends.analysis.quorum import why_no_move
-from backends.analysis.shutdown_limits_text import shutdown_warnings
-from backends.analysis.states import node_state_text, why_no_vm_starts
-from backends.analysis.stops import stopped_guests, stops_guest, why_migration_fails
-from backends.analysis.vm_state_text import state_text
+from backends.analysis.states import node_state_text, state_text, why_no_vm_starts
+from backends.analysis.stops import (
+    shutdown_warnings,
+    stopped_guests,
+    stops_guest,
+    why_migration_fails,
+)
 from backends.model import commands
 from backends.model.cluster import (
     VM,
@@ -24,8 +27,8 @@ from backends.model.cluster import (
     NodeState,
     VMState,
 )
-from backends.model.joined_names import all_of
 from backends.model.plan import Action, ActionKind, Plan, Prediction, Verdict, VerdictKind
+from backends.model.text import all_of
 
 DEFAULT_TIMEOUT_S = 20.0
 """Pacemaker's own default for an operation without a timeout (`PCMK_DEFAULT_ACTION_TIMEOUT_MS`)."""
@@ -325,3 +328,27 @@ def _deadline_s(vms: Sequence[VM]) -> float | None:
     live."""
     known = [vm.migrate_to_timeout_s for vm in vms]
     return None if None in known else min(filter(None, known), default=None)
+
+
+def deciding_state(cluster: Cluster) -> object:
+    """Equal as long as an earlier answer still holds: the configuration, the state of each node and
+    its libvirt, and the place of each VM."""
+    version = cluster.version
+    return (
+        version and (version.admin_epoch, version.epoch),
+        [(node.name, node.state, node.hypervisor.state) for node in cluster.nodes],
+        [vm.id for vm in cluster.vms],
+        [vm.node for vm in cluster.vms],
+    )
+
+
+def deciding_for_losses(cluster: Cluster) -> object:
+    """The same for an audit. Failures count too, since they keep VMs from nodes and show that a
+    fence device is broken, and so do the resources that VMs may need."""
+    return (
+        deciding_state(cluster),
+        (cluster.quorum, cluster.failures, cluster.fail_counts, cluster.fencing),
+        [node.health for node in cluster.nodes],
+        [vm.obstacles for vm in cluster.vms],
+        [each.roles for each in cluster.resources],
+    )

@@ -11,12 +11,11 @@ from typing import TYPE_CHECKING
 
 from backends.aio.race import cancel
 from backends.analysis.constraints import ids_kept_by_moves
-from backends.analysis.pacemaker_too_old import why_unsupported
+from backends.analysis.preconditions import why_unsupported
 from backends.backend import Backend, Console
 from backends.clusters.hypervisor.watcher import Watcher, load_client
 from backends.clusters.live.fetch import load_parser
-from backends.clusters.live.merge import MergeCache, Progress, merge
-from backends.clusters.live.nodes_to_sample_after_change import affected_nodes
+from backends.clusters.live.merge import MergeCache, Progress, affected_nodes, merge
 from backends.clusters.live.watcher import PacemakerWatcher
 from backends.clusters.live.writer import LiveWriter
 from backends.clusters.ssh import HostPool, Login

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import TypeVar
 
 from msgspec import Struct
 
@@ -30,6 +31,8 @@ _NONE: Mapping[str, bool] = {}
 
 NOT_RUNNING_RC = 7
 """`OCF_NOT_RUNNING`"""
+
+T = TypeVar("T", bound=Hashable)
 
 
 class Progress(Struct, frozen=True):
@@ -287,3 +290,28 @@ def eta_s(job: Job) -> float | None:
         return None
     rate = job.rate_bytes_per_s - (job.dirty_rate_bytes_per_s or 0)
     return float(round(job.remaining_bytes / rate)) if rate > 0 else None
+
+
+def affected_nodes(before: Cluster | None, after: Cluster) -> frozenset[str]:
+    """The nodes that have changed, and the nodes of VMs and migrations that have. Empty without an
+    earlier state, since watching has only just begun.
+
+    libvirt on these nodes may have something new to report, so it is sampled at once. A changed
+    constraint, or a VM that runs nowhere, is no reason to sample every node.
+    """
+    if before is None:
+        return frozenset()
+    names = {node.name for node in _changed(before.nodes, after.nodes)}
+    for vm in _changed(before.vms, after.vms):
+        names.update(vm.nodes)
+    for migration in _changed(before.migrations, after.migrations):
+        names.update(filter(None, (migration.source, migration.target)))
+    return frozenset(names)
+
+
+def _changed(before: Collection[T], after: Collection[T]) -> set[T]:
+    """Items that only one of them has. Identical objects are left out first, because they need no
+    comparison."""
+    kept = set(map(id, before)) & set(map(id, after))
+    old, new = ({each for each in some if id(each) not in kept} for some in (before, after))
+    return old ^ new

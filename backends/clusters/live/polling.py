@@ -22,7 +22,7 @@ wait between two looks by itself; any other shell starts a process each time.
 
 from __future__ import annotations
 
-from backends.model.cib_version import CibVersion
+from backends.model.cluster import CibVersion
 from backends.model.errors import BadAnswer
 from backends.pacemaker.xml import cib_version, parse
 

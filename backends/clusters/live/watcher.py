@@ -14,7 +14,7 @@ from backends.clusters.live import polling
 from backends.clusters.live.fetch import fetch_state
 from backends.clusters.live.members import ask_node_names
 from backends.clusters.ssh import Host, HostPool
-from backends.model.cib_version import CibVersion
+from backends.model.cluster import CibVersion
 from backends.model.errors import ClusterStopped, TimedOut, VmferryError
 from backends.model.replace import replace
 from backends.pacemaker.agents import Agents

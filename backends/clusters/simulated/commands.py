@@ -11,8 +11,7 @@ from xml.etree import ElementTree
 from backends.backend import CommandResult
 from backends.clusters.simulated import cibadmin, node_faults, operations, resources, virsh
 from backends.clusters.simulated.state import Guest, Location, MiB, Stage, State
-from backends.model.cib_version import Author
-from backends.model.cluster import ConstraintKind
+from backends.model.cluster import Author, ConstraintKind
 from backends.model.replace import replace
 
 OK = 0

@@ -12,8 +12,9 @@ from msgspec import Struct, field
 
 from backends.clusters.simulated.node_logs import NodeLogs
 from backends.clusters.simulated.precopy import DEFAULT_DOWNTIME_S, PreCopy
-from backends.model.cib_version import Author, CibVersion
 from backends.model.cluster import (
+    Author,
+    CibVersion,
     Constraint,
     ConstraintKind,
     Failure,

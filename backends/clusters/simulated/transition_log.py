@@ -6,7 +6,7 @@ from collections import OrderedDict
 
 from backends.clusters.simulated.state import State
 from backends.history.inputs.pe_files import PeFile
-from backends.model.cib_version import CibVersion
+from backends.model.cluster import CibVersion
 
 _MOST_GUESTS = 40_000
 """How many guests all kept inputs may have together: eighty decisions of a cluster of 500 VMs."""

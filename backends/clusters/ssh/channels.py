@@ -9,7 +9,7 @@ from contextlib import suppress
 import asyncssh
 
 from backends.clusters.ssh.process_io import Reader, drain
-from backends.clusters.ssh.time_limit_on_node import Lifetime
+from backends.clusters.ssh.timeouts import Lifetime
 from backends.model.errors import NotPermitted
 
 _ANNOUNCEMENT = re.compile(rb"vmferry runs as (\d+)( with setpriv)?\n")

@@ -13,8 +13,7 @@ from typing import ClassVar
 from backends.backend import CommandResult
 from backends.clusters.ssh import process_io, sudo
 from backends.clusters.ssh.process_io import Process, Reader, Tail, as_line, lines_of
-from backends.clusters.ssh.time_limit_on_node import Lifetime
-from backends.clusters.ssh.timeouts import IdleTimeout
+from backends.clusters.ssh.timeouts import IdleTimeout, Lifetime
 from backends.command_log import CommandLog
 from backends.model.errors import (
     BadAnswer,

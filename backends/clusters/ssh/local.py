@@ -13,7 +13,7 @@ from pathlib import Path
 from backends.clusters.ssh.host import Host
 from backends.clusters.ssh.process_io import Reader, drain
 from backends.clusters.ssh.relay import local_socket
-from backends.clusters.ssh.time_limit_on_node import Lifetime
+from backends.clusters.ssh.timeouts import Lifetime
 from backends.model.errors import Unreachable
 
 _GRACE_S = 1.0

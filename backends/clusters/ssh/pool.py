@@ -5,13 +5,16 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import AbstractAsyncContextManager
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backends.clusters.ssh.host import Host
 from backends.clusters.ssh.import_asyncssh import import_asyncssh
 from backends.clusters.ssh.local import LocalHost
 from backends.clusters.ssh.login import Address, Login
-from backends.clusters.ssh.unreachable_host import UnreachableHost
+from backends.clusters.ssh.process_io import Process
+from backends.clusters.ssh.timeouts import Lifetime
 from backends.command_log import CommandLog
 from backends.model.errors import BadConfiguration, ClusterStopped, Unreachable
 from backends.model.replace import replace
@@ -171,3 +174,39 @@ async def _first_connected(hosts: Sequence[Host]) -> Host:
         raise failures[hosts[0].name]
     reasons = "; ".join(str(failures[host.name]) for host in hosts if host.name in failures)
     raise Unreachable(f"none of the hosts can be reached: {reasons}")
+
+
+class UnreachableHost(Host):
+    """A node whose name in the cluster cannot be a host name.
+
+    It is shown as unreachable, like any other node that does not answer.
+    """
+
+    def __init__(self, name: str, log: CommandLog) -> None:
+        super().__init__(name, log)
+
+    @property
+    def connected(self) -> bool:
+        return False
+
+    def start_connecting(self) -> None:
+        """There is nothing to connect to."""
+
+    async def connect(self) -> None:
+        raise self._reason()
+
+    async def wait_connected(self) -> None:
+        raise self._reason()
+
+    def forward(self, remote_socket: str) -> AbstractAsyncContextManager[Path]:
+        raise self._reason()
+
+    def _process(self, command: str, lifetime: Lifetime) -> AbstractAsyncContextManager[Process]:
+        raise self._reason()
+
+    def _reason(self) -> Unreachable:
+        return Unreachable(
+            "this is not a host name",
+            where=self.name,
+            fix="name the node after its host in corosync.conf",
+        )

@@ -18,7 +18,7 @@ from backends.clusters.ssh.dial import Route, close_connection, dial, route
 from backends.clusters.ssh.host import Host
 from backends.clusters.ssh.login import Address, Login
 from backends.clusters.ssh.relay import local_socket
-from backends.clusters.ssh.time_limit_on_node import Lifetime
+from backends.clusters.ssh.timeouts import Lifetime
 from backends.command_log import CommandLog
 from backends.model.errors import LoginRefused, Unreachable, VmferryError
 from backends.model.replace import replace

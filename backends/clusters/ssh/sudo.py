@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from backends.backend import CommandResult
 from backends.clusters.ssh.process_io import as_line
-from backends.clusters.ssh.time_limit_on_node import Lifetime
+from backends.clusters.ssh.timeouts import Lifetime
 from backends.model.errors import NotPermitted
 
 _NO_SUDO = 3

@@ -13,8 +13,7 @@ from msgspec import Struct, field
 
 from backends.history.inputs.nodes import NodeStates, node_states
 from backends.history.inputs.pe_files import PeFile
-from backends.model.cib_version import Author
-from backends.model.cluster import NodeState
+from backends.model.cluster import Author, NodeState
 from backends.model.errors import BadAnswer
 from backends.pacemaker import secrets
 from backends.pacemaker.agents import KNOWN, Agents

@@ -12,7 +12,7 @@ from backends.history.inputs.guest_ends import Ends
 from backends.history.inputs.logged_times import LoggedTime
 from backends.history.inputs.partitions import GONE, of_the_cluster, went_on_alone
 from backends.history.inputs.transition import TransitionInput
-from backends.history.timeline.diff import changes, lost_text
+from backends.history.timeline.diff import changes, lost_text, rules_on_time
 from backends.history.timeline.grouping import (
     BARRED,
     FENCED,
@@ -23,7 +23,6 @@ from backends.history.timeline.grouping import (
 )
 from backends.history.timeline.outages import with_outages
 from backends.history.timeline.patch import TIME, Change, attributes_of, history_of
-from backends.history.timeline.time_dependent_settings import rules_on_time
 from backends.history.timeline.vm_events import (
     LATELY_S,
     VMEvent,

@@ -18,14 +18,16 @@ from backends.history.timeline.patch import (
     section,
     state_of,
 )
-from backends.history.timeline.time_dependent_settings import failures_expire
 from backends.history.timeline.vm_events import active_on
 from backends.model.cluster import LOST, NodeState
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
+from backends.pacemaker.xml import parse
 
 ITSELF = frozenset({"crmd", "pacemaker-controld", "attrd", "pacemaker-attrd", "pacemaker-fenced"})
 """Pacemaker's own daemons. No user asked for the changes that they write."""
+
+_DATE, _EXPIRY = b"<date_expression", b'"failure-timeout"'
 
 
 def differences(before: TransitionInput, after: TransitionInput) -> Iterator[Entry]:
@@ -234,3 +236,24 @@ def _standing(each: TransitionInput) -> list[tuple[str, bool]]:
     """Which nodes are in standby or maintenance."""
     special = (NodeState.STANDBY, NodeState.MAINTENANCE)
     return [(name, state in special) for name, state in each.nodes.items()]
+
+
+def rules_on_time(each: TransitionInput) -> tuple[str, ...]:
+    """What may be different later, in words: rules with a date, and failures that expire. Most
+    configurations have neither."""
+    return tuple(dict.fromkeys(_rules(each)))
+
+
+def failures_expire(each: TransitionInput) -> bool:
+    return _EXPIRY in each.configuration
+
+
+def _rules(each: TransitionInput) -> Iterator[str]:
+    if _DATE in each.configuration:
+        for date in parse(each.configuration, "a recorded input").iter("date_expression"):
+            rule = next(date.iterancestors("rule"), None)
+            if rule is not None:
+                name = rule.get("id") or rule.get("id-ref")
+                yield f"the result of the rule {name} changed at this time"
+    if failures_expire(each):
+        yield from (f"the failures of {vm} expired (failure-timeout)" for vm, _ in each.barred)

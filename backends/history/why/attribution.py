@@ -16,7 +16,7 @@ from backends.history.timeline.builder import (
     ungrouped_timeline,
     unwanted_outages,
 )
-from backends.history.timeline.correct_outages_from_logs import NOTICED_S
+from backends.history.timeline.outages import NOTICED_S
 from backends.history.why.causes import Decisions
 from backends.model.timeline import Entry, Severity, outages
 

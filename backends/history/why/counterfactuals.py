@@ -15,8 +15,8 @@ from backends.history.inputs.transition import TransitionInput
 from backends.history.timeline.vm_events import active_on
 from backends.model import commands as build_commands
 from backends.model.cluster import Constraint
-from backends.model.joined_names import all_of
 from backends.model.plan import Action, ActionKind, Command
+from backends.model.text import all_of
 from backends.model.timeline import Entry
 from backends.pacemaker.cib.parser import VMResource
 from backends.pacemaker.xml import number, parse, truth

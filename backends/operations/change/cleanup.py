@@ -13,8 +13,8 @@ from backends.analysis.preconditions import unprotected
 from backends.model import commands
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import LOST, VM, Cluster, NodeKind
-from backends.model.joined_names import all_of
 from backends.model.resources import Resource, ResourceKind
+from backends.model.text import all_of
 
 
 def plan_cleanup(cluster: Cluster, name: str) -> Change | str:

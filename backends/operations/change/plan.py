@@ -16,7 +16,7 @@ from backends.model.cluster import VM, Cluster
 from backends.model.plan import Action, ActionKind
 from backends.model.text import span_text
 from backends.operations.change.kinds import STOPPING
-from backends.operations.change.resource_members import with_members
+from backends.operations.change.proofs import with_members
 
 
 class PredictedChange(Struct, frozen=True):

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 
 from backends.analysis.op_history import Call, operation_key
 from backends.model.change import Outcome
 from backends.model.cluster import VM, Cluster, ConstraintKind, VMState
-from backends.model.resources import Resource
-from backends.operations.change.resource_members import are_active, with_members
+from backends.model.resources import Resource, ResourceKind
 
 
 def is_reached(
@@ -130,3 +129,26 @@ _OF_A_RESOURCE: Mapping[str, Callable[[Resource], bool]] = {
     Outcome.MANAGED: lambda resource: not is_false(resource.own_managed),
 }
 """For those that run no VM."""
+
+
+def members(cluster: Cluster, name: str) -> Iterator[Resource | VM]:
+    """Everything within this resource, at any depth."""
+    yield from (vm for vm in cluster.vms if vm.group == name)
+    for resource in cluster.resources:
+        if resource.parent == name:
+            yield resource
+            yield from members(cluster, resource.id)
+
+
+def with_members(cluster: Cluster, name: str) -> set[str]:
+    """The ids of the resource and of everything within it."""
+    return {name, *(each.id for each in members(cluster, name))}
+
+
+def are_active(cluster: Cluster, resource: Resource) -> Iterator[bool]:
+    """Whether the resource is active on any node; for a group or clone, whether each member is."""
+    for each in (resource, *members(cluster, resource.id)):
+        if isinstance(each, VM):
+            yield bool(each.nodes)
+        elif each.kind in (ResourceKind.PRIMITIVE, ResourceKind.BUNDLE):
+            yield bool(each.roles)

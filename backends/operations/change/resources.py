@@ -8,10 +8,9 @@ from __future__ import annotations
 from backends.model import commands
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import Cluster
-from backends.model.joined_names import all_of
 from backends.model.resources import Resource, ResourceKind
-from backends.operations.change.proofs import is_false, is_stopped_role
-from backends.operations.change.resource_members import are_active, members
+from backends.model.text import all_of
+from backends.operations.change.proofs import are_active, is_false, is_stopped_role, members
 
 _MANAGED = "is-managed"
 _ROLE = "target-role"

@@ -12,8 +12,8 @@ from typing import Generic, TypeVar
 from msgspec import Struct
 
 from backends.analysis.hosts import why_no_libvirt
-from backends.analysis.pacemaker_too_old import why_unsupported
-from backends.analysis.vm_state_text import standing_text, state_text
+from backends.analysis.preconditions import why_unsupported
+from backends.analysis.states import standing_text, state_text
 from backends.model import commands
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import VM, Cluster, Node, NodeKind, VMState

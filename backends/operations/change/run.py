@@ -8,8 +8,7 @@ from contextlib import aclosing
 from functools import partial
 
 from backends.analysis.op_history import calls, was_started
-from backends.analysis.states import node_state_text
-from backends.analysis.vm_state_text import standing_text
+from backends.analysis.states import node_state_text, standing_text
 from backends.backend import Backend, ticking
 from backends.journal.store import Intent, Journal, JournalEntry, Note
 from backends.model.change import Change, ChangeKind, Outcome, Step
@@ -19,9 +18,7 @@ from backends.model.plan import Action
 from backends.operations.change.kinds import TEXTS
 from backends.operations.change.plan import PredictedChange, predict_change
 from backends.operations.change.proofs import is_reached
-from backends.operations.core.permissions import require_permission
-from backends.operations.core.preflight import wait_until_safe
-from backends.operations.core.settling import settled
+from backends.operations.core.preflight import require_permission, wait_until_safe
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
@@ -30,6 +27,7 @@ from backends.operations.core.steps import (
     require_writer,
     send,
     sending,
+    settled,
 )
 from backends.operations.rescue.guard import MigrationGuard
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 
+from backends.analysis.constraints import clear_command
 from backends.analysis.moves.batches import earlier_stays
 from backends.analysis.op_history import ran_on_before, was_only_probed
 from backends.analysis.stops import stopped_guests
@@ -15,6 +16,7 @@ from backends.model.cluster import VM
 from backends.model.commands import moves
 from backends.model.errors import Refused, VmferryError
 from backends.model.plan import Action, ActionKind, Command, Plan
+from backends.operations.core.protection import protections
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
@@ -22,6 +24,7 @@ from backends.operations.core.steps import (
     has_no_migration,
     report_until_no_migration,
     require_vm,
+    require_writer,
     send,
     sending,
     wait_for,
@@ -168,3 +171,22 @@ def _is_forgotten(backend: Backend, node: str, vm: VM) -> bool:
     there."""
     probes = backend.cluster.startup_probes is True and node not in vm.settings.unprobed_nodes
     return was_only_probed(vm, node) if probes else not any(op.node == node for op in vm.history)
+
+
+async def require_permission(
+    backend: Backend, vm: str, commands: Sequence[Command], report: ProgressCallback
+) -> None:
+    """Raises `NotPermitted` with the missing permission. Reports it if that cannot be found out."""
+    unknown = await require_writer(backend).require_permission(commands)
+    if unknown is not None:
+        report(Progress(vm, Stage.PREPARING, unknown))
+
+
+def commands_of_move(vm: VM, node: str, *, protect: bool = False) -> tuple[Command, ...]:
+    """Every command that moving this VM takes. `protect`: with `on-fail=block`."""
+    return (
+        *(protections([vm]) if protect else ()),
+        *((build_commands.clear_node_history(vm.id, node),) if ran_on_before(vm, node) else ()),
+        build_commands.move(vm.id, node),
+        clear_command(vm, node),
+    )

@@ -7,11 +7,10 @@ from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 
 from backends.analysis.hosts import why_cannot_host, why_no_libvirt
-from backends.analysis.moves.assign_targets_that_fit import targets_that_fit
 from backends.analysis.moves.balance import best_target
+from backends.analysis.moves.memory import targets_that_fit
 from backends.analysis.moves.verdict import refusal
-from backends.analysis.pacemaker_too_old import why_unsupported
-from backends.analysis.preconditions import standby_unset
+from backends.analysis.preconditions import standby_unset, why_unsupported
 from backends.analysis.quorum import why_no_move
 from backends.audit.impact import audit_moves
 from backends.backend import Backend

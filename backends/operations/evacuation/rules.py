@@ -12,17 +12,19 @@ from msgspec import Struct
 from backends.analysis.constraints import clear_command
 from backends.analysis.hosts import why_no_libvirt, why_start_fails
 from backends.analysis.moves.batches import at_once, batches, needs_own_batch
-from backends.analysis.moves.queue import Move
-from backends.analysis.moves.queue_time_left import OVERHEAD_S
+from backends.analysis.moves.queue import OVERHEAD_S, Move
 from backends.analysis.moves.risks import automatic_protection, risks
 from backends.analysis.moves.verdict import free_memory_bytes, ordinary_memory_bytes
 from backends.analysis.op_history import ran_on_before
-from backends.analysis.shutdown_limits_text import shutdown_warnings
-from backends.analysis.stops import INTERRUPTING, stopped_guests, why_migration_fails
-from backends.analysis.vm_state_text import state_text
+from backends.analysis.states import state_text
+from backends.analysis.stops import (
+    INTERRUPTING,
+    shutdown_warnings,
+    stopped_guests,
+    why_migration_fails,
+)
 from backends.model import commands as build_commands
-from backends.model.cib_version import CibVersion
-from backends.model.cluster import VM, Cluster
+from backends.model.cluster import VM, CibVersion, Cluster
 from backends.model.plan import Action, ActionKind, Command, VerdictKind
 from backends.model.replace import replace
 

@@ -11,7 +11,7 @@ from backends.journal.store import Evacuee, Intent, Journal, JournalEntry
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused, VmferryError
 from backends.model.plan import Verdict
-from backends.operations.core.permissions import require_permission
+from backends.operations.core.preflight import require_permission
 from backends.operations.core.protection import set_on_fail_block
 from backends.operations.core.steps import (
     Progress,

@@ -17,8 +17,8 @@ from backends.analysis.constraints import clear_command, removed_by_move
 from backends.analysis.moves.outcome import MoveOutcome, outcome_so_far
 from backends.analysis.op_history import calls
 from backends.analysis.preconditions import unprotected
+from backends.analysis.states import standing_text, state_text
 from backends.analysis.stops import stopped_guests
-from backends.analysis.vm_state_text import standing_text, state_text
 from backends.backend import Backend, ticking
 from backends.journal.store import Evacuee, JournalEntry
 from backends.model import commands

@@ -14,14 +14,16 @@ from collections.abc import Collection, Mapping, Sequence
 from contextlib import aclosing, suppress
 
 from backends.analysis.op_history import Call, calls, was_started
-from backends.analysis.vm_state_text import standing_text
+from backends.analysis.states import standing_text
 from backends.backend import Backend, ticking
 from backends.journal.store import Intent, Journal, JournalEntry
 from backends.model.errors import CommandFailed, NotPermitted, Refused, VmferryError, WorkflowFailed
 from backends.model.plan import Action, Command
-from backends.operations.core.permissions import require_permission
-from backends.operations.core.preflight import predict_side_effects, wait_until_safe
-from backends.operations.core.settling import settled
+from backends.operations.core.preflight import (
+    predict_side_effects,
+    require_permission,
+    wait_until_safe,
+)
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
@@ -30,6 +32,7 @@ from backends.operations.core.steps import (
     require_writer,
     send,
     sending,
+    settled,
 )
 from backends.operations.fixes.rules import VmFix, When, guests_stopped, in_short, is_fully_stopped
 from backends.pacemaker.cib.edits import effective_commands

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from backends.analysis.moves.outcome import MoveOutcome
 from backends.analysis.op_history import runs_on_after_failure
-from backends.analysis.vm_state_text import standing_text
+from backends.analysis.states import standing_text
 from backends.journal.store import Intent
 from backends.model.cluster import Cluster
 from backends.model.errors import WorkflowFailed
-from backends.model.joined_names import some_of
+from backends.model.text import some_of
 
 
 def failed_move(

@@ -9,16 +9,18 @@ from collections.abc import Callable, Sequence
 from backends.aio.latest import Latest
 from backends.aio.race import cancel
 from backends.analysis.moves.batches import at_once, needs_own_batch
-from backends.analysis.moves.queue import ItemState, Move, QueueItem, QueueState
-from backends.analysis.moves.queue_time_left import eta_s
+from backends.analysis.moves.queue import ItemState, Move, QueueItem, QueueState, eta_s
 from backends.backend import Backend
 from backends.journal.store import Journal, JournalEntry
 from backends.model.cluster import VM
 from backends.model.errors import Refused, VmferryError
 from backends.model.plan import Plan, Verdict
 from backends.model.replace import replace
-from backends.operations.core.permissions import commands_of_move, require_permission
-from backends.operations.core.preflight import can_run_together
+from backends.operations.core.preflight import (
+    can_run_together,
+    commands_of_move,
+    require_permission,
+)
 from backends.operations.core.protection import set_on_fail_block
 from backends.operations.core.steps import (
     Progress,

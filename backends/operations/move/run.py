@@ -14,8 +14,8 @@ from backends.analysis.constraints import clear_command, clearing_all, removed_b
 from backends.analysis.moves.outcome import MoveOutcome, called_off, is_preferred_on, outcome_so_far
 from backends.analysis.op_history import calls
 from backends.analysis.preconditions import unprotected
+from backends.analysis.states import standing_text
 from backends.analysis.stops import stopped_guests
-from backends.analysis.vm_state_text import standing_text
 from backends.backend import Backend, ticking
 from backends.journal.store import Intent, Journal, JournalEntry, Note
 from backends.model import commands

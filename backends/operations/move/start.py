@@ -14,10 +14,15 @@ from backends.backend import Backend
 from backends.journal.store import Intent, Journal, JournalEntry
 from backends.model import commands
 from backends.model.errors import Refused, VmferryError
-from backends.model.joined_names import all_of
 from backends.model.plan import Plan, VerdictKind
-from backends.operations.core.permissions import commands_of_move, require_permission
-from backends.operations.core.preflight import can_run_together, clear_old_history, require_live
+from backends.model.text import all_of
+from backends.operations.core.preflight import (
+    can_run_together,
+    clear_old_history,
+    commands_of_move,
+    require_live,
+    require_permission,
+)
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,

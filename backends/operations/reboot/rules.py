@@ -11,7 +11,7 @@ from msgspec import Struct
 from backends.analysis.moves.batches import move_commands
 from backends.analysis.moves.memory import order_that_fits
 from backends.analysis.op_history import failed_migration
-from backends.analysis.pacemaker_too_old import why_unsupported
+from backends.analysis.preconditions import why_unsupported
 from backends.analysis.quorum import without_quorum
 from backends.analysis.states import node_state_text
 from backends.model import commands as build_commands

@@ -35,7 +35,7 @@ from backends.model.plan import Command
 from backends.model.reboot import Pause
 from backends.operations.change.rules import plan_change
 from backends.operations.change.run import make_change
-from backends.operations.core.permissions import require_permission
+from backends.operations.core.preflight import require_permission
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,

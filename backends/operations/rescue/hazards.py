@@ -12,8 +12,7 @@ from msgspec import Struct
 
 from backends.analysis.op_history import Call, operation_key
 from backends.backend import Backend
-from backends.model.cib_version import CibVersion
-from backends.model.cluster import LOST, VM, Cluster, Phase
+from backends.model.cluster import LOST, VM, CibVersion, Cluster, Phase
 from backends.model.errors import VmferryError
 from backends.model.plan import ActionKind
 

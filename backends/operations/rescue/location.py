@@ -14,8 +14,8 @@ from backends.journal.store import JournalEntry
 from backends.model import commands
 from backends.model.cluster import LOST, VM, Cluster, Fencing, NodeState
 from backends.model.errors import WorkflowFailed
-from backends.model.joined_names import all_of
 from backends.model.plan import Command
+from backends.model.text import all_of
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,

@@ -17,17 +17,16 @@ from typing import NamedTuple
 
 from backends.analysis.constraints import clear_command
 from backends.analysis.op_history import calls, failed_migration
-from backends.analysis.pacemaker_too_old import why_unsupported
-from backends.analysis.preconditions import NEEDED, Need, Workflow, unmet
+from backends.analysis.preconditions import NEEDED, Need, Workflow, unmet, why_unsupported
+from backends.analysis.states import state_text
 from backends.analysis.stops import stopped_guests
-from backends.analysis.vm_state_text import state_text
 from backends.backend import Backend
 from backends.journal.store import Intent, Journal, JournalEntry
 from backends.model import commands
 from backends.model.cluster import VM, Cluster, Migration, NodeState, Phase, VMState
 from backends.model.errors import Refused, VmferryError
 from backends.model.plan import Action, Command
-from backends.operations.core.permissions import require_permission
+from backends.operations.core.preflight import require_permission
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,

@@ -23,7 +23,6 @@ from backends.model import commands
 from backends.model.cluster import VM, Cluster, ConstraintKind, Fencing, VMState
 from backends.model.errors import ClusterStopped, TimedOut, Unreachable, WorkflowFailed
 from backends.model.plan import ActionKind, Command
-from backends.operations.core.settling import settled
 from backends.operations.core.steps import (
     CLEARED_WITHIN_S,
     Progress,
@@ -33,6 +32,7 @@ from backends.operations.core.steps import (
     require_vm,
     send,
     sending,
+    settled,
     wait_for,
 )
 from backends.operations.rescue.absence import fenced_nodes

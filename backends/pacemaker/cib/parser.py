@@ -14,8 +14,7 @@ from hashlib import blake2b
 from lxml import etree
 from msgspec import Struct
 
-from backends.model.cib_version import CibVersion
-from backends.model.cluster import Constraint, ConstraintKind, Operation
+from backends.model.cluster import CibVersion, Constraint, ConstraintKind, Operation
 from backends.model.errors import BadAnswer, NotPermitted
 from backends.model.replace import replace
 from backends.model.resources import Resource
@@ -26,7 +25,6 @@ from backends.pacemaker.cib.locations import is_cli_constraint, members_of, node
 from backends.pacemaker.cib.obstacles import Obstacles, obstacles
 from backends.pacemaker.cib.resources import configured_resources
 from backends.pacemaker.cib.vm_settings import settings
-from backends.pacemaker.config.member_order_and_stickiness import members_before, stickiness_of
 from backends.pacemaker.config.node_attributes import (
     names_of_nodes,
     rolling_reboots,
@@ -44,7 +42,7 @@ from backends.pacemaker.config.options import (
     stop_on_fail,
     timeout_s,
 )
-from backends.pacemaker.config.resolver import ResolvedConfig
+from backends.pacemaker.config.resolver import ResolvedConfig, members_before, stickiness_of
 from backends.pacemaker.dates import Clock
 from backends.pacemaker.xml import cib_version, decoded, number, parse_strictly, truth
 

@@ -17,7 +17,15 @@ from lxml import etree
 
 from backends.pacemaker.config.id_refs import IdIndex
 from backends.pacemaker.config.node_attributes import current_attributes
-from backends.pacemaker.config.nvpairs import PossibleValues, Source, Values, unpack, unpack_over
+from backends.pacemaker.config.nvpairs import (
+    INFINITY,
+    PossibleValues,
+    Source,
+    Values,
+    score_of,
+    unpack,
+    unpack_over,
+)
 from backends.pacemaker.config.options import fences
 from backends.pacemaker.config.rules import Agent, Node, Situation, Task
 from backends.pacemaker.config.set_order import in_order
@@ -322,3 +330,18 @@ def _first_by_name(ops: list[etree._Element]) -> dict[str | None, etree._Element
 
 def _agent(element: etree._Element) -> Agent:
     return Agent(element.get("class"), element.get("provider"), element.get("type"))
+
+
+def members_before(primitive: Primitive) -> Iterator[str]:
+    """The members before it in its group, the nearest first."""
+    if primitive.group is not None:
+        for each in primitive.own.itersiblings("primitive", preceding=True):
+            yield each.get("id", "")
+
+
+def stickiness_of(configured: ResolvedConfig, primitive: Primitive) -> int:
+    """The sum for the whole group, because a group moves as one."""
+    group = next((each for each in primitive.parents if each.tag == "group"), None)
+    members = [primitive.own] if group is None else group.findall("primitive")
+    metas = (configured.primitive(each).meta() for each in members)
+    return min(INFINITY, sum(score_of(meta.get("resource-stickiness", "0")) or 0 for meta in metas))

@@ -16,7 +16,7 @@ from typing import TypeVar
 from lxml import etree
 from msgspec import Struct
 
-from backends.model.cib_version import CibVersion
+from backends.model.cluster import CibVersion
 from backends.model.errors import BadAnswer
 from backends.model.plan import Action, ActionKind, Prediction
 from backends.model.replace import replace

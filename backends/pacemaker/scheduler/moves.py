@@ -15,7 +15,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from lxml import etree
 from msgspec import Struct
 
-from backends.model.cib_version import CibVersion
+from backends.model.cluster import CibVersion
 from backends.model.errors import BadAnswer, CommandFailed
 from backends.model.plan import BLOCKED, Action, ActionKind, Command, Prediction
 from backends.model.shell import TEMPORARY_DIRECTORY

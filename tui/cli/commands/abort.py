@@ -8,8 +8,8 @@ from functools import partial
 import click
 
 from backends.analysis.moves.outcome import endangered
-from backends.analysis.shutdown_limits_text import limits_of
-from backends.analysis.vm_state_text import standing_text
+from backends.analysis.states import standing_text
+from backends.analysis.stops import limits_of
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model import plan
@@ -23,12 +23,11 @@ from tui.cli.context import run
 from tui.cli.formats.cluster import command_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, say
-from tui.cli.runner.find_vm import named_vm
 from tui.cli.runner.options import ChangeOptions, takes_change_options
 from tui.cli.runner.progress import ProgressPrinter, progress_words
 from tui.cli.runner.resume import finish_interrupted
 from tui.cli.runner.run import run_workflow
-from tui.cli.runner.subject import vm_subject
+from tui.cli.runner.subject import named_vm, vm_subject
 from tui.cli.session import Session
 
 

@@ -9,8 +9,7 @@ import click
 
 from backends.analysis.constraints import clearing_all, why_on_purpose
 from backends.analysis.moves.batches import with_history_cleared
-from backends.analysis.shutdown_limits_text import limits_of
-from backends.analysis.stops import stopped_guests
+from backends.analysis.stops import limits_of, stopped_guests
 from backends.backend import Backend
 from backends.journal.store import Journal, constraint_times
 from backends.model import commands
@@ -27,12 +26,11 @@ from tui.cli.context import run
 from tui.cli.formats.cluster import action_document, constraint_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, say
-from tui.cli.runner.find_vm import named_vm
 from tui.cli.runner.options import ChangeOptions, takes_change_options
 from tui.cli.runner.progress import ProgressPrinter
 from tui.cli.runner.resume import finish_interrupted
 from tui.cli.runner.run import run_workflow
-from tui.cli.runner.subject import state_of, vm_subject
+from tui.cli.runner.subject import named_vm, state_of, vm_subject
 from tui.cli.session import Session
 
 

@@ -26,7 +26,7 @@ from tui.cli.exits import ExitCode
 from tui.cli.formats.doctor import report_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, emit, say
-from tui.cli.runner.find_vm import named_vm
+from tui.cli.runner.subject import named_vm
 from tui.cli.session import Session
 
 _TONE = {

@@ -12,9 +12,8 @@ from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.cluster import Cluster, NodeState
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
-from backends.model.joined_names import all_of
 from backends.model.replace import replace
-from backends.model.text import bytes_text, span_text
+from backends.model.text import all_of, bytes_text, span_text
 from backends.operations.core.steps import Progress, ProgressCallback
 from backends.operations.evacuation.plan import audited_evacuation, objection, plan_evacuation
 from backends.operations.evacuation.rules import (

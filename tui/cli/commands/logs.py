@@ -22,7 +22,7 @@ from tui.cli.context import run, takes_session
 from tui.cli.formats.cluster import SCHEMA
 from tui.cli.options import TimedCommand
 from tui.cli.output import Tone, emit, say
-from tui.cli.runner.find_vm import named_vm
+from tui.cli.runner.subject import named_vm
 from tui.cli.session import Session
 from tui.cli.times import parse_time
 

@@ -10,7 +10,7 @@ from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.errors import Refused
 from backends.model.plan import Plan, VerdictKind
-from backends.operations.core.permissions import commands_of_move, require_permission
+from backends.operations.core.preflight import commands_of_move, require_permission
 from backends.operations.core.protection import set_on_fail_block as protect_vms
 from backends.operations.core.steps import (
     Progress,
@@ -25,12 +25,11 @@ from tui.cli.context import run
 from tui.cli.exits import ExitCode
 from tui.cli.formats.cluster import plan_document
 from tui.cli.options import Command
-from tui.cli.runner.find_vm import named_vm
 from tui.cli.runner.options import ChangeOptions, takes_change_options
 from tui.cli.runner.progress import ProgressPrinter
 from tui.cli.runner.resume import finish_interrupted
 from tui.cli.runner.run import run_workflow
-from tui.cli.runner.subject import vm_subject
+from tui.cli.runner.subject import named_vm, vm_subject
 from tui.cli.session import Session
 
 

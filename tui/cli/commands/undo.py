@@ -7,13 +7,18 @@ import click
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
-from backends.model.joined_names import all_of
 from backends.model.replace import replace
-from backends.model.text import moment_text
+from backends.model.text import all_of, moment_text
 from backends.operations.core.steps import ProgressCallback
 from backends.operations.move.queue import MoveQueue
-from backends.operations.plan_undo_of_moves import MovesBack, plan_moves_back
-from backends.operations.undo import MOST, PastAction, past_actions, rest_of_undo
+from backends.operations.undo import (
+    MOST,
+    MovesBack,
+    PastAction,
+    past_actions,
+    plan_moves_back,
+    rest_of_undo,
+)
 from tui.cli.commands.preview import no_report_warning, report_or_error, show_plan
 from tui.cli.context import run
 from tui.cli.formats.cluster import SCHEMA, action_document, command_document

@@ -10,8 +10,7 @@ from msgspec import Struct
 
 from backends.analysis.moves.batches import with_history_cleared
 from backends.analysis.preconditions import ending_standby
-from backends.analysis.shutdown_limits_text import limits_of
-from backends.analysis.stops import stopped_guests
+from backends.analysis.stops import limits_of, stopped_guests
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.cluster import Cluster, Node

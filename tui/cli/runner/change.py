@@ -7,13 +7,13 @@ from functools import partial
 
 import click
 
-from backends.analysis.shutdown_limits_text import limits_of
+from backends.analysis.stops import limits_of
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused
-from backends.model.joined_names import all_of
+from backends.model.text import all_of
 from backends.operations.change.kinds import STOPPING, TEXTS, warning_of
 from backends.operations.change.rules import plan_change
 from backends.operations.change.run import PredictedChange, make_change, predict_change

@@ -22,8 +22,8 @@ from backends.doctor.context import CheckContext
 from backends.model import commands
 from backends.model.cluster import VM, Constraint, ConstraintKind
 from backends.model.findings import Finding, Fix, State, Topic
-from backends.model.joined_names import all_of
 from backends.model.quoting import escaped
+from backends.model.text import all_of
 from backends.pacemaker.config.nvpairs import INFINITY
 
 _HOME_SCORE = INFINITY // 2

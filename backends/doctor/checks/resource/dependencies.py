@@ -10,8 +10,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from backends.doctor.context import CheckContext
 from backends.model.cluster import VM, VMState
 from backends.model.findings import Effect, Finding, MigrationPath, State, Topic
-from backends.model.joined_names import any_of
 from backends.model.plan import Action, ActionKind, Prediction
+from backends.model.text import any_of
 
 _CHECK = "dependencies"
 

@@ -14,7 +14,7 @@ from collections.abc import Callable
 
 import msgspec
 
-from backends.doctor.decode_json import decode
+from backends.doctor.probes import decode
 from backends.model.errors import BadAnswer
 from backends.model.replace import replace
 from backends.pacemaker.xml import number

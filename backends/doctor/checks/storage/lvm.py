@@ -9,8 +9,7 @@ import msgspec
 
 from backends.doctor.checks.storage.disks import Storage
 from backends.doctor.context import CheckContext
-from backends.doctor.decode_json import decode
-from backends.doctor.probes import unanswered
+from backends.doctor.probes import decode, unanswered
 from backends.model.errors import BadAnswer
 from backends.model.findings import Family, Finding, Fix, Probe, State, Topic
 from backends.model.replace import replace

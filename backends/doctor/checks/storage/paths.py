@@ -19,7 +19,7 @@ from backends.doctor.checks.storage.filesystem_types import (
     NUMBERED,
     SHARED,
 )
-from backends.doctor.decode_json import decode
+from backends.doctor.probes import decode
 from backends.model.errors import BadAnswer
 from backends.model.findings import Probe
 

@@ -16,8 +16,7 @@ from collections.abc import Iterator
 import msgspec
 
 from backends.doctor.context import CheckContext
-from backends.doctor.decode_json import decode
-from backends.doctor.probes import PROCESSES, libvirt_release
+from backends.doctor.probes import PROCESSES, decode, libvirt_release
 from backends.model.cluster import VM
 from backends.model.errors import BadAnswer
 from backends.model.findings import Effect, Finding, Fix, MigrationPath, Probe, State, Topic
