@@ -19,31 +19,22 @@ python = $(shell for each in python$(1) $(HOME)/.pyenv/versions/$(1).*/bin/pytho
 # Compiled once, as where pip has installed it, and not at each start.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help demo test test-long test-fast test-engine test-short test-releases test-incidents test-losses test-profiles test-options test-moves test-install prepare check format lab lab-down bench screenshots man pythons update clean
+.PHONY: help demo test test-system test-lab prepare check format lab lab-down bench screenshots man pythons update clean
 
 help:
 	@echo 'make demo         the board on a simulated cluster'
-	@echo 'make test         the tests; as root with those on a real cluster made of namespaces'
-	@echo 'make test-long    the long scenarios on that cluster, which make test leaves out (root)'
-	@echo 'make test-engine  the tests in which nodes die and migrations fail (root)'
-	@echo 'make test-short   the shortest tests on that cluster, with RELEASE=trixie on that Debian (root)'
-	@echo 'make test-releases  the tests of the lab on bookworm, trixie and sid, and in between (root)'
-	@echo 'make test-incidents  all kinds of incident, and why each happened (root); RELEASE=trixie,'
-	@echo '                  INCIDENTS=3: each three times'
-	@echo 'make test-losses  nodes are killed, and each VM has to fare as the audit predicted (root);'
-	@echo '                  LOSSES=24'
-	@echo 'make test-profiles  migrations on labs that are configured as vendors do (root)'
-	@echo 'make test-options  2,000 generated clusters for the scheduler of each release (root)'
-	@echo 'make test-moves   5,000 generated clusters, whose moves are predicted from a part of the CIB'
-	@echo 'make test-install  vmferry on an operator'"'"'s machine, with RELEASE=trixie of that Debian (root)'
-	@echo 'make test-fast    the tests that need no lab'
+	@echo 'make test         the tests that need no cluster and no root'
+	@echo 'make test-system  the tests with sshd, terminals and the tools of Pacemaker (root)'
+	@echo 'make test-lab     the tests on a real cluster made of namespaces (root);'
+	@echo '                  SUITE= one of: $(SUITES);'
+	@echo '                  RELEASE= the Debian of its nodes: bookworm, trixie, sid'
 	@echo 'make check        ruff, mypy, import contracts'
-	@echo 'make lab          a real cluster on this machine, and the board on it (root);'
-	@echo '                  RELEASE=trixie: of that Debian (bookworm, trixie, sid), or one for each node'
+	@echo 'make format       format the code, and let ruff fix what it can'
+	@echo 'make lab          a real cluster on this machine, and the board on it (root); RELEASE='
 	@echo 'make lab-down     take that cluster down'
 	@echo 'make bench        benchmarks: ratios against something run beside it (root);'
-	@echo '                  with RELEASE=trixie on that Debian; BENCH='--only standby''
-	@echo 'make screenshots  draw the pictures of the README again'
+	@echo '                  RELEASE=; BENCH="--only standby"'
+	@echo 'make screenshots  draw the pictures of the documentation again'
 	@echo 'make man          write the man page again, from the texts of the help'
 	@echo 'make pythons      an environment for each Python that is installed: .venv-3.12, …'
 	@echo 'make update       move the locked versions to the newest, for all of them'
@@ -51,82 +42,54 @@ help:
 demo: $(STAMP)
 	@$(BIN)/vmferry demo
 
-# Side by side, since the lab's tests mostly wait for migrations; each worker has a lab of its own.
-# In the order of collection, with the lab's files first: some workers take from either end.
-SIDE_BY_SIDE := -n $(JOBS) --dist loadfile --no-loadscope-reorder --durations=20 --durations-min=20
+# More workers than cores, since tests often wait. On the lab, each worker has a cluster of its own.
+PYTEST := $(BIN)/pytest -n $(JOBS) --dist loadfile --no-loadscope-reorder --durations=20 --durations-min=20
+
+test: $(STAMP)
+	$(PYTEST) -m 'not lab' tests/unit tests/simulated tests/contract
+
+test-system: $(STAMP)
+	$(PYTEST) --prepare -m 'not variant' tests/system
+
+# The suites of the lab, as arguments of pytest. docs/testing.md says what each is for.
+SUITES  := usual main long short all operations upgrade incidents losses profiles options moves install
+SUITE   ?= usual
+CLUSTER := tests/cluster tests/contract
+TOOLS   := tests/system/options tests/system/pacemaker/test_scheduler.py tests/system/doctor
+REGULAR := lab and not (upgrade or incident or profile or loss)
+USUAL   := $(REGULAR) and not (variant or install)
+suite.usual      := -m '$(USUAL)' $(CLUSTER)
+suite.main       := -m '$(USUAL) and not long' $(CLUSTER)
+suite.long       := -m '$(USUAL) and long' $(CLUSTER)
+suite.short      := -m 'lab and (short or install)' $(CLUSTER) $(TOOLS)
+suite.all        := -m '$(REGULAR)' $(CLUSTER) $(TOOLS)
+suite.operations := -m '$(REGULAR)' tests/cluster/operations
+suite.upgrade    := tests/cluster/upgrade
+suite.incidents  := -m incident tests/cluster tests/system/history
+suite.losses     := -n 0 -m loss $(CLUSTER)
+suite.profiles   := --dist loadgroup tests/cluster/operations/test_profiles.py
+suite.options    := --dist load tests/system/options
+suite.moves      := --dist load tests/system/pacemaker/test_simulate_excerpt.py \
+  $(if $(INPUTS),tests/support/pacemaker/moves_of_inputs.py tests/support/history/reasons_of_inputs.py)
+suite.install    := tests/cluster/install
+size.incidents   := VMFERRY_INCIDENTS=$(or $(INCIDENTS),1)
+size.losses      := VMFERRY_LOSSES=$(or $(LOSSES),24)
+size.options     := VMFERRY_OPTION_CLUSTERS=2000
+size.moves       := VMFERRY_MOVE_CLUSTERS=5000 VMFERRY_SCHEDULER_INPUTS=$(INPUTS)
 
 # What failed has a second try, by itself: on a busy machine a whole cluster may be late once. The
-# output names it. There is none after any harm to a guest (exit code 11). Each target remembers its
-# own failures, so two may run at the same time.
-define with_second_try
-	export PYTEST_ADDOPTS="$$PYTEST_ADDOPTS -o cache_dir=.pytest_cache/$@"; \
-	$(BIN)/pytest $(SIDE_BY_SIDE) $(1); status=$$?; [ $$status = 0 ] || { [ $$status = 1 ] && \
-	  echo 'SECOND TRY of what failed:' && \
-	  $(BIN)/pytest --last-failed --last-failed-no-failures none --maxfail 1 -v $(1); }
-endef
+# output names it. There is none after any harm to a guest (exit code 11).
+LAB_TESTS = VMFERRY_LAB_RELEASE=$(RELEASE) $(size.$(SUITE)) $(PYTEST) --prepare \
+  -o cache_dir=.pytest_cache/$(SUITE)-$(RELEASE) \
+  $(or $(suite.$(SUITE)),$(error SUITE=$(SUITE) is none of: $(SUITES)))
+test-lab: $(STAMP)
+	$(LAB_TESTS); status=$$?; [ $$status = 1 ] || exit $$status; \
+	  echo 'SECOND TRY of what failed:'; \
+	  $(LAB_TESTS) -n 0 --last-failed --last-failed-no-failures none --maxfail 1 -v
 
-USUAL := not variant and not upgrade and not incident and not profile and not install and not loss
-
-# Collected once beforehand: otherwise each worker would compile all tests, at the same time.
-test: $(STAMP)
-	@$(BIN)/pytest --collect-only -qq >/dev/null || true
-	$(call with_second_try,-m '$(USUAL) and not (long and lab)')
-
-test-long: $(STAMP)
-	$(call with_second_try,-m '$(USUAL) and long and lab' $(ON_EACH) tests/history)
-
-# Fetches what tests need, and that of RELEASE, so that it need not be waited for later.
+# Fetches what the lab needs, and that of RELEASE, so that it need not be waited for later.
 prepare: $(STAMP)
 	$(LAB) prepare
-
-# What every release must pass in every run: RELEASE=trixie. In no other directories than these.
-ON_EACH := tests/test_lab.py tests/live tests/suite tests/engine tests/workflows tests/doctor \
-           tests/doctor_storage tests/pacemaker/test_scheduler.py tests/options tests/install
-test-short: $(STAMP)
-	export VMFERRY_LAB_RELEASE=$(RELEASE); \
-	$(call with_second_try,-m '(short or install) and lab' $(ON_EACH))
-
-RELEASES := bookworm trixie sid
-test-releases: $(addprefix test-release-,$(RELEASES))
-	$(BIN)/pytest $(SIDE_BY_SIDE) -m upgrade
-
-test-release-%: $(STAMP)
-	VMFERRY_LAB_RELEASE=$* $(BIN)/pytest $(SIDE_BY_SIDE) -m 'lab and not upgrade and not profile and not loss' $(ON_EACH)
-
-# What it says of incidents that it knows nothing of beforehand; by itself, since each is a minute.
-test-incidents: $(STAMP)
-	VMFERRY_LAB_RELEASE=$(RELEASE) VMFERRY_INCIDENTS=$(or $(INCIDENTS),1) \
-	  $(BIN)/pytest $(SIDE_BY_SIDE) -m incident
-
-# Nodes are killed under random configurations; half a minute each.
-test-losses: $(STAMP)
-	VMFERRY_LOSSES=$(or $(LOSSES),24) $(BIN)/pytest -m loss tests/engine/test_losses.py tests/suite \
-	  tests/engine/test_audit_of_plans.py
-
-test-engine: $(STAMP)
-	$(BIN)/pytest $(SIDE_BY_SIDE) -m 'not profile and not loss' tests/engine
-
-# Labs configured as vendors do: an hour. Each profile stays on one worker.
-test-profiles: $(STAMP)
-	$(BIN)/pytest -n $(JOBS) --dist loadgroup tests/engine/test_profiles.py
-
-# Generated clusters with random options, asked of each release's scheduler.
-test-options: $(addprefix test-options-,$(RELEASES))
-test-options-%: $(STAMP)
-	VMFERRY_LAB_RELEASE=$* VMFERRY_OPTION_CLUSTERS=2000 $(BIN)/pytest -n $(JOBS) tests/options
-
-# Whether the scheduler says the same when it is told only what may influence a move: 5,000 clusters.
-test-moves: $(STAMP)
-	VMFERRY_MOVE_CLUSTERS=5000 VMFERRY_SCHEDULER_INPUTS=$(INPUTS) $(BIN)/pytest -n $(JOBS) \
-	  tests/pacemaker/test_simulate_excerpt.py \
-	  $(if $(INPUTS),tests/pacemaker/moves_of_inputs.py tests/history/reasons_of_inputs.py)
-
-# The wheel of this checkout on an operator's machine: RELEASE=bookworm, trixie or sid.
-test-install: $(STAMP)
-	VMFERRY_LAB_RELEASE=$(RELEASE) $(BIN)/pytest tests/install
-
-test-fast: $(STAMP)
-	$(BIN)/pytest $(SIDE_BY_SIDE) -m 'not lab'
 
 check: $(STAMP)
 	$(BIN)/ruff check
@@ -166,7 +129,7 @@ update: $(STAMP)
 
 # Beside .venv: one environment for each Python that is installed here, also by pyenv. Some tests run
 # vmferry under each that is there, so these follow the locks as well.
-test test-fast: $(wildcard .venv-3.*/.installed)
+test-system test-lab: $(wildcard .venv-3.*/.installed)
 pythons: $(foreach version,3.11 3.12 3.13 3.14 3.15,$(if $(call python,$(version)),.venv-$(version)/.installed))
 
 .venv-%/.installed: pyproject.toml $(LOCKS)

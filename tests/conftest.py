@@ -16,7 +16,7 @@ settings.load_profile("unhurried")
 # With Python's default the garbage collector takes a fifth of the CPU time of the tests.
 gc.set_threshold(THRESHOLD)
 
-pytest_plugins = ["both_ends", "lab.fixture", "engine.tally"]
+pytest_plugins = ["lab.fixture", "support.engine.tally"]
 
 
 def pytest_configure() -> None:

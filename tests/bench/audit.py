@@ -29,8 +29,8 @@ from backends.pacemaker.quorum import QUORUM
 from bench import drawing
 from bench.result_row import Row
 from bench.scheduler import SINGLE, PaperBackend
-from pacemaker.large_clusters import at_rest, nodes
-from terminal import Terminal
+from support.pacemaker.large_clusters import at_rest, nodes
+from support.terminal import Terminal
 from tui.session.audit import AuditService
 
 NODES, VMS = 16, 300

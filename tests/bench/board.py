@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from bench.result_row import timed_s
-from terminal import Terminal
+from support.terminal import Terminal
 
 COMMAND_VARIABLE = "VMFERRY_BENCH_COMMAND"
 """Names the `vmferry` of another tree, to be measured instead of ours."""

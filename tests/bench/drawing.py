@@ -20,7 +20,7 @@ import psutil
 
 from bench.board import VMFERRY
 from bench.result_row import Row
-from terminal import Terminal
+from support.terminal import Terminal
 
 EMPTY_APP = Path(__file__).with_name("empty_app.py")
 KEYS = 200

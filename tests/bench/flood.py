@@ -10,12 +10,12 @@ from contextlib import asynccontextmanager
 from itertools import pairwise
 from pathlib import Path
 
-from app_operator import at_the_app
 from backends.aio.race import cancel
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.logs import LogRequest
 from bench.result_row import Row
+from support.app_operator import at_the_app
 
 LINES_PER_S = 10_000
 MEASURED_S = 15.0

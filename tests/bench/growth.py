@@ -10,7 +10,7 @@ import psutil
 
 from bench.drawing import VMFERRY, drained
 from bench.result_row import Row
-from terminal import Terminal
+from support.terminal import Terminal
 
 NODES, VMS = 8, 200
 SPEED = 60

@@ -19,7 +19,7 @@ from bench.board import VMFERRY, board, command_s
 from bench.result_row import Row
 from lab import Lab
 from lab.cib import MONITOR_S
-from terminal import Terminal
+from support.terminal import Terminal
 
 PARTS = ("cold", "verdicts", "glass", "standby", "mark", "past", "wire", "changes", "far")
 STANDBY_TRIES = 9

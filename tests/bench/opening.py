@@ -22,7 +22,7 @@ from textual.widgets import Static
 
 from bench.board import VMFERRY
 from bench.result_row import Row
-from terminal import Terminal
+from support.terminal import Terminal
 
 ROUNDS = 15
 TESTS = str(Path(__file__).parents[1])

@@ -10,7 +10,7 @@ from pathlib import Path
 from uuid import UUID, uuid5
 
 from lab import Lab
-from pacemaker.cibs import cib, history, op, vm
+from support.pacemaker.cibs import cib, history, op, vm
 
 REAL = ("alpha", "bravo", "charlie")
 ON_PAPER = ("delta", "echo", "foxtrot", "golf", "hotel")

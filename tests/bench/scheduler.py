@@ -24,7 +24,7 @@ from backends.clusters.ssh.local import LocalHost
 from backends.history.why.placement import explain_placement
 from backends.operations.evacuation.plan import plan_evacuation
 from bench.result_row import Row, timed_s
-from pacemaker.large_clusters import at_rest, nodes, vms
+from support.pacemaker.large_clusters import at_rest, nodes, vms
 
 SIZES = ((8, 60), (8, 200), (16, 500), (16, 1000), (16, 2000))
 EVACUATED = (8, 500)

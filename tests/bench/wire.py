@@ -16,7 +16,7 @@ from bench.board import board
 from bench.drawing import settle
 from bench.result_row import Row
 from lab import Lab
-from terminal import Terminal
+from support.terminal import Terminal
 
 POLL = "while echo; do {}; sleep 2; done"
 """Ends where nobody reads any more."""

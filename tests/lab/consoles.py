@@ -9,7 +9,7 @@ from pathlib import Path
 from lab.cib import VMS
 from lab.guest import Guest, ran_twice, read_console
 from lab.system import LabError, wait
-from waiting import PATIENCE_S
+from support.waiting import PATIENCE_S
 
 
 class Silent(LabError):

@@ -21,13 +21,21 @@ LAB_FILES = pytest.StashKey[set[Path]]()
 REBUILT = "the lab was built anew"
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--prepare", action="store_true", help="first install what the lab needs (root)"
+    )
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_sessionstart(session: pytest.Session) -> None:
     """Install and fetch what tests need, before any is collected and before there are workers.
 
     Whatever is missing after that is a failure: see `pytest_sessionfinish`.
     """
-    if os.geteuid() == 0 and not hasattr(session.config, "workerinput"):
+    if session.config.getoption("prepare") and not hasattr(session.config, "workerinput"):
+        if os.geteuid():
+            pytest.exit("these tests need root; `make test` does not", pytest.ExitCode.USAGE_ERROR)
         try:
             cache.prepare()
             releases.prepare(releases.of_nodes(None, NODES))

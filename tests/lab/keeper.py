@@ -12,7 +12,7 @@ from threading import Thread
 from lab import network
 from lab.node import Node
 from lab.system import ENVIRONMENT, spawn, wait, write
-from waiting import PATIENCE_S
+from support.waiting import PATIENCE_S
 
 PACKAGE_PARENT = Path(__file__).resolve().parents[1]
 

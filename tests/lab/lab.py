@@ -20,7 +20,7 @@ from lab.guest import Guest
 from lab.node import Node
 from lab.profiles import Profile
 from lab.system import LabError, T, call, wait, write
-from waiting import PATIENCE_S
+from support.waiting import PATIENCE_S
 
 LABS = Path("/run/vmferry-lab")
 

@@ -14,7 +14,7 @@ from lab import cache, files, seed
 from lab.network import Network
 from lab.releases import Root
 from lab.system import LabError, call, command_line, read_pid, spawn, wait
-from waiting import PATIENCE_S
+from support.waiting import PATIENCE_S
 
 NAMESPACES = ("--mount", "--uts", "--ipc", "--net", "--pid", "--fork", "--kill-child=KILL")
 REPOSITORY = Path(__file__).resolve().parents[2]

@@ -13,7 +13,7 @@ from lab.cluster import Cluster
 from lab.pace import hurry
 from lab.profiles import Profile
 from lab.system import LabError, wait, write
-from waiting import PATIENCE_S
+from support.waiting import PATIENCE_S
 
 if TYPE_CHECKING:
     from lab.lab import Lab

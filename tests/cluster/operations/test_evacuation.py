@@ -1,0 +1,110 @@
+"""A real node with three VMs is evacuated, one of which cannot be migrated."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from backends.clusters.live.backend import LiveBackend
+from backends.clusters.ssh import Login
+from backends.journal.store import Journal
+from backends.model import commands
+from backends.model.cluster import HypervisorState
+from backends.operations.core.steps import Stage
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.rules import EvacuationPlan, EvacuationWay
+from backends.operations.evacuation.run import evacuate
+from backends.operations.unstandby import end_standby, plan_return_moves
+from lab import Lab
+from support.waiting import until
+from support.workflow_helpers import carry_out
+
+LIVE, COLD, NODE = ("web1", "web2"), "db1", "alpha"
+
+
+def bring_third(lab: Lab) -> None:
+    """Have the VM that cannot be migrated on the node as well."""
+    lab.run("bravo", *commands.move(COLD, NODE).argv)
+    lab.wait_for_vm(COLD, NODE)
+    lab.run("bravo", *commands.clear(COLD).argv)
+    lab.wait_guest(COLD)
+
+
+async def planned(backend: LiveBackend) -> EvacuationPlan:
+    """While libvirt answers on all nodes: no VM migrates live to one where it is late."""
+
+    def all_answer() -> bool:
+        return {n.hypervisor.state for n in backend.cluster.nodes} == {HypervisorState.UP}
+
+    await until(all_answer, "libvirt up on all nodes")
+    return await plan_evacuation(backend, NODE)
+
+
+def assert_nothing_left(lab: Lab, journal: Path) -> None:
+    assert "cli-" not in lab.run("bravo", "cibadmin", "-Q", "-o", "constraints")
+    assert "maintenance" not in lab.run("bravo", "cibadmin", "-Q", "-o", "resources")
+    assert not lab.cluster.failures()
+    assert not list(journal.glob("*.jsonl")), "an act was left open"
+
+
+def assert_untouched(lab: Lab, vm: str, boot_id: str, ticks: int) -> None:
+    after = lab.wait_guest(vm, after_ticks=ticks + 1)
+    assert after.boot_id == boot_id, f"the guest of {vm} was rebooted"
+
+
+async def test_the_live_ones_go_the_other_stays_until_that_is_confirmed_and_all_may_come_home(
+    settled_lab: Lab, tmp_path: Path
+) -> None:
+    lab, journal = settled_lab, Journal(tmp_path)
+    bring_third(lab)
+    before = {vm: lab.guest(vm) for vm in (*LIVE, COLD)}
+    login = Login(ssh_config=lab.ssh_config)
+    async with LiveBackend(["bravo"], login) as backend:
+        plan = await planned(backend)
+        assert {leaving.vm for leaving in plan.vms} == {*LIVE, COLD}
+        assert plan.interrupted(EvacuationWay.VM_BY_VM) == (COLD,)
+        reports = await carry_out(evacuate, backend, plan, EvacuationWay.VM_BY_VM, journal)
+        assert reports[-1].stage is Stage.DONE and f"{COLD} stays on {NODE}" in reports[-1].text
+        assert lab.where(COLD) == NODE
+        assert all(lab.where(vm) not in (None, NODE) for vm in LIVE)
+        for vm in (*LIVE, COLD):
+            assert_untouched(lab, vm, before[vm].boot_id, before[vm].ticks)
+        assert_nothing_left(lab, tmp_path)
+
+        again = await planned(backend)
+        reports = await carry_out(
+            evacuate, backend, again, EvacuationWay.VM_BY_VM, journal, allow_reboot=True
+        )
+        assert reports[-1].stage is Stage.DONE
+        known = backend.cluster.node(NODE)
+        assert known is not None and known.standby
+        assert NODE not in {lab.where(vm) for vm in (*LIVE, COLD)}
+        for vm in LIVE:
+            assert_untouched(lab, vm, before[vm].boot_id, before[vm].ticks)
+        assert lab.wait_guest(COLD, boots=before[COLD].boots + 1).boot_id != before[COLD].boot_id
+        assert_nothing_left(lab, tmp_path)
+
+        await carry_out(end_standby, backend, NODE, journal)
+        offered = await plan_return_moves(backend, NODE, journal)
+        assert {move.vm for move in offered} == set(LIVE), "who moves live"
+        assert_nothing_left(lab, tmp_path)
+
+
+@pytest.mark.variant
+async def test_by_standby_all_go_at_once_and_the_offer_is_to_bring_them_home(
+    settled_lab: Lab, tmp_path: Path
+) -> None:
+    lab, journal = settled_lab, Journal(tmp_path)
+    before = {vm: lab.guest(vm) for vm in LIVE}
+    async with LiveBackend(["bravo"], Login(ssh_config=lab.ssh_config)) as backend:
+        plan = await planned(backend)
+        assert plan.interrupted(EvacuationWay.STANDBY) == ()
+        await carry_out(evacuate, backend, plan, EvacuationWay.STANDBY, journal)
+        assert all(lab.where(vm) not in (None, NODE) for vm in LIVE)
+        await carry_out(end_standby, backend, NODE, journal)
+        offered = await plan_return_moves(backend, NODE, journal)
+        assert {(move.vm, move.node) for move in offered} == {(vm, NODE) for vm in LIVE}
+    for vm in LIVE:
+        assert_untouched(lab, vm, before[vm].boot_id, before[vm].ticks)
+    assert_nothing_left(lab, tmp_path)

@@ -1,0 +1,232 @@
+"""Whole rolling reboots and fence tests by the command line, with all that may go wrong in them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+import pytest
+
+from backends.model import commands
+from lab import Lab
+from lab.pace import slowed
+from support.engine.acting import modify
+from support.engine.aftermath import Aftermath, configuration
+from support.engine.interrupted_command import CommandLine, Result
+from support.engine.node_witness import boot_ids, dc, rebooted_since, watched
+from support.engine.tally import Cause
+from support.waiting import PATIENCE_S
+
+pytestmark = pytest.mark.variant
+
+BEGIN = ("rolling-reboot", "--yes")
+CONTINUE = (*BEGIN, "--continue")
+NOT_LIVE = ("db1", "mail1")
+RESTART = tuple(f"--restart={vm}" for vm in NOT_LIVE)
+MIXED = ("--shut-down=db1", "--restart=mail1")
+FAILED, REFUSED = 1, 4
+
+
+@pytest.fixture
+def vmferry(settled_lab: Lab, tmp_path: Path) -> CommandLine:
+    return CommandLine(settled_lab, tmp_path)
+
+
+@contextmanager
+def nothing_left(vmferry: CommandLine, aftermath: Aftermath, *nodes: str) -> Iterator[list[str]]:
+    """Afterwards these nodes were rebooted, never two were out of service, and all else is as
+    before. Then the list has the nodes in the order in which they left service."""
+    lab, order = vmferry.lab, []
+    homes, before = lab.cluster.placement(), boot_ids(lab)
+    for vm in NOT_LIVE:
+        if homes[vm] in nodes:
+            aftermath.expect_reboot(vm, Cause.CONFIRMED)
+    with watched(lab) as out:
+        yield order
+    assert rebooted_since(lab, before) == set(nodes)
+    assert max(map(len, out)) == 1, out
+    aftermath.check()
+    assert lab.cluster.placement() == homes
+    (journal,) = vmferry.home.glob("**/vmferry/acts")
+    assert not list(journal.glob("*.jsonl")), "the journal was left open"
+    order += [node for (node,) in out]
+
+
+def plan_of(result: Result) -> dict:
+    return next(each for each in result.documents if "commands" in each)
+
+
+@pytest.mark.parametrize(
+    "options", [RESTART, MIXED, (*RESTART, "--protect")], ids=["restart", "shut down", "protect"]
+)
+def test_three_nodes_are_rebooted_by_the_commands_of_the_plan(
+    vmferry: CommandLine, aftermath: Aftermath, lab: Lab, options: tuple[str, ...]
+) -> None:
+    last = dc(lab)
+    with nothing_left(vmferry, aftermath, *lab.nodes) as order:
+        done = vmferry.run(*BEGIN, *options)
+    plan = plan_of(done)
+    assert order == [each["node"] for each in plan["nodes"]] and order[-1] == last
+    assert done.sent == [each["command"] for each in plan["commands"]]
+    assert not any(each["due"] for each in done.documents[-1]["nodes"])
+
+
+def test_a_round_that_is_killed_at_every_kind_of_step_comes_to_its_end(
+    vmferry: CommandLine, aftermath: Aftermath, lab: Lab
+) -> None:
+    points = {
+        "alpha": [
+            "after on-fail",
+            "after cli-prefer-web|--move",
+            "after crm_standby.*--update",
+            "before ^reboot",
+            "after (cli-prefer-web|--move).*alpha",
+        ],
+        "bravo": ["after target-role", "after ^reboot", "after cli-prefer-db1"],
+        "charlie": [
+            "before crm_standby.*--update",
+            "after crm_standby.*--delete",
+            "after crm_attribute.*charlie.*--delete",
+        ],
+    }
+    with nothing_left(vmferry, aftermath, *lab.nodes):
+        first = vmferry.kill(*BEGIN, *MIXED, "--protect", at="after crm_attribute")
+        turns = [point for each in plan_of(first)["nodes"] for point in points[each["node"]]]
+        runs = [vmferry.kill(*CONTINUE, at=point) for point in (*turns, "after cibadmin.*<op ")]
+        runs.append(vmferry.run(*CONTINUE))
+    assert sum(each.sent.count("reboot") for each in runs) == len(lab.nodes)
+
+
+@contextmanager
+def short_of_memory(lab: Lab, node: str) -> Iterator[None]:
+    """The node tells libvirt and everybody else that it has 32 MiB left."""
+    script = (
+        r"sed -E 's/^(MemFree|MemAvailable):.*/\1: 32768 kB/; s/^(Buffers|Cached):.*/\1: 0 kB/' "
+        "/proc/meminfo >/run/meminfo && mount --bind /run/meminfo /proc/meminfo"
+    )
+    lab.run(node, "sh", "-c", script)
+    try:
+        yield
+    finally:
+        lab.run(node, "umount", "--lazy", "/proc/meminfo")
+
+
+def test_a_round_stops_at_a_node_that_stays_up_one_that_stays_down_and_short_memory(
+    vmferry: CommandLine, aftermath: Aftermath, lab: Lab
+) -> None:
+    script = lab.base / "shared/reboot-command"
+    with nothing_left(vmferry, aftermath, *lab.nodes):
+        script.write_text("true")
+        command = f"--reboot=sh /srv/lab/{script.name}"
+        stopped = vmferry.run(*BEGIN, *RESTART, command, code=FAILED, impatient=True)
+        first, second, third = (each["node"] for each in plan_of(stopped)["nodes"])
+        assert f"{first} was not rebooted" in stopped.said
+        colleague = CommandLine(lab, vmferry.home / "colleague")
+        assert "another rolling reboot is under way" in colleague.run(*BEGIN, code=REFUSED).said
+
+        script.write_text('sed s/[.]restart/.request/ "$(command -v reboot)" | sh')  # power off
+        vmferry.kill(*CONTINUE, at=f"after {script.name}")
+        lab.wait(lambda: not lab.members[first].init_pid, PATIENCE_S, f"{first} is off")
+        stopped = vmferry.run(*CONTINUE, code=FAILED, impatient=True)
+        assert f"{first} has not come back" in stopped.said and stopped.sent == []
+
+        script.write_text("reboot")
+        lab.start(first)
+        with ExitStack() as shortage:
+            stopped = vmferry.run(
+                *CONTINUE,
+                at=f"before crm_attribute.*{second}.*--delete",
+                then=lambda: [
+                    shortage.enter_context(short_of_memory(lab, node)) for node in (first, second)
+                ],
+                code=FAILED,
+            )
+        assert f"has stopped at {third}" in stopped.said
+        # By the plan if the memory was read again since, or else by the check before the move.
+        assert "not fit" in stopped.said or "has 0.0 GiB free" in stopped.said
+        assert stopped.sent[-1] == str(commands.unmark_for_reboot(second))
+        vmferry.run(*CONTINUE)
+
+
+def test_a_copy_that_fails_stops_the_round_and_its_guest_keeps_running(
+    vmferry: CommandLine, aftermath: Aftermath, lab: Lab
+) -> None:
+    def fail_copy() -> None:
+        job = ("virsh", "domjobinfo", "web1")
+        with slowed(lab, "web1"):
+            lab.wait(lambda: "Memory processed" in lab.run("alpha", *job), PATIENCE_S, "the copy")
+            lab.run("alpha", "virsh", "domjobabort", "web1")
+
+    with nothing_left(vmferry, aftermath, "alpha"):
+        at = "after cli-prefer-web1|--move.*web1"
+        stopped = vmferry.run(*BEGIN, "alpha", "--protect", at=at, then=fail_copy, code=FAILED)
+        assert "vmferry abort web1" in stopped.said and "reboot" not in stopped.sent
+        assert "would now stop web1" in vmferry.run(*BEGIN, "--end", code=REFUSED).said
+        vmferry.run("abort", "web1", "--yes")
+        vmferry.run(*CONTINUE)
+    assert plan_of(vmferry.run(*BEGIN, "--dry-run"))["eta_s"], "migrations have been measured"
+
+
+def test_no_second_node_goes_into_standby_after_a_colleagues(
+    vmferry: CommandLine, aftermath: Aftermath, lab: Lab
+) -> None:
+    def standby() -> None:
+        lab.wait_for_vm("app1", "bravo")
+        lab.run("bravo", *commands.standby("alpha", on=True).argv)
+
+    wish = '<rsc_location id="then-bravo" rsc="app1" node="bravo" score="10"/>'
+    modify(lab, f"<constraints>{wish}</constraints>")
+    aftermath.begin()
+    with nothing_left(vmferry, aftermath, "charlie"):
+        stopped = vmferry.run(*BEGIN, "charlie", at="after --move", then=standby, code=FAILED)
+        assert "alpha is in standby, and only one node may be out of service" in stopped.said
+        lab.wait(lab.cluster.is_idle, PATIENCE_S, "rest")
+        lab.run("bravo", *commands.delete_standby("alpha").argv)
+        vmferry.run(*CONTINUE)
+
+
+def test_a_round_is_continued_after_the_line_was_lost(
+    vmferry: CommandLine, aftermath: Aftermath, lab: Lab
+) -> None:
+    def cut() -> None:
+        for node in lab.nodes:
+            lab.cut_ssh(node)
+
+    with nothing_left(vmferry, aftermath, "charlie"):
+        stopped = vmferry.run(*BEGIN, "charlie", at="before crm_standby", then=cut, code=FAILED)
+        assert "--continue" in stopped.said and "state of charlie is not known" in stopped.said
+        for node in lab.nodes:
+            lab.restore_ssh(node)
+        vmferry.run(*CONTINUE)
+
+
+def test_giving_up_takes_on_fail_block_back(
+    vmferry: CommandLine, aftermath: Aftermath, lab: Lab
+) -> None:
+    vmferry.kill(*BEGIN, "alpha", "--protect", at="before cli-prefer|--move")
+    assert any("on-fail" in line for line in configuration(lab))
+    vmferry.run(*BEGIN, "--end")
+    aftermath.check()
+
+
+def test_ten_fence_tests_judge_the_device_and_touch_no_guest(
+    vmferry: CommandLine, aftermath: Aftermath, lab: Lab
+) -> None:
+    test = ("fence-test", "charlie", "--yes")
+    assert "empty and in standby" in vmferry.run(*test, code=REFUSED).said
+    vmferry.run("evacuate", "charlie", "--yes")
+    aftermath.begin()
+    works = (lab.mend_fencing, "")
+    refuses = (lab.break_fencing, "the fence device does not work")
+    lies = (lab.let_fencing_lie, "reports success, but does not cut the power")
+    for prepare, fault in (works, *3 * (refuses, lies, works)):
+        before = boot_ids(lab)
+        prepare()
+        assert fault in vmferry.run(*test, code=FAILED if fault else 0, impatient=bool(fault)).said
+        assert rebooted_since(lab, before) == (set() if fault else {"charlie"})
+        lab.mend_fencing()
+        lab.start_pacemaker("charlie")
+        aftermath.check()
+    (audit,) = vmferry.run("audit").documents
+    assert any(each["node"] == "charlie" and each["proven_at"] for each in audit["fencing"])

@@ -1,0 +1,173 @@
+"""`vmferry audit`: which nodes may fail, in words, as JSON, and as an exit code."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Literal
+
+import msgspec
+
+from backends.audit.run import audit
+from backends.clusters.simulated import SimulatedBackend
+from backends.model import commands
+from backends.model.errors import Unreachable
+from backends.model.replace import replace
+from support.cli.fixtures import Vmferry
+from support.cli.schema import Strict
+from support.cli.still_backend import failing
+
+
+class BarrierSchema(Strict):
+    node: str
+    reason: str
+    constraint: str | None
+    who: str | None
+    since: float | None
+
+
+class FateSchema(Strict):
+    vm: str
+    node: str
+    fate: Literal[
+        "is started elsewhere",
+        "does not come back",
+        "does not fit",
+        "is stopped",
+        "is restarted",
+        "moves live",
+    ]
+    target: str | None
+    reason: str | None
+    barriers: list[BarrierSchema]
+
+
+class LossSchema(Strict):
+    nodes: list[str]
+    survived: bool
+    quorum: bool
+    vms: list[FateSchema]
+
+
+class ProvenSchema(Strict):
+    node: str
+    proven_at: float | None
+
+
+class AuditSchema(Strict):
+    schema: Literal[1]
+    cluster: str | None
+    survives: bool
+    losses: list[LossSchema]
+    not_known: list[str]
+    fencing: list[ProvenSchema]
+
+
+def healthy() -> SimulatedBackend:
+    return SimulatedBackend(3, 12, speed=0, scenario="calm")
+
+
+def with_bans() -> SimulatedBackend:
+    """A colleague has banned web2, which runs on bravo, from both other nodes."""
+    backend = healthy()
+    for node in ("alpha", "charlie"):
+        ban = ("crm_resource", "--ban", "--resource", "web2", "--node", node)
+        backend.world.execute(ban, user="carl")
+        backend.world.advance(60)
+    return backend
+
+
+def test_a_healthy_cluster_may_lose_any_node(vmferry: Vmferry) -> None:
+    ended = vmferry("audit", on=healthy())
+    assert (ended.code, ended.err) == (0, "")
+    first, *rest = ended.out.splitlines()
+    assert first == "the cluster can lose any node"
+    assert [line.partition(":")[0] for line in rest] == [
+        *("without alpha", "without bravo", "without charlie", "fencing never seen"),
+    ]
+
+
+def test_leftover_bans_are_named_with_their_author(vmferry: Vmferry) -> None:
+    ended = vmferry("audit", on=with_bans())
+    assert ended.code == 1
+    first = ended.out.splitlines()[0]
+    assert first.startswith(
+        "the cluster cannot lose bravo: web2 would not come back (banned from alpha and charlie by "
+    )
+    assert "carl" in first and ", today " in first
+
+
+def test_pairs_are_simulated_on_demand(vmferry: Vmferry) -> None:
+    ended = vmferry("audit", "--pairs", on=healthy())
+    assert ended.code == 1
+    lines = ended.out.splitlines()
+    assert lines[0] == "the cluster can lose any node"
+    assert "without alpha and bravo: no quorum, 12 VMs are down" in lines
+
+
+def test_json_is_as_it_is_written_down(vmferry: Vmferry) -> None:
+    ended = vmferry("audit", "--json", on=with_bans())
+    assert ended.code == 1
+    document = msgspec.json.decode(ended.out, type=AuditSchema)
+    assert not document.survives
+    assert [loss.nodes for loss in document.losses] == [["alpha"], ["bravo"], ["charlie"]]
+    assert [loss.survived for loss in document.losses] == [True, False, True]
+    (lost,) = (vm for vm in document.losses[1].vms if vm.fate == "does not come back")
+    assert (lost.vm, lost.target) == ("web2", None)
+    assert [each.constraint for each in lost.barriers] == [
+        *("cli-ban-web2-on-alpha", "cli-ban-web2-on-charlie"),
+    ]
+
+
+def test_an_unreachable_cluster_leaves_stdout_empty(vmferry: Vmferry) -> None:
+    ended = vmferry("audit", "--json", on=failing(Unreachable("no route", where="alpha")))
+    assert (ended.code, ended.out) == (3, "")
+
+
+def test_a_plan_says_that_it_mends_it_and_nothing_if_it_changes_nothing(vmferry: Vmferry) -> None:
+    mends = vmferry("preview", "web2", "alpha", on=with_bans())
+    assert "  afterwards the cluster can lose any node again\n" in mends.out
+    other = vmferry("preview", "web1", "charlie", on=with_bans())
+    assert other.code == 0 and " lose " not in other.out
+
+
+def test_a_plan_warns_that_it_takes_the_memory_for_a_loss(vmferry: Vmferry) -> None:
+    def tight() -> SimulatedBackend:
+        """Each node has one VM. That of bravo has only charlie to go to, which has room for one."""
+        backend = SimulatedBackend(3, 3, speed=0, scenario="calm")
+        state = backend.world.state
+        for guest, node in zip(state.guests.values(), state.hosts, strict=True):
+            guest.host, guest.memory_bytes = node, 4 * 2**30
+            state.touch(guest)
+        state.hosts["charlie"].memory_bytes = 12 * 2**30
+        (banned,) = state.on("bravo")
+        backend.world.execute(("crm_resource", "--ban", "--resource", banned.id, "--node", "alpha"))
+        return backend
+
+    assert vmferry("audit", on=tight()).code == 0
+    said = vmferry("preview", "web1", "charlie", on=tight()).out
+    assert "warning: afterwards the cluster cannot lose bravo: " in said
+    assert "it needs 4 GiB, but charlie would have only 1 GiB left" in said
+
+
+def test_an_evacuation_warns_which_node_must_not_fail_meanwhile(vmferry: Vmferry) -> None:
+    backend = healthy()
+    backend.world.execute(("crm_resource", "--ban", "--resource", "web2", "--node", "charlie"))
+    said = vmferry("evacuate", "alpha", "--dry-run", on=backend).out
+    assert "warning: with alpha in standby the cluster cannot lose bravo" in said
+    assert "(banned from charlie; alpha: it is in standby)" in said
+
+
+async def test_the_audit_waits_for_the_memory_that_is_being_measured() -> None:
+    async with healthy() as backend:
+        early = tuple(replace(node, memory_used_bytes=None) for node in backend.cluster.nodes)
+        backend._states.publish(replace(backend.cluster, nodes=early))
+        found, _ = await asyncio.gather(audit(backend), backend.refresh())
+    assert found.is_memory_known
+
+
+async def test_a_ban_with_an_end_lets_an_audit_expire() -> None:
+    async with healthy() as backend:
+        assert not (await audit(backend)).may_expire
+        backend.world.execute(commands.ban("web2", "alpha", "PT2H").argv)
+        await backend.refresh()
+        assert (await audit(backend)).may_expire

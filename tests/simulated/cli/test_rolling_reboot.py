@@ -1,0 +1,191 @@
+"""`vmferry rolling-reboot` and `fence-test`: the plan first, and what scripts read."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Literal
+
+import msgspec
+import pytest
+
+from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.state import MiB
+from support.cli.fixtures import Vmferry
+from support.cli.schema import CommandSchema, ProgressLine, Strict
+from support.workflow_helpers import written
+
+
+class Leaving(Strict):
+    vm: str
+    fate: Literal["moves live", "is restarted elsewhere", "is stopped", "stays"]
+    target: str | None
+    why: str | None
+
+
+class Turn(Strict):
+    node: str
+    vms: list[Leaving]
+    shut_down: list[str]
+    warnings: list[str]
+
+
+class LeftOut(Strict):
+    node: str
+    why: str
+    undecided: list[str]
+
+
+class Plan(Strict, tag="plan", tag_field="event"):
+    schema: Literal[1]
+    nodes: list[Turn]
+    left_out: list[LeftOut]
+    later: list[str]
+    stopped: list[str]
+    problems: list[str]
+    eta_s: float | None
+    commands: list[CommandSchema]
+
+
+class NodeLine(Strict):
+    node: str
+    state: str
+    due: bool
+
+
+class _End(Strict):
+    schema: Literal[1]
+    finished: bool
+    nodes: list[NodeLine]
+
+
+class Done(_End, tag="done", tag_field="event"):
+    pass
+
+
+class Failed(_End, tag="failed", tag_field="event"):
+    reason: str
+
+
+Line = Plan | ProgressLine | Done | Failed
+
+
+def small() -> SimulatedBackend:
+    backend = SimulatedBackend(3, 5, 1, 100.0, "calm")
+    for guest in backend.world.state.guests.values():
+        guest.dirty_rate_bytes_per_s, guest.memory_bytes = 0.0, 64 * MiB
+    return backend
+
+
+def again(backend: SimulatedBackend) -> SimulatedBackend:
+    """Another connection to the same cluster."""
+    other = small()
+    other.world = backend.world
+    return other
+
+
+def test_it_stops_at_a_pause_and_goes_on_and_its_json_is_the_contract(vmferry: Vmferry) -> None:
+    backend = small()
+    words = ("rolling-reboot", "charlie", "--pause", "before", "--yes", "--json")
+    ended = vmferry(*words, on=backend)
+    assert ended.code == 0, ended.err
+    lines = [msgspec.json.decode(line, type=Line) for line in ended.out.splitlines()]
+    first, last = lines[0], lines[-1]
+    assert isinstance(first, Plan) and isinstance(last, Done)
+    assert [each.node for each in last.nodes if each.due] == ["charlie"] and not last.finished
+    ended = vmferry("rolling-reboot", "alpha", "--yes", on=backend)
+    assert ended.code == 4 and "--continue" in ended.err
+    rest = again(backend)
+    ended = vmferry("rolling-reboot", "--continue", "--yes", "--json", on=rest)
+    assert ended.code == 0, ended.err
+    lines = [msgspec.json.decode(line, type=Line) for line in ended.out.splitlines()]
+    then, last = lines[0], lines[-1]
+    assert isinstance(then, Plan) and isinstance(last, Done) and last.finished
+    assert [command.command for command in then.commands] == written(rest)
+    # Those of a VM that made room are not known beforehand.
+    assert {c.command for c in first.commands} <= {*written(backend), *written(rest)}
+    assert backend.world.state.hosts["charlie"].boots == 2
+
+
+def on_fail(backend: SimulatedBackend) -> list[str | None]:
+    return [guest.on_fail for guest in backend.world.state.guests.values()]
+
+
+def test_what_protect_sets_is_taken_back_by_commands_that_are_shown_before(
+    vmferry: Vmferry,
+) -> None:
+    backend = small()
+    backend.world.guest("db-primary").on_fail = None
+    before = on_fail(backend)
+    words = ("rolling-reboot", "charlie", "--protect", "--pause", "after")
+    ended = vmferry(*words, "--dry-run", on=backend)
+    assert ended.code == 0 and written(backend) == []
+    _, last = ended.out.split("at the end, on-fail is restored")
+    assert "cibadmin --replace" in last
+    assert vmferry(*words, "--yes", on=again(backend)).code == 0
+    assert on_fail(backend) != before
+    rest = again(backend)
+    ended = vmferry("rolling-reboot", "--end", "--yes", on=rest)
+    assert ended.code == 0, ended.err
+    assert [line.strip(" $") for line in ended.err.splitlines() if "$" in line] == written(rest)
+    assert on_fail(backend) == before
+
+
+def test_what_was_left_out_is_also_told_after_a_pause(vmferry: Vmferry) -> None:
+    backend = small()
+    ended = vmferry("rolling-reboot", "bravo", "charlie", "--pause", "after", "--yes", on=backend)
+    assert ended.code == 0, ended.err
+    ended = vmferry("rolling-reboot", "--continue", "--yes", on=again(backend))
+    assert ended.code == 1 and "not rebooted, as planned: bravo" in ended.err, ended.err
+
+
+def test_only_nodes_with_something_newer_are_rebooted_if_asked(vmferry: Vmferry) -> None:
+    backend = small()
+    ended = vmferry("rolling-reboot", "--outdated", "--yes", "--json", on=backend)
+    line = msgspec.json.decode(ended.out, type=Line)
+    assert ended.code == 0 and isinstance(line, Done) and line.finished and written(backend) == []
+    newer = "6.1.0-9\n1700000000\n1690000000 /boot/vmlinuz-6.1.0-18\n"
+    backend.world.state.hosts["charlie"].tells["installed and running"] = newer
+    ended = vmferry("rolling-reboot", "--outdated", "--dry-run", on=again(backend))
+    assert (
+        ended.code == 0
+        and "charlie: kernel 6.1.0-18 is installed, but 6.1.0-9 is running" in ended.out
+    )
+    assert "rolling reboot: charlie\n" in ended.out
+
+
+def test_a_node_whose_vm_is_not_decided_about_is_left_out(vmferry: Vmferry) -> None:
+    backend = small()
+    ended = vmferry("rolling-reboot", "bravo", "--yes", on=backend)
+    assert (ended.code, written(backend)) == (4, [])
+    assert "--restart mail or --shut-down mail" in ended.err
+
+
+@pytest.mark.parametrize(
+    ("args", "code", "says"),
+    [
+        (["rolling-reboot", "nosuch", "--yes"], 2, "no node 'nosuch'"),
+        (["rolling-reboot", "charlie"], 4, "no terminal to confirm on"),
+        (["rolling-reboot", "--continue"], 4, "you have no unfinished rolling reboot"),
+        (["rolling-reboot", "--end", "charlie"], 2, "take no NODE"),
+        (["rolling-reboot", "--reboot", "it's"], 2, "--reboot"),
+        (["fence-test", "charlie", "--yes"], 4, "empty and in standby first"),
+    ],
+)
+def test_what_is_refused_changes_nothing(
+    vmferry: Vmferry, args: list[str], code: int, says: str
+) -> None:
+    backend = small()
+    ended = vmferry(*args, on=backend)
+    assert ended.code == code and says in ended.err, ended.err
+    assert written(backend) == []
+
+
+def test_fence_test_cuts_the_power_of_an_empty_node(vmferry: Vmferry, home: Path) -> None:
+    backend = small()
+    assert vmferry("evacuate", "charlie", "--yes", on=backend).code == 0
+    ended = vmferry("fence-test", "charlie", "--yes", "--json", on=again(backend))
+    assert ended.code == 0, ended.err
+    last = json.loads(ended.out.splitlines()[-1])
+    assert (last["event"], last["node"], last["state"]) == ("done", "charlie", "standby")
+    assert backend.world.state.hosts["charlie"].boots == 2

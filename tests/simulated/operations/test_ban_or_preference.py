@@ -1,0 +1,105 @@
+"""Bans and preferences: their lifetimes, and the migrations that they cause."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from backends.aio.race import cancel
+from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
+from backends.model import commands
+from backends.model.change import ChangeKind
+from backends.model.replace import replace
+from backends.operations.change.rules import plan_change
+from backends.operations.change.run import predict_change
+from backends.operations.undo import past_actions
+from simulated.operations.test_changes import make, planned
+from simulated.operations.test_undo import undo
+from support.operations.scene import boots, calm, rebooted
+from support.waiting import until
+from support.workflow_helpers import failure_of, found, unfinished
+
+
+@pytest.mark.parametrize("node", ["alpha", "bravo"])
+async def test_a_vm_prefers_its_own_node_or_another_for_a_while(
+    node: str, journal: Journal
+) -> None:
+    async with calm() as backend:
+        before = boots(backend)
+        await make(backend, ChangeKind.PREFER, "web1", journal, node=node, lifetime_s=86400)
+        [constraint] = found(backend, "web1").constraints
+        assert found(backend, "web1").node == constraint.node == node
+        assert constraint.expires is not None
+        assert rebooted(backend, before) == set()
+
+
+@pytest.mark.parametrize(
+    ("kind", "lift"),
+    [(ChangeKind.BAN, ChangeKind.LIFT_BAN), (ChangeKind.PREFER, ChangeKind.LIFT_PREFERENCE)],
+)
+async def test_a_constraint_counts_only_until_it_expires(
+    kind: ChangeKind, lift: ChangeKind, journal: Journal
+) -> None:
+    async with calm() as backend:
+
+        def later():
+            return replace(backend.cluster, taken_at=backend.cluster.taken_at + 90_000)
+
+        await make(backend, kind, "web1", journal, node="bravo", lifetime_s=86400)
+        constraints = found(backend, "web1").constraints
+        assert "already" in plan_change(backend.cluster, kind, "web1", "bravo")
+        assert len(plan_change(later(), kind, "web1", "bravo").steps) == 2
+        await make(backend, lift, "web1", journal)
+        assert "expired" in past_actions(journal, later())[0].why_not
+        await undo(backend, journal)
+        assert found(backend, "web1").constraints == constraints
+
+
+async def test_a_lifetime_must_outlast_the_migration() -> None:
+    async with calm() as backend:
+        short = planned(backend, ChangeKind.BAN, "web1", lifetime_s=10)
+        assert "longer lifetime" in (await predict_change(backend, short)).objection
+
+
+async def test_a_preference_that_would_move_nothing_is_refused() -> None:
+    async with calm() as backend:
+        backend.world.guest("web1").cannot_start_on = frozenset({"bravo"})
+        change = planned(backend, ChangeKind.PREFER, "web1", node="bravo")
+        assert "would not move" in (await predict_change(backend, change)).objection
+
+
+async def test_a_migration_that_fails_was_warned_of_and_is_no_success(journal: Journal) -> None:
+    async with calm() as backend:
+        predicted = await predict_change(backend, planned(backend, ChangeKind.BAN, "web1"))
+        assert any("restarts the guest" in risk for risk in predicted.risks)
+        backend.world.fail_next_migration("web1")
+        error = await failure_of(make(backend, ChangeKind.BAN, "web1", journal))
+        assert "web1 restarted unexpectedly" in error.what
+
+
+async def test_the_migration_is_guarded_if_its_target_goes_into_standby(journal: Journal) -> None:
+    async with SimulatedBackend(5, 16, 1, speed=6, scenario="calm") as backend:
+        banning = asyncio.create_task(make(backend, ChangeKind.BAN, "web1", journal))
+        try:
+            await until(lambda: (m := backend.cluster.migration("web1")) and m.percent, "a copy")
+            target = backend.cluster.migration("web1").target
+            backend.world.execute(commands.standby(target, on=True).argv)
+            await until(lambda: found(backend, "web1").maintenance, "it is guarded")
+            await banning
+        finally:
+            await cancel(banning)
+        assert found(backend, "web1").constraints, "the guard leaves the ban"
+        assert found(backend, "web1").node not in ("alpha", target)
+        assert (backend.world.guest("web1").boots, unfinished(journal)) == (1, [])
+
+
+async def test_the_plan_says_why_a_migration_would_stop_the_guest() -> None:
+    async with calm() as backend:
+        backend.world.stop_libvirt("bravo")
+        await backend.refresh()
+        predicted = await predict_change(
+            backend, planned(backend, ChangeKind.PREFER, "web1", node="bravo")
+        )
+        assert predicted.stopped == ("web1",) and "libvirt" in predicted.risks[0]

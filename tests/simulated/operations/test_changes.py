@@ -1,0 +1,284 @@
+"""Starts, stops, restarts and maintenance: what was named happens, and nothing else."""
+
+from __future__ import annotations
+
+import pytest
+
+from backends.analysis.op_history import calls
+from backends.backend import Backend, CommandResult
+from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.op_history import record_result
+from backends.journal.store import Journal
+from backends.model.change import Change, ChangeKind, Outcome
+from backends.model.cluster import VMState
+from backends.model.errors import NotPermitted, Refused
+from backends.model.plan import ActionKind, Command
+from backends.operations.change.proofs import is_reached
+from backends.operations.change.rules import plan_change
+from backends.operations.change.run import make_change, predict_change
+from backends.operations.core.steps import Progress, Stage
+from backends.operations.resume import interrupted, resume
+from support.operations.scene import boots, calm, rebooted, running_on
+from support.workflow_helpers import (
+    at,
+    carry_out,
+    cut_short,
+    failure_of,
+    found,
+    unfinished,
+    written,
+)
+
+
+def planned(backend: Backend, kind: ChangeKind, name: str = "", **how) -> Change:
+    change = plan_change(backend.cluster, kind, name, **how)
+    assert isinstance(change, Change), change
+    return change
+
+
+async def make(
+    backend: Backend, kind: ChangeKind, name: str, journal: Journal, **how
+) -> list[Progress]:
+    """As an operator does who confirms what is shown."""
+    change = planned(backend, kind, name, **how)
+    predicted = await predict_change(backend, change)
+    assert predicted.objection is None
+    return await carry_out(make_change, backend, change, journal, confirmed=predicted.stopped)
+
+
+async def test_a_vm_is_shut_down_and_started_again(journal: Journal) -> None:
+    async with calm() as backend:
+        before = boots(backend)
+        reports = await make(backend, ChangeKind.STOP, "web1", journal)
+        assert reports[-1].stage is Stage.DONE
+        assert found(backend, "web1").state is VMState.STOPPED
+        await make(backend, ChangeKind.START, "web1", journal)
+        assert found(backend, "web1").state is VMState.RUNNING
+        assert found(backend, "web1").own_target_role is None
+        assert rebooted(backend, before) == {"web1"}
+        assert unfinished(journal) == []
+
+
+async def test_a_restart_reboots_one_guest_and_leaves_nothing_behind(journal: Journal) -> None:
+    async with calm() as backend:
+        before = boots(backend)
+        await make(backend, ChangeKind.RESTART, "web1", journal)
+        assert found(backend, "web1").state is VMState.RUNNING
+        assert found(backend, "web1").own_target_role is None
+        assert boots(backend)["web1"] == before["web1"] + 1
+        assert rebooted(backend, before) == {"web1"}
+
+
+async def test_the_power_is_cut_only_while_pacemaker_stops_the_vm(journal: Journal) -> None:
+    async with calm() as backend:
+        before, home = boots(backend), found(backend, "web1").node
+        await make(backend, ChangeKind.POWER_OFF, "web1", journal)
+        assert found(backend, "web1").state is VMState.STOPPED
+        assert rebooted(backend, before) == set()
+        stop, off = (sent for sent in backend.commands.sent if sent.writes)
+        assert "target-role" in stop.command
+        assert (off.command, off.node) == ("virsh destroy web1", home)
+        assert backend.cluster.failures == ()
+
+
+async def test_who_depends_on_it_is_named_and_must_be_confirmed(journal: Journal) -> None:
+    async with calm() as backend:
+        backend.world.guest("web2").after = ("web1",)
+        change = planned(backend, ChangeKind.STOP, "web1")
+        predicted = await predict_change(backend, change)
+        assert predicted.others(change) == ("web2",)
+        error = await failure_of(
+            carry_out(make_change, backend, change, journal, confirmed=("web1",))
+        )
+        assert isinstance(error, Refused) and "web2" in error.what
+        assert written(backend) == []
+        assert unfinished(journal) == []
+
+
+async def test_a_vm_that_no_node_can_take_is_not_started(journal: Journal) -> None:
+    async with calm() as backend:
+        every = frozenset(node.name for node in backend.cluster.nodes)
+        backend.world.guest("staging").cannot_start_on = every
+        predicted = await predict_change(backend, planned(backend, ChangeKind.START, "staging"))
+        assert predicted.objection is not None and "would not start" in predicted.objection
+
+
+@pytest.mark.parametrize(
+    ("begin", "end", "name"),
+    [
+        (ChangeKind.MAINTENANCE, ChangeKind.END_MAINTENANCE, "web1"),
+        (ChangeKind.UNMANAGE, ChangeKind.MANAGE, "web1"),
+        (ChangeKind.NODE_MAINTENANCE, ChangeKind.END_NODE_MAINTENANCE, "alpha"),
+        (ChangeKind.CLUSTER_MAINTENANCE, ChangeKind.END_CLUSTER_MAINTENANCE, ""),
+    ],
+)
+async def test_maintenance_begins_and_ends_without_a_restart(
+    begin: ChangeKind, end: ChangeKind, name: str, journal: Journal
+) -> None:
+    async with calm() as backend:
+        before = boots(backend)
+        assert isinstance(plan_change(backend.cluster, end, name), str)
+        await make(backend, begin, name, journal)
+        assert isinstance(plan_change(backend.cluster, begin, name), str)
+        await make(backend, end, name, journal)
+        assert isinstance(plan_change(backend.cluster, end, name), str)
+        assert rebooted(backend, before) == set()
+
+
+async def test_failures_are_cleaned_up_without_a_restart(journal: Journal) -> None:
+    async with calm() as backend:
+        before, state = boots(backend), backend.world.state
+        guest = backend.world.guest("web1")
+        for node in ("alpha", "bravo"):
+            record_result(state, guest, node, "monitor", 1, 4, "it did not answer")
+        await backend.refresh()
+        assert len(backend.cluster.failures) == 2
+        await make(backend, ChangeKind.CLEANUP, "web1", journal)
+        assert backend.cluster.failures == ()
+        assert not found(backend, "web1").maintenance
+        assert rebooted(backend, before) == set()
+
+
+async def test_a_vm_that_failed_to_start_is_started_after_a_cleanup(
+    journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("backends.operations.change.run.IDLE_S", 0.5)
+    async with calm() as backend:
+        for node in backend.cluster.nodes:
+            backend.world.stop_libvirt(node.name)
+        change = planned(backend, ChangeKind.START, "staging")
+        await failure_of(carry_out(make_change, backend, change, journal))
+        for node in backend.cluster.nodes:
+            backend.world.start_libvirt(node.name)
+        await make(backend, ChangeKind.CLEANUP, "staging", journal)
+        assert found(backend, "staging").state is VMState.RUNNING
+
+
+async def test_a_ban_moves_the_vm_away_live_and_is_lifted(journal: Journal) -> None:
+    async with calm() as backend:
+        before = boots(backend)
+        change = plan_change(backend.cluster, ChangeKind.BAN, "web1", lifetime_s=7200)
+        assert isinstance(change, Change)
+        await carry_out(make_change, backend, change, journal)
+        assert found(backend, "web1").node != "alpha"
+        assert found(backend, "web1").constraints[0].expires is not None
+        await make(backend, ChangeKind.LIFT_BAN, "web1", journal)
+        assert found(backend, "web1").constraints == ()
+        assert rebooted(backend, before) == set()
+
+
+async def test_a_node_whose_fencing_failed_is_confirmed_by_hand(journal: Journal) -> None:
+    async with calm() as backend:
+        assert isinstance(plan_change(backend.cluster, ChangeKind.CONFIRM_FENCING, "charlie"), str)
+        lost = running_on(backend, "charlie")
+        backend.world.kill("charlie")
+        backend.world.state.hosts["charlie"].next_at = None
+        await backend.refresh()
+        change = planned(backend, ChangeKind.CONFIRM_FENCING, "charlie")
+        predicted = await predict_change(backend, change)
+        assert {a.resource for a in predicted.actions if a.kind is ActionKind.START} == lost
+        await make(backend, ChangeKind.CONFIRM_FENCING, "charlie", journal)
+        assert all(found(backend, vm).state is VMState.RUNNING for vm in lost)
+
+
+async def test_an_interrupted_restart_is_finished_by_the_next_start(journal: Journal) -> None:
+    async with calm() as backend:
+        change = planned(backend, ChangeKind.RESTART, "web1")
+        await cut_short(
+            at(Stage.FOLLOWING), make_change, backend, change, journal, confirmed=("web1",)
+        )
+        [entry] = interrupted(backend, journal)
+        await carry_out(resume, backend, entry)
+        assert found(backend, "web1").state is VMState.RUNNING
+        assert found(backend, "web1").own_target_role is None
+
+
+async def test_what_was_not_sent_is_not_sent_later(journal: Journal) -> None:
+    async with calm() as backend:
+        change = planned(backend, ChangeKind.STOP, "web1")
+        await cut_short(
+            at(Stage.CHANGING), make_change, backend, change, journal, confirmed=("web1",)
+        )
+        for entry in interrupted(backend, journal):
+            await carry_out(resume, backend, entry)
+        assert written(backend) == []
+        assert found(backend, "web1").state is VMState.RUNNING
+
+
+@pytest.mark.parametrize(
+    ("kind", "name", "why"),
+    [
+        (ChangeKind.START, "web1", "web1 is running"),
+        (ChangeKind.STOP, "staging", "staging is stopped"),
+        (ChangeKind.END_MAINTENANCE, "web1", "not in maintenance mode"),
+    ],
+)
+async def test_what_is_not_needed_is_refused_with_the_reason(
+    kind: ChangeKind, name: str, why: str
+) -> None:
+    async with calm() as backend:
+        refused = plan_change(backend.cluster, kind, name)
+        assert isinstance(refused, str) and why in refused
+
+
+async def test_a_node_without_libvirt_is_not_fenced_by_a_shutdown() -> None:
+    async with calm() as backend:
+        assert isinstance(backend, SimulatedBackend)
+        backend.world.stop_libvirt("alpha")
+        await backend.refresh()
+        refused = plan_change(backend.cluster, ChangeKind.STOP, "web1")
+        assert isinstance(refused, str) and "fenced" in refused
+
+
+async def test_a_restart_that_may_not_go_on_names_the_command_that_is_left(
+    journal: Journal,
+) -> None:
+    async with calm() as backend:
+        send = backend.writer.send
+
+        async def once(command: Command) -> CommandResult:
+            if "Stopped" not in str(command):
+                raise NotPermitted("the ACLs do not allow this", where="alpha")
+            return await send(command)
+
+        backend.writer.send = once
+        error = await failure_of(make(backend, ChangeKind.RESTART, "web1", journal))
+        assert "web1 is stopped" in error.what
+        assert "crm_resource --resource web1 --meta --delete-parameter target-role" in error.fix
+
+
+async def test_a_refresh_replaces_the_whole_history_without_a_restart(journal: Journal) -> None:
+    async with calm() as backend:
+        before, history = boots(backend), calls(found(backend, "web1"))
+        assert not is_reached(backend.cluster, Outcome.PROBED, "web1", "alpha", history)
+        await make(backend, ChangeKind.REFRESH, "web1", journal)
+        assert set(history).isdisjoint(calls(found(backend, "web1")))
+        assert not found(backend, "web1").maintenance
+        assert rebooted(backend, before) == set()
+
+
+@pytest.mark.parametrize("name", ["shared-storage", "mail-service", "mail-ip", "fencing"])
+async def test_the_restart_of_a_resource_names_the_guests_that_need_it(
+    name: str, journal: Journal
+) -> None:
+    async with calm() as backend:
+        before = boots(backend)
+        predicted = await predict_change(backend, planned(backend, ChangeKind.RESTART, name))
+        assert len(predicted.stopped) == (name != "fencing")
+        await make(backend, ChangeKind.RESTART, name, journal)
+        assert rebooted(backend, before) == set(predicted.stopped)
+
+
+async def test_an_interrupted_restart_of_a_resource_is_finished(journal: Journal) -> None:
+    async with calm() as backend:
+        change = planned(backend, ChangeKind.RESTART, "fencing")
+        await cut_short(at(Stage.FOLLOWING), make_change, backend, change, journal)
+        [entry] = interrupted(backend, journal)
+        await carry_out(resume, backend, entry)
+        assert backend.cluster.resource("fencing").roles
+
+
+async def test_a_group_is_not_changed_over_the_value_of_a_member(journal: Journal) -> None:
+    async with calm() as backend:
+        await make(backend, ChangeKind.MAINTENANCE, "mail-ip", journal)
+        assert "mail-ip" in plan_change(backend.cluster, ChangeKind.MAINTENANCE, "mail-service")

@@ -1,0 +1,67 @@
+"""The cluster changes during a copy in a way that would restart the guest."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+
+import pytest
+
+from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
+from backends.model import commands
+from backends.operations.core.steps import Progress
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.evacuation.run import evacuate
+from backends.operations.rescue.hazards import EndangeredCopies
+from support.waiting import until
+from support.workflow_helpers import cut_short, found, unfinished, written
+
+VM = "web1"
+
+
+@pytest.fixture
+async def backend() -> AsyncIterator[SimulatedBackend]:
+    """Slow enough to see a migration from its beginning to its end."""
+    async with SimulatedBackend(5, 16, 1, speed=6, scenario="calm") as backend:
+        yield backend
+
+
+async def test_a_standby_of_the_target_during_a_standby_is_guarded(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    """Two colleagues empty two nodes at once."""
+    plan = await plan_evacuation(backend, "bravo")
+    vm, target = "", ""
+
+    def is_guarded(progress: Progress) -> bool:
+        nonlocal vm, target
+        migration = progress.migration
+        if not target and migration is not None and (migration.percent or 0) > 10:
+            vm, target = migration.vm, migration.target or ""
+            backend.world.execute(commands.standby(target, on=True).argv)
+        return found(backend, vm or VM).maintenance
+
+    way = EvacuationWay.STANDBY
+    await cut_short(is_guarded, evacuate, backend, plan, way, journal, allow_reboot=True)
+    assert str(commands.set_maintenance(vm)) in written(backend)
+    assert "guard" in unfinished(journal)
+
+
+async def test_what_changes_by_no_configuration_is_asked_of_the_scheduler(
+    backend: SimulatedBackend,
+) -> None:
+    """An attribute of the target's health, or of its shutdown, is part of the status alone."""
+    home = found(backend, VM).node
+    target = next(node.name for node in backend.cluster.nodes if node.name != home)
+    backend.world.execute(commands.move(VM, target).argv)
+    await until(lambda: (m := backend.cluster.migration(VM)) and m.percent, "being copied")
+    arrivals = EndangeredCopies(backend)
+    assert await arrivals.find([VM]) == frozenset()
+    backend.world.state.hosts[target].standby = True
+    backend.world.state.happened()
+    await backend.refresh()
+    assert await arrivals.find([VM]) == {VM}
+    backend.world.execute(commands.set_maintenance(VM).argv)
+    await backend.refresh()
+    assert await arrivals.find([VM]) == frozenset()

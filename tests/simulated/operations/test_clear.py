@@ -1,0 +1,166 @@
+"""Leftover constraints are removed, and only guests that were named are stopped by that."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+
+import pytest
+
+from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
+from backends.model import commands
+from backends.model.errors import Refused, Unknown, WorkflowFailed
+from backends.model.plan import Action
+from backends.operations.core.preflight import predict_side_effects
+from backends.operations.core.steps import Progress, Stage
+from backends.operations.move.run import clear, migrate
+from backends.operations.resume import interrupted, resume
+from support.operations.scene import boots, calm, place, rebooted, typed
+from support.waiting import until
+from support.workflow_helpers import (
+    at,
+    carry_out,
+    cut_short,
+    failure_of,
+    found,
+    is_copying,
+    unfinished,
+    written,
+)
+from tui.actions.clear import clear_dialog
+
+VM = "web1"
+
+
+@pytest.fixture
+async def backend() -> AsyncIterator[SimulatedBackend]:
+    async with calm() as backend:
+        yield backend
+
+
+async def held_away(backend: SimulatedBackend) -> tuple[str, str]:
+    """The VM wants to be where it was, and a colleague's constraint holds it elsewhere."""
+    home = place(backend, VM)
+    away = next(n.name for n in backend.cluster.nodes if n.can_host and n.name != home)
+    assert home is not None
+    typed(backend, *commands.move(VM, away).argv)
+    backend.world.guest(VM).preferences[home] = 500
+    await until(lambda: place(backend, VM) == away and not backend.cluster.migrations, "it away")
+    return home, away
+
+
+async def shown(backend: SimulatedBackend) -> Sequence[Action]:
+    return await predict_side_effects(backend, [commands.clear(VM)])
+
+
+async def test_leftovers_of_somebody_else_are_removed(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    typed(backend, "crm_resource", "--ban", "-r", VM, "-N", "delta")
+    await backend.refresh()
+    assert found(backend, VM).constraints
+    reports = await carry_out(clear, backend, VM, journal)
+    assert [report.stage for report in reports] == [Stage.CLEARING, Stage.DONE]
+    assert (found(backend, VM).constraints, unfinished(journal)) == ((), [])
+
+
+async def test_there_is_nothing_to_remove(backend: SimulatedBackend, journal: Journal) -> None:
+    error = await failure_of(carry_out(clear, backend, VM, journal))
+    assert isinstance(error, Refused) and "no leftover constraints" in str(error)
+    assert isinstance(await failure_of(carry_out(clear, backend, "no-such-vm", journal)), Unknown)
+    assert (written(backend), unfinished(journal)) == ([], [])
+
+
+async def test_nothing_is_removed_under_a_migration(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    away = next(n.name for n in backend.cluster.nodes if n.name != place(backend, VM))
+    plan = await backend.plan([VM], away)
+    await cut_short(is_copying, migrate, backend, plan, journal)
+    error = await failure_of(carry_out(clear, backend, VM, journal))
+    assert isinstance(error, Refused) and VM in str(error)
+    assert str(commands.clear(VM)) not in written(backend)
+
+
+async def test_who_goes_back_live_goes_to_a_node_that_has_forgotten_it(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    """As with a move: an earlier stay there could have the guest restarted during its copy."""
+    home, _ = await held_away(backend)
+    before, predicted = boots(backend), await shown(backend)
+    proposal = clear_dialog(backend.cluster, found(backend, VM), predicted, lambda: None)
+    await carry_out(clear, backend, VM, journal, shown=predicted)
+    assert written(backend) == [
+        str(commands.clear_node_history(VM, home)),
+        str(commands.clear(VM)),
+    ]
+    told = [line.text.plain for line in proposal.lines]
+    assert all(command in told for command in written(backend))
+    await until(lambda: place(backend, VM) == home and not backend.cluster.migrations, "it home")
+    assert (rebooted(backend, before), unfinished(journal)) == (set(), [])
+
+
+async def test_a_restart_that_was_not_shown_is_not_begun(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    await held_away(backend)
+    predicted = await shown(backend)
+    backend.world.guest(VM).allow_migrate = False
+    await backend.refresh()
+    error = await failure_of(carry_out(clear, backend, VM, journal, shown=predicted))
+    assert isinstance(error, Refused) and "the cluster has changed since" in str(error)
+    assert isinstance(await failure_of(carry_out(clear, backend, VM, journal)), WorkflowFailed)
+    assert (written(backend), unfinished(journal)) == ([], [])
+    await carry_out(clear, backend, VM, journal, shown=await shown(backend))
+    assert written(backend) == [str(commands.clear(VM))]
+
+
+async def test_a_later_run_begins_no_restart_that_was_confirmed(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    await held_away(backend)
+    backend.world.guest(VM).allow_migrate = False
+    await backend.refresh()
+    before, predicted = boots(backend), await shown(backend)
+    await cut_short(at(Stage.CLEARING), clear, backend, VM, journal, shown=predicted)
+    assert written(backend) == []
+    (act,) = interrupted(backend, journal)
+    await carry_out(resume, backend, act)
+    assert (written(backend), rebooted(backend, before), unfinished(journal)) == ([], set(), [])
+    assert found(backend, VM).constraints
+
+
+async def test_a_vm_whose_migration_failed_is_not_sent_back_by_another(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    """That one may fail like the first, and would restart the guest a second time."""
+    home = place(backend, VM)
+    away = next(n.name for n in backend.cluster.nodes if n.can_host and n.name != home)
+    assert home is not None
+    backend.world.guest(VM).preferences[home] = 500
+    plan = await backend.plan([VM], away)
+    backend.world.fail_next_migration(VM)
+    with pytest.raises(WorkflowFailed, match=f"on {away} after the move"):
+        await carry_out(migrate, backend, plan, journal)
+    assert (place(backend, VM), unfinished(journal)) == (away, [])
+    assert not any("--clear" in command for command in written(backend))
+
+
+async def test_a_move_leaves_its_constraint_where_its_removal_would_restart_the_guest_now(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    home = place(backend, VM)
+    away = next(n.name for n in backend.cluster.nodes if n.can_host and n.name != home)
+    assert home is not None
+    plan, before = await backend.plan([VM], away), boots(backend)
+
+    def change(progress: Progress) -> None:
+        if progress.migration is not None:
+            guest = backend.world.guest(VM)
+            guest.allow_migrate, guest.preferences = False, {home: 500}
+
+    error = await failure_of(migrate(backend, plan, journal, change))
+    assert isinstance(error, WorkflowFailed) and f"on {away} after the move" in str(error)
+    assert f"vmferry clear {VM}" in str(error)
+    assert place(backend, VM) == away
+    assert (rebooted(backend, before), unfinished(journal)) == (set(), [])

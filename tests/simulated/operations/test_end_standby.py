@@ -1,0 +1,122 @@
+"""Ending the standby of an evacuated node, also in a later run, harms no guest."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+
+import pytest
+
+from backends.analysis.moves.batches import earlier_stays
+from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal, JournalEntry
+from backends.model import commands
+from backends.model.errors import WorkflowFailed
+from backends.model.findings import Effect, Finding, Report, Topic
+from backends.model.findings import State as DoctorState
+from backends.operations.core.steps import Progress, Stage
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.evacuation.run import evacuate
+from backends.operations.resume import interrupted, resume
+from backends.operations.unstandby import end_standby, plan_return_moves, predict_end_of_standby
+from support.operations.scene import boots, place, rebooted, typed
+from support.waiting import until
+from support.workflow_helpers import at, carry_out, cut_short, failure_of, unfinished, written
+from tui.actions.unstandby import end_standby_dialog
+
+ENDED = str(commands.delete_standby("charlie"))
+
+
+@pytest.fixture
+async def backend() -> AsyncIterator[SimulatedBackend]:
+    """Charlie is in standby, and empty."""
+    async with SimulatedBackend(3, 16, 1, speed=20, scenario="calm") as backend:
+        typed(backend, *commands.standby("charlie", on=True).argv)
+        there = backend.cluster.vms
+        await until(
+            lambda: (
+                not any("charlie" in vm.nodes for vm in backend.cluster.vms)
+                and not backend.cluster.migrations
+                and len(backend.cluster.vms) == len(there)
+            ),
+            "charlie empty",
+        )
+        yield backend
+
+
+async def killed(backend: SimulatedBackend, journal: Journal, *confirmed: str) -> JournalEntry:
+    """Before it was sent; as the next run finds it."""
+    await cut_short(at(Stage.MOVING), end_standby, backend, "charlie", journal, confirmed=confirmed)
+    assert written(backend) == []
+    (act,) = interrupted(backend, journal)
+    return act
+
+
+async def test_a_later_run_does_not_take_it_back_while_something_is_in_flight(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    act = await killed(backend, journal)
+    away = "bravo" if place(backend, "web1") == "alpha" else "alpha"
+    typed(backend, *commands.move("web1", away).argv)
+    await backend.refresh()
+    await until(lambda: backend.cluster.migration("web1"), "web1 in flight")
+
+    def check(progress: Progress) -> None:
+        if progress.stage is Stage.MOVING:
+            assert backend.cluster.migrations == ()
+
+    await resume(backend, act, check)
+    assert written(backend) == [ENDED]
+    assert unfinished(journal) == []
+
+
+async def test_who_goes_home_by_itself_goes_to_a_node_that_has_forgotten_it(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    """As with a move: an earlier stay there could have the guest restarted during its copy."""
+    before = boots(backend)
+    typed(backend, *commands.move("build-7", "charlie").argv)
+    await backend.refresh()
+    predicted = await predict_end_of_standby(backend, "charlie")
+    stays = list(earlier_stays(backend.cluster, predicted))
+    assert stays == [("build-7", "charlie")]
+    proposal = end_standby_dialog(backend.cluster, "charlie", predicted, lambda _: None, ())
+    await carry_out(end_standby, backend, "charlie", journal)
+    forgets = [str(commands.clear_node_history(*stay)) for stay in stays]
+    assert written(backend) == [*forgets, ENDED]
+    told = [line.text.plain for line in proposal.lines]
+    assert all(command in told for command in written(backend))
+    assert {place(backend, vm) for vm, _ in stays} == {"charlie"}
+    assert (rebooted(backend, before), unfinished(journal)) == (set(), [])
+
+
+async def test_a_later_run_begins_no_restart_that_was_confirmed(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    """Who confirmed it may be gone."""
+    backend.world.guest("legacy-erp").preferences["charlie"] = 500
+    before = boots(backend)
+    act = await killed(backend, journal, "legacy-erp")
+    error = await failure_of(carry_out(resume, backend, act))
+    assert isinstance(error, WorkflowFailed) and "immediately stop legacy-erp" in str(error)
+    assert (written(backend), rebooted(backend, before), unfinished(journal)) == ([], set(), [])
+
+    await carry_out(end_standby, backend, "charlie", journal, confirmed=("legacy-erp",))
+    assert place(backend, "legacy-erp") == "charlie"
+    assert rebooted(backend, before) == {"legacy-erp"}
+
+
+async def test_nobody_is_offered_to_come_home_by_a_migration_that_is_expected_to_fail(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    plan = await plan_evacuation(backend, "alpha")
+    await carry_out(evacuate, backend, plan, EvacuationWay.VM_BY_VM, journal, allow_reboot=True)
+    await carry_out(end_standby, backend, "alpha", journal)
+    await until(lambda: not backend.cluster.migrations, "quiet")
+    fit = {move.vm for move in await plan_return_moves(backend, "alpha", journal)}
+    assert {"web1", "dns1"} < fit
+    broken = Finding(
+        Topic.RESOURCE, "config file", DoctorState.WRONG, "", vm="web1", effect=Effect.SENDING_FAILS
+    )
+    offered = await plan_return_moves(backend, "alpha", journal, Report((broken,)))
+    assert {move.vm for move in offered} == fit - {"web1"}

@@ -1,0 +1,80 @@
+"""Only a new boot id proves that a fence device works."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from unittest.mock import AsyncMock
+
+import pytest
+
+from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.state import FenceDevice
+from backends.journal.store import Journal
+from backends.model import commands
+from backends.model.errors import Refused, WorkflowFailed
+from backends.operations.fence_test import last_fencings, plan_fence_test, prove_fencing
+from support.operations.scene import boots, living, rebooted, typed
+from support.workflow_helpers import carry_out, failure_of, unfinished
+
+
+@pytest.fixture
+async def backend() -> AsyncIterator[SimulatedBackend]:
+    """Charlie is in standby, and empty."""
+    cluster = SimulatedBackend(3, 5, 1, speed=0, scenario="calm")
+    cluster.world.execute(commands.standby("charlie", on=True).argv)
+    cluster.world.advance(300)
+    async with living(cluster) as backend:
+        yield backend
+
+
+async def test_a_device_that_works_passes_and_the_audit_knows_since_when(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    guests = boots(backend)
+    assert set((await last_fencings(backend, journal)).values()) == {None}
+    command = await plan_fence_test(backend, "charlie")
+    assert command.node != "charlie"
+    reports = await carry_out(prove_fencing, backend, "charlie", command, journal)
+    assert "has cut the power to charlie" in reports[-1].text
+    assert (rebooted(backend, guests), unfinished(journal)) == (set(), [])
+    fenced = await last_fencings(backend, journal)
+    assert [node for node, at in fenced.items() if at] == ["charlie"]
+
+
+@pytest.mark.parametrize(
+    ("device", "says"),
+    [
+        (FenceDevice.REFUSES, "the fence device does not work"),
+        (FenceDevice.CUTS_NO_POWER, "the fence device reports success, but does not cut the power"),
+    ],
+)
+async def test_a_device_that_refuses_or_lies_fails(
+    backend: SimulatedBackend, journal: Journal, device: FenceDevice, says: str
+) -> None:
+    backend.world.state.hosts["charlie"].fence_device = device
+    command = await plan_fence_test(backend, "charlie")
+    error = await failure_of(carry_out(prove_fencing, backend, "charlie", command, journal))
+    assert isinstance(error, WorkflowFailed) and says in str(error)
+    assert (await last_fencings(backend, journal))["charlie"] is None
+    assert unfinished(journal) == []
+
+
+@pytest.mark.parametrize("name", ["fence-reaction", "fencing-reaction"])
+async def test_it_is_refused_where_the_node_would_reboot_itself(
+    backend: SimulatedBackend, monkeypatch: pytest.MonkeyPatch, name: str
+) -> None:
+    pair = f'<nvpair id="reaction" name="{name}" value="panic"/>'.encode()
+    cib = (await backend.configuration()).replace(b"<nvpair", pair + b"<nvpair", 1)
+    monkeypatch.setattr(backend, "configuration", AsyncMock(return_value=cib))
+    with pytest.raises(Refused, match="a new boot id proves nothing"):
+        await plan_fence_test(backend, "charlie")
+
+
+async def test_it_is_refused_where_it_would_do_harm(backend: SimulatedBackend) -> None:
+    with pytest.raises(Refused, match="empty and in standby first"):
+        await plan_fence_test(backend, "alpha")
+    backend.world.kill("bravo")
+    await backend.advance(30)
+    with pytest.raises(Refused, match=r"quorum|out of service"):
+        await plan_fence_test(backend, "charlie")
+    typed(backend, *commands.standby("charlie", on=False).argv)

@@ -1,0 +1,57 @@
+"""Which nodes need a reboot, from what they have installed."""
+
+from __future__ import annotations
+
+import pytest
+
+from backends.model.errors import Refused, Unknown
+from backends.operations.reboot.outdated import outdated
+from support.operations.scene import calm
+
+BOOTED = "1700000000"
+OLD, NEW = "1690000000", "1710000000"
+
+
+@pytest.mark.parametrize(
+    ("said", "why"),
+    [
+        (["6.1.0-9-amd64", BOOTED, f"{OLD} /boot/vmlinuz-6.1.0-9-amd64"], None),
+        (
+            [
+                *("6.1.0-9-amd64", BOOTED, f"{OLD} /boot/vmlinuz-6.1.0-9-amd64"),
+                f"{NEW} /boot/vmlinuz-6.1.0-18-amd64",
+            ],
+            "kernel 6.1.0-18-amd64 is installed, but 6.1.0-9-amd64 is running",
+        ),
+        (
+            ["6.1.0-9-amd64", BOOTED, f"{NEW} /boot/vmlinuz-6.1.0-9-amd64"],
+            "kernel 6.1.0-9-amd64 was reinstalled since the last boot",
+        ),
+        (
+            [
+                *("5.14.0-427.el9.x86_64", BOOTED),
+                f"{OLD} /boot/vmlinuz-0-rescue-5f1c4b1c0c3b4d0e9b1f",
+                f"{OLD} /usr/lib/modules/5.14.0-427.el9.x86_64/vmlinuz",
+                "/usr/libexec/qemu-kvm (deleted)",
+            ],
+            "guests run an older QEMU than is installed",
+        ),
+        (["6.6.63-container", BOOTED], None),
+    ],
+)
+async def test_a_node_needs_a_reboot_if_something_newer_is_installed(
+    said: list[str], why: str | None
+) -> None:
+    async with calm() as backend:
+        backend.world.state.hosts["bravo"].tells["installed and running"] = "\n".join(said)
+        assert await outdated(backend, []) == ({"bravo": why} if why else {})
+        assert await outdated(backend, ["alpha"]) == {}
+
+
+async def test_a_node_that_does_not_tell_is_not_left_out_in_silence() -> None:
+    async with calm() as backend:
+        backend.world.state.hosts["bravo"].tells["installed and running"] = "6.1.0\n"
+        with pytest.raises(Refused, match="not known whether it needs a reboot"):
+            await outdated(backend, [])
+        with pytest.raises(Unknown):
+            await outdated(backend, ["nosuch"])

@@ -1,0 +1,93 @@
+"""If the login may not send one of a workflow's commands, none of them is sent."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import pytest
+
+from backends.backend import CommandResult, Writer
+from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
+from backends.model import commands as build_commands
+from backends.model.change import ChangeKind
+from backends.model.errors import NotPermitted
+from backends.model.plan import Command
+from backends.operations.change.rules import plan_change
+from backends.operations.change.run import make_change
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.evacuation.run import Evacuation
+from backends.operations.move.run import migrate
+from backends.operations.rescue.run import RescueMode, rescue
+from backends.operations.unstandby import end_standby
+from support.workflow_helpers import carry_out, failure_of, found, unfinished, written
+
+
+class Forbidding(Writer):
+    """A login that may do everything but this."""
+
+    def __init__(self, writer: Writer | None, word: str) -> None:
+        assert writer is not None
+        self._writer, self._word = writer, word
+
+    async def require_permission(self, commands: Sequence[Command]) -> str | None:
+        if any(self._word in each.argv for each in commands):
+            raise NotPermitted(f"no {self._word}", fix="log in as root")
+        return None
+
+    async def send(self, command: Command) -> CommandResult:
+        if self._word in command.argv:
+            raise NotPermitted(f"no {self._word}", fix="log in as root")
+        return await self._writer.send(command)
+
+
+async def move(backend, journal):
+    await carry_out(migrate, backend, await backend.plan(["web1"], "bravo"), journal)
+
+
+async def evacuate(backend, journal):
+    plan = await plan_evacuation(backend, "alpha")
+    way = EvacuationWay.VM_BY_VM
+    await Evacuation(backend, plan, way, journal, allow_reboot=True).run(lambda _: None)
+
+
+async def abort(backend, journal):
+    backend.world.execute(build_commands.move("web1", "bravo").argv)
+    while not (migration := backend.cluster.migration("web1")) or migration.phase != "copying":
+        await backend.advance(0.5)
+    await carry_out(rescue, backend, "web1", RescueMode.ABORT, journal)
+
+
+async def restart(backend, journal):
+    change = plan_change(backend.cluster, ChangeKind.RESTART, found(backend, "web1").id)
+    await carry_out(make_change, backend, change, journal, confirmed=["web1"])
+
+
+async def unstandby(backend, journal):
+    backend.world.execute(build_commands.standby("alpha", on=True).argv)
+    await backend.advance(1)
+    while backend.cluster.migrations:
+        await backend.advance(1)
+    await carry_out(end_standby, backend, "alpha", journal)
+
+
+@pytest.mark.parametrize(
+    ("workflow", "word"),
+    [
+        (move, "--clear"),
+        (evacuate, "crm_standby"),
+        (abort, "--refresh"),
+        (abort, "--delete-parameter"),
+        (restart, "--delete-parameter"),
+        (unstandby, "crm_standby"),
+    ],
+)
+async def test_nothing_is_sent_if_a_later_command_is_forbidden(
+    backend: SimulatedBackend, journal: Journal, workflow, word: str
+) -> None:
+    backend.writer = Forbidding(backend.writer, word)
+    error = await failure_of(workflow(backend, journal))
+    assert isinstance(error, NotPermitted)
+    assert not written(backend)
+    assert not unfinished(journal)

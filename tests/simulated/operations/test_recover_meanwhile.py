@@ -1,0 +1,194 @@
+"""Others change the VM during its rescue, or before the rescue is resumed."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from pathlib import Path
+
+import pytest
+
+from backends.analysis.op_history import calls
+from backends.backend import CommandResult, Writer
+from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.state import State
+from backends.journal.store import Intent, Journal
+from backends.model import commands
+from backends.model.errors import Unreachable
+from backends.model.plan import Command
+from backends.model.replace import replace
+from backends.operations.core.steps import Progress, Stage
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.rules import EvacuationWay, Outcome
+from backends.operations.evacuation.run import evacuate
+from backends.operations.move.run import migrate
+from backends.operations.rescue import steps
+from backends.operations.rescue.run import rescue
+from backends.operations.rescue.steps import RescueMode
+from backends.operations.resume import interrupted, resume
+from support.operations.scene import HookedWriter, boots, left_behind, place, rebooted
+from support.waiting import until
+from support.workflow_helpers import carry_out, found, unfinished, written
+
+VM = "web1"
+
+
+@pytest.fixture
+async def backend() -> AsyncIterator[SimulatedBackend]:
+    """Slow enough to see a migration from its beginning to its end."""
+    async with SimulatedBackend(3, 16, 1, speed=3, scenario="calm") as backend:
+        yield backend
+
+
+@pytest.fixture
+def theirs(tmp_path: Path) -> Journal:
+    """Of a colleague on another machine."""
+    return Journal(tmp_path / "theirs")
+
+
+async def sent_away(backend: SimulatedBackend) -> str:
+    """A colleague moves the VM; the node where it is, as soon as it is being copied."""
+    home = place(backend, VM) or ""
+    target = next(node.name for node in backend.cluster.nodes if node.name != home)
+    backend.world.execute(commands.move(VM, target).argv)
+    await until(lambda: (m := backend.cluster.migration(VM)) and m.percent, "being copied")
+    return home
+
+
+async def test_an_abort_leaves_the_rest_to_the_colleague_who_guards_it(
+    backend: SimulatedBackend, journal: Journal, theirs: Journal
+) -> None:
+    """Who wiped its history once it is given back would have it restarted."""
+    home, before = await sent_away(backend), boots(backend)
+    guard = asyncio.create_task(carry_out(rescue, backend, VM, RescueMode.GUARD, theirs))
+    await until(lambda: found(backend, VM).maintenance, "guarded")
+    told = (await carry_out(rescue, backend, VM, RescueMode.ABORT, journal))[-1].text
+    await guard
+    assert "somebody else took" in told and "not restarted" in told
+    assert place(backend, VM) == home
+    assert [sent for sent in written(backend) if "--refresh" in sent] == [str(commands.reprobe(VM))]
+    assert rebooted(backend, before) == set()
+    assert left_behind(backend) == []
+
+
+async def test_a_vm_that_is_given_back_meanwhile_is_not_touched_any_more(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    home, before = await sent_away(backend), boots(backend)
+
+    async def colleague_recovers(command: Command) -> None:
+        if "--clear" in command.argv:
+            backend.world.execute(commands.reprobe(VM).argv)
+            await backend.refresh()
+            await until(lambda: len(found(backend, VM).nodes) == 1, "found by the colleague")
+            backend.world.execute(commands.restore_maintenance(VM, None).argv)
+
+    backend.writer = HookedWriter(backend.writer, colleague_recovers)
+    reports = await carry_out(rescue, backend, VM, RescueMode.ABORT, journal)
+    assert "somebody else took" in reports[-1].text
+    assert str(commands.reprobe(VM)) not in written(backend)
+    assert place(backend, VM) == home
+    assert rebooted(backend, before) == set()
+
+
+async def test_maintenance_that_nobody_takes_back_stays_as_it_was_set(
+    backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(steps, "GIVEN_BACK_WITHIN_S", 0.5)
+    home, before = await sent_away(backend), boots(backend)
+    backend.world.execute(commands.set_meta(VM, "maintenance", "true").argv)
+    await until(lambda: found(backend, VM).maintenance, "maintenance")
+    await carry_out(rescue, backend, VM, RescueMode.ABORT, journal)
+    vm = found(backend, VM)
+    assert (vm.node, vm.own_maintenance, vm.constraints) == (home, "true", ())
+    assert rebooted(backend, before) == set()
+
+
+async def test_what_has_come_to_rest_is_not_taken_up_again(
+    backend: SimulatedBackend, journal: Journal, theirs: Journal
+) -> None:
+    """Killed before its first command; the colleague's migration has arrived since."""
+    home = place(backend, VM) or ""
+    target = next(node.name for node in backend.cluster.nodes if node.name != home)
+    vm = found(backend, VM)
+    intent = Intent("abort", backend.cluster.name, VM, home, target, False, 0.0, calls(vm))
+    act = journal.create_entry(intent)
+    act.note("guarding", "about to", command=str(commands.set_maintenance(VM)))
+    act.release()
+    plan = await backend.plan([VM], target)
+    await carry_out(migrate, backend, replace(plan, keep=True), theirs)
+    sent = written(backend)
+    for left in interrupted(backend, journal):
+        told = (await carry_out(resume, backend, left))[-1].text
+    assert "nothing is left to do" in told
+    assert written(backend) == sent
+    assert [c.node for c in found(backend, VM).constraints] == [target]
+
+
+class Failing(Writer):
+    """Loses its node, once, before or after a command has got there."""
+
+    def __init__(self, writer: Writer, word: str, *, before: bool) -> None:
+        self._writer = writer
+        self._word = word
+        self._before = before
+
+    async def send(self, command: Command) -> CommandResult:
+        lost = self._word in command.argv
+        if lost:
+            self._word = ""
+        if not lost or not self._before:
+            answer = await self._writer.send(command)
+        if lost:
+            raise Unreachable("the connection was lost", where="alpha")
+        return answer
+
+
+@pytest.mark.parametrize("before", [True, False], ids=["before", "after"])
+@pytest.mark.parametrize(
+    "word", ["--set-parameter", "--clear", "--refresh", "--delete-parameter"], ids=str
+)
+async def test_an_abort_goes_on_when_a_node_is_lost_at_any_command_of_it(
+    backend: SimulatedBackend, journal: Journal, word: str, before: bool
+) -> None:
+    home, known = await sent_away(backend), boots(backend)
+    assert backend.writer is not None
+    backend.writer = Failing(backend.writer, word, before=before)
+    reports = await carry_out(rescue, backend, VM, RescueMode.ABORT, journal)
+    assert any("trying again" in report.text for report in reports)
+    assert place(backend, VM) == home
+    assert rebooted(backend, known) == set()
+    assert left_behind(backend) == []
+    assert unfinished(journal) == []
+
+
+async def test_what_a_standby_has_in_flight_is_guarded_when_the_dc_changes(
+    journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The new DC does not know of the copies, and would begin them once more."""
+    async with SimulatedBackend(3, 16, 1, speed=4, scenario="calm") as backend:
+        await emptied_under_two_dcs(backend, journal, monkeypatch)
+
+
+async def emptied_under_two_dcs(
+    backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    plan = await plan_evacuation(backend, "bravo")
+    before = boots(backend)
+    live = plan.having(EvacuationWay.STANDBY, Outcome.LIVE)
+    assert live and any("if the DC" in risk for risk in plan.standby_risks)
+    guarded: set[str] = set()
+
+    def change_dc(progress: Progress) -> None:
+        if progress.migration is not None and (progress.migration.percent or 0) > 10:
+            monkeypatch.setattr(State, "dc", property(lambda _: "charlie"))
+        if progress.stage is Stage.GUARDING:
+            guarded.add(progress.vm)
+
+    way = EvacuationWay.STANDBY
+    await evacuate(backend, plan, way, journal, change_dc, allow_reboot=True)
+    assert guarded and guarded <= set(live)
+    confirmed = set(plan.interrupted(EvacuationWay.STANDBY))
+    assert rebooted(backend, before) <= confirmed
+    assert left_behind(backend) == []
+    assert unfinished(journal) == []

@@ -1,0 +1,142 @@
+"""VMs leave a node and return to it only where they fit, and no guest is restarted for that."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Sequence
+
+import pytest
+
+from backends.analysis.moves.queue import OVERHEAD_S, Move
+from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.state import GiB, MiB
+from backends.doctor import examine
+from backends.journal.store import Journal
+from backends.model.findings import Finding, Report, State, Topic
+from backends.model.reboot import Pause
+from backends.model.replace import replace
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.evacuation.run import evacuate
+from backends.operations.move.queue import MoveQueue
+from backends.operations.reboot.failback import ReturnOfVMs
+from backends.operations.reboot.plan import plan_rolling_reboot
+from backends.operations.reboot.run import continue_rolling_reboot, rolling_reboot
+from support.operations.scene import boots, left_behind, living, place, rebooted
+from support.workflow_helpers import carry_out, failure_of, found, go_on, stopped_reboot, written
+
+VM = "db-primary"
+"""It runs on charlie, and `db-replica` on alpha."""
+SIZE = 256 * MiB
+
+
+@pytest.fixture
+async def backend() -> AsyncIterator[SimulatedBackend]:
+    cluster = SimulatedBackend(3, 5, 1, speed=0, scenario="calm")
+    for guest in cluster.world.state.guests.values():
+        guest.dirty_rate_bytes_per_s, guest.memory_bytes = 0.0, SIZE
+        guest.apart_from = guest.on_fail = None
+    async with living(cluster) as backend:
+        yield backend
+
+
+async def fill(backend: SimulatedBackend, *names: str) -> None:
+    """These nodes have no memory left."""
+    for node in backend.cluster.nodes:
+        if node.name in names:
+            backend.world.state.hosts[node.name].memory_bytes = node.memory_used_bytes
+    await backend.advance(2)
+
+
+async def until_charlie_is_back(backend: SimulatedBackend, journal: Journal) -> None:
+    plan = await plan_rolling_reboot(backend, ["charlie"], pauses=[Pause.AFTER])
+    await carry_out(rolling_reboot, backend, plan, journal)
+
+
+async def test_two_vms_on_full_nodes_change_places_by_a_third(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async def move(moves: Sequence[Move]) -> None:
+        await carry_out(MoveQueue(backend, journal, moves).run)
+
+    homes, guests = {VM: "alpha", "db-replica": "charlie"}, boots(backend)
+    await fill(backend, "alpha", "charlie")
+    await carry_out(ReturnOfVMs(backend, homes, (), Report(()), move).run)
+    targets = [each.split()[-1] for each in written(backend) if "--move" in each]
+    assert len(targets) == 3 and targets[0] == "bravo"
+    assert {vm: place(backend, vm) for vm in homes} == homes
+    assert (rebooted(backend, guests), left_behind(backend)) == (set(), [])
+
+
+async def test_no_vm_returns_to_a_node_that_came_back_with_too_little_memory(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    await until_charlie_is_back(backend, journal)
+    await fill(backend, "charlie")
+    assert "too little free memory" in str(await failure_of(go_on(backend, journal)))
+    assert place(backend, VM) != "charlie"
+    backend.world.state.hosts["charlie"].memory_bytes += GiB
+    await go_on(backend, journal)
+    assert place(backend, VM) == "charlie"
+
+
+async def test_no_vm_returns_if_that_restarts_another(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    await until_charlie_is_back(backend, journal)
+    there = backend.world.state.on(place(backend, VM))
+    other = next(guest for guest in there if guest.id != VM)
+    other.colocated_with, other.allow_migrate = VM, False
+    guests = boots(backend)
+    assert f"{VM} cannot return to charlie" in str(await failure_of(go_on(backend, journal)))
+    assert rebooted(backend, guests) == set()
+
+
+async def test_a_vm_that_pacemaker_would_move_away_again_is_not_moved_and_is_named(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    await until_charlie_is_back(backend, journal)
+    backend.world.guest(VM).preferences = {place(backend, VM): 100_000}
+    entry = stopped_reboot(backend, journal)
+    reports = await carry_out(continue_rolling_reboot, backend, entry, journal)
+    assert reports[-1].text == f"1 node done; now on different nodes: {VM}"
+    assert f"crm_resource --move --resource {VM} --node charlie" not in written(backend)
+
+
+async def test_vms_return_only_after_the_storage_has_caught_up(
+    backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    seen = []
+
+    async def resyncs_at_first(_backend: object) -> Report:
+        seen.append(place(backend, VM))
+        resync = Finding(Topic.STORAGE, "drbd", State.WARNING, "resync", node="charlie")
+        return Report((replace(resync, passes=len(seen) < 2),))
+
+    await until_charlie_is_back(backend, journal)
+    monkeypatch.setattr(examine, "examine", resyncs_at_first)
+    await go_on(backend, journal)
+    assert len(seen) == 2 and "charlie" not in seen and place(backend, VM) == "charlie"
+
+
+async def test_a_target_that_has_become_full_is_refused_and_the_next_plan_has_another(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    way, plan = EvacuationWay.VM_BY_VM, await plan_evacuation(backend, "charlie")
+    await fill(backend, full := plan.moves[0].node)
+    error = await failure_of(carry_out(evacuate, backend, plan, way, journal))
+    assert "DOES NOT FIT" in str(error) and written(backend) == []
+    plan = await plan_evacuation(backend, "charlie")
+    assert [(load.node != full, load.fits) for load in plan.loads(way)] == [(True, True)]
+
+
+async def test_the_time_of_the_plan_is_measured_and_a_speed_limit_does_not_shorten_it(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    plan = await plan_rolling_reboot(backend, ["charlie"])
+    assert plan.eta_s is None and "not known how long" in plan.duration_text
+    for guest in backend.world.state.guests.values():
+        guest.migration_speed_bytes_per_s = 100 * GiB
+    await carry_out(rolling_reboot, backend, plan, journal)
+    history = [op for vm, _ in plan.reboot.targets for op in found(backend, vm).history]
+    took_s = sum(op.exec_ms / 1000 + OVERHEAD_S for op in history if op.task == "migrate_to")
+    assert (await plan_rolling_reboot(backend, ["charlie"])).eta_s == 2 * round(took_s)

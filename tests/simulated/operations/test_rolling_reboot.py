@@ -1,0 +1,338 @@
+"""Nodes are rebooted one after the other: no guest stops unless that was confirmed, and whatever
+goes wrong ends it there, until the operator says that it goes on."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncIterator
+
+import pytest
+from lxml import etree
+
+from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.state import GiB, MiB
+from backends.journal.store import Journal
+from backends.model import commands
+from backends.model.errors import Refused, WorkflowFailed
+from backends.model.plan import Command
+from backends.model.reboot import Pause
+from backends.model.replace import replace
+from backends.operations.reboot import boot_id
+from backends.operations.reboot.plan import plan_rolling_reboot
+from backends.operations.reboot.progress import unfinished_reboot
+from backends.operations.reboot.run import (
+    continue_rolling_reboot,
+    end_rolling_reboot,
+    rolling_reboot,
+)
+from backends.operations.rescue.run import rescue
+from backends.operations.rescue.steps import RescueMode
+from support.operations.scene import HookedWriter, boots, left_behind, living, rebooted, typed
+from support.workflow_helpers import (
+    carry_out,
+    cut_short,
+    failure_of,
+    found,
+    go_on,
+    stopped_reboot,
+    unfinished,
+    written,
+)
+
+RESTARTED = ("mail",)
+
+
+@pytest.fixture
+async def backend() -> AsyncIterator[SimulatedBackend]:
+    """Three nodes with small guests: `mail`, on bravo, cannot migrate live."""
+    cluster = SimulatedBackend(3, 5, 1, speed=0, scenario="calm")
+    for guest in cluster.world.state.guests.values():
+        guest.dirty_rate_bytes_per_s, guest.memory_bytes = 0.0, 64 * MiB
+        guest.apart_from = guest.on_fail = None
+    async with living(cluster) as backend:
+        yield backend
+
+
+def places(backend: SimulatedBackend) -> dict[str, str | None]:
+    return {guest.id: guest.host for guest in backend.world.state.guests.values()}
+
+
+def boots_of_nodes(backend: SimulatedBackend) -> list[int]:
+    return [host.boots for host in backend.world.state.hosts.values()]
+
+
+def marks(backend: SimulatedBackend) -> list[str]:
+    return [host.name for host in backend.world.state.hosts.values() if host.attributes]
+
+
+async def configuration(backend: SimulatedBackend) -> str:
+    """The configuration without its version numbers."""
+    found = etree.fromstring(await backend.configuration()).find("configuration")
+    assert found is not None
+    return etree.tostring(found, encoding="unicode")
+
+
+def watch_nodes(backend: SimulatedBackend) -> list[int]:
+    """How many nodes were out of service, whenever a command was sent."""
+    seen: list[int] = []
+
+    async def count(_command: Command) -> None:
+        hosts = backend.world.state.hosts.values()
+        seen.append(sum(not host.can_host for host in hosts))
+
+    backend.writer = HookedWriter(backend.writer, count)
+    return seen
+
+
+def assert_all_is_done(
+    backend: SimulatedBackend, journal: Journal, homes: dict[str, str | None]
+) -> None:
+    assert boots_of_nodes(backend) == [2, 2, 2]
+    assert places(backend) == homes
+    assert (left_behind(backend), marks(backend), unfinished(journal)) == ([], [], [])
+
+
+async def test_all_nodes_are_rebooted_by_the_commands_of_the_plan_and_all_vms_return(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    homes, guests, out = places(backend), boots(backend), watch_nodes(backend)
+    plan = await plan_rolling_reboot(backend, restarted=RESTARTED)
+    assert plan.reboot.nodes[-1] == backend.cluster.dc and plan.stopped == RESTARTED
+    assert written(backend) == []
+    reports = await carry_out(rolling_reboot, backend, plan, journal)
+    assert reports[-1].text == "3 nodes done, and all VMs are back"
+    assert written(backend) == [str(command) for command in plan.commands]
+    assert (rebooted(backend, guests), max(out)) == (set(RESTARTED), 1)
+    assert_all_is_done(backend, journal, homes)
+
+
+async def test_vms_go_where_the_confirmed_plan_says_whatever_the_scheduler_prefers_now(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    plan = await plan_rolling_reboot(backend, ["charlie"])
+    ((vm, target), *rest) = plan.reboot.targets
+    other = "alpha" if target == "bravo" else "bravo"
+    plan = replace(plan, reboot=replace(plan.reboot, targets=((vm, other), *rest)))
+    await carry_out(rolling_reboot, backend, plan, journal)
+    moves = [command for command in written(backend) if "--move" in command and vm in command]
+    assert [command.split()[-1] for command in moves] == [other, "charlie"]
+
+
+async def test_a_vm_that_cannot_migrate_live_is_decided_about_beforehand(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    plan = await plan_rolling_reboot(backend, ["bravo"])
+    assert (plan.turns, plan.undecided) == ((), {"bravo": ("mail",)})
+    assert "mail cannot migrate live" in plan.left_out["bravo"]
+    homes, before = places(backend), boots(backend)["mail"]
+    plan = await plan_rolling_reboot(backend, ["bravo"], shut_down=["mail"])
+    await carry_out(rolling_reboot, backend, plan, journal)
+    assert written(backend) == [str(command) for command in plan.commands]
+    assert (places(backend), boots(backend)["mail"]) == (homes, before + 1)
+    assert found(backend, "mail").own_target_role is None and left_behind(backend) == []
+
+
+async def test_vms_that_make_room_return_as_well(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    """`db-replica` leaves alpha when `db-primary` comes."""
+    backend.world.guest("db-replica").apart_from = "db-primary"
+    homes = places(backend)
+    plan = await plan_rolling_reboot(backend, ["charlie"])
+    await carry_out(rolling_reboot, backend, plan, journal)
+    assert places(backend) == homes and left_behind(backend) == []
+
+
+async def test_a_command_that_does_nothing_ends_it_there(
+    backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(boot_id, "GOES_DOWN_WITHIN_S", 30.0)
+    plan = await plan_rolling_reboot(backend, ["charlie", "alpha"], command=("true",))
+    error = await failure_of(carry_out(rolling_reboot, backend, plan, journal))
+    assert isinstance(error, WorkflowFailed) and "charlie was not rebooted" in str(error)
+    assert "charlie is in standby" in str(error) and "not rebooted: alpha" in str(error)
+    assert "--continue" in str(error)
+    with pytest.raises(Refused, match="has not ended"):
+        await carry_out(rolling_reboot, backend, plan, journal)
+    backend.world.execute(("reboot",), "charlie")  # by hand
+    await backend.advance(60)
+    error = await failure_of(go_on(backend, journal))
+    assert "alpha was not rebooted" in str(error)
+    await carry_out(end_rolling_reboot, backend, stopped_reboot(backend, journal))
+    assert (marks(backend), unfinished(journal)) == ([], [])
+    known = backend.cluster.node("alpha")
+    assert known is not None and known.standby, "it stays as it is"
+
+
+async def test_a_node_that_does_not_come_back_ends_it_until_somebody_has_helped(
+    backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(boot_id, "BOOTS_WITHIN_S", 90.0)
+    homes, guests, out = places(backend), boots(backend), watch_nodes(backend)
+    backend.world.state.hosts["charlie"].stays_off = True
+    plan = await plan_rolling_reboot(backend, restarted=RESTARTED)
+    reports = []
+    error = await failure_of(rolling_reboot(backend, plan, journal, reports.append))
+    assert reports[-1].text.startswith("charlie is not back after")
+    assert "charlie has not come back" in str(error) and "done: bravo" in str(error)
+    assert "charlie is offline" in str(error)
+    backend.world.boot("charlie")
+    await go_on(backend, journal)
+    assert (rebooted(backend, guests), max(out)) == (set(RESTARTED), 1)
+    assert_all_is_done(backend, journal, homes)
+
+
+async def test_a_copy_that_fails_ends_it_there(backend: SimulatedBackend, journal: Journal) -> None:
+    guests = boots(backend)
+    backend.world.guest("db-primary").memory_bytes = 8 * GiB
+    backend.world.fail_next_migration("db-primary")
+    plan = await plan_rolling_reboot(backend, ["charlie"], protect=True)
+    error = await failure_of(carry_out(rolling_reboot, backend, plan, journal))
+    assert "stopped at charlie" in str(error) and "db-primary on it" in str(error)
+    assert "vmferry abort db-primary" in str(error)
+    assert (rebooted(backend, guests), boots_of_nodes(backend)) == (set(), [1, 1, 1])
+    again = carry_out(continue_rolling_reboot, backend, stopped_reboot(backend, journal), journal)
+    assert "db-primary has failed on charlie" in str(await failure_of(again)), "not cleaned up yet"
+
+
+async def test_on_fail_block_is_taken_back_at_the_end(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    """Also after a pause. `mail` is shut down, and needs none; `db-primary` has always had it on
+    its migrate_from."""
+    before = await configuration(backend)
+    plan = await plan_rolling_reboot(
+        backend, shut_down=RESTARTED, protect=True, pauses=[Pause.AFTER]
+    )
+    assert written(backend) == []
+    await carry_out(rolling_reboot, backend, plan, journal)
+    assert await configuration(backend) != before
+    while unfinished_reboot(journal, backend.cluster) is not None:
+        await go_on(backend, journal)
+    assert written(backend) == [str(command) for command in plan.commands]
+    assert sum("on-fail" in command for command in written(backend)) > len(plan.turns)
+    assert await configuration(backend) == before
+
+
+async def test_on_fail_block_is_taken_back_when_the_operator_ends_it(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    """But not while only that keeps a guest running."""
+    before, guests = await configuration(backend), boots(backend)
+    backend.world.guest("db-primary").memory_bytes = 8 * GiB
+    backend.world.fail_next_migration("db-primary")
+    plan = await plan_rolling_reboot(backend, ["charlie"], protect=True)
+    await failure_of(carry_out(rolling_reboot, backend, plan, journal))
+    end = carry_out(end_rolling_reboot, backend, stopped_reboot(backend, journal))
+    error = await failure_of(end)
+    assert isinstance(error, Refused) and "vmferry abort db-primary" in str(error)
+    await carry_out(rescue, backend, "db-primary", RescueMode.RECOVER, journal)
+    await carry_out(end_rolling_reboot, backend, stopped_reboot(backend, journal))
+    assert (await configuration(backend), rebooted(backend, guests)) == (before, set())
+    assert unfinished_reboot(journal, backend.cluster) is None
+
+
+async def test_a_colleagues_standby_meanwhile_keeps_the_node_from_its_reboot(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async def interfere(command: Command) -> None:
+        if command == commands.standby("charlie", on=True):
+            typed(backend, *commands.standby("bravo", on=True).argv)
+
+    plan = await plan_rolling_reboot(backend, ["charlie"])
+    backend.writer = HookedWriter(backend.writer, interfere)
+    error = await failure_of(carry_out(rolling_reboot, backend, plan, journal))
+    assert "bravo is in standby, and only one node may be out of service" in str(error)
+    assert boots_of_nodes(backend) == [1, 1, 1]
+
+
+async def test_no_second_node_goes_into_standby_after_a_colleagues(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    plan = await plan_rolling_reboot(backend, ["charlie"])
+    plan = replace(
+        plan,
+        reboot=replace(plan.reboot, targets=tuple((vm, "bravo") for vm, _ in plan.reboot.targets)),
+    )
+
+    async def interfere(command: Command) -> None:
+        if "--move" in command.argv:
+            typed(backend, *commands.standby("alpha", on=True).argv)
+
+    backend.writer = HookedWriter(backend.writer, interfere)
+    error = await failure_of(carry_out(rolling_reboot, backend, plan, journal))
+    assert "alpha is in standby, and only one node may be out of service" in str(error)
+    assert str(commands.standby("charlie", on=True)) not in written(backend)
+
+
+async def test_a_second_operator_sees_it_and_is_refused(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    plan = await plan_rolling_reboot(backend, ["charlie"], pauses=[Pause.BEFORE])
+    await carry_out(rolling_reboot, backend, plan, journal)
+    known = backend.cluster.node("charlie")
+    assert known is not None and known.rolling_reboot == plan.reboot.mark
+    with pytest.raises(Refused, match=f"under way: {re.escape(plan.reboot.mark)}"):
+        await plan_rolling_reboot(backend, ["alpha"], mark="carl@desk since noon")
+
+
+async def test_it_pauses_where_the_operator_wants_to_work_by_hand(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    homes = places(backend)
+    plan = await plan_rolling_reboot(backend, ["charlie"], command=(), pauses=[Pause.AFTER])
+    reports = await carry_out(rolling_reboot, backend, plan, journal)
+    assert "paused: charlie is empty and in standby" in reports[-1].text
+    entry = stopped_reboot(backend, journal)
+    reports = await carry_out(continue_rolling_reboot, backend, entry, journal)
+    assert "paused: charlie is back, still in standby" in reports[-1].text
+    await go_on(backend, journal)
+    assert written(backend) == [str(command) for command in plan.commands]
+    assert (places(backend), boots_of_nodes(backend)) == (homes, [1, 1, 1])
+
+
+async def test_no_node_is_rebooted_under_a_guest_that_pacemaker_does_not_know(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    alien = "  1 /sbin/init\n 42 /usr/bin/qemu-system-x86_64 -name guest=private,debug-threads=on\n"
+    backend.world.state.hosts["charlie"].tells["running guests"] = alien
+    plan = await plan_rolling_reboot(backend, ["charlie"])
+    error = await failure_of(carry_out(rolling_reboot, backend, plan, journal))
+    assert "still running on charlie: private" in str(error)
+    assert boots_of_nodes(backend) == [1, 1, 1]
+
+
+POINTS = (
+    "moving db-primary to alpha",
+    "put charlie into standby",
+    "reboot charlie",
+    "waiting until charlie answers with a new boot id",
+    "waiting until charlie has joined the cluster",
+    "take charlie out of standby",
+    "moving db-primary to charlie",
+)
+
+
+@pytest.mark.parametrize("point", POINTS)
+async def test_killed_at_any_point_it_goes_on_when_told(
+    backend: SimulatedBackend, journal: Journal, point: str
+) -> None:
+    homes, guests, out = places(backend), boots(backend), watch_nodes(backend)
+    plan = await plan_rolling_reboot(backend, ["charlie"])
+    await cut_short(lambda p: p.text == point, rolling_reboot, backend, plan, journal)
+    await go_on(backend, journal)
+    assert (rebooted(backend, guests), max(out)) == (set(), 1)
+    assert (places(backend), boots_of_nodes(backend)) == (homes, [1, 1, 2])
+    assert (left_behind(backend), marks(backend), unfinished(journal)) == ([], [], [])
+
+
+async def test_it_is_found_again_when_all_marks_and_the_old_operation_history_are_gone(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    before = await configuration(backend)
+    plan = await plan_rolling_reboot(backend, restarted=RESTARTED, protect=True)
+    last = plan.last[0].purpose
+    await cut_short(lambda p: p.text == last, rolling_reboot, backend, plan, journal)
+    assert marks(backend) == []
+    await go_on(backend, journal)
+    assert (await configuration(backend), unfinished(journal)) == (before, [])

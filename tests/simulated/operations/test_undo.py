@@ -1,0 +1,128 @@
+"""What vmferry has done is listed, and taken back with the values that were there before."""
+
+from __future__ import annotations
+
+import pytest
+
+from backends.analysis.moves.queue import Move
+from backends.backend import Backend
+from backends.journal.store import Journal
+from backends.model.change import Change, ChangeKind
+from backends.model.cluster import VMState
+from backends.operations.change.run import make_change, predict_change
+from backends.operations.move.queue import MoveQueue
+from backends.operations.move.run import migrate
+from backends.operations.undo import past_actions, plan_moves_back
+from simulated.operations.test_changes import make
+from support.operations.scene import boots, calm, rebooted
+from support.workflow_helpers import carry_out, found
+
+
+async def undo(backend: Backend, journal: Journal) -> None:
+    past = past_actions(journal, backend.cluster)[0]
+    if past.moves:
+        back = await plan_moves_back(backend, past, None)
+        await carry_out(MoveQueue(backend, journal, back.moves).run)
+        return
+    change = past.change
+    assert isinstance(change, Change)
+    predicted = await predict_change(backend, change)
+    await carry_out(make_change, backend, change, journal, confirmed=predicted.stopped)
+
+
+@pytest.mark.parametrize(
+    ("kind", "name"),
+    [
+        (ChangeKind.STOP, "web1"),
+        (ChangeKind.START, "staging"),
+        (ChangeKind.MAINTENANCE, "web1"),
+        (ChangeKind.UNMANAGE, "web1"),
+        (ChangeKind.NODE_MAINTENANCE, "alpha"),
+        (ChangeKind.CLUSTER_MAINTENANCE, ""),
+        (ChangeKind.BAN, "legacy-erp"),
+        (ChangeKind.PREFER, "web1"),
+        (ChangeKind.STOP, "shared-storage"),
+    ],
+)
+async def test_the_values_from_before_are_restored(
+    kind: ChangeKind, name: str, journal: Journal
+) -> None:
+    async with calm() as backend:
+        before, homes = await backend.configuration(), places(backend)
+        await make(backend, kind, name, journal)
+        await undo(backend, journal)
+        assert configured(await backend.configuration()) == configured(before)
+        if places(backend) != homes:
+            await undo(backend, journal)
+        assert places(backend) == homes
+        assert past_actions(journal, backend.cluster) == ()
+
+
+def places(backend: Backend) -> dict[str, str | None]:
+    return {vm.id: vm.node for vm in backend.cluster.vms}
+
+
+async def test_vms_that_were_moved_together_move_back_together(journal: Journal) -> None:
+    async with calm() as backend:
+        before, homes = boots(backend), places(backend)
+        assert len({homes["web1"], homes["web2"], "charlie"}) == 3
+        moves = [Move("web1", "charlie"), Move("web2", "charlie")]
+        await carry_out(MoveQueue(backend, journal, moves).run)
+        [past] = past_actions(journal, backend.cluster)
+        assert past.what == "moving web1 and web2 to charlie"
+        await undo(backend, journal)
+        assert (places(backend), rebooted(backend, before)) == (homes, set())
+        assert past_actions(journal, backend.cluster) == ()
+
+
+async def test_actions_of_the_same_second_are_listed_in_their_order(journal: Journal) -> None:
+    async with calm() as backend:
+        names = [vm.id for vm in backend.cluster.vms if vm.managed][:6]
+        for name in names:
+            await make(backend, ChangeKind.UNMANAGE, name, journal)
+        assert [each.change.vm for each in past_actions(journal, backend.cluster)] == names[::-1]
+
+
+def configured(cib: bytes) -> bytes:
+    return cib[cib.index(b"<configuration") : cib.index(b"</configuration")]
+
+
+async def test_a_reboot_cannot_be_undone_and_says_why(journal: Journal) -> None:
+    async with calm() as backend:
+        await make(backend, ChangeKind.RESTART, "web1", journal)
+        [past] = past_actions(journal, backend.cluster)
+        assert (past.what, past.change) == ("restarting web1", None)
+        assert "memory" in past.why_not
+
+
+async def test_a_move_is_taken_back_by_another_one(journal: Journal) -> None:
+    async with calm() as backend:
+        before = boots(backend)
+        await carry_out(migrate, backend, await backend.plan(["web1"], "bravo"), journal)
+        [past] = past_actions(journal, backend.cluster)
+        assert (*past.moves, past.command) == (("web1", "alpha"), "vmferry migrate web1 alpha")
+        assert rebooted(backend, before) == set()
+
+
+async def test_what_somebody_else_has_taken_back_is_not_undone_again(journal: Journal) -> None:
+    async with calm() as backend:
+        await make(backend, ChangeKind.STOP, "web1", journal)
+        role = ("--meta", "--delete-parameter", "target-role")
+        backend.world.execute(("crm_resource", "--resource", "web1", *role))
+        async for cluster in backend.states():
+            if found(backend, "web1").state is VMState.RUNNING and not cluster.busy_resources:
+                break
+        [past] = past_actions(journal, backend.cluster)
+        assert past.change is None and past.why_not
+
+
+async def test_a_ban_that_a_move_has_removed_is_set_again(journal: Journal) -> None:
+    async with calm() as backend:
+        await make(backend, ChangeKind.BAN, "web1", journal, node="charlie", lifetime_s=86400)
+        before = found(backend, "web1").constraints
+        await carry_out(migrate, backend, await backend.plan(["web1"], "bravo"), journal)
+        await undo(backend, journal)
+        await undo(backend, journal)
+        assert found(backend, "web1").constraints == before
+        await undo(backend, journal)
+        assert past_actions(journal, backend.cluster) == ()

@@ -1,0 +1,330 @@
+"""A migration that will not arrive: a key and Enter keep the guest from a reboot."""
+
+from __future__ import annotations
+
+import pytest
+from textual.widgets import Button
+
+from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.scenarios import guest_link
+from backends.clusters.simulated.state import MiB
+from backends.journal.store import Journal
+from support.app_operator import at_the_app
+from support.app_scene import (
+    arrived,
+    boots,
+    colleague_moves,
+    confirm,
+    left_behind,
+    simulated,
+    until_copying,
+    vm_of,
+    writes,
+)
+
+
+def stubborn(backend: SimulatedBackend, vm: str, timeout_s: float = 60.0) -> None:
+    """Dirties its memory faster than the link carries it."""
+    guest = backend.world.guest(vm)
+    guest.dirty_rate_bytes_per_s = 1.4 * guest_link(backend.world, guest)
+    guest.working_set_bytes = 0.5 * guest.memory_bytes
+    guest.migrate_to_timeout_s = timeout_s
+
+
+async def test_a_colleagues_migration_is_aborted_and_its_guest_not_restarted(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async with at_the_app(backend, journal) as operator:
+        before, home = boots(operator), vm_of(operator, "web1").node
+        colleague_moves(operator, "web1", "bravo")
+        await until_copying(operator, "web1")
+        operator.board.select("web1")
+        await operator.press("a")
+        await operator.until_sees(f"virsh domjobabort {vm_of(operator, 'web1').domain}")
+        await operator.until_sees("crm_resource --refresh --resource web1 --force")
+        assert not writes(operator)
+        await confirm(operator)
+        await operator.until(lambda: arrived(operator, "web1", str(home)), "back at rest")
+        assert boots(operator) == before
+        assert not left_behind(operator)
+        await operator.until_sees("its guest was not restarted")
+
+
+async def test_our_own_aborted_move_ends_without_a_second_alarm(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async with at_the_app(backend, journal) as operator:
+        home = vm_of(operator, "web1").node
+        await operator.drag("web1", "bravo")
+        await operator.until_sees("crm_resource --move")
+        await confirm(operator)
+        await until_copying(operator, "web1")
+        operator.board.select("web1")
+        await operator.press("a")
+        await operator.until_sees("virsh domjobabort")
+        await confirm(operator)
+        await operator.until(lambda: arrived(operator, "web1", str(home)), "back at rest")
+        assert operator.app.screen is operator.main
+        assert not left_behind(operator)
+        assert operator.sees("· the move was called off"), "told as what was wanted"
+        await operator.press("w")
+        await operator.until_sees("you aborted the migration of web1 to bravo")
+        await operator.press("escape", "7")
+        await operator.until_sees("aborted by the operator")
+
+
+async def test_what_is_moved_right_after_an_abort_does_not_stop_with_it(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async with at_the_app(backend, journal) as operator:
+        home = vm_of(operator, "web1").node
+        await operator.drag("web1", "bravo")
+        await operator.until_sees("crm_resource --move")
+        await confirm(operator)
+        await until_copying(operator, "web1")
+        operator.board.select("web1")
+        await operator.press("a")
+        await operator.until_sees("virsh domjobabort")
+        await confirm(operator)
+        await operator.drag("db-replica", "bravo")
+        await operator.until_sees("crm_resource --move")
+        await confirm(operator)
+        await operator.until(lambda: arrived(operator, "db-replica", "bravo"), "moved")
+        assert arrived(operator, "web1", str(home))
+        assert operator.app.screen is operator.main
+
+
+async def test_abort_says_why_it_cannot_be_done(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async with at_the_app(backend, journal) as operator:
+        operator.board.select("web1")
+        for key in "agDS":
+            await operator.press(key)
+            await operator.until_sees("web1 is not being migrated")
+            await operator.press("escape")
+        assert not writes(operator)
+
+
+async def test_where_neither_guard_nor_abort_is_possible_the_way_that_is_left_is_named(
+    journal: Journal,
+) -> None:
+    backend = SimulatedBackend(3, 12, 1, 0, "no-probes")
+    async with at_the_app(backend, journal) as operator:
+        await operator.until(
+            lambda: any("neither guarded" in n.message for n in operator.app._notifications), "told"
+        )
+        for key in ("g", "a"):
+            await operator.press(key)
+            await operator.until_sees("allow more downtime: then")
+            await operator.press("escape")
+        await operator.press("D")
+        await operator.until_sees("during switch-over")
+        assert not writes(operator)
+
+
+async def test_a_failed_blocked_vm_is_recovered_with_the_same_key(journal: Journal) -> None:
+    backend = SimulatedBackend(3, 12, 1, 0, "failed")
+    async with at_the_app(backend, journal) as operator:
+        await operator.until_sees("blocked")
+        vm = next(vm for vm in backend.cluster.vms if vm.state.value == "blocked")
+        before = boots(operator)
+        operator.board.select(vm.id)
+        await operator.press("a")
+        await operator.until_sees(f"Recover {vm.id}")
+        await operator.until_sees(f"crm_resource --clear --resource {vm.id}")
+        await confirm(operator)
+        await operator.until(
+            lambda: (
+                vm_of(operator, vm.id).state.value == "running"
+                and not operator.controller.runner.under_way
+            ),
+            "recovered",
+        )
+        assert boots(operator) == before
+        assert not vm_of(operator, vm.id).maintenance
+
+
+async def test_a_guarded_migration_survives_its_timeout(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async with at_the_app(backend, journal) as operator:
+        stubborn(backend, "web1", timeout_s=30)
+        before, home = boots(operator), vm_of(operator, "web1").node
+        colleague_moves(operator, "web1", "bravo")
+        await until_copying(operator, "web1")
+        operator.board.select("web1")
+        await operator.press("g")
+        await operator.until_sees("the migration finishes or stops")
+        await confirm(operator)
+        await operator.until_sees("‖ guarded")
+        await operator.press("g")
+        await operator.until_sees("web1 is already guarded")
+        await operator.press("escape")
+        await operator.until(lambda: arrived(operator, "web1", str(home)), "back at rest")
+        assert boots(operator) == before
+        assert not left_behind(operator)
+
+
+async def test_an_abort_of_a_guarded_migration_only_ends_the_copy(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    """Two acts that both restore the maintenance would be at odds over what it was before."""
+    async with at_the_app(backend, journal) as operator:
+        stubborn(backend, "web1", timeout_s=3600)
+        before, home = boots(operator), vm_of(operator, "web1").node
+        colleague_moves(operator, "web1", "bravo")
+        await until_copying(operator, "web1")
+        operator.board.select("web1")
+        await operator.press("g")
+        await operator.until_sees("the migration finishes or stops")
+        await confirm(operator)
+        await operator.until_sees("‖ guarded")
+        sent = len(writes(operator))
+        await operator.press("a")
+        await operator.until_sees("virsh domjobabort web1")
+        assert not operator.sees("--meta")
+        await confirm(operator)
+        await operator.until(lambda: not operator.controller.runner.under_way, "both at their end")
+        assert arrived(operator, "web1", str(home))
+        assert sum("maintenance" in command for command in writes(operator)[sent:]) == 1
+        assert not vm_of(operator, "web1").maintenance
+        assert boots(operator) == before
+        assert not left_behind(operator)
+
+
+async def test_a_stalled_copy_is_named_once_and_more_downtime_lets_it_arrive(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async with at_the_app(backend, journal) as operator:
+        stubborn(backend, "web1", timeout_s=120)
+        operator.step_s = 0.25  # as often as a real libvirt is asked
+        before = boots(operator)
+        operator.board.select("web1")
+        await operator.press("i")
+        colleague_moves(operator, "web1", "bravo")
+        await operator.until_sees("REBOOT in")
+        await operator.until_sees("allow more downtime")
+        warned = [
+            event
+            for event in operator.controller.session_events.log.events
+            if event.kind == "stalled"
+        ]
+        assert len(warned) == 1
+        await operator.press("D")
+        await operator.until_sees("virsh migrate-setmaxdowntime")
+        assert not writes(operator)
+        await confirm(operator)
+        await operator.until(lambda: vm_of(operator, "web1").node == "bravo", "arrived")
+        await operator.until(lambda: not backend.cluster.migrations, "settled")
+        assert boots(operator) == before
+
+
+async def test_a_long_downtime_is_called_that_and_a_smaller_step_may_be_chosen(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async with at_the_app(backend, journal) as operator:
+        stubborn(backend, "web1", timeout_s=600)
+        operator.step_s = 0.25
+        colleague_moves(operator, "web1", "bravo")
+        await operator.until_sees("REBOOT in")
+        operator.board.select("web1")
+        await operator.press("D")
+        await operator.until_sees("Allow more downtime for web1")
+        dialog = operator.app.screen
+        label = str(dialog.query_one("#confirm", Button).label)
+        seconds = float(label.removeprefix("Allow ").removesuffix(" s"))
+        assert seconds > 1
+        await operator.until_sees(f"the guest does not respond for {seconds:g} s")
+        await operator.until_sees("connections")
+        await operator.until_sees(f"{seconds:g} s, enough at the current rate")
+        for step in ("5 s", "2 s", "1 s"):
+            if float(step.removesuffix(" s")) < seconds:
+                await operator.press("o")
+                await operator.until_sees(f"Allow {step}")
+        await operator.until_sees("with less it may still not arrive")
+        assert not operator.sees("does not respond")
+        await confirm(operator)
+        await operator.until(lambda: bool(writes(operator)), "sent")
+        assert writes(operator) == ["virsh migrate-setmaxdowntime web1 1000"]
+
+
+async def test_speed_says_what_is_known_and_what_is_not(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async with at_the_app(backend, journal) as operator:
+        stubborn(backend, "web1", timeout_s=600)
+        colleague_moves(operator, "web1", "bravo")
+        await until_copying(operator, "web1")
+        operator.board.select("web1")
+        await operator.press("S")
+        await operator.until_sees("no speed limit is set")
+        for known in ("current speed", "the guest dirties", "no limit is configured"):
+            await operator.until_sees(known)
+        await operator.until_sees("not known: whether libvirt")
+        assert not operator.sees("as fast as the network")
+
+
+async def test_a_late_copy_runs_faster_when_its_limit_is_raised(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async with at_the_app(backend, journal) as operator:
+        guest = backend.world.guest("web1")
+        guest.migration_speed_bytes_per_s = 64 * MiB
+        colleague_moves(operator, "web1", "bravo")
+        await operator.until_sees("⚠ late")
+        operator.board.select("web1")
+        await operator.press("S")
+        await operator.until_sees("virsh migrate-setspeed")
+        await confirm(operator)
+        await operator.until(lambda: not operator.controller.runner.under_way, "sent")
+        assert (guest.migration_speed_bytes_per_s or 0) > 64 * MiB
+        await operator.until(lambda: vm_of(operator, "web1").node == "bravo", "arrived")
+
+
+async def test_the_plan_sets_on_fail_block_in_the_same_confirmation(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async with at_the_app(backend, journal) as operator:
+        before = boots(operator)
+        simulated(operator).world.fail_next_migration("web1")
+        await operator.drag("web1", "bravo")
+        await operator.until_sees("if the migration of web1 fails or takes longer")
+        await operator.press("o")
+        await operator.until_sees("set on-fail=block on migrate_to and migrate_from")
+        assert not operator.sees("if the migration of web1 fails or takes longer")
+        await confirm(operator)
+        await operator.until_sees("the move has failed")
+        assert vm_of(operator, "web1").state.value == "blocked"
+        assert boots(operator) == before
+        assert writes(operator)[0].startswith("cibadmin --modify")
+
+
+@pytest.mark.parametrize("key", ["a", "g"])
+async def test_read_only_says_why_nothing_is_offered(journal: Journal, key: str) -> None:
+    backend = SimulatedBackend(3, 12, 1, 0, "calm", read_only=True)
+    async with at_the_app(backend, journal) as operator:
+        colleague_moves(operator, "web1", "bravo")
+        await until_copying(operator, "web1")
+        operator.board.select("web1")
+        await operator.press(key)
+        await operator.until_sees("read-only: vmferry was started with")
+        await operator.press("enter")
+        await operator.until(lambda: operator.app.screen is operator.main, "closed")
+        assert not writes(operator)
+
+
+@pytest.mark.parametrize(("key", "asked"), [("g", "Guard the"), ("a", "Abort the")])
+async def test_who_asks_why_a_guest_will_be_rebooted_can_prevent_it_there(
+    journal: Journal, key: str, asked: str
+) -> None:
+    backend = SimulatedBackend(3, 12, 1, 0, "stubborn")
+    async with at_the_app(backend, journal) as operator:
+        await operator.until(lambda: bool(backend.cluster.migrations), "it migrates")
+        [migration] = backend.cluster.migrations
+        operator.board.select(migration.vm)
+        await operator.press("w")
+        await operator.until_sees(f"{migration.vm} is migrating")
+        await operator.until_sees(f"REBOOT of {migration.vm} in")  # though it was opened before
+        await operator.press(key)
+        await operator.until_sees(f"{asked} migration of {migration.vm}")

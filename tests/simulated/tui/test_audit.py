@@ -1,0 +1,152 @@
+"""The status line says whether the cluster can lose any node, also after somebody breaks it."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from backends.audit import run
+from backends.backend import Backend
+from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
+from backends.model.audit import Audit
+from backends.model.cluster import Cluster, Fencing
+from backends.model.errors import TimedOut
+from support.app_operator import at_the_app
+from support.waiting import until
+from tui.session import audit as node_losses
+
+
+async def test_the_mark_turns_with_what_a_colleague_does_and_the_view_says_why(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async with at_the_app(backend, journal, size=(160, 40)) as operator:
+        await operator.until_sees("✔ can lose any node")
+        for node in ("alpha", "charlie"):
+            ban = ("crm_resource", "--ban", "--resource", "web2", "--node", node)
+            backend.world.execute(ban, user="carl")
+        await operator.until_sees("⚠ cannot lose bravo: web2 would")
+        await operator.press("8")
+        await operator.until_sees("does not come back")
+        assert operator.sees("banned from alpha and charlie by carl")
+        backend.world.execute(("crm_resource", "--clear", "--resource", "web2"))
+        await operator.until_sees("✔ can lose any node")
+
+
+async def test_a_node_without_libvirt_is_not_relied_on(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async with at_the_app(backend, journal, size=(160, 40)) as operator:
+        await operator.until_sees("✔ can lose any node")
+        backend.world.stop_libvirt("charlie")
+        await operator.until_sees("⚠ can lose any node, but VMs cannot start on charlie")
+        await operator.press("8")
+        await operator.until_sees("starts only after failing on charlie")
+        await operator.pilot.resize_terminal(80, 24)
+        await operator.until_sees("⚠ failover at risk")
+        backend.world.start_libvirt("charlie")
+        await operator.until_sees("✔ can lose any node")
+
+
+async def test_the_scheduler_is_asked_again_only_after_a_change(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    def simulated() -> int:
+        return sum("--node-fail" in sent.command for sent in backend.commands.sent)
+
+    async with at_the_app(backend, journal, size=(160, 40)) as operator:
+        await operator.until_sees("✔ can lose any node")
+        for _ in range(20):
+            await backend.advance(5)
+        assert simulated() == 1
+
+
+async def test_no_verdict_outlives_a_lost_node(
+    backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Neither before the scheduler is asked again, nor while it works."""
+    asked, answer, audit = asyncio.Event(), asyncio.Event(), run.ask_scheduler
+
+    async def slow(backend: Backend, cluster: Cluster) -> tuple[Cluster, Audit]:
+        asked.set()
+        await answer.wait()
+        return await audit(backend, cluster)
+
+    async with at_the_app(backend, journal, size=(160, 40)) as operator:
+        await operator.until_sees("✔ can lose any node")
+        monkeypatch.setattr(run, "ask_scheduler", slow)
+        backend.world.kill("charlie")
+        await backend.refresh()
+        assert operator.controller.audits.audit is None
+        await operator.until(asked.is_set, "asked again")
+        assert operator.controller.audits.audit is None
+        await operator.until_sees("checking failover")
+        assert not operator.sees("can lose any node")
+        answer.set()
+        await operator.until_sees("cannot lose any node: without")
+
+
+async def test_the_mark_follows_memory_fencing_and_acts_during_a_migration(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    """Time stands still here: the migration does not end."""
+    world = backend.world
+    async with at_the_app(backend, journal, size=(200, 40)) as operator:
+
+        async def turns(text: str) -> None:
+            await backend.refresh()
+            await until(lambda: operator.sees(text), text)
+
+        await operator.until_sees("✔ can lose any node")
+        world.state.hosts["bravo"].memory_bytes //= 64
+        await turns("would not fit")
+        world.state.hosts["bravo"].memory_bytes *= 64
+        await turns("✔ can lose any node")
+        world.state.fencing.append(Fencing("charlie", "reboot", "failed"))
+        await turns("cannot lose charlie")
+        world.state.fencing.clear()
+        world.execute(("crm_resource", "--move", "--resource", "web1", "--node", "charlie"))
+        await backend.advance(2)
+        await turns("✔ can lose any node")
+        for node in ("alpha", "charlie"):
+            world.execute(("crm_resource", "--ban", "--resource", "web2", "--node", node))
+        await turns("cannot lose bravo: web2")
+        assert backend.cluster.migrations
+
+
+async def test_an_audit_that_fails_is_shown_and_tried_again(
+    backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def silent(*_: object) -> None:
+        raise TimedOut("crm_simulate gave no answer")
+
+    monkeypatch.setattr(node_losses, "RETRY_S", 0)
+    monkeypatch.setattr(backend, "simulate_losses", silent)
+    async with at_the_app(backend, journal, size=(160, 40)) as operator:
+        await operator.until_sees("? failover unknown")
+        await operator.press("8")
+        await operator.until_sees("crm_simulate gave no answer")
+        monkeypatch.delattr(backend, "simulate_losses")
+        await operator.until_sees("✔ can lose any node")
+
+
+def test_many_audits_in_a_row_need_no_pause_but_endless_ones_keep_to_their_share() -> None:
+    budget, begun = node_losses.Budget(share=0.1, credit_s=30), []
+    for second in range(10_000):
+        if budget.allows(second):
+            budget.spend(second, second + 1)
+            begun.append(second)
+    assert begun[:30] == list(range(30))
+    assert len(begun) == pytest.approx(1030, abs=1)
+
+
+async def test_the_dialog_of_a_move_says_that_it_mends_it(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    for node in ("alpha", "charlie"):
+        backend.world.execute(("crm_resource", "--ban", "--resource", "web2", "--node", node))
+    async with at_the_app(backend, journal, size=(160, 40)) as operator:
+        await operator.until_sees("⚠ cannot lose bravo")
+        await operator.drag("web2", "alpha")
+        await operator.until_sees("afterwards the cluster can lose any node again")

@@ -1,0 +1,94 @@
+"""The console of a VM: it only shows until a key begins to type, and leaves nothing open."""
+
+from __future__ import annotations
+
+import re
+
+from textual.containers import VerticalScroll
+
+from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
+from support.app_operator import Operator, at_the_app
+from support.app_scene import arrived, colleague_moves
+from tui.dialogs.console import ConsoleScreen
+
+
+async def open_console(operator: Operator, vm: str) -> ConsoleScreen:
+    operator.board.select(vm)
+    await operator.press("V")
+    await operator.until_sees("tick=")
+    assert isinstance(operator.app.screen, ConsoleScreen)
+    return operator.app.screen
+
+
+async def test_no_tick_is_missing_after_a_migration_and_no_console_stays_open(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async with at_the_app(backend, journal) as operator:
+        console = await open_console(operator, "web1")
+        assert operator.sees("Console of web1, on alpha")
+        colleague_moves(operator, "web1", "bravo")
+        await operator.until(lambda: "bravo" in (backend.world.guest("web1").host or ""), "moved")
+        await operator.until_sees("Console of web1, on bravo")
+        await backend.advance(3)
+        await operator.until(lambda: len(backend.world.consoles) == 1, "that of alpha is closed")
+        ticks = [int(tick) for tick in re.findall(r"tick=(\d+)", console._terminal.text())]
+        assert ticks == list(range(ticks[0], ticks[-1] + 1))
+        await operator.press("escape")
+        await operator.until(lambda: not backend.world.consoles, "every console is closed")
+        assert not arrived(operator, "web1", "alpha")
+
+
+async def test_keys_go_to_the_guest_only_after_t_and_until_ctrl_g(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async with at_the_app(backend, journal) as operator:
+        console = await open_console(operator, "web1")
+        await operator.type("hal")
+        assert "hal" not in console._terminal.text()
+        await operator.press("t")
+        await operator.until_sees("Ctrl+G to stop")
+        await operator.type("quit t")
+        await operator.press("ctrl+c", "ctrl+q", "escape")
+        await operator.until(lambda: "quit t" in console._terminal.text(), "the guest got it")
+        assert operator.app.screen is console
+        await operator.press("ctrl+g")
+        await operator.until_sees("Esc closes")
+        await operator.press("q")
+        await operator.until(lambda: operator.app.screen is operator.main, "closed")
+
+
+async def test_read_only_cannot_type(journal: Journal) -> None:
+    backend = SimulatedBackend(3, 12, speed=0, scenario="calm", read_only=True)
+    async with at_the_app(backend, journal) as operator:
+        await open_console(operator, "web1")
+        assert not operator.sees("t types")
+        await operator.press("t")
+        await operator.until_sees("read-only: nothing can be typed")
+        assert not operator.sees("TYPING")
+
+
+async def test_a_flood_is_taken_to_its_end(backend: SimulatedBackend, journal: Journal) -> None:
+    async with at_the_app(backend, journal) as operator:
+        console = await open_console(operator, "web1")
+        body = console.query_one(VerticalScroll)
+        assert body.scroll_y == 0, "a short text begins at the top"
+        console._terminal.receive(b"".join(b"line %d\r\n" % number for number in range(20_000)))
+        await operator.until_sees("line 19999")
+        await operator.press("pageup")
+        console._terminal.receive(b"\r\n" * 3 + b"newest")
+        await operator.until(lambda: not console._terminal._waiting, "interpreted")
+        assert not operator.sees("newest"), "who has scrolled up can read on"
+        await operator.press("end")
+        await operator.until_sees("newest")
+
+
+async def test_earlier_output_is_there_when_the_console_is_opened_again(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async with at_the_app(backend, journal) as operator:
+        first = await open_console(operator, "web1")
+        earlier = first._terminal.text().splitlines()[0]
+        await operator.press("escape")
+        again = await open_console(operator, "web1")
+        assert again._terminal.text().splitlines()[0] == earlier

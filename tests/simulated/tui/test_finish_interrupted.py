@@ -1,0 +1,40 @@
+"""Unfinished work in the journal never keeps the board from opening."""
+
+from __future__ import annotations
+
+import errno
+from pathlib import Path
+
+import pytest
+
+from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Intent, Journal
+from support.app_operator import at_the_app
+
+
+def left_open(journal: Journal, backend: SimulatedBackend) -> Path:
+    cluster = backend.world.cluster()
+    entry = journal.create_entry(Intent("move", cluster.name, "web1", "alpha", "bravo", False, 1e9))
+    entry.release()
+    return entry.path
+
+
+async def test_what_a_later_version_wrote_is_reported(journal: Journal) -> None:
+    backend = SimulatedBackend(3, 16, 1, 1, "calm")
+    file = left_open(journal, backend)
+    file.write_text(file.read_text().replace('"format":2', '"format":3'))
+    async with at_the_app(backend, journal) as operator:
+        await operator.until_sees("another format")
+
+
+async def test_a_home_without_locks_does_not_keep_it_from_opening(
+    journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def flock(*_: object) -> None:
+        raise OSError(errno.ENOLCK, "No locks available")
+
+    backend = SimulatedBackend(3, 16, 1, 1, "calm")
+    left_open(journal, backend)
+    monkeypatch.setattr("fcntl.flock", flock)
+    async with at_the_app(backend, journal) as operator:
+        await operator.until_sees("cannot be locked")

@@ -1,0 +1,89 @@
+"""No view and no panel makes the board jump."""
+
+from __future__ import annotations
+
+import pytest
+
+from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
+from support.app_operator import Operator, at_the_app
+from widgets.board.layout import Layout
+
+
+def cards_seen(operator: Operator) -> set[str]:
+    """The VMs whose cards are wholly in sight."""
+    viewport = operator.board.viewport
+    found = set()
+    for number in viewport.columns():
+        cards = viewport.scene.columns[number].cards
+        for index in viewport.cards(number):
+            place = viewport.place(number, index)
+            if viewport.clipped(place) == place:
+                found.add(cards[index].vm.id)
+    return found
+
+
+def side_by_side(layout: Layout) -> int:
+    return layout.bands[0].last
+
+
+@pytest.mark.parametrize("size", [(110, 40), (120, 40), (160, 50), (220, 60)])
+async def test_opening_details_moves_no_card_out_of_sight(
+    journal: Journal, size: tuple[int, int]
+) -> None:
+    backend = SimulatedBackend(nodes=4, vms=20, seed=1, speed=0, scenario="calm")
+    async with at_the_app(backend, journal, size=size) as operator:
+        before, seen = operator.board.viewport.layout, cards_seen(operator)
+        assert len(seen) == len(operator.backend.cluster.vms)
+        await operator.press("i")
+        await operator.until_sees("vCPU")
+        opened = operator.board.viewport
+        assert opened.view.width < size[0]
+        assert cards_seen(operator) == seen
+        assert opened.layout.pitch == before.pitch
+        assert side_by_side(opened.layout) == side_by_side(before)
+        assert not operator.sees("m…"), "a number without its name rather than half a name"
+        await operator.press("i")
+        await operator.pilot.pause()
+        assert operator.board.viewport.layout == before
+
+
+async def test_details_leave_as_many_columns_as_could_be_read(journal: Journal) -> None:
+    backend = SimulatedBackend(nodes=4, vms=24, seed=1, speed=0, scenario="calm")
+    async with at_the_app(backend, journal, size=(80, 24)) as operator:
+        before = operator.board.viewport
+        await operator.press("i")
+        await operator.until_sees("vCPUs")
+        after = operator.board.viewport
+        assert after.heads() == before.heads()
+        assert after.layout.columns[0].width == before.layout.columns[0].width
+
+
+async def test_where_details_take_half_the_lines_the_cursor_stays_in_sight(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async with at_the_app(backend, journal, size=(80, 24)) as operator:
+        last = operator.board.viewport.scene.columns[0].cards[-1].vm.id
+        operator.board.select(last)
+        await operator.pilot.pause()
+        before = operator.board.viewport.layout
+        await operator.press("i")
+        await operator.pilot.pause()
+        assert operator.board.size.height < 12
+        assert operator.board.viewport.layout.pitch == before.pitch
+        assert last in cards_seen(operator)
+
+
+@pytest.mark.parametrize("view", "234567")
+async def test_the_board_comes_back_as_it_was(
+    backend: SimulatedBackend, journal: Journal, view: str
+) -> None:
+    """Also in the first frame: it is laid out before it has its size again."""
+    async with at_the_app(backend, journal, size=(120, 40)) as operator:
+        before = operator.board.viewport.layout
+        await operator.press(view)
+        await operator.pilot.pause()
+        await operator.main.action_view("board")
+        assert operator.board.viewport.layout == before
+        await operator.pilot.pause()
+        assert operator.board.viewport.layout == before

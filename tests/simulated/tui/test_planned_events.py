@@ -1,0 +1,81 @@
+"""Hooks and notices are for what nobody has asked for."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+import pytest
+
+from backends.aio.race import cancel
+from backends.backend import Backend
+from backends.journal.store import Journal
+from backends.model import commands
+from backends.operations.fence_test import plan_fence_test, prove_fencing
+from backends.operations.move.run import migrate
+from support.operations.scene import calm, running_on
+from support.waiting import until
+from support.workflow_helpers import carry_out
+from tui.session.events import SessionEvents
+
+
+@asynccontextmanager
+async def notified(backend: Backend, journal: Journal) -> AsyncIterator[list]:
+    """The events that hooks get. At the end, something bad has been seen."""
+    events, told = SessionEvents(journal, lambda: backend.cluster.taken_at), []
+    events.on_incidents = told.extend
+    events.take(backend.cluster)
+
+    async def follow() -> None:
+        async for cluster in backend.states():
+            events.take(cluster)
+
+    following = asyncio.create_task(follow())
+    try:
+        yield told
+        await until(lambda: events.unread, "a bad event")
+    finally:
+        await cancel(following)
+
+
+async def empty(backend: Backend, node: str) -> None:
+    backend.world.execute(commands.standby(node, on=True).argv)
+    await until(
+        lambda: not running_on(backend, node) and not backend.world.state.busy, "it is empty"
+    )
+    await backend.refresh()
+
+
+@pytest.mark.parametrize("planned", [True, False])
+async def test_the_reboot_of_a_guest(journal: Journal, planned: bool) -> None:
+    async with calm() as backend, notified(backend, journal) as told:
+        if planned:
+            await carry_out(migrate, backend, await backend.plan(["legacy-erp"], "alpha"), journal)
+        else:
+            backend.world.execute(commands.move("legacy-erp", "alpha").argv)
+    assert len(told) == (not planned)
+
+
+@pytest.mark.parametrize("planned", [True, False])
+async def test_the_reboot_of_a_node(journal: Journal, planned: bool) -> None:
+    async with calm() as backend:
+        await empty(backend, "charlie")
+        if planned:
+            await backend.writer.send(commands.mark_for_reboot("charlie", "somebody"))
+        async with notified(backend, journal) as told:
+            await backend.writer.send(commands.reboot("charlie", ["reboot"]))
+    assert len(told) == (not planned)
+
+
+@pytest.mark.parametrize("planned", [True, False])
+async def test_a_fencing(journal: Journal, planned: bool) -> None:
+    async with calm() as backend:
+        await empty(backend, "charlie")
+        command = await plan_fence_test(backend, "charlie")
+        async with notified(backend, journal) as told:
+            if planned:
+                await carry_out(prove_fencing, backend, "charlie", command, journal)
+            else:
+                await backend.writer.send(command)
+    assert len(told) == (not planned)

@@ -1,0 +1,93 @@
+"""A rolling reboot on the board: one dialog, and another one that goes on after a failure."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+
+import pytest
+
+from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.state import MiB
+from backends.journal.store import Journal
+from backends.operations.reboot import boot_id
+from support.operations.scene import living
+from support.recording_ui import Table
+from tui.actions.reboot import RollingRebootAction
+from tui.dialogs.content import Confirmation
+from widgets.base.selection import Selection
+
+
+@pytest.fixture
+async def backend() -> AsyncIterator[SimulatedBackend]:
+    cluster = SimulatedBackend(3, 5, 1, speed=0, scenario="reboot-fails")
+    for guest in cluster.world.state.guests.values():
+        guest.dirty_rate_bytes_per_s, guest.memory_bytes = 0.0, 64 * MiB
+        guest.on_fail = None
+    async with living(cluster) as backend:
+        yield backend
+
+
+def text(proposal: Confirmation) -> str:
+    return "\n".join(line.text.plain for line in proposal.lines)
+
+
+async def test_each_option_is_turned_on_by_itself_and_the_plan_follows(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    charlie = backend.world.state.hosts["charlie"]
+    charlie.stays_off = False
+    before = [guest.on_fail for guest in backend.world.state.guests.values()]
+    table = Table(backend, journal)
+    action = RollingRebootAction(table.runner, table.queue)
+    action.begin(Selection())
+    keys = [each.key for each in (await table.proposal()).switches]
+    assert keys == ["b", "t"], "no node needs a reboot"
+    charlie.tells["installed and running"] = (
+        "6.1.0-9\n1700000000\n1690000000 /boot/vmlinuz-6.1.0-18\n"
+    )
+    action.begin(Selection())
+    proposal = await table.proposal()
+    assert "kernel 6.1.0-18 is installed" in text(proposal)
+    for key, said in {
+        "n": "--node charlie",
+        "b": "At the end, on-fail is restored",
+        "t": "vmferry pauses each time a node is back",
+    }.items():
+        [switch] = [each for each in proposal.switches if each.key == key]
+        assert (said in text(proposal), switch.on) == (key == "n", False)
+        switch.turn()
+        proposal = await table.proposal()
+        assert said in text(proposal)
+        assert "--node alpha --update on" not in text(proposal)
+    assert all(each.on for each in proposal.switches)
+    await table.confirm()
+    assert "paused: charlie is back" in table.ui.said[-1]
+    action.begin(Selection())
+    assert "cibadmin --replace" in text(await table.proposal())
+    await table.confirm()
+    assert [host.boots for host in backend.world.state.hosts.values()] == [1, 1, 2]
+    assert [guest.on_fail for guest in backend.world.state.guests.values()] == before
+    await table.ui.close()
+
+
+async def test_it_is_confirmed_once_and_goes_on_after_a_node_that_stayed_off(
+    backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(boot_id, "BOOTS_WITHIN_S", 60.0)
+    table = Table(backend, journal)
+    action = RollingRebootAction(table.runner, table.queue)
+    action.begin(Selection())
+    assert "bravo: mail cannot migrate live" in text(await table.proposal())
+    restarting = await table.proposal(1)
+    assert restarting.enter is None and restarting.typed is not None
+    assert "mail is restarted elsewhere" in text(restarting)
+    await table.confirm()
+    [alarm] = table.ui.alarms
+    assert "The rolling reboot has stopped" in alarm and "charlie has not come back" in alarm
+    backend.world.boot("charlie")
+    action.begin(Selection())
+    assert "charlie is" in text(await table.proposal())
+    await table.confirm()
+    assert [host.boots for host in backend.world.state.hosts.values()] == [2, 1, 2]
+    assert table.ui.said[-1] == "2 nodes done, and all VMs are back"
+    await table.ui.close()

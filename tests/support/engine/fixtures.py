@@ -1,0 +1,39 @@
+"""Workflows on the lab."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from backends.clusters.live.backend import LiveBackend
+from backends.clusters.ssh import Login
+from backends.journal.store import Journal
+from lab import Lab
+from support.engine.aftermath import Aftermath
+from support.engine.tally import Tally
+
+Connect = Callable[..., LiveBackend]
+
+
+@pytest.fixture
+def aftermath(settled_lab: Lab, tally: Tally) -> Aftermath:
+    """The lab as it was before the test."""
+    return Aftermath(settled_lab, tally)
+
+
+@pytest.fixture
+def connect(settled_lab: Lab) -> Connect:
+    """A new, unopened backend over the lab, entered by charlie unless another is said."""
+    return partial(new_backend, settled_lab)
+
+
+def new_backend(lab: Lab, host: str = "charlie") -> LiveBackend:
+    return LiveBackend([host], Login(ssh_config=lab.ssh_config))
+
+
+@pytest.fixture
+def journal(tmp_path: Path) -> Journal:
+    return Journal(tmp_path / "acts")

@@ -1,0 +1,148 @@
+"""A user interface without a screen, which records what actions show."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
+
+from textual.content import Content
+
+from backends.aio.race import cancel
+from backends.backend import Backend
+from backends.journal.store import Journal
+from backends.model.cluster import CibVersion
+from backends.model.plan import Verdict
+from support.waiting import until
+from tui.actions.fixes import FixAction
+from tui.actions.move import MoveAction
+from tui.dialogs.content import Confirmation, Make
+from tui.session.audit import AuditService
+from tui.session.doctor import DoctorService
+from tui.session.events import SessionEvents
+from tui.session.forecasts import MigrationWarnings
+from tui.session.health import HealthMonitor
+from tui.session.queue import QueueService
+from tui.session.runner import ActionRunner
+from tui.ui import Severity
+
+
+class RecordingBoard:
+    """Carries VMs, and keeps what it is shown of them."""
+
+    def __init__(self) -> None:
+        self.vms: tuple[str, ...] = ()
+        self.verdicts: Mapping[str, Verdict] = {}
+        self.best: str | None = None
+        self.marked: frozenset[str] = frozenset()
+
+    def toggle(self, vm: str) -> None:
+        self.marked ^= {vm}
+
+    def pick_up(self, vm: str) -> None:
+        self.vms = (vm,)
+
+    def visible_nodes(self) -> Iterable[str]:
+        return ()
+
+    def show_verdicts(self, verdicts: Mapping[str, Verdict], best: str | None = None) -> None:
+        self.verdicts, self.best = verdicts, best
+
+
+class RecordingUI:
+    def __init__(self) -> None:
+        self.asked: list[tuple[str, Make]] = []
+        self.said: list[str] = []
+        self.alarms: list[str] = []
+        self._tasks: dict[str, list[asyncio.Task[None]]] = {}
+
+    def confirm(
+        self,
+        heading: str,
+        make: Make,
+        version: Callable[[], CibVersion | None],
+        *,
+        read_only: bool,
+    ) -> None:
+        self.asked.append((heading, make))
+
+    def show_text(self, heading: str, text: Content, keys: Collection[str] = ()) -> None:
+        self.alarms.append(f"{heading}: {text.plain}")
+
+    def show_error(self, heading: str, text: Content) -> None:
+        self.alarms.append(f"{heading}: {text.plain}")
+
+    def notify(
+        self,
+        text: str,
+        title: str = "",
+        *,
+        severity: Severity = "information",
+        timeout_s: float | None = None,
+    ) -> None:
+        self.said.append(text)
+
+    def redraw(self) -> None:
+        pass
+
+    def run_in_background(
+        self, group: str, work: Callable[[], Awaitable[None]], *, exclusive: bool = False
+    ) -> None:
+        async def done() -> None:
+            await work()
+
+        if exclusive:
+            self.cancel_background(group)
+        self._tasks.setdefault(group, []).append(asyncio.create_task(done()))
+
+    def cancel_background(self, group: str) -> None:
+        for task in self._tasks.pop(group, []):
+            task.cancel()
+
+    async def close(self) -> None:
+        for tasks in self._tasks.values():
+            await cancel(*tasks)
+
+
+class Table:
+    """The acts that others build on, over one desk that stands on no screen."""
+
+    def __init__(self, backend: Backend, journal: Journal) -> None:
+        self.backend = backend
+        self.ui = RecordingUI()
+        self.board = RecordingBoard()
+        session_events = SessionEvents(journal, time.time)
+        self.runner = ActionRunner(backend, journal, self.ui, session_events)
+        self.doctor = DoctorService(self.runner)
+        self.queue = QueueService(self.runner, self.doctor.adjust)
+        health_monitor = HealthMonitor(
+            self.runner,
+            doctor=self.doctor,
+            queue=self.queue,
+            copies=MigrationWarnings(self.runner),
+            session_events=session_events,
+        )
+        self.audits = AuditService(self.runner)
+        self.moving = MoveAction(
+            self.runner,
+            board=self.board,
+            audits=self.audits,
+            doctor=self.doctor,
+            queue=self.queue,
+            health_monitor=health_monitor,
+        )
+        self.fix_action = FixAction(self.runner, doctor=self.doctor, queue=self.queue)
+
+    async def proposal(self, variant: int = 0) -> Confirmation:
+        """The last that was asked, in one of its variants."""
+        _, make = self.ui.asked[-1]
+        return await make(variant)
+
+    async def confirm(self) -> Confirmation:
+        """Say yes to what was asked last, and wait for its end."""
+        proposal = await self.proposal()
+        assert proposal.enter is not None, proposal
+        proposal.enter.then()
+        assert self.runner.under_way
+        await until(lambda: not self.runner.under_way, "it at its end")
+        return proposal

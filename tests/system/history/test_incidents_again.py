@@ -1,0 +1,26 @@
+"""Judges incidents that labs have recorded; `make test-incidents` records them again."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from backends.history.timeline.builder import build_timeline
+from backends.history.why.explain import chain_of
+from backends.history.why.text import summary
+from backends.model.explanation import Explanation
+from support.incidents.saved_incident import Kept
+from support.paths import TESTS
+from tui.cli.formats.history import why_document
+
+SAMPLES = TESTS / "samples/incidents"
+
+
+@pytest.mark.parametrize("sample", sorted(SAMPLES.glob("*/*.tar.xz")), ids=lambda s: s.name)
+def test_cause_object_and_who_are_right(sample: Path) -> None:
+    kept = Kept.read(sample)
+    chain = chain_of(build_timeline(kept.inputs, kept.fencings), kept.truth.subject)
+    answer = why_document(Explanation(kept.truth.subject, chain[-1], chain), None)
+    assert not kept.truth.objections(answer)
+    assert kept.truth.user is None or f"(by {kept.truth.user}" in summary(chain)

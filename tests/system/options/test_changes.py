@@ -1,0 +1,69 @@
+"""With any options: guests that a change would stop are named before it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import pytest
+from lxml import etree
+
+from backends.analysis.stops import stopped_guests
+from backends.model import commands as build_commands
+from backends.model.errors import Refused
+from backends.model.plan import Command
+from backends.operations.core.preflight import predict_side_effects
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.rules import EvacuationWay
+from backends.pacemaker.cib.edits import apply_commands
+from support.options.clusters import Options, cluster
+from support.options.comparison import question, vms_of
+from support.options.recorded_cluster import RecordedCluster, Tools
+from support.options.scheduled import Restless, active, changed, settled
+
+
+def sent(cib: bytes, commands: Sequence[Command]) -> bytes:
+    root = etree.fromstring(cib)
+    apply_commands(root, commands)
+    return etree.tostring(root)
+
+
+async def unsaid(tools: Tools, cib: bytes, vm: str, target: str) -> str | None:
+    """What differs between what is said of a change and what happens then. Raises `Restless`."""
+    (home,) = active(cib, vm)
+    away, back = (build_commands.standby(home, on=on) for on in (True, False))
+    async with RecordedCluster(tools, cib) as backend:
+        try:
+            plan = await plan_evacuation(backend, home)
+        except Refused:
+            return None
+    said = {*plan.interrupted(EvacuationWay.STANDBY)}
+    happened = changed(tools, sent(cib, [away]), vms_of(cib))
+    if said != happened:
+        return f"{away}: {said}, not {happened}"
+    for before, after in (
+        (away, back),
+        (build_commands.move(vm, target), build_commands.clear(vm)),
+    ):
+        there = settled(tools, sent(cib, [before]))
+        async with RecordedCluster(tools, there) as backend:
+            predicted = await predict_side_effects(backend, [after])
+            said = {*stopped_guests(backend.cluster, predicted)}
+        happened = changed(tools, sent(there, [after]), vms_of(cib))
+        if said != happened:
+            return f"{after}: {said}, not {happened}"
+    return None
+
+
+@pytest.mark.lab
+async def test_whom_a_change_stops_is_said_before(
+    seeds: range, tools: Tools, options: Options
+) -> None:
+    for seed in seeds[::2]:
+        asked = question(tools, cluster(seed, options, tools.schema))
+        if asked is None:
+            continue
+        try:
+            difference = await unsaid(tools, *asked)
+        except Restless:
+            continue
+        assert difference is None, f"cluster {seed}: {difference}"

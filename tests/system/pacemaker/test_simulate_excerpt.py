@@ -1,0 +1,64 @@
+"""The scheduler gives the same answer for a part of the CIB as for the whole."""
+
+from __future__ import annotations
+
+import os
+
+import pytest
+
+from backends.pacemaker.scheduler.batch import moves_together
+from support.pacemaker.cibs import cib, history, nvpairs, op, vm
+from support.pacemaker.generated_clusters import cluster
+from support.pacemaker.moves_with_less import run, same_with_less
+
+CLUSTERS = int(os.environ.get("VMFERRY_MOVE_CLUSTERS", "40"))
+"""So that `make test` ends in time; `make test-moves` asks about 5,000."""
+BATCH = 20
+
+pytestmark = [pytest.mark.lab, pytest.mark.usefixtures("tools")]
+
+
+@pytest.mark.parametrize("first", range(0, CLUSTERS, BATCH))
+def test_the_answer_with_less_is_the_answer_with_the_whole(first: int) -> None:
+    seeds = range(first, first + BATCH)
+    answered = [same_with_less(cluster(seed), f"seed {seed}") for seed in seeds]
+    assert any(answered), "none of these clusters was answered with less"
+
+
+def test_an_ordinary_cluster_is_answered_with_little() -> None:
+    """VMs that need a clone on their node, as shared storage has it."""
+    nodes, names = ("alpha", "bravo", "charlie"), [f"vm{number}" for number in range(300)]
+    dummy = 'class="ocf" provider="pacemaker" type="Dummy"'
+    virtual = 'type="VirtualDomain" class="ocf" provider="heartbeat"'
+    status = "".join(
+        history(
+            number,
+            node,
+            dlm=[op("dlm", "start", 5)],
+            **{
+                name: [op(name, *(("start", 6) if at % 3 == number - 1 else ("monitor", 6)),
+                          rc=0 if at % 3 == number - 1 else 7)]
+                for at, name in enumerate(names)
+            },
+        ).replace(f'"dlm" {virtual}', f'"dlm" {dummy}')
+        for number, node in enumerate(nodes, 1)
+    )  # fmt: skip
+    text = cib(
+        f'<clone id="storage"><primitive id="dlm" {dummy}/></clone>'
+        + "".join(vm(name, {"allow-migrate": "true"}) for name in names),
+        constraints="".join(
+            f'<rsc_order id="o-{name}" first="storage" then="{name}"/>'
+            f'<rsc_colocation id="c-{name}" rsc="{name}" with-rsc="storage" score="INFINITY"/>'
+            for name in names
+        ),
+        rsc_defaults=nvpairs("meta_attributes", "sticky", {"resource-stickiness": "1"}),
+        status=status,
+    )
+    request = moves_together(text, ["vm0"], ["bravo", "charlie"])
+    assert request is not None
+    assert len(request.stdin) < 10_000
+    predictions = request.parse(*run(request.argv, request.stdin))
+    assert [str(*each.moved) for each in predictions.values()] == [
+        "migrate vm0 from alpha to bravo",
+        "migrate vm0 from alpha to charlie",
+    ]

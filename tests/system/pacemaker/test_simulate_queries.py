@@ -1,0 +1,152 @@
+"""What a live cluster asks the scheduler, and on which nodes."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import subprocess
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from backends.backend import CommandResult
+from backends.clusters.live.queries import Queries
+from backends.clusters.ssh.local import LocalHost
+from backends.command_log import CommandLog
+from backends.model.errors import Unreachable
+from backends.model.plan import Prediction
+from support.pacemaker.cibs import cib, history, nvpairs, op, vm
+from support.waiting import until
+
+NAMES = [f"vm{number}" for number in range(50)]
+NODES = ("alpha", "bravo", "charlie")
+STICKY = nvpairs("meta_attributes", "sticky", {"resource-stickiness": "100"})
+
+
+class ThisMachine:
+    """A node whose commands run here."""
+
+    def __init__(self, *, connected: bool = True, answers: bool = True) -> None:
+        self.connected = connected
+        self._answers = answers
+        self.received: list[int] = []
+
+    async def run(self, argv: Sequence[str], *, stdin: bytes, **_: Any) -> CommandResult:
+        self.received.append(len(stdin))
+        if not self._answers:
+            raise Unreachable("the connection was lost")
+        done = await asyncio.to_thread(subprocess.run, argv, input=stdin, capture_output=True)
+        return CommandResult(done.returncode, done.stdout, done.stderr)
+
+
+def fifty(**more: str) -> bytes:
+    """VMs on alpha."""
+    status = history(1, "alpha", **{name: [op(name, "start", 5)] for name in NAMES})
+    for number, node in ((2, "bravo"), (3, "charlie")):
+        status += history(number, node, **{name: [op(name, "monitor", 4, rc=7)] for name in NAMES})
+    resources = "".join(vm(name, {"allow-migrate": "true"}) for name in NAMES)
+    return cib(resources, status=status, nodes=NODES, **more)
+
+
+def queries(text: bytes, hosts: Mapping[str, Any], nodes: Sequence[str] = NODES) -> Queries:
+    """Those of a cluster whose first node is the queried one."""
+
+    async def active_host() -> Any:
+        return hosts[nodes[0]]
+
+    status = SimpleNamespace(nodes=[SimpleNamespace(name=name) for name in nodes])
+    reading = SimpleNamespace(cib_text=text, status=status)
+    client: Any = SimpleNamespace(active_host=active_host, reading=reading)
+    pool: Any = SimpleNamespace(host=hosts.__getitem__)
+    return Queries(pool, client)
+
+
+def predicted(text: bytes, hosts: Mapping[str, ThisMachine]) -> list[Mapping[str, Prediction]]:
+    """What came one after the other on moves of vm0 to the other nodes."""
+
+    async def collect() -> list[Mapping[str, Prediction]]:
+        coming = queries(text, hosts).predict_each(["vm0"], NODES[1:], ())
+        return [some async for some in coming]
+
+    return asyncio.run(collect())
+
+
+@pytest.mark.lab
+@pytest.mark.usefixtures("tools")
+class TestPredictions:
+    def test_one_vm_is_asked_about_without_the_others(self) -> None:
+        hosts = {name: ThisMachine() for name in NODES}
+        (found,) = predicted(fifty(rsc_defaults=STICKY), hosts)
+        assert [str(*each.moved) for each in found.values()] == [
+            "migrate vm0 from alpha to bravo",
+            "migrate vm0 from alpha to charlie",
+        ]
+        (received,) = hosts["alpha"].received
+        assert received < 10_000
+        assert not hosts["bravo"].received
+
+    @pytest.mark.parametrize(
+        "bravo", [{}, {"connected": False}, {"answers": False}], ids=["able", "away", "lost"]
+    )
+    def test_where_others_count_the_nodes_share_the_work(self, bravo: dict[str, bool]) -> None:
+        """Without stickiness the scheduler spreads the VMs, and others move along."""
+        hosts = {"alpha": ThisMachine(), "bravo": ThisMachine(**bravo), "charlie": ThisMachine()}
+        found = predicted(fifty(), hosts)
+        assert {node for some in found for node in some} == {"bravo", "charlie"}
+        for some in found:
+            for node, prediction in some.items():
+                moved = [str(action) for action in prediction.moved]
+                assert f"migrate vm0 from alpha to {node}" in moved
+                assert len(moved) > 1
+        assert min(hosts["alpha"].received) > 20_000
+        assert bool(hosts["bravo"].received) is (bravo != {"connected": False})
+
+    def test_several_vms_are_asked_about_at_once_as_if_each_moved_alone(self) -> None:
+        hosts = {name: ThisMachine() for name in NODES}
+        vms = ["vm0", "vm7", "vm9"]
+        asked = queries(fifty(rsc_defaults=STICKY), hosts)
+        found = asyncio.run(asked.predict_separately(vms, NODES[1:], ()))
+        assert {vm: [str(*to.moved) for to in nodes.values()] for vm, nodes in found.items()} == {
+            name: [f"migrate {name} from alpha to {node}" for node in NODES[1:]] for name in vms
+        }
+        assert len(hosts["alpha"].received) == 1
+
+    def test_vms_that_may_influence_others_are_left_to_single_questions(self) -> None:
+        hosts = {name: ThisMachine() for name in NODES}
+        asked = queries(fifty(), hosts)
+        assert not asyncio.run(asked.predict_separately(["vm0", "vm7"], NODES[1:], ()))
+
+
+SLOW = """\
+#!/bin/sh
+echo "$$ $*" >>{record}
+exec sleep 600
+"""
+
+
+async def test_the_first_node_comes_first_and_nothing_goes_on_once_nobody_waits(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The VM was put down while the scheduler worked."""
+    record = tmp_path / "record"
+    tool = tmp_path / "crm_simulate"
+    tool.write_text(SLOW.format(record=record))
+    tool.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    host = LocalHost("alpha", CommandLog())
+    coming = queries(fifty(), {"alpha": host}, ["alpha"]).predict_each(["vm0"], NODES[1:], ())
+    first = asyncio.ensure_future(anext(coming))
+    await until(lambda: record.exists() and record.read_text().endswith("\n"), "it works")
+    first.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await first
+    await coming.aclose()
+    await host.close()
+    (line,) = record.read_text().splitlines()
+    number, *words = line.split()
+    saved = Path(words[words.index("-O") + 1])
+    await until(lambda: not Path("/proc", number).exists(), "its process has ended")
+    await until(lambda: not saved.parent.exists(), "its files are gone")

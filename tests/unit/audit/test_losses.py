@@ -1,0 +1,204 @@
+"""What becomes of VMs when nodes fail: what the scheduler does not know, and how it is said."""
+
+from __future__ import annotations
+
+import time
+
+import pytest
+
+from backends.audit.fencing import why_unfenced
+from backends.audit.memory import with_memory
+from backends.audit.rules import judge_loss, without_fencing
+from backends.audit.text import day_text, reasons, summary
+from backends.model.audit import (
+    Audit,
+    Barrier,
+    Fate,
+    FenceDevice,
+    FenceSetup,
+    Loss,
+    LossReport,
+    VMFate,
+)
+from backends.model.cluster import Failure, Fencing, HypervisorState, LibvirtStatus, NodeState
+from backends.model.plan import BLOCKED, Action, ActionKind
+from backends.model.replace import replace
+from backends.model.resources import Resource
+from support.core.clusters import NODES, GiB, make_cluster, vm
+
+ALPHA = Loss(("alpha",))
+MOVE = Action(ActionKind.MOVE, "web1", "alpha", "bravo")
+NOON = time.mktime((2026, 12, 24, 12, 0, 0, 0, 0, -1))
+DAY_S = 86_400
+
+
+def fates(report: LossReport) -> dict[str, Fate]:
+    return {each.vm: each.fate for each in report.vms}
+
+
+def test_a_vm_that_the_scheduler_does_not_start_is_lost() -> None:
+    cluster = make_cluster(vm("web1"), vm("web2"), vm("web3"), vm("db1", "bravo"))
+    blocked = Action(ActionKind.STOP, "web3", "alpha", None, f"{BLOCKED}no quorum")
+    report = judge_loss(cluster, ALPHA, [MOVE, blocked])
+    assert fates(report) == {"web1": Fate.STARTED, "web2": Fate.LOST, "web3": Fate.LOST}
+    assert report.vms[2].reason == "no quorum"
+    assert not report.is_survived
+
+
+def test_a_vm_that_somebody_has_stopped_need_not_come_back() -> None:
+    cluster = make_cluster(replace(vm("web1"), target_role="Stopped"))
+    assert judge_loss(cluster, ALPHA, []).is_survived
+
+
+def test_what_would_happen_anyway_is_not_blamed_on_the_loss() -> None:
+    cluster = make_cluster(vm("db1", "bravo"))
+    stop = Action(ActionKind.STOP, "db1", "bravo")
+    assert fates(judge_loss(cluster, ALPHA, [stop])) == {"db1": Fate.STOPPED}
+    assert judge_loss(cluster, ALPHA, [stop], [stop]).vms == ()
+
+
+@pytest.mark.parametrize(
+    ("free", "fits"), [(3, (True, True)), (2, (True, False)), (0, (False,) * 2)]
+)
+def test_memory_is_counted_as_libvirt_measures_it(free: int, fits: tuple[bool, bool]) -> None:
+    alpha, bravo, charlie = NODES
+    bravo = replace(bravo, memory_bytes=10 * GiB, memory_used_bytes=(10 - free) * GiB)
+    vms = (replace(vm(name), memory_bytes=3 * GiB // 2) for name in ("web1", "web2"))
+    cluster = make_cluster(*vms, nodes=(alpha, bravo, charlie))
+    response = [MOVE, replace(MOVE, resource="web2")]
+    (report,) = with_memory(cluster, Audit((judge_loss(cluster, ALPHA, response),))).reports
+    assert tuple(each.fate is Fate.STARTED for each in report.vms) == fits
+    assert all("it needs 1.5 GiB, but bravo would have" in each.reason for each in report.down)
+
+
+def test_memory_that_is_not_known_is_said_to_be() -> None:
+    cluster = make_cluster(replace(vm("web1"), memory_bytes=GiB))
+    audit = with_memory(cluster, Audit((judge_loss(cluster, ALPHA, [MOVE]),)))
+    assert audit.is_survived
+    assert audit.doubts == ("whether the VMs would fit into the memory of bravo",)
+    assert summary(audit, NOON) == "can lose any node, if the memory suffices"
+
+
+def test_a_vm_that_is_restarted_elsewhere_takes_its_memory_along() -> None:
+    full = tuple(replace(node, memory_bytes=GiB, memory_used_bytes=GiB) for node in NODES)
+    vms = (replace(each, memory_bytes=GiB) for each in (vm("web1"), vm("db1", "bravo")))
+    cluster = make_cluster(*vms, nodes=full)
+    response = [MOVE, Action(ActionKind.MOVE, "db1", "bravo", "charlie")]
+    (report,) = with_memory(cluster, Audit((judge_loss(cluster, ALPHA, response),))).reports
+    assert fates(report) == {"web1": Fate.STARTED, "db1": Fate.NO_ROOM}
+
+
+EVERYWHERE = frozenset({"alpha", "bravo", "charlie"})
+
+
+@pytest.mark.parametrize(
+    ("device", "why"),
+    [
+        (FenceDevice("ipmi", None, EVERYWHERE), None),
+        (FenceDevice("ipmi", frozenset({"alpha"}), EVERYWHERE), None),
+        (FenceDevice("ipmi", frozenset({"bravo"}), EVERYWHERE), "no fence device can fence alpha"),
+        (FenceDevice("ipmi", None, frozenset({"alpha"})), "no fence device can fence alpha"),
+    ],
+)
+def test_a_remaining_node_must_be_able_to_fence_the_lost_one(
+    device: FenceDevice, why: str | None
+) -> None:
+    assert why_unfenced(make_cluster(), FenceSetup((device,)), ALPHA) == why
+
+
+def test_a_fence_device_that_has_failed_is_not_relied_on() -> None:
+    failure = Failure("ipmi", "bravo", "monitor", 1, "no answer", None)
+    cluster = replace(make_cluster(vm("web1")), failures=(failure,))
+    device = FenceDevice("ipmi", None, EVERYWHERE)
+    why = why_unfenced(cluster, FenceSetup((device,)), ALPHA)
+    assert why == "ipmi, which has to fence alpha, has failed on bravo: no answer"
+    assert why_unfenced(cluster, FenceSetup((device, replace(device, id="pdu"))), ALPHA) is None
+    report = without_fencing(judge_loss(cluster, ALPHA, [MOVE]), why)
+    assert fates(report) == {"web1": Fate.LOST}
+
+
+IPMI = FenceDevice("ipmi", None, EVERYWHERE)
+
+
+def test_a_device_that_runs_again_is_relied_on_if_a_survivor_reaches_it() -> None:
+    def why(*failed_on: str) -> str | None:
+        cluster = replace(
+            make_cluster(),
+            resources=(Resource("ipmi", roles=(("alpha", "Started"),)),),
+            failures=tuple(Failure("ipmi", node, "start", 1, "", None) for node in failed_on),
+        )
+        return why_unfenced(cluster, FenceSetup((IPMI,)), ALPHA)
+
+    assert why("bravo") is None
+    assert why("bravo", "charlie") == "ipmi, which has to fence alpha, has failed on bravo"
+
+
+def test_a_node_that_is_down_fences_no_other() -> None:
+    cluster = make_cluster(nodes=(*NODES[:2], replace(NODES[2], state=NodeState.OFFLINE)))
+    setup = FenceSetup((replace(IPMI, users=frozenset({"charlie"})),))
+    assert why_unfenced(cluster, setup, ALPHA) == "no fence device can fence alpha"
+
+
+def test_a_failed_fencing_counts_until_one_succeeds() -> None:
+    def why(succeeded_at: float) -> str | None:
+        failed = Fencing("alpha", "reboot", "failed", at=NOON)
+        events = (failed, replace(failed, status="success", at=succeeded_at))
+        return why_unfenced(replace(make_cluster(), fencing=events), FenceSetup((IPMI,)), ALPHA)
+
+    assert why(NOON - 1) == "the last attempt to fence alpha failed"
+    assert why(NOON + 1) is None
+
+
+def test_a_fencing_level_needs_all_its_devices() -> None:
+    def why(*levels: tuple[str, ...]) -> str | None:
+        return why_unfenced(make_cluster(), FenceSetup((IPMI,), {"alpha": levels}), ALPHA)
+
+    assert why(("ipmi", "pdu")) == "the fencing topology needs pdu, which cannot fence alpha"
+    assert why(("pdu",), ("ipmi",)) is None
+
+
+def lost(name: str, *barriers: Barrier, reason: str | None = None) -> VMFate:
+    return VMFate(name, "bravo", Fate.LOST, reason=reason, barriers=barriers)
+
+
+def test_the_summary_names_the_nodes_that_may_not_fail_and_why() -> None:
+    fine = LossReport(ALPHA)
+    ban = Barrier("alpha", "…", "cli-ban-db1-on-alpha", "carl", NOON - 2 * DAY_S)
+    bad = LossReport(Loss(("bravo",)), (lost("db1", ban),))
+    assert summary(Audit((fine, fine)), NOON) == "can lose any node"
+    assert (
+        summary(Audit((fine, bad)), NOON)
+        == "cannot lose bravo: db1 would not come back (banned from alpha by carl, Tuesday)"
+    )
+    more = replace(bad, vms=(*bad.vms, lost("db2")))
+    said = summary(Audit((fine, more)), NOON)
+    assert said.startswith("cannot lose bravo: db1 and 1 more would not")
+    split = LossReport(Loss(("alpha",), quorum=False), (lost("db1"),))
+    said = summary(Audit((split, fine)), NOON)
+    assert said == "cannot lose alpha: without alpha the cluster has no quorum"
+
+
+def test_a_node_without_libvirt_is_named_though_every_vm_comes_back() -> None:
+    alpha, bravo, charlie = NODES
+    bravo = replace(bravo, hypervisor=LibvirtStatus(HypervisorState.DOWN, "refused"))
+    cluster = make_cluster(vm("web1"), nodes=(alpha, bravo, charlie))
+    audit = Audit((judge_loss(cluster, ALPHA, [MOVE]),))
+    assert audit.is_survived
+    said = "can lose any node, but VMs cannot start on bravo: libvirt is down"
+    assert summary(audit, NOON) == said
+
+
+def test_a_reason_that_holds_everywhere_is_said_once() -> None:
+    barriers = [Barrier(node, "it needs api") for node in ("alpha", "charlie")]
+    assert reasons(lost("db1", *barriers), NOON) == ("it needs api",)
+    assert reasons(lost("db1", barriers[0], Barrier("charlie", "it is in standby")), NOON) == (
+        "alpha: it needs api",
+        "charlie: it is in standby",
+    )
+    assert reasons(lost("db1", reason="it is unmanaged"), NOON) == ("it is unmanaged",)
+
+
+def test_recent_days_have_their_name() -> None:
+    assert day_text(NOON - 3600, NOON) == "today 11:00"
+    assert day_text(NOON - 2 * DAY_S, NOON) == "Tuesday"
+    assert day_text(NOON - 7 * DAY_S, NOON) == "2026-12-17"

@@ -1,0 +1,96 @@
+"""When a guest really ended: libvirt knows it earlier than Pacemaker."""
+
+from __future__ import annotations
+
+import pytest
+
+from backends.history.inputs.guest_ends import GuestEnd, parse
+from backends.history.timeline.builder import build_timeline, ungrouped_timeline
+from backends.model.timeline import OutageKind, outages
+from support.history.cibs import cib, operation, taken
+
+LOGGED = b"""\
+/var/log/libvirt/qemu/web.log:2026-12-17 02:13:07.250+0000: shutting down, reason=destroyed
+/var/log/libvirt/qemu/web.log.0:2026-12-16 02:13:07.250+0000: shutting down, reason=shutdown
+/var/log/libvirt/qemu/app.log:2026-12-17 02:14:07.250+0000: shutting down, reason=migrated
+/var/log/libvirt/qemu/app.log:half a line
+"""
+
+
+def test_a_guest_that_has_migrated_has_not_ended() -> None:
+    found = parse("alpha", LOGGED)
+    assert [(each.node, each.reason) for each in found["web"]] == [
+        ("alpha", "shutdown"),
+        ("alpha", "destroyed"),
+    ]
+    assert found["web"][1].at - found["web"][0].at == 86_400
+    assert "app" not in found
+    assert parse("alpha", b"") == {}
+
+
+@pytest.mark.parametrize(
+    ("reason", "text"),
+    [("destroyed", "virsh destroy"), ("shutdown", "by itself"), ("crashed", "had crashed")],
+)
+def test_an_outage_begins_when_the_guest_ended_not_when_the_monitor_noticed(
+    reason: str, text: str
+) -> None:
+    failed = operation("monitor", 1000, 0, rc=7, call=12).replace("_last_", "_monitor_")
+    failed = failed.replace('interval="0"', 'interval="60000"')
+    runs = {("web", "alpha"): [operation("start", 900)]}
+    again = {("web", "alpha"): [operation("start", 1003, 2, call=14), failed]}
+    lost = {("web", "alpha"): [*runs["web", "alpha"], failed]}
+    inputs = [taken(cib(at, vms), at) for at, vms in ((950, runs), (1001, lost), (1100, again))]
+    ends = [GuestEnd("alpha", 948.5, reason), GuestEnd("bravo", 990, "crashed")]
+    noted = ungrouped_timeline(inputs, ends={"web": ends}).entries
+    (outage,) = outages(noted)
+    assert (outage.kind, outage.began, outage.ended) == (OutageKind.ENDED, 948.5, 1005)
+    (noticed,) = [each for each in noted if each.kind == "monitor-failed"]
+    assert text in noticed.text
+
+
+def test_a_restart_on_the_same_node_begins_with_the_end_of_the_guest() -> None:
+    """Pacemaker keeps only the start."""
+    runs = {("web", "alpha"): [operation("start", 900)]}
+    again = {("web", "alpha"): [operation("start", 1030, 2, call=14)]}
+    inputs = [taken(cib(at, vms), at) for at, vms in ((950, runs), (1001, runs), (1100, again))]
+    (outage,) = outages(ungrouped_timeline(inputs).entries)
+    assert outage.began == 1001.5
+    ends = [GuestEnd("alpha", 1028.5, "destroyed")]
+    (outage,) = outages(ungrouped_timeline(inputs, ends={"web": ends}).entries)
+    assert (outage.kind, outage.began) == (OutageKind.REBOOTED, 1028.5)
+
+
+@pytest.mark.parametrize(
+    ("sender", "reason"),
+    [("/usr/sbin/libvirtd", "shutdown"), ("<unknown process>", "shutdown"), ("-bash", "killed")],
+)
+def test_a_guest_has_ended_before_qemu_has_freed_its_memory(sender: str, reason: str) -> None:
+    logged = (
+        f"/x/web.log:1970-01-01T00:00:07.500Z kvm: terminating on signal 15 from pid 5 ({sender})"
+        "\n/x/web.log:1970-01-01 00:00:19.000+0000: shutting down, reason=shutdown"
+        "\n/x/web.log:1970-01-01 00:00:30.000+0000: shutting down, reason=crashed"
+    )
+    ends = [GuestEnd("alpha", 7.5, reason), GuestEnd("alpha", 30, "crashed")]
+    assert parse("alpha", logged.encode()) == {"web": ends}
+
+
+@pytest.mark.parametrize(("ended", "began"), [(970, 970), (890, 1002)])
+def test_a_guest_may_have_ended_unnoticed_before_it_was_stopped(ended: int, began: int) -> None:
+    """An end before its start is that of an earlier guest."""
+    runs = {("web", "alpha"): [operation("start", 900)]}
+    stopped = {("web", "alpha"): [operation("stop", 1002, call=14)]}
+    inputs = [taken(cib(at, vms), at) for at, vms in ((950, runs), (1001, runs), (1100, stopped))]
+    ends = {"web": [GuestEnd("alpha", ended, "destroyed")]}
+    (outage,) = outages(ungrouped_timeline(inputs, ends=ends).entries)
+    assert outage.began == began
+
+
+def test_a_guest_did_not_end_because_of_what_was_changed_last() -> None:
+    failed = operation("monitor", 1000, 0, rc=7, call=12).replace("_last_", "_monitor_")
+    runs = {("web", "alpha"): [operation("start", 700)]}
+    lost = {("web", "alpha"): [*runs["web", "alpha"], failed.replace('val="0"', 'val="60000"')]}
+    moved = '<rsc_location id="cli-prefer-web" rsc="web" node="alpha" score="INFINITY"/>'
+    cibs = {800: cib(800, runs, constraints=moved), 900: cib(900, runs), 1001: cib(1001, lost)}
+    told = build_timeline([taken(each, at) for at, each in cibs.items()])
+    assert [each.kind for each in told] == ["cleared", "monitor-failed"]
