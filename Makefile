@@ -19,7 +19,7 @@ python = $(shell for each in python$(1) $(HOME)/.pyenv/versions/$(1).*/bin/pytho
 # Compiled once, as where pip has installed it, and not at each start.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help demo test test-system test-lab prepare check format lab lab-down bench screenshots man pythons update clean
+.PHONY: help demo test test-system test-lab test-search prepare check format lab lab-down bench screenshots man pythons update clean
 
 help:
 	@echo 'make demo         the board on a simulated cluster'
@@ -28,6 +28,7 @@ help:
 	@echo 'make test-lab     the tests on a real cluster made of namespaces (root);'
 	@echo '                  SUITE= one of: $(SUITES);'
 	@echo '                  RELEASE= the Debian of its nodes: bookworm, trixie, sid'
+	@echo 'make test-search  random clusters and operations on the lab (root); SEEDS=1-20, RELEASE=, REPLAY='
 	@echo 'make check        ruff, mypy, import contracts'
 	@echo 'make format       format the code, and let ruff fix what it can'
 	@echo 'make lab          a real cluster on this machine, and the board on it (root); RELEASE='
@@ -86,6 +87,10 @@ test-lab: $(STAMP)
 	$(LAB_TESTS); status=$$?; [ $$status = 1 ] || exit $$status; \
 	  echo 'SECOND TRY of what failed:'; \
 	  $(LAB_TESTS) -n 0 --last-failed --last-failed-no-failures none --maxfail 1 -v
+
+test-search: $(STAMP)
+	VMFERRY_LAB_RELEASE=$(RELEASE) PYTHONPATH=tests $(BIN)/python -m search \
+	  $(if $(SEEDS),--seeds $(SEEDS)) $(if $(REPLAY),--replay '$(REPLAY)') $(SEARCH)
 
 # Fetches what the lab needs, and that of RELEASE, so that it need not be waited for later.
 prepare: $(STAMP)

@@ -1,0 +1,122 @@
+"""What a drawn cluster has beyond the lab's plain configuration: a few words for each trait."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from random import Random
+from xml.etree.ElementTree import Element, fromstring
+
+from lab.cib import CLONE, VMS
+
+SINGLE_VMS = tuple(vm.name for vm in VMS if not vm.group)
+DAMPEN_S = 1
+"""How long the attribute of the ping resource takes to reach the CIB."""
+
+
+def draw_traits(random: Random, nodes: Sequence[str]) -> list[str]:
+    """Dependencies all point the same way, so that they form no circle."""
+    vms = random.sample(SINGLE_VMS, len(SINGLE_VMS))
+
+    def pick(count: int) -> str:
+        return " ".join(sorted(random.sample(vms, count), key=vms.index))
+
+    chances = {
+        f"colocation {pick(2)} INFINITY": 0.6,
+        f"colocation {pick(2)} {random.choice(('-INFINITY', '-200', '200'))}": 0.25,
+        f"order {pick(2)}": 0.3,
+        f"set {random.choice(('colocation', 'order'))} {pick(3)}": 0.2,
+        f"colocation mail {pick(1)} INFINITY": 0.15,
+        f"clone {pick(2)}": 0.4,
+        f"promotable {random.choice((1, 2, 2))} {pick(1)}": 0.3,
+        f"ping {pick(2)}": 0.45,
+        f"utilization {random.choice(('balanced', 'utilization'))} {7 - len(nodes)}": 0.25,
+        f"preference {pick(1)} {random.choice(nodes)} 200": 0.5,
+        f"stickiness {random.choice((0, 1, 1000))}": 0.2,
+        "live db1": 0.3,
+    }
+    return [trait for trait, chance in chances.items() if random.random() < chance]
+
+
+def other_resources(traits: Sequence[str]) -> list[str]:
+    kinds = {trait.split()[0] for trait in traits}
+    return ["storage", "mail-ip", *sorted(kinds & {"ping", "promotable"}) * 2]
+
+
+def configure(configuration: Element, traits: Sequence[str]) -> None:
+    """Adds the traits, and lifts the speed limits that other tests need."""
+    for parameters in configuration.iter("instance_attributes"):
+        for limit in parameters.findall("nvpair[@name='migration_speed']"):
+            parameters.remove(limit)
+    for trait in traits:
+        _add_trait(configuration, trait)
+
+
+def _add_trait(configuration: Element, trait: str) -> None:
+    def add(path: str, xml: str) -> None:
+        element = fromstring(xml)
+        configuration.find(path).append(element)
+        for number, each in enumerate(element.iter(), len(list(configuration.iter())) * 100):
+            each.attrib.setdefault("id", f"{each.tag}-{number}")
+
+    def constrain(kind: str, attributes: str, inside: str = "") -> None:
+        add("constraints", f"<rsc_{kind} {attributes}>{inside}</rsc_{kind}>")
+
+    match trait.split():
+        case ["colocation", first, then, score]:
+            constrain("colocation", f'rsc="{then}" with-rsc="{first}" score="{score}"')
+        case ["order", first, then]:
+            constrain("order", f'first="{first}" then="{then}"')
+        case ["set", kind, *vms]:
+            members = "".join(f'<resource_ref id="{vm}"/>' for vm in vms)
+            strength = 'score="INFINITY"' if kind == "colocation" else 'kind="Mandatory"'
+            constrain(kind, strength, f"<resource_set>{members}</resource_set>")
+        case ["clone", *vms]:
+            for vm in vms:
+                constrain("colocation", f'rsc="{vm}" with-rsc="{CLONE}" score="INFINITY"')
+                constrain("order", f'first="{CLONE}" then="{vm}"')
+        case ["promotable", most, vm]:
+            meta = {"promotable": "true", "promoted-max": most}
+            add("resources", _clone("promotable", "Stateful", {}, meta))
+            promoted = 'with-rsc="promotable-clone" with-rsc-role="Promoted"'
+            constrain("colocation", f'rsc="{vm}" {promoted} score="INFINITY"')
+            promote = 'first="promotable-clone" first-action="promote"'
+            constrain("order", f'{promote} then="{vm}" then-action="start"')
+        case ["ping", *vms]:
+            parameters = {"host_list": "127.0.0.1", "dampen": f"{DAMPEN_S}s", "attempts": "1"}
+            add("resources", _clone("ping", "ping", parameters, {}))
+            rule = (
+                '<rule score="-INFINITY" boolean-op="or">'
+                '<expression attribute="pingd" operation="not_defined"/>'
+                '<expression attribute="pingd" operation="lt" value="1" type="integer"/></rule>'
+            )
+            for vm in vms:
+                constrain("location", f'rsc="{vm}"', rule)
+        case ["utilization", strategy, capacity]:
+            add("crm_config/*", f'<nvpair name="placement-strategy" value="{strategy}"/>')
+            for node in configuration.iterfind("nodes/node"):
+                add(f"nodes/*[@id='{node.get('id')}']", _pairs("utilization", {"cpu": capacity}))
+            for vm in VMS:
+                add(f".//primitive[@id='{vm.name}']", _pairs("utilization", {"cpu": "1"}))
+        case ["preference", vm, node, score]:
+            constrain("location", f'rsc="{vm}" node="{node}" score="{score}"')
+        case ["stickiness", score]:
+            configuration.find("rsc_defaults//*[@name='resource-stickiness']").set("value", score)
+        case ["live", vm]:
+            add(f".//primitive[@id='{vm}']", _pairs("meta_attributes", {"allow-migrate": "true"}))
+        case _:
+            raise ValueError(f"no such trait: {trait}")
+
+
+def _clone(name: str, agent: str, parameters: dict[str, str], meta: dict[str, str]) -> str:
+    return (
+        f'<clone id="{name}-clone">{_pairs("meta_attributes", {"interleave": "true", **meta})}'
+        f'<primitive id="{name}" class="ocf" provider="pacemaker" type="{agent}">'
+        f"{_pairs('instance_attributes', parameters)}"
+        '<operations><op name="monitor" interval="30s" timeout="60s"/></operations>'
+        "</primitive></clone>"
+    )
+
+
+def _pairs(tag: str, values: dict[str, str]) -> str:
+    pairs = "".join(f'<nvpair name="{name}" value="{value}"/>' for name, value in values.items())
+    return f"<{tag}>{pairs}</{tag}>"
