@@ -106,6 +106,11 @@ class Action(Struct, frozen=True):
         return self.reason is not None and self.reason.startswith(BLOCKED)
 
     @property
+    def revives(self) -> bool:
+        """Whether it starts a resource that has failed or is not running."""
+        return self.kind in (ActionKind.START, ActionKind.RECOVER) and not self.is_blocked
+
+    @property
     def _what(self) -> str:
         verb = "change" if self.kind is ActionKind.OTHER else self.kind.value
         if self.source is not None and self.target not in (None, self.source):
@@ -117,6 +122,17 @@ class Action(Struct, frozen=True):
     def what(self) -> Action:
         """The action without its reason, whose wording may differ each time."""
         return replace(self, reason=None)
+
+
+def drop_pending(actions: Iterable[Action], pending: Iterable[Action]) -> tuple[Action, ...]:
+    """The actions without those that the cluster takes anyway. A start or a recovery that is due is
+    no side effect, even if the scheduler then prefers another node for it."""
+
+    def identify(action: Action) -> Action:
+        return replace(action.what, target=None) if action.revives else action.what
+
+    due = {(identify(action), action.revives) for action in pending}
+    return tuple(action for action in actions if (identify(action), action.revives) not in due)
 
 
 class FailedOperation(Struct, frozen=True):
@@ -143,12 +159,9 @@ class Prediction(Struct, frozen=True):
 
     def without(self, anyway: Iterable[Action], own: Collection[str]) -> Prediction:
         """Leave out the actions that the cluster would take even without the move of these VMs."""
-        known = {action.what for action in anyway if action.resource not in own}
-        moved = tuple(action for action in self.moved if action.what not in known)
-        cleared = self.cleared
-        if cleared is not None:
-            cleared = tuple(action for action in cleared if action.what not in known)
-        return replace(self, moved=moved, cleared=cleared)
+        pending = [action for action in anyway if action.resource not in own]
+        cleared = self.cleared and drop_pending(self.cleared, pending)
+        return replace(self, moved=drop_pending(self.moved, pending), cleared=cleared)
 
 
 class VerdictKind(StrEnum):

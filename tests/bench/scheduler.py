@@ -24,9 +24,10 @@ from backends.clusters.ssh.local import LocalHost
 from backends.history.why.placement import explain_placement
 from backends.operations.evacuation.plan import plan_evacuation
 from bench.result_row import Row, timed_s
-from support.pacemaker.large_clusters import at_rest, nodes, vms
+from support.pacemaker.large_clusters import at_rest, balanced, nodes, vms, with_failed_start
 
 SIZES = ((8, 60), (8, 200), (16, 500), (16, 1000), (16, 2000))
+UNEASY = (8, 300)
 EVACUATED = (8, 500)
 EXPLAINED = (16, 5000)
 ROUNDS = 5
@@ -77,13 +78,17 @@ class PaperBackend(LiveBackend):
 def rows() -> Iterator[Row]:
     for node_count, vm_count in SIZES:
         yield from asyncio.run(_verdicts(node_count, vm_count))
+    yield from asyncio.run(_verdicts(*UNEASY, balanced, ", balanced"))
+    yield from asyncio.run(_verdicts(*UNEASY, with_failed_start, ", one failed start"))
     yield asyncio.run(_evacuation(*EVACUATED))
     yield asyncio.run(_explanation(*EXPLAINED))
 
 
-async def _verdicts(node_count: int, vm_count: int) -> list[Row]:
-    size = f"{vm_count} VMs on {node_count} nodes"
-    cib = at_rest(node_count, vm_count)
+async def _verdicts(
+    node_count: int, vm_count: int, build: Callable[[int, int], bytes] = at_rest, kind: str = ""
+) -> list[Row]:
+    size = f"{vm_count} VMs on {node_count} nodes{kind}"
+    cib = build(node_count, vm_count)
     firsts, wholes, singles = [], [], []
     async with PaperBackend(cib) as backend:
         for _ in range(ROUNDS):

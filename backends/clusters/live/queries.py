@@ -112,7 +112,7 @@ class Queries:
             answer = await _ask_scheduler(host, request.argv, request.stdin)
             with suppress(BadAnswer, CommandFailed):
                 found |= await run_in_thread(request.parse_separately, answer.stdout, answer.stderr)
-        return found
+        return {vm: answers for vm, answers in found.items() if len(answers) == len(nodes)}
 
     def _shares(self, questions: Sequence[T], queried: Host) -> Iterator[tuple[Host, Sequence[T]]]:
         """Who simulates what: the moves to which nodes, or which losses."""

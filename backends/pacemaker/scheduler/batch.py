@@ -1,7 +1,6 @@
 """Asks the scheduler about moves to all nodes in a single run. Pure.
 
-This works where the moves do not influence each other or anything else
-(`excerpt.py`).
+This works where the moves do not influence each other or anything else (`excerpt.py`).
 The VM stands in the CIB once for each node, under a name of its own, and each of these copies is to
 move to another node.
 """
@@ -40,6 +39,7 @@ class MovesTogether(Struct, frozen=True):
     """The VM and the target of each copy."""
     runs: int
     version: CibVersion
+    recovering: frozenset[str]
 
     def parse(self, answer: bytes, stderr: bytes) -> dict[str, Prediction]:
         """The predictions by node. Those that others influence after all are left out.
@@ -71,7 +71,7 @@ class MovesTogether(Struct, frozen=True):
         found = [*moves.parse_runs(answer, stderr), ()]
         if len(found) != self.runs + 1:
             raise BadAnswer("crm_simulate returned fewer results than requested")
-        moved, cleared = found[:2]
+        moved, cleared = (_drop_recoveries(run, self.recovering) for run in found[:2])
         if any(action.resource not in self.copies for action in (*moved, *cleared)):
             return {}
         keys = {copy: key(*move) for copy, move in self.copies.items()}
@@ -99,6 +99,7 @@ class MovesApart(Struct, frozen=True):
 
     question: moves.MovesQuestion
     nodes: tuple[str, ...]
+    recovering: frozenset[str]
 
     @property
     def argv(self) -> tuple[str, ...]:
@@ -110,12 +111,23 @@ class MovesApart(Struct, frozen=True):
 
     def parse(self, answer: bytes, stderr: bytes) -> dict[str, Prediction]:
         """As `MovesTogether.parse`."""
-        found = self.question.parse(answer, stderr, self.nodes)
+        predictions = {
+            node: replace(
+                prediction,
+                moved=_drop_recoveries(prediction.moved, self.recovering),
+                cleared=_drop_recoveries(prediction.cleared or (), self.recovering),
+            )
+            for node, prediction in self.question.parse(answer, stderr, self.nodes).items()
+        }
         return {
             node: prediction
-            for node, prediction in found.items()
+            for node, prediction in predictions.items()
             if _only_moves(prediction, node, self.question.vms)
         }
+
+
+def _drop_recoveries(actions: Sequence[Action], resources: Collection[str]) -> tuple[Action, ...]:
+    return tuple(each for each in actions if not (each.revives and each.resource in resources))
 
 
 def _only_moves(prediction: Prediction, node: str, vms: Collection[str]) -> bool:
@@ -136,12 +148,13 @@ def moves_together(
     """
     root = moves.without_earlier_moves(cib, vms, kept)
     version, part = cib_version(root), excerpt(root, vms, nodes)
-    if part is None:
+    if part is None or part.full_nodes.issuperset(nodes):
         return None
+    nodes = [node for node in nodes if node not in part.full_nodes]
     moves.make_readable_again(part.root, cib)
     if part.tied:
         question = moves.MovesQuestion(*moves.at_constraints(part.root), tuple(vms), version)
-        return MovesApart(question, tuple(nodes))
+        return MovesApart(question, tuple(nodes), part.recovering)
     copies = {
         _COPY.format(*numbers): (vm, node)
         for numbers, vm, node in (
@@ -155,7 +168,7 @@ def moves_together(
     runs = 2 if part.returning else 1
     targets = [[(name, node) for name, (_, node) in copies.items()]]
     argv, stdin = moves.request(*moves.at_constraints(part.root), targets, runs)
-    return MovesTogether(argv, stdin, copies, runs, version)
+    return MovesTogether(argv, stdin, copies, runs, version, part.recovering)
 
 
 def _multiply(root: etree._Element, vm: str, names: Sequence[str]) -> None:

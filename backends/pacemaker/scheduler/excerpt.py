@@ -5,7 +5,8 @@ resource goes to the node with its highest score. Only among equal scores does t
 resources on a node count, and only with utilization their size. So a resource whose best node is
 certain from its own stickiness and constraints stays where it is, whatever moves, and the scheduler
 need not know it. If that is not certain of every resource, there is no excerpt. Clones, groups and
-resources that follow or avoid others always stay in it.
+resources that follow or avoid others always stay in it. So do those that have failed: where they
+start again may depend on the others, but no other depends on that.
 """
 
 from __future__ import annotations
@@ -21,15 +22,12 @@ from backends.pacemaker.cib.activity import Activity, activities
 from backends.pacemaker.config.nvpairs import INFINITY, Values, score_of
 from backends.pacemaker.config.resolver import Primitive, ResolvedConfig
 from backends.pacemaker.config.rules import Situation, holds
+from backends.pacemaker.scheduler import capacity
 from backends.pacemaker.xml import number, truth
 
-_RESTING_OPTIONS = {
-    "placement-strategy": ("default",),
-    "node-health-strategy": ("none",),
-}
-"""The values with which the rest of a resource's nodes and neighbours do not count."""
 _HALTING_OPTIONS = ("maintenance-mode", "stop-all-resources")
 _NOT_ON_EVERY_NODE = frozenset({"clone-max", "clone-node-max", "globally-unique", "promotable"})
+_EMPTIES_NODE = "configuration//*[@on-fail='standby' or (@name='on-fail' and @value='standby')]"
 _SIMPLE_LOCATION = frozenset({"id", "rsc", "node", "score", "role"})
 
 
@@ -41,6 +39,10 @@ class Excerpt(Struct, frozen=True):
     """Whether a VM may move on once the constraint of its move is removed."""
     tied: bool
     """Whether a VM follows or avoids others, so that they may have to move as well."""
+    full_nodes: frozenset[str]
+    """Targets that may lack the capacity. Only the whole CIB decides a move to them."""
+    recovering: frozenset[str]
+    """Resources that Pacemaker may start or recover, with the move or without."""
 
 
 class _Uncertain(Exception):
@@ -52,12 +54,16 @@ def excerpt(root: etree._Element, vms: Collection[str], nodes: Collection[str]) 
     the whole CIB. Changes `root`."""
     try:
         cluster = _Cluster(root, frozenset(vms))
-        unneeded = {name for name in cluster.primitives if cluster.is_unaffected(name)}
+        recovering = frozenset(filter(cluster.is_recovering, cluster.primitives))
+        unneeded = set(filter(cluster.is_unaffected, cluster.primitives.keys() - recovering))
         returning = any(cluster.leaves(vm, node) for vm in vms for node in nodes)
+        full_nodes = cluster.find_full_nodes(unneeded)
+        _require(not (full_nodes and returning))
     except _Uncertain:
         return None
     _remove(root, unneeded)
-    return Excerpt(root, returning, cluster.is_tied(vms))
+    etree.strip_elements(root, "utilization")
+    return Excerpt(root, returning, cluster.is_tied(vms), full_nodes, recovering)
 
 
 @dataclass(slots=True)
@@ -102,8 +108,7 @@ class _Cluster:
     def _check_options(self) -> None:
         options = self._configured.options
         _require(not options.unsure and truth(options.get("symmetric-cluster")) is not False)
-        for name, harmless in _RESTING_OPTIONS.items():
-            _require(options.get(name, harmless[0]).lower() in harmless)
+        _require(options.get("node-health-strategy", "none").lower() == "none")
         _require(not any(truth(options.get(name)) for name in _HALTING_OPTIONS))
 
     def _read_constraints(self, root: etree._Element) -> _Links:
@@ -179,13 +184,39 @@ class _Cluster:
     def is_tied(self, vms: Collection[str]) -> bool:
         return not self._links.tied.isdisjoint(vms)
 
+    def is_recovering(self, name: str) -> bool:
+        """Whether the resource has failed or runs nowhere, and that concerns no other."""
+        activity = self._activities.get(name, Activity())
+        if name in self._moving or (activity.is_clean and activity.nodes):
+            return False
+        primitive = self._configured.primitive(self.primitives[name])
+        meta = primitive.meta()
+        if meta.unsure or _is_disabled(meta) or not self._is_free(name, primitive, meta):
+            return False
+        _require(not self._configured.root.xpath(_EMPTIES_NODE))
+        return all(self._best(name, meta, node) == node for node in activity.nodes)
+
+    def find_full_nodes(self, unaffected: Collection[str]) -> frozenset[str]:
+        """The nodes that may have no room for the moving VMs. For all else there must be room."""
+        if self._configured.options.get("placement-strategy", "default").lower() == "default":
+            return frozenset()
+        root = self._configured.root
+        _require(capacity.is_plain(root))
+
+        def locate(names: Collection[str]) -> dict[str, set[str]]:
+            return {name: self._activities.get(name, Activity()).nodes for name in names}
+
+        staying = locate(unaffected)
+        _require(not capacity.find_full_nodes(root, staying | locate(self._moving)))
+        return frozenset(capacity.find_full_nodes(root, staying))
+
     def is_unaffected(self, name: str) -> bool:
         """Whether the resource does the same, whatever moves, and influences no other. If not, it
         stays in the excerpt, but its node must be certain."""
         primitive = self._configured.primitive(self.primitives[name])
         meta, activity = primitive.meta(), self._activities.get(name, Activity())
         _require(not meta.unsure)
-        if meta.get("target-role", "").lower() == "stopped" and not activity.nodes:
+        if _is_disabled(meta) and not activity.nodes:
             free = self._is_free(name, primitive, meta) and activity.is_clean
             return free and name not in self._moving
         _require(len(activity.nodes) == 1)
@@ -244,6 +275,10 @@ class _Cluster:
 def _require(certain: bool) -> None:
     if not certain:
         raise _Uncertain
+
+
+def _is_disabled(meta: Values) -> bool:
+    return meta.get("target-role", "").lower() == "stopped"
 
 
 def _stickiness(meta: Values) -> int:

@@ -23,7 +23,7 @@ OPTIONS = ("no-stickiness", "stickiness", "utilization", "health")
 OF_NODES = ("standby", "maintenance", "attribute", "leaving", "lost", "pending")
 OF_VMS = (
     "own-stickiness", "stopped", "unmanaged", "priority", "not-live", "changed", "template",
-    "failed", "fail-count", "probe", "unprobed", "not-started", "migrated",
+    "failed", "fail-count", "probe", "unprobed", "not-started", "migrated", "failed-start",
 )  # fmt: skip
 PECULIARITIES = (*CONSTRAINTS, *RESOURCES, *OPTIONS, *OF_NODES, *OF_VMS)
 
@@ -212,7 +212,7 @@ class Draft:
             case "utilization":
                 strategies = ("utilization", "minimal", "balanced", "default")
                 self.options["placement-strategy"] = choice(strategies)
-                for names, most in ((self.vms, 4), (self.nodes, 12)):
+                for names, most in ((self.vms, 4), (self.nodes, choice((12, 24, 48)))):
                     for name in names:
                         ram = {"ram": str(self.random.randint(most // 3, most))}
                         self.sets[name] += nvpairs("utilization", name, ram)
@@ -258,6 +258,10 @@ class Draft:
                 task = choice(("monitor", "start", "stop", "migrate_to"))
                 entry = op(one, task, 900, rc=1).replace("_last_0", "_last_failure_0")
                 self.histories[choice((node, home))].setdefault(one, []).append(entry)
+            case "failed-start":
+                entry = op(one, "start", 5, rc=1).replace("_last_0", "_last_failure_0")
+                self.histories[node][one] = [entry, *choice(([], [op(one, "stop", 6)]))]
+                self.transient[node][f"fail-count-{one}#start_0"] = "INFINITY"
             case "fail-count":
                 count = {f"fail-count-{one}#monitor_10000": choice(("1", "INFINITY"))}
                 self.transient[choice((node, home))].update(count)
@@ -317,10 +321,14 @@ class Draft:
         return text
 
 
-def cluster(seed: int) -> Cluster:
+def cluster(seed: int, *always: str) -> Cluster:
+    """`always`: peculiarities that it has besides those that it draws."""
     draft = Draft(seed)
     count = draft.random.choice((0, 1, 1, 2, 2, 3, 4, 6))
-    peculiarities = tuple(draft.random.sample(PECULIARITIES, count))
+    peculiarities = (
+        *always,
+        *draft.random.sample([p for p in PECULIARITIES if p not in always], count),
+    )
     for number, kind in enumerate(peculiarities):
         draft.add(kind, f"x{number}")
     moving = draft.random.sample(draft.vms, draft.random.choice((1, 1, 1, 2)))

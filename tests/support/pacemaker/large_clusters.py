@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from lxml import etree
+
 from support.pacemaker.cibs import cib, history, nvpairs, op, vm
 
 
@@ -37,3 +39,28 @@ def at_rest(node_count: int, vm_count: int) -> bytes:
         ),
         rsc_defaults=nvpairs("meta_attributes", "sticky", {"resource-stickiness": "100"}),
     )
+
+
+def balanced(node_count: int, vm_count: int) -> bytes:
+    """With `placement-strategy=balanced`, and nodes that are half full."""
+    root = etree.fromstring(at_rest(node_count, vm_count))
+    strategy = nvpairs("cluster_property_set", "placing", {"placement-strategy": "balanced"})
+    root.find("configuration/crm_config").append(etree.fromstring(strategy))
+    for tag, cpus in (("primitive", 1), ("node", 2 * vm_count // node_count)):
+        for element in list(root.iter(tag)):
+            utilization = nvpairs("utilization", f"size-{element.get('id')}", {"cpu": str(cpus)})
+            element.append(etree.fromstring(utilization))
+    return etree.tostring(root)
+
+
+def with_failed_start(node_count: int, vm_count: int) -> bytes:
+    """The start of the last VM has just failed, and Pacemaker is about to try another node."""
+    name = vms(vm_count)[-1]
+    text = at_rest(node_count, vm_count).decode()
+    root = etree.fromstring(text.replace(op(name, "start", 1), op(name, "start", 1, rc=1)))
+    (state,) = root.xpath("status/node_state[.//@rc-code='1']")
+    count = nvpairs("instance_attributes", "failed", {"NAME": "INFINITY"})
+    attributes = etree.SubElement(state, "transient_attributes", id=state.get("id"))
+    attributes.append(etree.fromstring(count))
+    attributes.find(".//nvpair").set("name", f"fail-count-{name}#start_0")
+    return etree.tostring(root)

@@ -7,8 +7,9 @@ import os
 import pytest
 
 from backends.pacemaker.scheduler.batch import moves_together
+from support.pacemaker import large_clusters
 from support.pacemaker.cibs import cib, history, nvpairs, op, vm
-from support.pacemaker.generated_clusters import cluster
+from support.pacemaker.generated_clusters import Cluster, cluster
 from support.pacemaker.moves_with_less import run, same_with_less
 
 CLUSTERS = int(os.environ.get("VMFERRY_MOVE_CLUSTERS", "40"))
@@ -19,10 +20,19 @@ pytestmark = [pytest.mark.lab, pytest.mark.usefixtures("tools")]
 
 
 @pytest.mark.parametrize("first", range(0, CLUSTERS, BATCH))
-def test_the_answer_with_less_is_the_answer_with_the_whole(first: int) -> None:
+@pytest.mark.parametrize("always", [(), ("utilization",), ("failed-start",)], ids=str)
+def test_the_answer_with_less_is_the_answer_with_the_whole(
+    first: int, always: tuple[str, ...]
+) -> None:
     seeds = range(first, first + BATCH)
-    answered = [same_with_less(cluster(seed), f"seed {seed}") for seed in seeds]
+    answered = [same_with_less(cluster(seed, *always), f"seed {seed}") for seed in seeds]
     assert any(answered), "none of these clusters was answered with less"
+
+
+@pytest.mark.parametrize("build", [large_clusters.balanced, large_clusters.with_failed_start])
+def test_utilization_and_an_unrelated_failure_need_no_whole_cib(build) -> None:
+    asked = Cluster(build(4, 24), large_clusters.vms(1), large_clusters.nodes(4)[1:], ())
+    assert same_with_less(asked, build.__name__) == len(asked.nodes)
 
 
 def test_an_ordinary_cluster_is_answered_with_little() -> None:
