@@ -132,7 +132,7 @@ async def doctor(shot: Still) -> None:
     """What makes migrations fail; the fix of one of them waits for a stop."""
     await shot.pilot.press("5")
     await shot.until(lambda: "examined" in shot.text())
-    await shot.pilot.press("down", "down", "c")
+    await shot.pilot.press("down", "down", "f")
     await shot.until(lambda: bool(shot.app.screen.query("#confirm:focus")))
     await shot.pilot.press("enter")
     await shot.until(lambda: "◷ waits" in shot.text() and "examined" in shot.text())

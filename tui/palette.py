@@ -115,9 +115,9 @@ class ClusterCommands(Provider):
     def _fixed(self) -> Iterator[_Command]:
         screen = self.screen
         if isinstance(screen, MainScreen):
-            for tab, _ in VIEWS:
-                run = partial(screen.action_view, tab.name)
-                yield _Command(f"View: {tab.title}", f"The same as {tab.key}", run)
+            for view in VIEWS:
+                run = partial(screen.action_view, view.NAME)
+                yield _Command(f"View: {view.TITLE}", view.ABOUT, run)
             yield from self._actions_for(screen, Scope.CLUSTER, (Selection(),))
             yield _Command("Refresh", "Read the cluster again now", screen.action_refresh)
             yield _Command("Pause", "Pause the display, or resume it", screen.action_pause)

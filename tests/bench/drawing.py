@@ -68,7 +68,7 @@ def rows(nodes: int, vms: int, rest_s: float) -> Iterator[Row]:
 
 def settle(board: Terminal) -> None:
     """Let the doctor come to the end of its first look, which is no rest."""
-    board.type("5")
+    board.type("3\t")
     board.until_sees("examined")
     board.type("1")
     drained(board, SETTLED_S)

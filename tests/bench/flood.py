@@ -72,7 +72,7 @@ async def _measure(journal: Journal) -> list[Row]:
         writing = asyncio.create_task(write())
         found += await delays("flooded console")
         await cancel(writing)
-        await operator.press("escape", "9")
+        await operator.press("escape", "5")
         return found + await delays("flooded log")
 
 

@@ -17,6 +17,7 @@ from support.waiting import PATIENCE_S
 from tui.app import VmferryApp
 from tui.screens.controller import Controller
 from tui.screens.main import MainScreen
+from tui.views.registry import VIEWS
 from widgets.board import Board
 
 BARS = 2
@@ -28,6 +29,12 @@ each look costs a picture, drawn."""
 
 LIVE_LOOK_S = 0.3
 """From one look to the next where a real cluster is at work."""
+
+
+def keys_of_view(name: str) -> list[str]:
+    tab = next(view.TAB for view in VIEWS if name == view.NAME)
+    pages = [view.NAME for view in VIEWS if tab is view.TAB]
+    return [tab.value, *["tab"] * pages.index(name)]
 
 
 class Operator:
@@ -73,6 +80,10 @@ class Operator:
     async def press(self, *keys: str) -> None:
         with suppress(WaitForScreenTimeout):  # a busy machine: what comes of it is waited for
             await self.pilot.press(*keys)
+
+    async def open(self, name: str) -> None:
+        """A view, by its keys."""
+        await self.press(*keys_of_view(name))
 
     async def type(self, text: str) -> None:
         await self.press(*(("minus" if key == "-" else key) for key in text))

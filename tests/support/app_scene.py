@@ -94,5 +94,5 @@ async def confirm(operator: Operator) -> None:
 
 
 async def at_the_doctor(operator: Operator) -> None:
-    await operator.press("5")
+    await operator.open("doctor")
     await operator.until_sees("examined")

@@ -61,7 +61,7 @@ def test_nothing_is_imported_in_a_circle() -> None:
 def test_every_key_belongs_to_one_thing() -> None:
     keys = [binding.key for binding in KEYS]
     assert len(set(keys)) == len(keys)
-    names = [act.spec.name for act in ACTIONS] + [view.tab.name for view in VIEWS]
+    names = [act.spec.name for act in ACTIONS] + [view.NAME for view in VIEWS]
     assert len(set(names)) == len(names)
 
 
@@ -72,10 +72,10 @@ def test_the_page_of_the_board_has_every_key_and_view() -> None:
     page = (ROOT / "docs" / "board.md").read_text()
     keys = {binding.key_display or binding.key for binding in KEYS}
     named = {key for cell in re.findall(r"^\| (`.*?`) \|", page, re.M) for key in cell.split("`")}
-    special = {"slash": "/", "escape": "Esc"}
+    special = {"slash": "/", "escape": "Esc", "tab": "Tab"}
     assert not {key for key in keys if special.get(key, key) not in named}
     views = dict(re.findall(r"^\| `(\d)` \| (\w+)", page, re.M))
-    assert {tab.key: tab.title.lower() for tab, _ in VIEWS} == views
+    assert {view.TAB.value: view.TAB.title for view in VIEWS} == views
 
 
 def test_pages_name_files_that_are_there() -> None:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 from msgspec import Struct
 
+from tui.actions.fixes import FixAction
 from tui.actions.move import MoveAction
 from tui.session.audit import AuditService
 from tui.session.doctor import DoctorService
@@ -29,6 +30,7 @@ class Services(Struct, frozen=True):
     resource_settings: ResourceSettingsService
     queue: QueueService
     moving: MoveAction
+    fixing: FixAction
     copies: MigrationWarnings
     session_events: SessionEvents
     session_history: SessionHistory

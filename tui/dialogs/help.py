@@ -64,7 +64,7 @@ _LEGEND = (
                 for state, mark in MARKS.items()
             ),
             Entry(WAITS.glyph, "waits: a confirmed fix, applied when its VM stops", WAITS.tone),
-            Entry("c", "a fix that vmferry can apply"),
+            Entry("f", "a fix that vmferry can apply"),
             Entry("→", "a fix to run yourself", Tone.MUTED),
         ),
     ),

@@ -78,6 +78,7 @@ class Controller:
             resource_settings=ResourceSettingsService(runner),
             queue=queue,
             moving=self.move_action,
+            fixing=self.fix_action,
             copies=self.migration_warnings,
             session_events=self.session_events,
             session_history=self.session_history,
@@ -89,7 +90,7 @@ class Controller:
             clock=clock,
         )
         self.actions = {spec.name: make(given) for spec, make in ACTIONS}
-        self.views = {tab.name: make(given) for tab, make in VIEWS}
+        self.views = {view.NAME: view(given) for view in VIEWS}
 
     @property
     def is_checking(self) -> bool:

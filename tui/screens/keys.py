@@ -8,16 +8,38 @@ from textual.screen import Screen
 from backends.model.cluster import Cluster
 from tui.actions.registry import ACTIONS, SPECS
 from tui.screens.controller import Controller
+from tui.views.base import Tab
 from tui.views.registry import VIEWS
 from widgets.bars.keys import Key
 from widgets.base.selection import Selection
+
+
+def _binding(tab: Tab) -> Binding:
+    pages = [view for view in VIEWS if tab is view.TAB]
+    about = ", ".join(page.TITLE for page in pages) if pages[1:] else pages[0].ABOUT
+    action = f"view('{pages[0].NAME}')"
+    return Binding(tab.value, action, tab.title, id=f"tab.{tab.name}", show=False, tooltip=about)
+
 
 KEYS: tuple[Binding, ...] = (
     Binding("slash", "filter", "Filter", key_display="/", id="filter",
             tooltip="Show only what matches, in this view"),
     Binding("i", "details", "Details", id="details", show=False,
             tooltip="Open or close the details of what is selected"),
-    *(view.tab.binding() for view in VIEWS),
+    Binding("J", "scroll_details(3)", "Details down", id="details.down", show=False,
+            tooltip="Scroll the details down"),
+    Binding("K", "scroll_details(-3)", "Details up", id="details.up", show=False,
+            tooltip="Scroll the details up"),
+    *map(_binding, Tab),
+    Binding("tab", "page(1)", "Next page", id="page.next", tooltip="The next page of this tab"),
+    Binding("shift+tab", "page(-1)", "Previous page", id="page.before", show=False,
+            tooltip="The previous page of this tab"),
+    Binding("t", "view('queue')", "Queue", id="queue", show=False,
+            tooltip="The queue of moves: reorder it, or take moves out"),
+    Binding("z", "stop_queue", "Stop queue", id="queue.stop", show=False,
+            tooltip="Cancel the rest of the queue; running moves finish"),
+    Binding("Z", "pause_queue", "Pause queue", id="queue.pause", show=False,
+            tooltip="Pause or resume the queue; running moves continue"),
     *(action.spec.binding() for action in ACTIONS if action.spec.key),
     Binding("n", "problem(1)", "Problem", id="problem.next",
             tooltip="Go to the next problem, the most serious first"),

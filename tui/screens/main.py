@@ -10,7 +10,7 @@ from typing import ClassVar
 from textual import on
 from textual.app import ComposeResult
 from textual.binding import BindingType
-from textual.containers import Container
+from textual.containers import Container, VerticalScroll
 from textual.geometry import Offset
 from textual.reactive import var
 from textual.screen import Screen
@@ -23,6 +23,7 @@ from backends.model.cluster import Cluster
 from backends.model.text import moment_text
 from tui import messages
 from tui.actions.menu import ActionMenu
+from tui.actions.move import PICK_UP
 from tui.actions.registry import SPECS
 from tui.dialogs.errors import report_worker_error
 from tui.dialogs.help import HelpScreen, own_bindings
@@ -32,11 +33,12 @@ from tui.screens.switcher import ViewSwitcher
 from tui.session import doctor
 from tui.session.logs import LogSubject
 from tui.ui import ScreenInterface
-from tui.views.base import Opened, Opening
-from tui.views.board import BOARD
-from tui.views.commands import COMMANDS
-from tui.views.doctor import DOCTOR
-from tui.views.timeline import TimelineView
+from tui.views.base import SelectionChanged
+from tui.views.board import BoardView
+from tui.views.commands import CommandsView
+from tui.views.doctor import FindingsView
+from tui.views.logs import LogsView
+from tui.views.queue import NO_QUEUE
 from widgets.bars.clock import Clock
 from widgets.bars.events import EventStrip
 from widgets.bars.filter import FilterLine
@@ -45,11 +47,8 @@ from widgets.bars.status import StatusLine
 from widgets.bars.tabs import TabBar
 from widgets.bars.too_small import HEIGHTS, WIDTHS, TooSmall, size_classes
 from widgets.base.selection import Selection
-from widgets.base.table import KeyedTable
 from widgets.board import Board
 from widgets.details.pane import Details
-from widgets.listing.view import Listing
-from widgets.tables.logs import LogView
 
 _NOT_YET = "No problem found so far. vmferry is still checking."
 _ONLY_MARKS = "Nothing is wrong now. Press A to remove the marks of rebooted guests."
@@ -87,7 +86,7 @@ class MainScreen(Screen[None]):
     ) -> None:
         super().__init__()
         self.clock = clock
-        self.board = Board(id=BOARD.name)
+        self.board = Board()
         self.controller = Controller(
             backend,
             journal,
@@ -97,7 +96,7 @@ class MainScreen(Screen[None]):
             open_logs=self._open_logs,
             clock=clock,
         )
-        self.switcher = ViewSwitcher(self.controller)
+        self.switcher = ViewSwitcher(self.controller.views)
         self._title_text = title
         self._shown: Cluster | None = None
 
@@ -146,7 +145,7 @@ class MainScreen(Screen[None]):
 
     def show_commands(self) -> None:
         """Draw the list of commands, if it is the current view."""
-        if self.switcher.current_name == COMMANDS.name:
+        if self.switcher.current_name == CommandsView.NAME:
             self._draw()
 
     def on_redraw(self) -> None:
@@ -168,7 +167,6 @@ class MainScreen(Screen[None]):
         self.query_one(EventStrip).if_empty = self.controller.session_history.why_no_events
         self.query_one(EventStrip).show(self.controller.session_events.recent, newest.taken_at)
         self.switcher.view.draw(newest)
-        self._draw_whole_event()
         self._draw_details()
 
     def _draw_situation(self, *, keys: bool = True) -> None:
@@ -180,16 +178,12 @@ class MainScreen(Screen[None]):
         status.is_auditing = self.controller.audits.is_checking
         status.audit_failure = self.controller.audits.failure
         status.marked = len(self.board.marked)
-        status.filters = self.switcher.filters
-        status.found_nothing = self.switcher.found_nothing
-        self.query_one(TabBar).show(self.switcher.tabs(), self.switcher.current_name)
+        status.filters = self.switcher.view.filters
+        status.found_nothing = bool(status.filters) and not self.switcher.view.row_count
+        bar = self.query_one(TabBar)
+        bar.tabs, bar.pages = tuple(self.switcher.tabs()), tuple(self.switcher.pages())
         if keys:
             self._draw_keys()
-
-    def _draw_whole_event(self) -> None:
-        """In the list of events, the strip below it has the whole text of the selected one."""
-        view = self.switcher.view
-        self.query_one(EventStrip).whole = view.event if isinstance(view, TimelineView) else None
 
     def _draw_keys(self) -> None:
         if self.is_current:
@@ -197,14 +191,10 @@ class MainScreen(Screen[None]):
                 offered(self, self.controller, self.cluster, self.selection)
             )
 
-    @on(Board.SelectionChanged)
-    @on(Listing.Highlighted)
-    @on(KeyedTable.RowHighlighted)
-    @on(LogView.Highlighted)
+    @on(SelectionChanged)
     def _selection_changed(self) -> None:
         self.refresh_bindings()  # draws the keys
         self._draw_situation(keys=False)
-        self._draw_whole_event()
         self._draw_details()
 
     def _draw_details(self) -> None:
@@ -220,10 +210,10 @@ class MainScreen(Screen[None]):
 
     def go_to(self, chosen: Selection) -> None:
         """Select a VM or a node on the board."""
-        self._turn_to(BOARD.name)
+        self._turn_to(BoardView.NAME)
         scene = self.board.viewport.scene
         if scene.filtered and (chosen.vm is None or scene.find(chosen.vm) is None):
-            self.switcher.show_all()
+            self.switcher.view.show_all()
         self.board.select(chosen.vm, chosen.node)
 
     def select_and_start(self, name: str, chosen: Selection) -> None:
@@ -233,15 +223,27 @@ class MainScreen(Screen[None]):
         self.controller.begin(name, chosen)
 
     def _show_checklist(self, vm: str) -> None:
-        self.switcher.open_checklist(vm)
+        def select() -> None:
+            self.query_one(FindingsView).widget.vm = vm
+
+        self.call_next(self._visit, FindingsView.NAME, select)
 
     def _open_logs(self, subject: LogSubject) -> None:
-        self.switcher.open_logs(subject)
+        self.call_next(self._visit, LogsView.NAME, partial(self.controller.logs.open, subject))
+
+    async def _visit(self, name: str, prepare: Callable[[], None]) -> None:
+        """Open a view for an action. Esc returns to the current one."""
+        view = self.switcher.view
+        origin = view.came_from if name == view.NAME else view.NAME
+        await self.switcher.mount_view(name)
+        prepare()
+        await self.action_view(name)
+        self.switcher.view.came_from = origin
 
     # Keys
 
     def action_start(self, name: str) -> None:
-        self.controller.begin(name, self.controller.target(name, self.cluster, self.selection))
+        self._begin(self.controller.target(name, self.cluster, self.selection), name)
 
     @on(TabBar.Wanted)
     async def _view_wanted(self, event: TabBar.Wanted) -> None:
@@ -251,7 +253,11 @@ class MainScreen(Screen[None]):
         if not self.query(ERRORS):
             self.app.clear_notifications()  # they would cover what was asked for
         await self.switcher.mount_view(name)
+        self.controller.views[name].came_from = None
         self._turn_to(name)
+
+    async def action_page(self, step: int) -> None:
+        await self.action_view(self.switcher.neighbour(step).NAME)
 
     def _turn_to(self, name: str) -> None:
         """Each view keeps its own cursor: opening one changes nothing in another."""
@@ -265,17 +271,18 @@ class MainScreen(Screen[None]):
         if action == "start" and parameters:
             chosen = self.controller.target(str(parameters[0]), self.cluster, self.selection)
             return SPECS[str(parameters[0])].about.of(chosen) is not None
-        if action == "unfilter":
-            past = self.cluster.history_position is not None
-            more = bool(self.switcher.filters) or self.details_open or past
-            return more or bool(self.query("Toast"))
         return True
 
     def action_unfilter(self) -> None:
+        view = self.switcher.view
         if self.query(ERRORS):
             self.app.clear_notifications()
-        elif self.switcher.filters:
-            self.switcher.show_all()
+        elif view.came_from is not None and not view.filter_text:
+            view.reset()
+            origin, view.came_from = view.came_from, None
+            self._turn_to(origin)
+        elif self.switcher.view.filters:
+            self.switcher.view.show_all()
             self._draw()
         elif self.details_open:
             self.action_details()
@@ -297,7 +304,7 @@ class MainScreen(Screen[None]):
         if told.vm is not None or told.node is not None:
             self.go_to(Selection(vm=told.vm, node=told.node))
         elif isinstance(told, Problem) and told.kind is ProblemKind.DOCTOR:
-            await self.action_view(DOCTOR.name)
+            await self.action_view(FindingsView.NAME)
         if isinstance(told, Problem):
             self.controller.runner.ui.notify(told.text, title, severity="warning")
         else:
@@ -319,24 +326,40 @@ class MainScreen(Screen[None]):
         self.app.push_screen(menu, partial(self._begin, self.selection))
 
     def _begin(self, chosen: Selection, name: str | None) -> None:
-        if name is not None:  # on what the menu has named, wherever the cursor is by now
+        if name == PICK_UP.name and self.cluster.history_position is None:
+            self.go_to(chosen)  # where the nodes are to drop it on
+        if name is not None:
             self.controller.begin(name, chosen)
 
-    @on(Board.DetailsWanted)
-    @on(Listing.DetailsWanted)
+    def action_scroll_details(self, lines: int) -> None:
+        for pane in self.query(VerticalScroll):
+            pane.scroll_relative(y=lines, animate=False)
+
+    def action_stop_queue(self) -> None:
+        self._change_queue(self.controller.queue.stop)
+
+    def action_pause_queue(self) -> None:
+        self._change_queue(self.controller.queue.toggle_pause)
+
+    def _change_queue(self, change: Callable[[], None]) -> None:
+        state = self.controller.queue.state
+        if state is None or state.finished:
+            self.controller.runner.warn(NO_QUEUE)
+        else:
+            change()
+
     def action_details(self) -> None:
         self.board.hold(not self.details_open)
         self.details_open = not self.details_open
         self._draw_details()
 
     def action_filter(self) -> None:
-        if self.switcher.filtered:
-            self.query_one(FilterLine).open(self.switcher.filter_text)
+        self.query_one(FilterLine).open(self.switcher.view.filter_text)
 
     @on(FilterLine.Changed)
     def _filter(self, event: FilterLine.Changed) -> None:
-        self.switcher.filter(event.text)
-        self._selection_changed()  # another row may be under the cursor
+        self.switcher.view.filter(event.text)
+        self._draw()  # another row may be under the cursor
 
     @on(FilterLine.Left)
     @on(Details.Left)
@@ -353,7 +376,8 @@ class MainScreen(Screen[None]):
         self.controller.runner.refresh()
 
     def action_help(self) -> None:
-        current, *other_views = self.switcher.owners()
+        views = dict.fromkeys((self.switcher.view, *self.controller.views.values()))
+        current, *other_views = ((view.TITLE, type(view.widget)) for view in views)
         owners = [current, ("Everywhere", type(self)), *other_views, ("vmferry", type(self.app))]
         shown = {title: owner for title, owner in owners if any(own_bindings(owner))}
         others = {name: spec.other_words for name, spec in SPECS.items()}
@@ -366,24 +390,3 @@ class MainScreen(Screen[None]):
             self._draw_keys()  # its result may make an action possible
         if event.worker.group == doctor.GROUP and event.state is WorkerState.ERROR:
             self.controller.doctor.ended_by_a_bug()
-
-    # From one view to another
-
-    @on(Listing.MarkWanted)
-    def _mark(self, event: Listing.MarkWanted) -> None:
-        self.board.toggle(event.vm)
-        self._draw()
-
-    @on(KeyedTable.RowSelected)
-    @on(LogView.Opened)
-    def _open_row(self) -> None:
-        """Go to where the view says that the row leads."""
-        opened = (
-            self.switcher.view.opened() if isinstance(self.switcher.view, Opening) else Opened()
-        )
-        if opened.moment is not None:
-            self.post_message(messages.HistoryRequested(at=opened.moment, chosen=opened.chosen))
-        elif opened.chosen.anything:
-            self.go_to(opened.chosen)
-        if opened.text is not None:
-            self.controller.runner.ui.show_text(opened.title, opened.text)

@@ -35,10 +35,10 @@ class QueueService:
         """Why moves cannot be added now; `alone`: why nothing else may start."""
         state = self.state
         if alone and state is not None and not state.finished:
-            return f"a queue of {len(state.items)} is running: press 7 to see or stop it"
+            return f"a queue of {len(state.items)} is running: press t to see or stop it"
         for action in self._runner.under_way:
             if action.whole_node:
-                return f"vmferry is {action.what}: wait until that ends; press 7 to see the queue"
+                return f"vmferry is {action.what}: wait until that ends; press t to see the queue"
         return None
 
     @property
@@ -63,7 +63,7 @@ class QueueService:
             if self._takes_more and self._queue is not None and self._host is not None:
                 self._queue.add(moves)
                 self._runner.join(action, self._host)
-                self._runner.warn("Waiting for earlier moves. Press 7 to see the queue.", "Queued")
+                self._runner.warn("Waiting for earlier moves. Press t to see the queue.", "Queued")
                 return
             queue = MoveQueue(
                 self._runner.backend, self._runner.journal, moves, advised=self._advised
@@ -74,7 +74,7 @@ class QueueService:
         if migrating := [migration.vm for migration in self._runner.backend.cluster.migrations]:
             have = "have" if len(migrating) > 1 else "has"
             self._runner.warn(
-                f"Waiting until {', '.join(migrating)} {have} arrived. Press 7 to see the queue.",
+                f"Waiting until {', '.join(migrating)} {have} arrived. Press t to see the queue.",
                 "Queued",
             )
         self._host = action

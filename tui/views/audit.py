@@ -2,35 +2,48 @@
 
 from __future__ import annotations
 
+from typing import ClassVar
+
+from textual.binding import Binding, BindingType
+
 from backends.model.cluster import Cluster
-from tui.session.audit import AuditService
-from tui.views.base import Count, Opened, Tab, TableView
+from tui.views.base import Tab, View
+from widgets.bars.tabs import Count
 from widgets.base.marks import Tone
 from widgets.base.selection import Selection
 from widgets.tables.audit import LossTable
 
-AUDIT = Tab("8", "audit", "Audit", "Aud", "What the failure of each node would do to the VMs")
 
+class FailoverView(View[LossTable]):
+    NAME, TAB, TITLE = "audit", Tab.HEALTH, "Failover"
+    ABOUT = "The audit: what the failure of each node would do to the VMs"
 
-class AuditView(TableView[LossTable]):
-    def __init__(self, audits: AuditService) -> None:
-        super().__init__(LossTable(id=AUDIT.name))
-        self._audits = audits
+    BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("d", "detail", "More or less", id="audit.detail",
+                tooltip="Show or hide the VMs that would fail over"),
+    ]  # fmt: skip
+
+    _shows_all = False
+
+    def make_widget(self) -> LossTable:
+        return LossTable()
 
     def draw(self, cluster: Cluster) -> None:
-        why = "only the present is audited" if cluster.history_position else self._audits.failure
-        self.widget.show_audit(self._audits.audit, cluster.taken_at, why)
+        audits = self.services.audits
+        why = "only the present is audited" if cluster.history_position else audits.failure
+        unfolded = self._shows_all or bool(self.filters)
+        self.widget.show_audit(audits.audit, cluster.taken_at, why, passing=unfolded)
+
+    def action_detail(self) -> None:
+        self._shows_all = not self._shows_all
+        self.services.runner.ui.redraw()
 
     def highlighted(self) -> Selection:
         vm, node = self.widget.selected
         return Selection(vm=vm, node=node)
 
-    def opened(self) -> Opened:
-        """The board, with the VM selected."""
-        return Opened(self.highlighted())
-
-    def counts(self) -> tuple[Count, ...]:
+    def count(self) -> Count | None:
         """The nodes whose failure would not be survived."""
-        audit = self._audits.audit
+        audit = self.services.audits.audit
         fatal = sum(not report.is_survived for report in audit.reports) if audit else 0
-        return ((f"✖{fatal}", Tone.BAD),) if fatal else ()
+        return Count(fatal, Tone.WARN) if fatal else None

@@ -1,156 +1,148 @@
-"""What a view is: a widget with a tab, a key and a cursor of its own."""
+"""What a view is: a page of a tab, with a cursor, a filter and keys of its own."""
 
 from __future__ import annotations
 
-from typing import Generic, NamedTuple, Protocol, TypeVar, runtime_checkable
+from dataclasses import dataclass
+from enum import Enum
+from typing import Any, ClassVar, Generic, Protocol, TypeVar, cast
 
-from msgspec import Struct
-from textual.binding import Binding
+from textual import on
+from textual.app import ComposeResult
 from textual.content import Content
 from textual.geometry import Offset
+from textual.message import Message
 from textual.widget import Widget
 
 from backends.model.cluster import Cluster
-from widgets.base.marks import Tone
+from tui.actions.services import Services
+from tui.messages import HistoryRequested
+from widgets.bars.tabs import Count
 from widgets.base.selection import Selection
-
-_GROUP = Binding.Group("Views", compact=True)
-Count = tuple[str, Tone]
+from widgets.base.table import KeyedTable
 
 
-class Tab(NamedTuple):
-    key: str
-    name: str
-    """The id of its widget."""
-    title: str
-    short: str
-    """The title where there is little room."""
-    tooltip: str
+class Tab(Enum):
+    """The value is its key."""
 
-    def binding(self) -> Binding:
-        return Binding(
-            self.key,
-            f"view('{self.name}')",
-            self.title,
-            id=f"view.{self.name}",
-            group=_GROUP,
-            show=False,  # the bar shows them
-            tooltip=self.tooltip,
-        )
-
-
-class Opened(Struct, frozen=True):
-    """Where Enter on a row leads: to the board, to a text, or both."""
-
-    chosen: Selection = Selection()
-    """What is selected on the board."""
-    moment: float | None = None
-    """The time that the board shows, epoch seconds; `None`: now."""
-    title: str = ""
-    text: Content | None = None
-
-
-class View(Protocol):
-    """Only the current view is drawn."""
+    BOARD = "1"
+    LIST = "2"
+    HEALTH = "3"
+    HISTORY = "4"
+    LOGS = "5"
 
     @property
-    def widget(self) -> Widget: ...
+    def title(self) -> str:
+        return self.name.capitalize()
+
+
+@dataclass
+class SelectionChanged(Message):
+    """The cursor of a view is on something else."""
+
+
+W = TypeVar("W", bound=Widget)
+
+
+class View(Widget, Generic[W]):
+    """Holds one widget, gives it its data, and handles its messages. Only the current view is
+    drawn."""
+
+    NAME: ClassVar[str]
+    TAB: ClassVar[Tab]
+    TITLE: ClassVar[str]
+    ABOUT: ClassVar[str]
+    """What it shows, for the palette."""
+
+    BLANK = True  # its widget covers it, so Textual need not render it with every update
+
+    def __init__(self, services: Services) -> None:
+        super().__init__(id=self.NAME)
+        self.services = services
+        self.widget = self.make_widget()
+        self.came_from: str | None = None
+        """The view from which an action has opened this one. Esc returns there."""
+
+    def make_widget(self) -> W:
+        raise NotImplementedError
 
     def draw(self, cluster: Cluster) -> None:
-        """Update the widget."""
+        raise NotImplementedError
+
+    def compose(self) -> ComposeResult:
+        yield self.widget
 
     def enter(self) -> None:
-        """It is shown now: take the focus."""
+        """It is shown now."""
+        self.widget.focus()
 
     def highlighted(self) -> Selection:
-        """The VM or node under its cursor; empty if there is none."""
+        """What keys act on."""
+        return Selection()
 
     def cursor_at(self) -> Offset | None:
         """Where its cursor is on the screen, for a menu; `None`: in the middle."""
+        return None
 
-    def counts(self) -> tuple[Count, ...]:
-        """What is worth knowing without opening the view."""
+    def count(self) -> Count | None:
+        """What is worth knowing without opening it."""
+        return None
 
+    @on(KeyedTable.RowHighlighted)
+    def selection_changed(self) -> None:
+        self.post_message(SelectionChanged())
 
-@runtime_checkable
-class Opening(Protocol):
-    """A view whose rows lead somewhere. A widget that handles Enter itself stops the message."""
+    @on(KeyedTable.RowSelected)
+    def _row_selected(self) -> None:
+        self.open_row()
 
-    def opened(self) -> Opened:
-        """Where the row under the cursor leads."""
+    def open_row(self) -> None:
+        """Enter was pressed on a row."""
+        self.show_on_board(self.highlighted())
 
+    def show_on_board(self, chosen: Selection, at: float | None = None) -> None:
+        """Select it there. `at`: as the board was at that time, epoch seconds."""
+        self.app.post_message(HistoryRequested(at=at, chosen=chosen))
 
-class Filtered(Protocol):
-    """A view that can be filtered."""
+    def show_text(self, title: str, text: Content | None, chosen: Selection | None = None) -> None:
+        """Open a dialog; `chosen` is selected on the board behind it."""
+        if chosen is not None:
+            self.show_on_board(chosen)
+        if text is not None:
+            self.app.call_later(self.services.runner.ui.show_text, title, text)
 
-    @property
-    def filter_text(self) -> str: ...
-
-    @property
-    def filters(self) -> tuple[str, ...]:
-        """What hides something now, each as it is shown: its key, and what it lets through."""
-
-    @property
-    def found(self) -> int:
-        """How many VMs or rows are left."""
-
-    def filter(self, text: str) -> None: ...
-
-    def show_all(self) -> None:
-        """Remove every filter."""
-
-
-def text_filter(text: str) -> tuple[str, ...]:
-    """A typed filter as it is shown; nothing if it is empty."""
-    return (f"/ {text}",) if text.strip() else ()
-
-
-class FilteredWidget(Protocol):
-    """A widget with rows that can be filtered."""
-
-    @property
-    def filter_text(self) -> str: ...
-
-    @property
-    def found(self) -> int: ...
-
-    def filter(self, text: str) -> None: ...
-
-    def focus(self) -> object: ...
-
-
-W = TypeVar("W", bound=FilteredWidget)
-
-
-class TableView(Generic[W]):
-    """What all views with a table have in common."""
-
-    def __init__(self, widget: W) -> None:
-        self.widget = widget
-
-    def enter(self) -> None:
-        self.widget.focus()
+    # The filter is that of its widget, unless a view has its own.
 
     @property
     def filter_text(self) -> str:
-        return self.widget.filter_text
+        return cast(_Filtered, self.widget).filter_text
+
+    @property
+    def row_count(self) -> int:
+        """How many rows the filters leave."""
+        return cast(_Filtered, self.widget).found
+
+    def filter(self, text: str) -> None:
+        cast(_Filtered, self.widget).filter(text)
 
     @property
     def filters(self) -> tuple[str, ...]:
-        return text_filter(self.filter_text)
-
-    @property
-    def found(self) -> int:
-        return self.widget.found
-
-    def filter(self, text: str) -> None:
-        self.widget.filter(text)
+        """What hides something now, each with its key."""
+        return (f"/ {self.filter_text}",) if self.filter_text.strip() else ()
 
     def show_all(self) -> None:
+        """Remove every filter."""
         self.filter("")
 
-    def cursor_at(self) -> Offset | None:
-        return None
+    def reset(self) -> None:
+        """Forget what an action has opened it for."""
+        self.show_all()
 
-    def counts(self) -> tuple[Count, ...]:
-        return ()
+
+AnyView = View[Any]
+
+
+class _Filtered(Protocol):
+    filter_text: str
+    found: int
+
+    def filter(self, text: str) -> None: ...

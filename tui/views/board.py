@@ -5,48 +5,48 @@ from __future__ import annotations
 from textual.geometry import Offset
 
 from backends.model.cluster import Cluster
-from tui.session.health import HealthMonitor
-from tui.views.base import Count, Tab, text_filter
+from tui.views.base import Tab, View
 from widgets.base.selection import Selection
 from widgets.board import Board
 
-BOARD = Tab("1", "board", "Board", "Board", "The board: nodes as columns, VMs as cards")
 
+class BoardView(View[Board]):
+    NAME, TAB, TITLE = "board", Tab.BOARD, "Board"
+    ABOUT = "The nodes, with their VMs as cards"
 
-class BoardView:
-    def __init__(self, board: Board, health_monitor: HealthMonitor) -> None:
-        self.widget = board
-        self._health_monitor = health_monitor
+    def make_widget(self) -> Board:
+        return self.services.board
 
     def draw(self, cluster: Cluster) -> None:
-        self.widget.show(cluster, self._health_monitor.assessment)
-
-    def enter(self) -> None:
-        self.widget.focus()
+        self.widget.show(cluster, self.services.health_monitor.assessment)
 
     def highlighted(self) -> Selection:
         return self.widget.selection
 
     @property
-    def filter_text(self) -> str:
-        return self.widget.filter_text
-
-    @property
-    def filters(self) -> tuple[str, ...]:
-        return text_filter(self.filter_text)
-
-    @property
-    def found(self) -> int:
+    def row_count(self) -> int:
         return sum(not card.arriving for card in self.widget.viewport.scene.cards)
 
     def filter(self, text: str) -> None:
         self.widget.filter_text = text
 
-    def show_all(self) -> None:
-        self.filter("")
-
     def cursor_at(self) -> Offset | None:
         return self.widget.cursor_at
 
-    def counts(self) -> tuple[Count, ...]:
-        return ()
+    def on_board_selection_changed(self) -> None:
+        self.selection_changed()
+
+    async def on_board_details_wanted(self) -> None:
+        await self.run_action("screen.details")
+
+    def on_board_picked_up(self, event: Board.PickedUp) -> None:
+        self.services.moving.picked_up(event.vms)
+
+    def on_board_put_back(self) -> None:
+        self.services.moving.put_back()
+
+    def on_board_dropped(self, event: Board.Dropped) -> None:
+        self.services.moving.dropped(event.vms, event.node)
+
+    def on_board_unmovable(self, event: Board.Unmovable) -> None:
+        self.services.runner.warn(event.reason)

@@ -3,32 +3,40 @@
 from __future__ import annotations
 
 import time
+from typing import ClassVar
 
-from backends.command_log import CommandLog
+from textual.binding import Binding, BindingType
+
 from backends.model.cluster import Cluster
-from tui.views.base import Opened, Tab, TableView
-from widgets.base.selection import Selection
+from tui.views.base import Tab, View
 from widgets.tables.commands import CommandList, whole
 
-COMMANDS = Tab("6", "commands", "Commands", "Cmds", "Every command that was sent to a node")
 
+class CommandsView(View[CommandList]):
+    NAME, TAB, TITLE = "commands", Tab.HISTORY, "Commands"
+    ABOUT = "The commands that vmferry has sent to the nodes"
 
-class CommandsView(TableView[CommandList]):
-    def __init__(self, commands: CommandLog) -> None:
-        super().__init__(CommandList(id=COMMANDS.name))
-        self._commands = commands
+    BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("d", "detail", "More or less", id="commands.detail",
+                tooltip="Show or hide the commands that only read"),
+    ]  # fmt: skip
+
+    _shows_reads = False
+
+    def make_widget(self) -> CommandList:
+        return CommandList()
 
     def draw(self, cluster: Cluster) -> None:
-        self.widget.show_commands(self._commands.sent, time.time())
+        sent = self.services.runner.backend.commands.sent
+        unfolded = self._shows_reads or bool(self.filters)
+        self.widget.show_commands([each for each in sent if unfolded or each.writes], time.time())
 
-    def highlighted(self) -> Selection:
-        return Selection()
+    def action_detail(self) -> None:
+        self._shows_reads = not self._shows_reads
+        self.services.runner.ui.redraw()
 
-    def opened(self) -> Opened:
-        """Input, output and exit code of the command."""
-        sent = next(
-            (s for s in self._commands.sent if str(s.number) == self.widget.selected_key), None
-        )
-        if sent is None:
-            return Opened()
-        return Opened(title=f"Command on {sent.node}", text=whole(sent, time.time()))
+    def open_row(self) -> None:
+        """Show input, output and exit code of the command."""
+        for sent in self.services.runner.backend.commands.sent:
+            if str(sent.number) == self.widget.selected_key:
+                self.show_text(f"Command on {sent.node}", whole(sent, time.time()))

@@ -4,41 +4,32 @@ from __future__ import annotations
 
 from textual.geometry import Offset
 
-from backends.analysis.health.problems import Grade
 from backends.model.cluster import Cluster
 from backends.model.replace import replace
-from tui.session.health import HealthMonitor
-from tui.views.base import Count, Tab, text_filter
-from widgets.base.marks import GRADE_MARKS
+from tui.views.base import Tab, View
 from widgets.base.selection import Selection
-from widgets.board import Board
 from widgets.listing.rows import QuickFilter
 from widgets.listing.view import Listing
 
-LIST = Tab("2", "list", "List", "List", "All VMs, or nodes, one per line, problems first")
 
+class VMsView(View[Listing]):
+    NAME, TAB, TITLE = "list", Tab.LIST, "VMs"
+    ABOUT = "All VMs, one per line, problems first"
 
-class ListView:
-    """Shares its marks with the board."""
-
-    def __init__(self, board: Board, health_monitor: HealthMonitor) -> None:
-        self.widget = Listing()
-        self.widget.id = LIST.name
-        self._board = board
-        self._health_monitor = health_monitor
+    def make_widget(self) -> Listing:
+        return Listing()
 
     def draw(self, cluster: Cluster) -> None:
-        self.widget.show(cluster, self._health_monitor.assessment, self._board.marked)
-
-    def enter(self) -> None:
-        self.widget.focus()
+        assessment = self.services.health_monitor.assessment
+        self.widget.show(cluster, assessment, self.services.board.marked)
 
     def highlighted(self) -> Selection:
-        entry = self.widget.entry
+        """The marks are those of the board."""
+        entry, marked = self.widget.entry, self.services.board.marked
         if entry is None:
-            return Selection(marked=self._board.marked)
+            return Selection(marked=marked)
         node = entry.vm.node if entry.vm else entry.key
-        return Selection(node, entry.vm.id if entry.vm else None, self._board.marked)
+        return Selection(node, entry.vm.id if entry.vm else None, marked)
 
     @property
     def filter_text(self) -> str:
@@ -48,10 +39,10 @@ class ListView:
     def filters(self) -> tuple[str, ...]:
         only = self.widget.order.only
         quick = (f"{only.key} {only.value} only",) if only is not QuickFilter.ALL else ()
-        return (*text_filter(self.filter_text), *quick)
+        return (*super().filters, *quick)
 
     @property
-    def found(self) -> int:
+    def row_count(self) -> int:
         return len(self.widget.shown)
 
     def filter(self, text: str) -> None:
@@ -63,8 +54,23 @@ class ListView:
     def cursor_at(self) -> Offset | None:
         return self.widget.cursor_at
 
-    def counts(self) -> tuple[Count, ...]:
-        health = self._health_monitor.assessment.health
-        by_grade = {grade: sum(health.of_vm(vm) is grade for vm in health.vms) for grade in Grade}
-        shown = ((GRADE_MARKS[g], by_grade[g]) for g in (Grade.ERROR, Grade.WARNING) if by_grade[g])
-        return tuple((f"{mark.glyph}{count}", mark.tone) for mark, count in shown)
+    def on_listing_highlighted(self) -> None:
+        self.selection_changed()
+
+    async def on_listing_details_wanted(self) -> None:
+        await self.run_action("screen.details")
+
+    def on_listing_mark_wanted(self, event: Listing.MarkWanted) -> None:
+        self.services.board.toggle(event.vm)
+        self.services.runner.ui.redraw()
+
+    async def on_listing_pick_up_wanted(self) -> None:
+        await self.run_action("screen.start('pick_up')")
+
+
+class NodesView(VMsView):
+    NAME, TITLE = "nodes", "Nodes"
+    ABOUT = "All nodes, one per line, problems first"
+
+    def make_widget(self) -> Listing:
+        return Listing(nodes=True)

@@ -2,32 +2,34 @@
 
 from __future__ import annotations
 
+from textual import on
 from textual.content import Content
-from textual.geometry import Offset
 
 from backends.logs.merge import FoldedLine, LogFilter
 from backends.model.cluster import Cluster
 from backends.model.replace import replace
 from backends.model.text import moment_text
-from tui.session.logs import LogService
-from tui.views.base import Count, Opened, Tab, text_filter
+from tui.session.logs import LogSubject
+from tui.views.base import Tab, View
 from widgets.base.content import styled
 from widgets.base.marks import Tone
 from widgets.base.selection import Selection
 from widgets.base.text import escape_control
 from widgets.tables.logs import LogView
 
-LOGS = Tab("9", "logs", "Logs", "Logs", "What the nodes log, in chronological order")
 _AROUND = 8
 """How many lines before and after one are shown with it."""
 
 
-class LogsView:
-    def __init__(self, logs: LogService) -> None:
-        self.widget = LogView(id=LOGS.name)
-        self._logs = logs
-        self._is_behind = False
-        logs.changed = self._changed
+class LogsView(View[LogView]):
+    NAME, TAB, TITLE = "logs", Tab.LOGS, "Logs"
+    ABOUT = "What the nodes log, in chronological order"
+
+    _is_behind = False
+
+    def make_widget(self) -> LogView:
+        self.services.logs.changed = self._changed
+        return LogView()
 
     def _changed(self) -> None:
         """New lines are drawn at once, not with the next state of the cluster."""
@@ -38,62 +40,69 @@ class LogsView:
     def _draw(self) -> None:
         if self._is_behind:
             self._is_behind = False
-            self.widget.show(self._logs.contents)
+            self.widget.show(self.services.logs.contents)
 
     def draw(self, cluster: Cluster) -> None:
         """The log depends only on the moment that the board shows. This also draws what came
         during a pause."""
-        self._logs.follow_history()
+        self.services.logs.follow_history()
         self._draw()
-
-    def enter(self) -> None:
-        self.widget.focus()
 
     def highlighted(self) -> Selection:
         """The first VM that the line names, otherwise its node. Nothing while the cursor moves
         with new lines: a key would act on whatever is named last."""
         folded = self.widget.selected
-        if folded is None or (self.widget.at_end and self._logs.moment is None):
+        if folded is None or (self.widget.at_end and self.services.logs.moment is None):
             return Selection()
         return Selection(folded.line.node, next(iter(folded.line.vms), None))
 
-    def opened(self) -> Opened:
-        """The whole line, with those around it."""
-        chosen, now = self.widget.selected, self._logs.contents.now
+    @on(LogView.Opened)
+    def open_row(self) -> None:
+        """Show the whole line, with those around it."""
+        chosen, now = self.widget.selected, self.services.logs.contents.now
         if chosen is None:
-            return Opened()
+            return
         lines = (_whole(each, now, each is chosen) for each in self.widget.around(_AROUND))
-        return Opened(title=f"Logged on {chosen.line.node}", text=Content("\n").join(lines))
+        self.show_text(f"Logged on {chosen.line.node}", Content("\n").join(lines))
 
     @property
     def filter_text(self) -> str:
-        return self._logs.only.text
+        return self.services.logs.only.text
 
     @property
     def filters(self) -> tuple[str, ...]:
-        only = self._logs.only
+        only = self.services.logs.only
         names = (
             only.vm and f"VM {only.vm}",
             only.node and f"node {only.node}",
             only.source and f"s {only.source.value} only",
         )
-        return (*text_filter(only.text), *filter(None, names))
+        return (*super().filters, *filter(None, names))
 
     @property
-    def found(self) -> int:
+    def row_count(self) -> int:
         return self.widget.count
 
     def filter(self, text: str) -> None:
-        self._logs.filter(replace(self._logs.only, text=text))
+        self.services.logs.filter(replace(self.services.logs.only, text=text))
 
     def show_all(self) -> None:
-        self._logs.filter(LogFilter())
+        self.services.logs.filter(LogFilter())
 
-    def cursor_at(self) -> Offset | None:
-        return None
+    def reset(self) -> None:
+        self.services.logs.open(LogSubject())
 
-    def counts(self) -> tuple[Count, ...]:
-        return ()
+    def on_log_view_highlighted(self) -> None:
+        self.selection_changed()
+
+    def on_log_view_watched(self, event: LogView.Watched) -> None:
+        self.services.logs.watch(event.on)
+
+    def on_log_view_changed(self, event: LogView.Changed) -> None:
+        if event.what == "source":
+            self.services.logs.next_source()
+        else:
+            self.services.logs.next_level()
 
 
 def _whole(folded: FoldedLine, now: float, chosen: bool) -> Content:

@@ -2,42 +2,77 @@
 
 from __future__ import annotations
 
-from backends.analysis.moves.queue import ItemState
+from collections.abc import Callable
+from typing import ClassVar
+
+from textual.binding import Binding, BindingType
+
+from backends.analysis.moves.queue import ItemState, QueueItem
 from backends.model.cluster import Cluster
-from backends.operations.move.queue import STOPPED
-from tui.session.queue import QueueService
-from tui.views.base import Count, Opened, Tab, TableView
+from tui.views.base import Tab, View
 from widgets.base.content import styled
 from widgets.base.marks import Tone
 from widgets.base.selection import Selection
-from widgets.tables.queue import QueueView
+from widgets.tables.queue import MARKS, QueueTable
 
-QUEUE = Tab("7", "queue", "Queue", "Que", "The queue of moves: its order, and how long it takes")
+NO_QUEUE = "there is no queue to change"
 
 
-class MoveQueueView(TableView[QueueView]):
-    def __init__(self, queue: QueueService) -> None:
-        super().__init__(QueueView(id=QUEUE.name))
-        self._queue = queue
+class QueueView(View[QueueTable]):
+    NAME, TAB, TITLE = "queue", Tab.LIST, "Queue"
+    ABOUT = "The queue of moves: its order, and how long it takes"
+
+    BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("circumflex_accent,shift+up", "sooner", "Sooner", key_display="^",
+                id="queue.sooner",
+                tooltip="Move the VM up in the queue"),
+        Binding("delete", "take_out", "Cancel", id="queue.cancel",
+                tooltip="Remove the VM from the queue; it stays where it is"),
+        Binding("plus", "at_once(1)", "More at once", key_display="+", id="queue.more",
+                tooltip="Let one more VM leave or enter a node at the same time"),
+        Binding("minus", "at_once(-1)", "Fewer", key_display="-", id="queue.fewer",
+                tooltip="Let one fewer VM leave or enter a node at the same time"),
+    ]  # fmt: skip
+
+    def make_widget(self) -> QueueTable:
+        return QueueTable()
 
     def draw(self, cluster: Cluster) -> None:
-        self.widget.show_queue(self._queue.state)
+        self.widget.show_queue(self.services.queue.state)
 
     def highlighted(self) -> Selection:
         return Selection(vm=self.widget.selected_key)
 
-    def opened(self) -> Opened:
-        """The VM; of a failed move, the whole reason."""
-        state, vm = self._queue.state, self.widget.selected_key
-        failed = state.having(ItemState.FAILED) if state is not None else ()
-        said = next((item.text for item in failed if item.vm == vm), None)
-        text = styled(said, Tone.BAD) if said else None
-        return Opened(self.highlighted(), title=f"The move of {vm}", text=text)
+    def open_row(self) -> None:
+        """Go to the VM; of a failed move, show the whole reason."""
+        if (item := self._item) is not None:
+            reason = styled(item.text, Tone.BAD) if item.state is ItemState.FAILED else None
+            self.show_text(f"The move of {item.vm}", reason, self.highlighted())
 
-    def counts(self) -> tuple[Count, ...]:
-        state = self._queue.state
-        if state is None or (state.finished and state.stopped in (None, STOPPED)):
-            return ()
-        done = len(state.having(ItemState.DONE))
-        tone = Tone.BAD if state.stopped is not None else Tone.BUSY
-        return ((f"{done}/{len(state.items)}", tone),)
+    @property
+    def _item(self) -> QueueItem | None:
+        state = self.services.queue.state
+        items = state.items if state is not None else ()
+        return next((item for item in items if item.vm == self.widget.selected_key), None)
+
+    def _change_waiting(self, change: Callable[[str], None]) -> None:
+        item, warn = self._item, self.services.runner.warn
+        if item is None:
+            warn(NO_QUEUE)
+        elif item.state is not ItemState.QUEUED:
+            warn(f"{item.vm} is no longer waiting: {MARKS[item.state].word}")
+        else:
+            change(item.vm)
+
+    def action_sooner(self) -> None:
+        self._change_waiting(self.services.queue.move_up)
+
+    def action_take_out(self) -> None:
+        self._change_waiting(self.services.queue.remove)
+
+    def action_at_once(self, more: int) -> None:
+        state = self.services.queue.state
+        if state is None or state.finished:
+            self.services.runner.warn(NO_QUEUE)
+        else:
+            self.services.queue.set_limit(max(1, state.limit + more))

@@ -1,54 +1,57 @@
-"""The views as tabs, each with its counts."""
+"""The tabs, and beside them the pages of the current one."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
-from msgspec import Struct
 from textual.content import Content
 from textual.events import Click
 from textual.message import Message
 from textual.reactive import reactive
+from textual.style import Style
 from textual.widget import Widget
 
 from widgets.base.content import styled
 from widgets.base.marks import Tone
 
-_WIDE_GAP = 2
+
+class Count(NamedTuple):
+    number: int
+    tone: Tone
 
 
-class Tab(Struct, frozen=True):
-    """A view, its key, and in `counts` what is worth knowing without opening it."""
+class Label(NamedTuple):
+    """A tab or a page. `view`: what a click opens."""
 
-    name: str
-    key: str
+    view: str
     title: str
-    short: str
-    counts: tuple[tuple[str, Tone], ...] = ()
+    is_current: bool
+    badge: Count | None = None
+    key: str = ""
 
-    def content(self, *, short: bool, current: bool) -> Content:
-        title = self.short if short and not current else self.title
-        counts = [styled(f" {text}", tone) for text, tone in self.counts]
-        named = Content.assemble(styled(self.key, Tone.ACCENT), f" {title}")
-        if current:
-            named = Content(f"{self.key} {title}").stylize("bold reverse")
-        return Content.assemble(named, *counts)
+    def content(self, *, counted: bool) -> Content:
+        text = Content.assemble(styled(self.key and f"{self.key} ", Tone.ACCENT), self.title)
+        if self.is_current:
+            text = Content.styled(text.plain, "bold reverse" if self.key else "bold underline")
+        if counted and self.badge is not None:
+            text += styled(f"({self.badge.number})", self.badge.tone)
+        return text.stylize(Style.from_meta({"view": self.view}))
 
 
 class TabBar(Widget):
-    """One line. A click opens a view; titles are shortened where there is no room."""
-
     DEFAULT_CSS = """
     TabBar {
         height: 1;
         padding: 0 1;
         background: $panel;
+        text-wrap: nowrap;
     }
     """
 
-    tabs: reactive[tuple[Tab, ...]] = reactive(())
-    current: reactive[str] = reactive("")
+    tabs: reactive[tuple[Label, ...]] = reactive(())
+    pages: reactive[tuple[Label, ...]] = reactive(())
 
     @dataclass
     class Wanted(Message):
@@ -56,37 +59,26 @@ class TabBar(Widget):
 
         name: str
 
-    def show(self, tabs: Sequence[Tab], current: str) -> None:
-        """Draw these; the same ones are not drawn again."""
-        self.tabs, self.current = tuple(tabs), current
-
     def render(self) -> Content:
-        written = self._written()
-        return Content(" " * self._gap(written)).join(written)
-
-    def _written(self) -> list[Content]:
-        written: list[Content] = []
-        for short in (False, True):
-            written = [tab.content(short=short, current=tab.name == self.current)
-                       for tab in self.tabs]  # fmt: skip
-            if self._gap(written) == _WIDE_GAP:
+        """Where room is short, gaps and counts give way, then the other pages. No name is cut."""
+        current = [page for page in self.pages if page.is_current]
+        for gap, counted, pages in (
+            ("  ", True, self.pages),
+            (" ", True, self.pages),
+            (" ", False, self.pages),
+            (" ", False, current),
+        ):
+            line = _join(self.tabs, gap, counted=True)
+            if pages:
+                line += styled(f"{gap}│{gap}", Tone.FAINT) + _join(pages, gap, counted=counted)
+            if line.cell_length <= self.content_size.width:
                 break
-        for place, tab in reversed(list(enumerate(self.tabs))):  # then the last lose their titles
-            if sum(each.cell_length + 1 for each in written) - 1 <= self.content_size.width:
-                break
-            if tab.name != self.current and not tab.counts:
-                written[place] = styled(tab.key, Tone.ACCENT)
-        return written
-
-    def _gap(self, written: Sequence[Content]) -> int:
-        """How many cells are between two tabs."""
-        needed = sum(each.cell_length + _WIDE_GAP for each in written) - _WIDE_GAP
-        return _WIDE_GAP if needed <= self.content_size.width else 1
+        return line
 
     def on_click(self, event: Click) -> None:
-        x, shown = event.x - 1, self._written()
-        for tab, written in zip(self.tabs, shown, strict=True):
-            if 0 <= x < written.cell_length:
-                self.post_message(self.Wanted(tab.name))
-                return
-            x -= written.cell_length + self._gap(shown)
+        if view := event.style.meta.get("view"):
+            self.post_message(self.Wanted(view))
+
+
+def _join(labels: Sequence[Label], gap: str, *, counted: bool) -> Content:
+    return Content(gap).join(label.content(counted=counted) for label in labels)

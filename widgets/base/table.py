@@ -63,6 +63,8 @@ class KeyedTable(DataTable[Text]):
     }
     """
     BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("k", "cursor_up", "Up", show=False, id="table.up", tooltip="The line above"),
+        Binding("j", "cursor_down", "Down", show=False, id="table.down", tooltip="The line below"),
         Binding("y", "copy", "Copy", show=False, id="table.copy",
                 tooltip="Copy the row, through the terminal (OSC 52)"),
     ]  # fmt: skip

@@ -45,7 +45,7 @@ def _waiting(waiting: PendingFix) -> Iterator[Content]:
     for command in waiting.commands:
         yield styled(f"$ {command}", Tone.ACCENT)
     yield Content("")
-    yield keyed("x", "cancel it")
+    yield keyed("Del", "cancel it")
 
 
 def _finding(entry: Entry, report: Report, found: Examination) -> Iterator[Content]:
@@ -111,4 +111,4 @@ def _fixes(entry: Entry, report: Report, waits: frozenset[str]) -> Iterator[Cont
     if left:
         yield Content("")
         every = " for all of them" if entry.folded is not None else ""
-        yield keyed("c", f"vmferry can do this{every}; it first shows what would happen")
+        yield keyed("f", f"vmferry can do this{every}; it first shows what would happen")

@@ -223,7 +223,7 @@ def _fix(entry: Entry, found: Examination) -> Cell:
     own = entry.commands(found.report) if found.report is not None else ()
     if own:
         waits = found.waits.issuperset(own)
-        return Cell(WAITS.glyph, WAITS.tone) if waits else Cell("c", Tone.ACCENT)
+        return Cell(WAITS.glyph, WAITS.tone) if waits else Cell("f", Tone.ACCENT)
     typed = entry.state in TROUBLE and any(finding.fixes for finding in entry.findings)
     return Cell("→" if typed else "", Tone.MUTED)
 

@@ -50,40 +50,29 @@ class DoctorView(Vertical):
             padding: 0 1;
             border-top: solid $foreground 15%;
             scrollbar-size-vertical: 1;
-            &:focus { border-top: solid $primary; }
         }
     }
     """
 
     BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("c", "fix", "Fix", id="doctor.fix",
+        Binding("f", "fix", "Fix", id="doctor.fix",
                 tooltip="Apply the fix; vmferry shows it first"),
-        Binding("v", "checklist", "VM", id="doctor.checklist",
+        Binding("v", "checklist", "Checklist", id="doctor.checklist",
                 tooltip="The checklist of one VM, or all findings"),
         Binding("enter", "open", "Open", show=False, id="doctor.open",
                 tooltip="Open or close a group; for a VM's finding, open its checklist"),
         Binding("r", "examine", "Examine", show=False, id="doctor.examine",
                 tooltip="Examine the cluster again; this changes nothing"),
-        Binding("x,delete", "call_off", "Cancel", show=False, id="doctor.call_off",
+        Binding("delete", "call_off", "Cancel", show=False, id="doctor.call_off",
                 tooltip="Cancel the fix that is waiting for its VM to stop"),
-        Binding("escape", "all", "All", show=False, id="doctor.all",
-                tooltip="From a checklist back to all findings"),
     ]  # fmt: skip
 
     vm: reactive[str | None] = reactive(None, init=False)
     """The VM whose checklist is shown; `None`: all findings."""
-    came_from: str | None = None
-    """The view from which the checklist was opened. Esc goes back there."""
 
     @dataclass
     class Wanted(Message):
         """The operator asks for a new examination."""
-
-    @dataclass
-    class Back(Message):
-        """Go back to the view from which the checklist was opened."""
-
-        view: str
 
     @dataclass
     class ChecklistWanted(Message):
@@ -123,7 +112,7 @@ class DoctorView(Vertical):
     def compose(self) -> ComposeResult:
         yield DoctorHead(self._clock)
         yield _Findings(self._fixes_of)
-        with VerticalScroll():
+        with VerticalScroll(can_focus=False):
             yield Static()
 
     def _fixes_of(self, key: str) -> str:
@@ -252,12 +241,6 @@ class DoctorView(Vertical):
         else:
             entry = self._selected
             self.post_message(self.ChecklistWanted(entry.vm if entry is not None else None))
-
-    def action_all(self) -> None:
-        self.vm = None
-        if self.came_from is not None:
-            self.post_message(self.Back(self.came_from))
-            self.came_from = None
 
     def action_call_off(self) -> None:
         entry = self._selected

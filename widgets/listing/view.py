@@ -20,7 +20,7 @@ from widgets.base.messages import MENU_BUTTON, ContextMenuRequested
 from widgets.base.painted_list import PaintedList
 from widgets.base.text import cut, escape_control
 from widgets.listing.columns import Entry, aligned, fitting
-from widgets.listing.rows import PROBLEM_COLUMN, Order, QuickFilter, entries, ordered
+from widgets.listing.rows import Order, QuickFilter, entries, ordered
 
 _Content = tuple[tuple[Span, ...], bool, bool]
 """What a line says, and whether the cursor is on it and it is marked."""
@@ -42,7 +42,8 @@ class Listing(PaintedList):
         Binding("s", "sort", "Sort", id="list.sort", tooltip="Sort by the next column"),
         Binding("R", "reverse", "Reverse", show=False, id="list.reverse",
                 tooltip="Reverse the order"),
-        Binding("t", "turn", "VMs/nodes", id="list.turn", tooltip="Switch between VMs and nodes"),
+        Binding("y", "copy", "Copy", show=False, id="list.copy",
+                tooltip="Copy the row, through the terminal (OSC 52)"),
         Binding("exclamation_mark", "only('UNHEALTHY')", "Unhealthy", key_display="!",
                 id="list.sick", tooltip="Only problems"),
         Binding("tilde", "only('MIGRATING')", "Migrating", key_display="~", show=False,
@@ -75,16 +76,16 @@ class Listing(PaintedList):
     class DetailsWanted(Message):
         """Show details of the line under the cursor."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, nodes: bool = False) -> None:
         super().__init__()
-        self.order = Order()
+        self.order = Order(nodes)
         self._cluster = Cluster()
         self._judged = Assessment()
         self._marked: frozenset[str] = frozenset()
         self._lines: tuple[Entry, ...] = ()
         self._places: dict[str, int] = {}
         self._painted: dict[int, _Content] = {}
-        self._cursor: dict[bool, str | None] = {False: None, True: None}
+        self._cursor: str | None = None
 
     # What is shown
 
@@ -113,7 +114,7 @@ class Listing(PaintedList):
 
     def highlight(self, name: str | None) -> None:
         """Put the cursor on this VM or node; a filter may hide it."""
-        self._cursor[self.order.nodes] = name
+        self._cursor = name
         self._repaint()
         self._follow()
 
@@ -132,7 +133,7 @@ class Listing(PaintedList):
         self._lines = ordered(found, order, self._marked)
         self._places = {entry.key: at for at, entry in enumerate(self._lines)}
         if self._at is None and self._lines:
-            self._cursor[order.nodes] = self._lines[0].key
+            self._cursor = self._lines[0].key
             self._post_highlighted()
         size = Size(self.size.width, len(self._lines) + 1)
         if size != self.virtual_size:
@@ -215,13 +216,13 @@ class Listing(PaintedList):
 
     @property
     def _at(self) -> int | None:
-        name = self._cursor[self.order.nodes]
+        name = self._cursor
         return self._places.get(name) if name is not None else None
 
     def _go(self, at: int) -> None:
         if self._lines:
             name = self._lines[max(0, min(at, len(self._lines) - 1))].key
-            if name != self._cursor[self.order.nodes]:
+            if name != self._cursor:
                 self.highlight(name)
                 self._post_highlighted()
 
@@ -255,10 +256,11 @@ class Listing(PaintedList):
     def action_reverse(self) -> None:
         self.change(replace(self.order, reverse=not self.order.reverse))
 
-    def action_turn(self) -> None:
-        self.change(
-            replace(self.order, nodes=not self.order.nodes, column=PROBLEM_COLUMN, reverse=False)
-        )
+    def action_copy(self) -> None:
+        if (entry := self.entry) is not None:
+            text = escape_control("  ".join(each.span(entry)[0] for each in self.order.columns))
+            self.app.copy_to_clipboard(text)
+            self.notify(text, title="Copied", markup=False)
 
     def action_only(self, name: str) -> None:
         only = QuickFilter[name]

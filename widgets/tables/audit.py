@@ -20,8 +20,11 @@ class LossTable(KeyedTable):
         super().__init__("if lost", " ", "VM", "runs on", "what would happen", lines=5, id=id)
         self._subjects: dict[str, tuple[str | None, str]] = {}
 
-    def show_audit(self, audit: Audit | None, now: float, failure: str | None = None) -> None:
-        """Draw this; without an audit, say that there is none, and why."""
+    def show_audit(
+        self, audit: Audit | None, now: float, failure: str | None = None, *, passing: bool = True
+    ) -> None:
+        """Draw this; without an audit, say that there is none, and why. `passing`: with the VMs
+        that would fail over."""
         rows: dict[str, Row] = {}
         self._subjects = {}
         reports = sorted(audit.reports if audit is not None else (), key=lambda r: r.is_survived)
@@ -30,6 +33,8 @@ class LossTable(KeyedTable):
             self._subjects[str(report.loss)] = None, report.loss.nodes[0]
         for report in reports:
             for vm, row in _rows(report, now):
+                if not passing and row[-1].tone is Tone.OK:
+                    continue
                 key = f"{report.loss} {vm}"
                 rows[key] = row
                 self._subjects[key] = vm, report.loss.nodes[0]

@@ -14,6 +14,8 @@ from widgets.base.marks import Tone
 from widgets.base.table import Cell, KeyedTable, Row
 from widgets.base.text import escape_control
 
+_NOTHING = (*[Cell("")] * 5, Cell("Nothing was changed. d shows reads.", Tone.MUTED))
+
 
 class CommandList(KeyedTable):
     """The commands of this session; those that change the cluster are marked."""
@@ -29,7 +31,7 @@ class CommandList(KeyedTable):
 
     def show_commands(self, commands: Sequence[SentCommand], now: float) -> None:
         """Draw these, oldest first."""
-        self.show({str(sent.number): _row(sent, now) for sent in commands})
+        self.show({str(sent.number): _row(sent, now) for sent in commands} or {"": _NOTHING})
 
 
 def _row(sent: SentCommand, now: float) -> Row:

@@ -2,12 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from typing import ClassVar
-
-from textual.binding import Binding, BindingType
 from textual.content import Content
-from textual.message import Message
 
 from backends.analysis.moves.queue import ItemState, QueueItem, QueueState
 from backends.model.text import bytes_text, duration_text, percent_text
@@ -26,110 +21,25 @@ MARKS = {
 NOTHING = "No queue: mark VMs with x and drop them together, or press e on a node."
 
 
-class QueueView(KeyedTable):
-    """Shows a `QueueState`; its keys concern the VM of the row under the cursor."""
+class QueueTable(KeyedTable):
+    """Shows a `QueueState`."""
 
     DEFAULT_CSS = """
-    QueueView {
+    QueueTable {
         border-top: solid $foreground 15%;
         border-title-color: $foreground;
         border-title-style: bold;
     }
     """
 
-    BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("u", "move_up", "Up", show=False, id="queue.up",
-                tooltip="Move the VM up in the queue"),
-        Binding("x,delete", "take_out", "Take out", show=False, id="queue.remove",
-                tooltip="Remove the VM from the queue; it stays where it is"),
-        Binding("space", "toggle_pause", "Pause", key_display="␣", id="queue.pause",
-                tooltip="Pause or resume the queue; running moves continue"),
-        Binding("plus", "at_once(1)", "More in parallel", key_display="+", show=False,
-                id="queue.more",
-                tooltip="Let one more VM leave or enter a node at the same time"),
-        Binding("minus", "at_once(-1)", "Fewer in parallel", key_display="-", show=False,
-                id="queue.fewer",
-                tooltip="Let one fewer VM leave or enter a node at the same time"),
-        Binding("z", "stop", "Stop", id="queue.stop",
-                tooltip="Cancel the rest of the queue; running moves finish"),
-    ]  # fmt: skip
-
-    @dataclass
-    class MoveUp(Message):
-        vm: str
-
-    @dataclass
-    class Removed(Message):
-        vm: str
-
-    @dataclass
-    class PauseToggled(Message):
-        """Pause the queue, or resume it."""
-
-    @dataclass
-    class LimitWanted(Message):
-        """Run so many moves in parallel from now on."""
-
-        limit: int
-
-    @dataclass
-    class Stopped(Message):
-        """Start no more moves."""
-
-    @dataclass
-    class Useless(Message):
-        """Why a key does nothing now."""
-
-        reason: str
-
     def __init__(self, *, id: str | None = None) -> None:  # noqa: A002
         super().__init__(" ", "VM", "from", "to", "memory", "copied", "what", lines=4, id=id)
-        self._state: QueueState | None = None
         self.border_title = summary(None)
 
     def show_queue(self, state: QueueState | None) -> None:
         """Draw this queue; `None`: there is none."""
-        self._state = state
         self.border_title = summary(state)
         self.show({item.vm: _row(item) for item in state.items} if state is not None else {})
-
-    def _selected(self) -> QueueItem | None:
-        """The VM under the cursor if it waits; otherwise say why nothing is done."""
-        items = self._state.items if self._state is not None else ()
-        item = next((item for item in items if item.vm == self.selected_key), None)
-        if item is None:
-            self.post_message(self.Useless("there is no queue"))
-        elif item.state is not ItemState.QUEUED:
-            mark = MARKS[item.state]
-            self.post_message(self.Useless(f"{item.vm} is no longer waiting: {mark.word}"))
-            item = None
-        return item
-
-    def action_move_up(self) -> None:
-        if (item := self._selected()) is not None:
-            self.post_message(self.MoveUp(item.vm))
-
-    def action_take_out(self) -> None:
-        if (item := self._selected()) is not None:
-            self.post_message(self.Removed(item.vm))
-
-    def _goes_on(self) -> bool:
-        state = self._state
-        if state is None or state.finished:
-            self.post_message(self.Useless("there is no queue to change"))
-        return state is not None and not state.finished
-
-    def action_toggle_pause(self) -> None:
-        if self._goes_on():
-            self.post_message(self.PauseToggled())
-
-    def action_at_once(self, more: int) -> None:
-        if self._state is not None and self._goes_on():
-            self.post_message(self.LimitWanted(max(1, self._state.limit + more)))
-
-    def action_stop(self) -> None:
-        if self._goes_on():
-            self.post_message(self.Stopped())
 
 
 def summary(state: QueueState | None) -> Content:
@@ -152,8 +62,7 @@ def summary(state: QueueState | None) -> Content:
         how = styled(f"about {duration_text(state.eta_s)} to go", Tone.BUSY)
     else:
         how = styled("➜ running", Tone.BUSY)
-    keys = styled("" if state.finished else "u move up, x remove, +/- parallel moves", Tone.MUTED)
-    return Content("  ").join([styled("Queue"), how, styled(counts), keys])
+    return Content("  ").join([styled("Queue"), how, styled(counts)])
 
 
 def _row(item: QueueItem) -> Row:

@@ -158,7 +158,7 @@ async def test_two_go_side_by_side_a_node_is_emptied_and_its_vms_come_home(
         await operator.press("o")
         with held(lab, *BOTH):
             await operator.confirm(*(rf'id="{vm}-migrate_to".*on-fail="block"' for vm in BOTH))
-            await operator.press("7")
+            await operator.press("t")
             await operator.sees("2 running, 0 waiting")
             await operator.copying(*BOTH)
         with hurried(lab):
@@ -180,7 +180,7 @@ async def test_two_go_side_by_side_a_node_is_emptied_and_its_vms_come_home(
         with hurried(lab):
             home = ("app1", *BOTH)
             await operator.confirm(*(rf"✔ +{vm} → charlie" for vm in home))
-            await operator.press("7")
+            await operator.press("t")
             await operator.sees("✔ finished.*3 of 3 done")
         assert {vm: lab.where(vm) for vm in home} == dict.fromkeys(home, "charlie")
     assert not list(journal.interrupted())

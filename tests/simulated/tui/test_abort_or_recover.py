@@ -69,7 +69,7 @@ async def test_our_own_aborted_move_ends_without_a_second_alarm(
         assert operator.sees("· the move was called off"), "told as what was wanted"
         await operator.press("w")
         await operator.until_sees("you aborted the migration of web1 to bravo")
-        await operator.press("escape", "7")
+        await operator.press("escape", "t")
         await operator.until_sees("aborted by the operator")
 
 

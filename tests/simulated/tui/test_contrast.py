@@ -9,7 +9,7 @@ from rich.style import Style
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
-from support.app_operator import Operator, at_the_app
+from support.app_operator import Operator, at_the_app, keys_of_view
 from tui.themes import DARK, LIGHT
 from tui.views.registry import VIEWS
 
@@ -87,9 +87,9 @@ async def test_all_that_means_something_can_be_read(journal: Journal) -> None:
 
         for theme in (DARK.name, LIGHT.name):
             operator.app.theme = theme
-            for tab, _ in VIEWS:
-                await operator.press(tab.key, "down")
-                look(tab.name)
+            for tab in VIEWS:
+                await operator.press(*keys_of_view(tab.NAME), "down")
+                look(tab.NAME)
             for keys, where in (
                 (("1", "i"), "details"),
                 (("i", "x"), "marked"),

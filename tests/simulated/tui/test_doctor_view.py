@@ -38,7 +38,7 @@ async def choose(operator: Operator, text: str) -> None:
 
 async def propose(operator: Operator, text: str, title: str) -> None:
     await choose(operator, text)
-    await operator.press("c")
+    await operator.press("f")
     await operator.until_sees(title)
     await operator.until_sees(" to be run")
 
@@ -65,7 +65,7 @@ async def test_the_cluster_is_examined_by_itself_and_4_shows_what_was_found(
 ) -> None:
     async with at_the_app(unfit, journal) as operator:
         await operator.until(lambda: operator.controller.doctor.report is not None, "examined")
-        await operator.press("5")
+        await operator.open("doctor")
         await operator.until_sees("6 errors, 5 warnings")
         for check in ("names: node names", "config file", "timeout of migrate_to", "on-fail"):
             assert operator.sees(check), check
@@ -108,7 +108,7 @@ async def test_what_is_alike_is_fixed_together_or_one_by_one(
         assert operator.sees("▸ 10 VMs")
         await operator.press("enter", "down")
         await operator.until_sees("▾ 10 VMs")
-        await operator.press("c")
+        await operator.press("f")
         await operator.until_sees("Fix web1: on-fail")
         await confirm(operator)
         await operator.until_sees("▾ 9 VMs")
@@ -149,7 +149,7 @@ async def test_of_several_some_may_wait_already(unfit: SimulatedBackend, journal
     async with at_the_app(unfit, journal) as operator:
         await at_the_doctor(operator)
         await choose(operator, "resource: migration_transport")
-        await operator.press("enter", "down", "c")
+        await operator.press("enter", "down", "f")
         await operator.until_sees("Fix web1: migration_transport")
         await confirm(operator)
         await operator.until(
@@ -192,7 +192,7 @@ async def test_what_waits_can_be_called_off(unfit: SimulatedBackend, journal: Jo
         await confirm(operator)
         await choose(operator, "◷ waits")
         await operator.until_sees("cancel it")
-        await operator.press("x")
+        await operator.press("delete")
         await operator.until(lambda: not operator.sees("◷ waits"), "called off")
         turn(operator, "web1", "Stopped")
         await operator.until(lambda: not vm_of(operator, "web1").nodes, "stopped")
@@ -238,7 +238,7 @@ async def test_nothing_is_fixed_while_a_guest_is_being_migrated(
         colleague_moves(operator, "cache", "bravo")
         await operator.until(lambda: bool(unfit.cluster.migrations), "migrating")
         await choose(operator, "resource: allow-migrate")
-        await operator.press("c")
+        await operator.press("f")
         await operator.until_sees("a migration is running")
         assert not operator.sees("Apply")
 
@@ -254,7 +254,7 @@ async def test_the_selected_vm_has_its_checklist(unfit: SimulatedBackend, journa
         assert not operator.sees("legacy-erp")
         await operator.press("escape")
         await operator.until_sees("● web2")
-        await operator.press("5")
+        await operator.open("doctor")
         await operator.until_sees("6 errors, 5 warnings")
         await choose(operator, "resource: allow-migrate")
         await operator.press("v")
@@ -267,12 +267,12 @@ async def test_keys_that_do_nothing_now_say_why(unfit: SimulatedBackend, journal
     async with at_the_app(unfit, journal, size=(120, 60)) as operator:
         await at_the_doctor(operator)
         await choose(operator, "names: node names")
-        await operator.press("c")
+        await operator.press("f")
         await operator.until_sees("vmferry does not apply this fix")
-        await operator.press("x")
+        await operator.press("delete")
         await operator.until_sees("no fix is waiting here")
         await choose(operator, "✔ ok")
-        await operator.press("c")
+        await operator.press("f")
         await operator.until_sees("nothing to fix")
 
 
@@ -303,8 +303,8 @@ async def test_findings_fixes_and_keys_are_in_sight_on_any_terminal(
         await at_the_doctor(operator)
         assert operator.sees("✖ error")
         assert operator.sees("why: a migration from alpha to charlie")
-        assert operator.sees("c Fix")
-        await operator.press("down", "down", "c")
+        assert operator.sees("f Fix")
+        await operator.press("down", "down", "f")
         await operator.until_sees("Fix web1: migration_transport")
         await operator.until_sees("At its next stop")
         await operator.press("escape")

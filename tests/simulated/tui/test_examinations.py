@@ -70,7 +70,7 @@ async def test_a_report_of_another_configuration_says_so_and_is_renewed(
         )
         seen_at = operator.controller.doctor.clock()
         operator.controller.doctor.clock = lambda: seen_at + 3600  # the doctor has rested
-        await operator.press("5")
+        await operator.open("doctor")
         await operator.until(
             lambda: operator.sees("examined") and not operator.sees("leftover"), "renewed"
         )
@@ -82,7 +82,7 @@ async def test_one_examination_at_a_time_and_one_more_when_asked_meanwhile(
     backend = Slow()
     async with at_the_app(backend, journal) as operator:
         await operator.until(lambda: backend.begun == 1, "begun by itself")
-        await operator.press("5", "r", "r", "r")
+        await operator.press("3", "tab", "r", "r", "r")
         await operator.until_sees("examining …")
         assert backend.begun == 1
         backend.let.set()
@@ -98,7 +98,7 @@ async def test_who_relies_on_an_old_report_has_the_cluster_examined_again(journa
     async with at_the_app(backend, journal) as operator:
         await operator.until(lambda: operator.controller.doctor.report is not None, "examined")
         await operator.pick_up("web1")
-        await operator.press("escape", "5", "1")
+        await operator.press("escape", "3", "tab", "1")
         assert backend.begun == 1, "what is fresh is relied on"
         started_at = operator.controller.doctor.clock()
         operator.controller.doctor.clock = lambda: started_at + 3600
@@ -109,9 +109,9 @@ async def test_who_relies_on_an_old_report_has_the_cluster_examined_again(journa
         await operator.until(lambda: doctor.examination.running_since is None, "examined")
         operator.controller.doctor.clock = lambda: started_at + 7200
         backend.let.clear()
-        await operator.press("5")
+        await operator.open("doctor")
         await operator.until(lambda: backend.begun == 3, "again, for the view")
-        await operator.press("1", "5")
+        await operator.press("1", "3", "tab")
         backend.let.set()
         await operator.until_sees("examined")
         assert backend.begun == 3, "who comes meanwhile waits for that one"
@@ -122,7 +122,7 @@ async def test_an_examination_that_failed_says_why_and_can_be_tried_again(
 ) -> None:
     backend = Silent(3, 12, 1, 0, "unfit")
     async with at_the_app(backend, journal) as operator:
-        await operator.press("5")
+        await operator.open("doctor")
         await operator.until_sees("✖ not examined: alpha: no answer to [cibadmin]")
         assert operator.sees("look at alpha")
         backend.forgiven = True
@@ -136,7 +136,7 @@ async def test_a_bug_in_an_examination_does_not_look_like_one_that_goes_on(
 ) -> None:
     async with at_the_app(Buggy(3, 12, 1, 0, "calm"), journal) as operator:
         await operator.until_sees("nobody thought of [this]")
-        await operator.press("5")
+        await operator.open("doctor")
         await operator.until_sees("✖ not examined: a bug in vmferry")
 
 
@@ -167,7 +167,7 @@ async def test_a_libvirt_that_comes_and_goes_is_not_examined_each_time(
         await operator.until(lambda: backend.begun == 3 and rests(), "examined on request")
         backend.world.start_libvirt("charlie")
         await shown("up")
-        await operator.press("5")
+        await operator.open("doctor")
         await operator.until_sees("examined")
         assert any("will be examined again" in each.seen for each in doctor.report.findings)
         assert backend.begun == 3

@@ -19,7 +19,7 @@ async def test_it_begins_with_the_view_in_sight(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     async with at_the_app(backend, journal) as operator:
-        await operator.press("7")
+        await operator.press("t")
         await open_help(operator)
         assert operator.at("│  Queue")[1] < operator.at("│  Everywhere")[1]
 

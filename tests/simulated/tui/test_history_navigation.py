@@ -69,7 +69,7 @@ async def test_two_keys_step_through_the_changes_and_a_line_says_where_one_is(
 
 async def test_escape_leads_back_to_the_present_from_every_view(operator: Operator) -> None:
     await back(operator)
-    for key in "23456":
+    for key in "2345":
         await operator.press(key)
         await operator.pilot.pause()
         assert operator.sees("THE PAST"), f"view {key} says that it is the past"

@@ -198,7 +198,7 @@ async def test_the_header_keeps_the_countdown_beside_a_filter_and_leads_to_it(jo
 
 async def test_the_audit_begins_with_a_line_for_each_node_the_worst_first(journal):
     async with small("night", journal) as operator:
-        await operator.press("8")
+        await operator.open("audit")
         await operator.until_sees("would stay down: web1")
         _, y = operator.at("if lost")
         nodes = [line.split()[0] for line in operator.lines()[y + 1 : y + 5]]

@@ -11,7 +11,7 @@ from support.app_operator import Operator, at_the_app
 from support.app_scene import writes
 from tui.views.registry import VIEWS
 
-KEYS = [tab.key for tab, _ in VIEWS]
+KEYS = sorted({view.TAB.value for view in VIEWS})
 
 
 async def all_at_once(operator: Operator, *keys: str) -> None:

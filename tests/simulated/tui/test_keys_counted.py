@@ -7,7 +7,7 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.cluster import NodeState
-from support.app_operator import Operator, at_the_app
+from support.app_operator import Operator, at_the_app, keys_of_view
 from support.app_scene import arrived, boots, colleague_moves, until_copying
 from tui.views.registry import VIEWS
 from widgets.board import Board
@@ -64,19 +64,19 @@ async def test_any_vm_of_two_thousand_takes_its_name_and_one_key(journal: Journa
             await operator.press("escape")
 
 
-@pytest.mark.parametrize("view", [tab for tab, _ in VIEWS], ids=lambda tab: str(tab.name))
+@pytest.mark.parametrize("view", VIEWS, ids=lambda tab: str(tab.NAME))
 async def test_a_mistaken_move_is_stopped_with_three_keys_from_anywhere(
     view: object, journal: Journal
 ) -> None:
     backend = SimulatedBackend(3, 12, 1, 0, "calm")
-    tab = next(tab for tab, _ in VIEWS if tab is view)
+    tab = next(tab for tab in VIEWS if tab is view)
     async with at_the_app(backend, journal) as operator:
         before = boots(operator)
         home = next(vm.node for vm in operator.main.cluster.vms if vm.id == "web1")
         colleague_moves(operator, "web1", "bravo")
         await until_copying(operator, "web1")
         operator.app.query_one(Board).select("web2")
-        await operator.press(tab.key)
+        await operator.press(*keys_of_view(tab.NAME))
         hand = Hand(operator)
         await hand.press("a")
         await operator.until_sees("crm_resource --refresh --resource web1 --force")

@@ -74,7 +74,7 @@ async def test_where_details_take_half_the_lines_the_cursor_stays_in_sight(
         assert last in cards_seen(operator)
 
 
-@pytest.mark.parametrize("view", "234567")
+@pytest.mark.parametrize("view", "2345t")
 async def test_the_board_comes_back_as_it_was(
     backend: SimulatedBackend, journal: Journal, view: str
 ) -> None:

@@ -8,8 +8,6 @@ from backends.model import commands
 from backends.model.logs import Level, Source
 from support.app_operator import Operator, at_the_app
 from tui.screens.main import MainScreen
-from tui.views.logs import LOGS
-from tui.views.timeline import TIMELINE
 from widgets.tables.logs import LogView
 from widgets.tables.timeline import Timeline
 
@@ -34,13 +32,13 @@ async def test_new_lines_appear_and_no_reader_is_left_when_it_is_closed(
 ) -> None:
     async with at_the_app(backend, journal, size=(140, 40)) as operator:
         assert readers(backend) == 0
-        await operator.press(LOGS.key)
+        await operator.open("logs")
         await operator.until(lambda: readers(backend) == 3, "each node is read")
         backend.world.execute(commands.move("web1", "bravo").argv)
         await operator.until_sees("Requesting local execution of migrate_to operation for web1")
         await operator.press("1")
         await operator.until(lambda: readers(backend) == 0, "none is read")
-        await operator.press(LOGS.key)
+        await operator.open("logs")
         await operator.until(lambda: readers(backend) == 3, "each is read again")
     assert readers(backend) == 0
 
@@ -48,7 +46,7 @@ async def test_new_lines_appear_and_no_reader_is_left_when_it_is_closed(
 async def test_from_an_event_to_the_lines_around_it_and_back(journal: Journal) -> None:
     backend = SimulatedBackend(4, 24, 1, 0, "night")
     async with at_the_app(backend, journal, size=(140, 40)) as operator:
-        await operator.press(TIMELINE.key)
+        await operator.open("timeline")
         table = operator.main.query_one(Timeline)
         await operator.until(
             lambda: any("bravo was lost" in str(table.get_row(key)) for key in table.rows),
@@ -62,7 +60,7 @@ async def test_from_an_event_to_the_lines_around_it_and_back(journal: Journal) -
         assert chosen is not None and event is not None
         assert abs(chosen.line.at - event.at) < 10
         await operator.press("escape")
-        await operator.until(lambda: operator.main.switcher.current_name == TIMELINE.name, "back")
+        await operator.until(lambda: operator.main.switcher.current_name == "timeline", "back")
         assert table.selected_key == key.value
         assert readers(backend) == 0
 
@@ -85,7 +83,7 @@ async def test_text_of_a_log_is_text_and_repeats_are_folded(
 ) -> None:
     async with at_the_app(backend, journal, size=(140, 40)) as operator:
         corosync_says(backend, "[bold]red[/] \x1b[31m \x1b]0;x\x07", *["again"] * 12)
-        await operator.press(LOGS.key)
+        await operator.open("logs")
         await operator.until_sees("again … 12 times")
         assert operator.sees("[bold]red[/] ␛[31m ␛]0;x␇")
         await operator.press("home", "enter")
@@ -98,7 +96,7 @@ async def test_the_cursor_stays_on_its_line_while_others_come(
 ) -> None:
     async with at_the_app(backend, journal, size=(100, 30)) as operator:
         corosync_says(backend, *(f"line {number:03}" for number in range(100)))
-        await operator.press(LOGS.key)
+        await operator.open("logs")
         await operator.until_sees("line 099")
         await operator.press("up", "up")
         corosync_says(backend, *(f"line {number:03}" for number in range(100, 200)))
@@ -114,7 +112,7 @@ async def test_the_cursor_stays_on_its_line_while_others_come(
 async def test_what_cannot_be_read_is_said(backend: SimulatedBackend, journal: Journal) -> None:
     backend.world.state.hosts["bravo"].log_remarks = ("denied corosync /var/log/c.log",)
     async with at_the_app(backend, journal, size=(140, 40)) as operator:
-        await operator.press(LOGS.key)
+        await operator.open("logs")
         await operator.until_sees("bravo: your login may not read /var/log/c.log — log in as root")
 
 
@@ -123,7 +121,7 @@ async def test_filter_source_and_level(backend: SimulatedBackend, journal: Journ
         corosync_says(backend, "first", "second")
         state = backend.world.state
         state.logs.write(state.now, "bravo", "pacemaker-fenced", "a detail", Level.INFO)
-        await operator.press(LOGS.key)
+        await operator.open("logs")
         await operator.until_sees("second")
         await operator.press("slash")
         await operator.type("first alpha")
@@ -158,6 +156,6 @@ async def test_the_past_has_logs_too(journal: Journal) -> None:
         await operator.press("left_square_bracket")
         await operator.until(lambda: isinstance(operator.app.screen, MainScreen)
                              and operator.app.screen is not operator.main, "the past")  # fmt: skip
-        await operator.press(LOGS.key)
+        await operator.open("logs")
         await operator.until_sees("Initiating start operation")
         assert operator.sees("around ") and not operator.sees("⚠ alpha")

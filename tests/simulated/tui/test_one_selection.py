@@ -9,12 +9,11 @@ from textual.widgets import Input
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
-from support.app_operator import BARS, Operator, at_the_app
+from support.app_operator import BARS, Operator, at_the_app, keys_of_view
 from tui.action import ActionSpec, Scope
 from tui.actions.menu import ActionMenu
 from tui.actions.registry import ACTIONS
 from tui.dialogs.modal import Modal
-from tui.views.doctor import DOCTOR
 from tui.views.registry import VIEWS
 from widgets.details.pane import Details
 from widgets.doctor.view import DoctorView
@@ -37,14 +36,12 @@ async def highlight(operator: Operator, view: str, about: Scope) -> bool:
             return (selection.node, selection.vm) == (NODE, None)
         return about.of(selection) == VM
 
+    if view == "list" and about is Scope.NODE:
+        view = "nodes"
     if operator.main.switcher.current_name != view:
-        await operator.press(next(tab.key for tab, _ in VIEWS if tab.name == view))
-    if view not in ("board", "list", "cluster") or highlighted():
+        await operator.open(view)
+    if view not in ("board", "nodes" if about is Scope.NODE else "list") or highlighted():
         return highlighted()
-    if view == "cluster" and about is not Scope.NODE:
-        await operator.press("greater_than_sign")
-    if view == "list" and (operator.main.selection.vm is None) != (about is Scope.NODE):
-        await operator.press("t")
     for step in range(120):
         if view == "board":
             operator.board.select(None if about is Scope.NODE else VM, NODE)
@@ -66,7 +63,7 @@ def answers(operator: Operator) -> list[str]:
     dialogs = [screen for screen in operator.app.screen_stack[1:] if isinstance(screen, Modal)]
     titles = [str(screen.query_one("#dialog").border_title) for screen in dialogs]
     said = [f"{note.title} {note.message}" for note in operator.app._notifications]
-    checklist = operator.main.switcher.current_name == DOCTOR.name and not dialogs
+    checklist = operator.main.switcher.current_name == "doctor" and not dialogs
     of = operator.main.query_one(DoctorView).selected_vm if checklist else None
     return [*titles, *said, *([of] if of else [])]
 
@@ -84,7 +81,7 @@ async def back_to_rest(operator: Operator) -> None:
     operator.app.clear_notifications()
 
 
-@pytest.mark.parametrize("view", [tab.name for tab, _ in VIEWS if tab.name not in EMPTY])
+@pytest.mark.parametrize("view", [tab.NAME for tab in VIEWS if tab.NAME not in EMPTY])
 async def test_a_key_acts_on_what_is_highlighted_and_on_nothing_else(
     backend: SimulatedBackend, journal: Journal, view: str
 ) -> None:
@@ -144,7 +141,7 @@ async def test_the_palette_acts_on_what_is_highlighted(
 
 
 @pytest.mark.parametrize("about", [Scope.VM, Scope.NODE], ids=lambda each: each.value)
-@pytest.mark.parametrize("view", ["board", "list", "cluster"])
+@pytest.mark.parametrize("view", ["board", "list"])
 async def test_the_details_are_of_what_is_highlighted(
     backend: SimulatedBackend, journal: Journal, view: str, about: Scope
 ) -> None:
@@ -157,7 +154,7 @@ async def test_the_details_are_of_what_is_highlighted(
 
 
 @pytest.mark.parametrize("about", [Scope.VM, Scope.NODE], ids=lambda each: each.value)
-@pytest.mark.parametrize("view", ["board", "list", "cluster"])
+@pytest.mark.parametrize("view", ["board", "list"])
 async def test_the_menu_is_about_what_is_highlighted(
     backend: SimulatedBackend, journal: Journal, view: str, about: Scope
 ) -> None:
@@ -175,7 +172,7 @@ async def test_evacuate_empties_the_node_that_is_highlighted_in_a_table(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     async with at_the_app(backend, journal) as operator:
-        assert await highlight(operator, "cluster", Scope.NODE)
+        assert await highlight(operator, "nodes", Scope.NODE)
         await operator.press("e")
         await operator.until_sees(f"Evacuate {NODE}")
 
@@ -213,7 +210,7 @@ async def test_a_right_click_opens_the_menu_of_what_is_pointed_at(
             ("1", "web2", "web2"),
             ("2", "mail", "mail"),
             ("1", "● charlie", "charlie"),
-            ("3", "● online", "alpha"),
+            ("3", "legacy-erp", "legacy-erp"),
         ):
             await operator.press(key)
             place = operator.at(text, below=BARS)
@@ -231,7 +228,7 @@ async def test_a_right_click_opens_the_menu_of_what_is_pointed_at(
             assert len(operator.app.screen_stack) == 1, "and it opens nothing else"
 
 
-@pytest.mark.parametrize("view", [tab.name for tab, _ in VIEWS if tab.name != "board"])
+@pytest.mark.parametrize("view", [tab.NAME for tab in VIEWS if tab.NAME != "board"])
 async def test_looking_at_another_view_leaves_the_cursor_of_the_board(
     backend: SimulatedBackend, journal: Journal, view: str
 ) -> None:
@@ -239,5 +236,5 @@ async def test_looking_at_another_view_leaves_the_cursor_of_the_board(
         operator.board.select(VM)
         await operator.pilot.pause()
         before = operator.main.selection
-        await operator.press(next(tab.key for tab, _ in VIEWS if tab.name == view), "down", "1")
+        await operator.press(*keys_of_view(view), "down", "1")
         assert operator.main.selection == before

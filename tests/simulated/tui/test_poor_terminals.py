@@ -10,7 +10,7 @@ from textual.color import Color
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
-from support.app_operator import Operator, at_the_app
+from support.app_operator import Operator, at_the_app, keys_of_view
 from support.console_font import IN_EVERY_FONT
 from tui.terminal.filters import CONSOLE_GLYPHS, BoldErrorsAndWarnings, ConsoleGlyphs
 from tui.themes import SIXTEEN_COLOURS
@@ -78,9 +78,9 @@ async def test_in_sixteen_colours_no_colour_is_written_on_another(
         operator.app.theme = SIXTEEN_COLOURS
         await operator.pilot.pause()
         found: dict[str, str] = {}
-        for tab, _ in VIEWS:
-            await operator.press(tab.key, "down")
-            found.update(dict.fromkeys(colour_on_colour(operator), tab.name))
+        for tab in VIEWS:
+            await operator.press(*keys_of_view(tab.NAME), "down")
+            found.update(dict.fromkeys(colour_on_colour(operator), tab.NAME))
         for keys, where in (
             (("1", "x"), "marked"),
             (("x", "m"), "picked up"),

@@ -82,7 +82,7 @@ async def test_all_tabs_have_room_at_eighty_columns(journal: Journal) -> None:
     async with at_the_app(troubled("unfit"), journal, size=(80, 24)) as operator:
         await operator.until_sees("✖4")
         bar = operator.lines()[1]
-        assert all(key in bar for key in "1234567")
+        assert all(key in bar for key in "12345")
 
 
 async def test_a_filter_is_the_views_own_and_esc_undoes_it(
@@ -122,7 +122,7 @@ async def test_escape_leads_from_a_checklist_to_where_it_was_asked_for(
         await operator.press("escape")
         await operator.until(lambda: operator.main.switcher.current_name == "board", "back")
         assert operator.app.focused is operator.board
-        await operator.press("5", "escape")
+        await operator.press("3", "tab", "escape")
         await operator.pilot.pause()
         assert operator.main.switcher.current_name == "doctor", "nobody came from anywhere"
 

@@ -52,17 +52,17 @@ async def test_vms_dropped_together_become_a_queue_that_can_be_changed(
             assert operator.sees(f"{vm} moves to bravo, live")
         assert not writes(operator)
         await confirm(operator)
-        await operator.press("7")
+        await operator.press("t")
         await operator.until_sees("1 running, 3 waiting")
         waiting = order(operator)[1:]
-        await operator.press("space")
+        await operator.press("Z")
         await operator.until_sees("‖ paused")
-        await operator.press("down", "down", "u")
+        await operator.press("down", "down", "^")
         await operator.until(lambda: order(operator)[1] == waiting[1], "moved up")
-        await operator.press("down", "down", "x")
+        await operator.press("down", "down", "delete")
         await operator.until(lambda: len(order(operator)) == 3, "taken out")
         gone = (set(FOUR) - set(order(operator))).pop()
-        await operator.press("space")
+        await operator.press("Z")
         await operator.until_sees("✔ finished", step_s=STRIDE_S)
         await until_arrived(operator, order(operator), "bravo")
         assert vm_of(operator, gone).node != "bravo"
@@ -79,7 +79,7 @@ async def test_those_that_no_failure_restarts_go_side_by_side_as_many_as_the_ope
         await operator.press("o")
         await operator.until_sees("cli-prefer-db-replica")
         await confirm(operator)
-        await operator.press("7")
+        await operator.press("t")
         await operator.until_sees("2 running, 2 waiting, up to 2 at once")
         await operator.press("minus")
         await operator.until_sees("up to 1 at once")
@@ -119,7 +119,7 @@ async def test_a_failure_stops_the_queue_and_says_so(
         await drop_together(operator, ("vpn", "web1"), "bravo")
         await confirm(operator)
         await operator.until_sees("The queue stopped")
-        await operator.press("escape", "7")
+        await operator.press("escape", "t")
         await operator.until_sees("✖ failed")
         assert operator.sees("⊘ left out")
         assert vm_of(operator, "web1").node == "alpha"
@@ -153,7 +153,7 @@ async def test_a_queue_that_is_stopped_begins_no_more(
     async with at_the_app(backend, journal) as operator:
         await drop_together(operator, ("vpn", "web1"), "bravo")
         await confirm(operator)
-        await operator.press("7")
+        await operator.press("t")
         await operator.until_sees("1 running")
         await operator.press("z")
         await operator.until(lambda: not operator.controller.runner.under_way, "ended")
@@ -161,7 +161,7 @@ async def test_a_queue_that_is_stopped_begins_no_more(
         assert state is not None
         assert [item.state for item in state.items] == [ItemState.DONE, ItemState.SKIPPED]
         assert vm_of(operator, "web1").node == "alpha"
-        await operator.press("space")
+        await operator.press("Z")
         await operator.until_sees("there is no queue to change")
 
 

@@ -5,12 +5,11 @@ from __future__ import annotations
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from support.app_operator import Operator, at_the_app
-from tui.views.resources import RESOURCES
 from widgets.tables.resources import ResourceTable
 
 
 async def select(operator: Operator, name: str) -> None:
-    await operator.press(RESOURCES.key)
+    await operator.open("resources")
     await operator.until_sees("└ with api")
     operator.app.query_one(ResourceTable).select(f"resource {name}")
     await operator.pilot.pause()
@@ -47,7 +46,7 @@ async def test_a_changed_option_says_its_default_and_its_meaning(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     async with at_the_app(backend, journal, size=(160, 60)) as operator:
-        await operator.press(RESOURCES.key)
+        await operator.open("resources")
         await operator.until_sees("default -1")
         assert operator.sees("How many VMs migrate")
 

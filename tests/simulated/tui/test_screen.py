@@ -18,7 +18,6 @@ from tui.screens.connecting import ConnectScreen
 from tui.screens.main import MainScreen
 from widgets.board import Board
 from widgets.doctor.view import DoctorView
-from widgets.tables.cluster import ClusterTables
 
 
 class Unwilling(SimulatedBackend):
@@ -92,13 +91,21 @@ async def test_the_theme_of_the_configuration_is_used_and_a_wrong_one_told(
 
 @pytest.mark.parametrize(
     ("key", "text"),
-    [("3", "libvirt"), ("4", "what"), ("5", "finding"), ("6", "crm_mon"), ("1", "web1")],
+    [
+        ("nodes", "libvirt"),
+        ("timeline", "what"),
+        ("doctor", "finding"),
+        ("commands", "Nothing was changed"),
+        ("problems", "Nothing is wrong"),
+        ("board", "web1"),
+    ],
 )
 async def test_every_view_opens(
     backend: SimulatedBackend, journal: Journal, key: str, text: str
 ) -> None:
     async with at_the_app(backend, journal) as operator:
-        await operator.press("2", key)
+        await operator.press("2")
+        await operator.open(key)
         await operator.until_sees(text)
 
 
@@ -106,7 +113,7 @@ async def test_the_timeline_tells_what_happened_while_another_view_was_open(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     async with at_the_app(backend, journal) as operator:
-        await operator.press("6")
+        await operator.open("commands")
         backend.world.execute(("crm_resource", "--move", "--resource", "web1", "--node", "bravo"))
         await operator.until_sees("web1 is migrating")
         await operator.press("4")
@@ -117,12 +124,8 @@ async def test_a_vm_chosen_in_the_table_is_selected_on_the_board(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     async with at_the_app(backend, journal) as operator:
-        await operator.press("3")
-        await operator.until_sees("Nodes 3")
-        await operator.press("greater_than_sign")
-        await operator.until_sees("if moved")
-        for _ in range(9):
-            await operator.press("down")
+        await operator.open("resources")
+        await operator.press("slash", *"legacy", "enter")
         await operator.press("enter")
         await operator.until(lambda: operator.board.selected_vm == "legacy-erp", "selected")
         assert operator.app.focused is operator.board
@@ -164,7 +167,7 @@ async def test_help_lists_every_key_that_is_bound(
         await operator.pilot.pause()
         bound = [
             binding
-            for owner in (Board, ClusterTables, DoctorView, MainScreen, type(operator.app))
+            for owner in (Board, DoctorView, MainScreen, type(operator.app))
             for binding in own_bindings(owner)
         ]
         assert len(bound) > 20
@@ -240,11 +243,11 @@ async def test_strange_names_are_shown_literally_in_every_view(journal: Journal)
             operator.board.select(vm)
             await operator.pilot.pause()
             await look_harmless(operator)
-        await operator.press("4", "5", "6", "1")
+        await operator.press("4", "3", "tab", "4", "tab", "1")
         await operator.until_sees("[red]x[/]")
         await look_harmless(operator)
-        await operator.press("3")
-        await operator.pilot.click(offset=operator.at("VMs 16"))
+        await operator.open("nodes")
+        await operator.pilot.click(offset=operator.at("Resources"))
         await operator.until_sees("[red]x[/]")
         await look_harmless(operator)
         await operator.press("colon")
@@ -322,7 +325,7 @@ async def test_the_ends_of_the_list_of_commands_are_its_first_and_its_newest(
         for number in range(60):
             with backend.commands.record("alpha", f"command-{number:02} {'x' * 300}"):
                 pass
-        await operator.press("6")
+        await operator.press("4", "tab", "d")
         await operator.until_sees("command-59")
         await operator.press("home")
         await operator.until_sees("command-00")
@@ -332,8 +335,8 @@ async def test_the_ends_of_the_list_of_commands_are_its_first_and_its_newest(
 
 async def test_a_row_is_copied_and_said_to_be(backend: SimulatedBackend, journal: Journal) -> None:
     async with at_the_app(backend, journal) as operator:
-        await operator.press("6", "end", "y")
+        await operator.press("4", "tab", "d", "end", "y")
         await operator.until_sees("Copied")
         assert operator.app.clipboard == operator.backend.commands.sent[-1].command
-        await operator.press("3", "home", "y")
+        await operator.press("2", "tab", "home", "y")
         assert operator.app.clipboard.startswith("alpha")

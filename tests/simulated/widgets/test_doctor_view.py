@@ -18,7 +18,7 @@ from widgets.doctor.rows import ASK_AGAIN_S, Examination, PendingFix, new_and_go
 from widgets.doctor.view import DoctorView
 
 NOON = 1_763_899_200.0
-SET = Command(("crm_resource", "--resource", "web1", "--set-parameter", "x"), "tell it")
+SET = Command(("crm_resource", "--resource", "web1", "--set-parameter", "delete"), "tell it")
 RESTART = "the guest reboots"
 
 
@@ -140,12 +140,12 @@ async def test_a_group_is_unfolded_with_enter_or_a_click_and_keeps_the_cursor() 
         await reader.press("down", "down", "enter")
         assert "▾ 2 VMs" in reader.line("on-fail")
         inner = [row.split() for row in reader.rows() if row.startswith("c ")]
-        assert inner == [["c", "web1", "not", "set"], ["c", "web2", "not", "set"]]
-        await reader.press("down", "c")
+        assert inner == [["f", "web1", "not", "set"], ["c", "web2", "not", "set"]]
+        await reader.press("down", "f")
         said = reader.said()
         assert isinstance(said, DoctorView.FixWanted)
         assert [finding.vm for finding in said.report.findings] == ["web1"]
-        await reader.press("up", "c")
+        await reader.press("up", "f")
         said = reader.said()
         assert isinstance(said, DoctorView.FixWanted)
         assert [finding.vm for finding in said.report.findings] == ["web1", "web2"]
@@ -204,11 +204,11 @@ async def test_what_waits_is_on_top_and_its_finding_is_marked() -> None:
         assert next(reader.rows()).startswith("◷ waits")
         assert "◷" in reader.line("on-fail")
         assert reader.line("It is applied when the VM stops")
-        await reader.press("x")
+        await reader.press("delete")
         said = reader.said()
         assert isinstance(said, DoctorView.CallOffWanted)
         assert said.waiting is waiting
-        await reader.press("down", "x")
+        await reader.press("down", "delete")
         assert isinstance(reader.said(), DoctorView.Useless)
 
 
@@ -224,7 +224,7 @@ async def test_a_finding_has_the_same_state_in_the_list_and_in_the_checklist() -
 
 async def test_what_to_run_oneself_is_in_the_notice_that_covers_it() -> None:
     async with reading(Examination(Report((LISTENS,)), NOON)) as reader:
-        await reader.press("c")
+        await reader.press("f")
         said = reader.said()
         assert isinstance(said, DoctorView.Useless)
         assert "on alpha: in /etc/libvirt/libvirtd.conf: listen_tcp = 1" in said.reason

@@ -123,15 +123,14 @@ async def test_text_filters_by_name_node_state_and_what_is_wrong() -> None:
             assert set(view.shown) == found
 
 
-async def test_nodes_have_a_list_of_their_own_with_a_cursor_of_its_own() -> None:
+async def test_nodes_have_a_list_of_their_own() -> None:
     async with listing() as (app, view, pilot):
         await pilot.press("down")
-        await pilot.press("t")
+        view.change(replace(view.order, nodes=True))
+        await pilot.pause()
         assert view.shown == ("charlie", "alpha", "bravo")
         assert "✖ unclean" in text(view, 1)
         assert app.highlighted[-1] == (None, "charlie")
-        await pilot.press("t")
-        assert list(app.highlighted)[-1] == ("mail", "alpha")
 
 
 async def test_what_is_marked_is_seen_to_be() -> None:
@@ -174,7 +173,8 @@ async def test_who_is_fullest_is_the_first_by_its_share_of_memory() -> None:
         for node in NODES
     )  # fmt: skip
     async with listing(make_cluster(vm(), nodes=nodes)) as (_, view, pilot):
-        await pilot.press("t")
+        view.change(replace(view.order, nodes=True))
+        await pilot.pause()
         view.change(replace(view.order, column="mem %"))
         await pilot.pause()
         assert view.shown == ("bravo", "alpha", "charlie")
