@@ -23,27 +23,12 @@ SECTIONS = {
         *("status", "resources", "watch", "since", "why", "logs"),
         *("report", "preview", "doctor", "audit"),
     ),
-    "Commands that change the cluster": (
-        "migrate",
-        "abort",
-        "evacuate",
-        "unstandby",
-        "rolling-reboot",
-        "fence-test",
-        "clear",
-        "start",
-        "stop",
-        "restart",
-        "maintenance",
-        "manage",
-        "unmanage",
-        "cleanup",
-        "refresh",
-        "ban",
-        "prefer",
-        "confirm-fencing",
-        "undo",
+    "Commands that change a VM": (
+        *("migrate", "abort", "start", "stop", "restart", "ban", "prefer"),
+        *("clear", "cleanup", "refresh", "manage", "unmanage"),
     ),
+    "Commands that change a node": ("evacuate", "unstandby", "fence-test", "confirm-fencing"),
+    "Commands that change the cluster": ("rolling-reboot", "maintenance", "undo"),
     "Other commands": ("demo", "completion"),
 }
 """The commands as the help lists them. Each is a module of `tui.cli.commands` with a function of
@@ -88,6 +73,13 @@ class Group(Command, click.Group):
             raise click.UsageError(
                 f"this version has no command {args[0]!r} (if it is a host: --host {args[0]})",
                 ctx,
+            )
+        if args[0] == "console" and not is_known_host(
+            args[0], ctx.params["ssh_config"], ctx.params["known_hosts"]
+        ):
+            raise Unknown(
+                "there is no command 'console'",
+                fix="open the board, select the VM and press V. If it is a host: --host console",
             )
         words = list(takewhile(lambda word: not word.startswith("-"), args))
         for position, word in enumerate(words):

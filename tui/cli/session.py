@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, TypeAlias
 
+import click
 from msgspec import Struct, field
 
 from backends.model.replace import replace
@@ -24,15 +25,19 @@ class Session(Struct, frozen=True):
     connect: Connect
     connect_past: ConnectPast
     options: Options = field(default_factory=Options)
+    is_demo: bool = False
 
     def prepare(self) -> Target:
         """Read the configuration and start the log.
 
         Raises `BadConfiguration`, and `click.UsageError` for options that contradict each other.
         """
+        if self.is_demo and (self.options.hosts or self.options.cluster):
+            raise click.UsageError("the demo has its own cluster: it takes no HOST and no -c")
         target = resolve(self.options)
         log_to(target.log)
-        return target
+        # Nobody is paged for a simulated cluster.
+        return replace(target, name="demo", hooks=()) if self.is_demo else target
 
 
 def given_options(parameters: Mapping[str, Any]) -> Options:

@@ -110,13 +110,24 @@ def step(state: State) -> None:
     for host in state.hosts.values():
         if host.next_at is None or state.now < host.next_at:
             continue
-        if host.unclean and state.quorum:
+        if host.unclean and state.quorum and host.fence_device is FenceDevice.REFUSES:
+            _fail_fencing(state, host)
+        elif host.unclean and state.quorum:
             _fenced(state, host)
         elif host.pending:
             host.next_at, host.pending = None, False
             state.happened()
         elif not host.alive and not host.unclean:
             boot(state, host.name)
+
+
+def _fail_fencing(state: State, host: Host) -> None:
+    """The node stays unclean until somebody confirms that it is off."""
+    host.next_at = None
+    for index, entry in enumerate(state.fencing):
+        if entry.node == host.name and entry.status == "pending":
+            state.fencing[index] = replace(entry, status="failed", at=state.now)
+    state.happened()
 
 
 def fence(state: State, nodes: Iterable[str]) -> None:

@@ -12,7 +12,7 @@ from msgspec import Struct
 from backends.clusters.simulated import probes
 from backends.clusters.simulated.generator import generate
 from backends.clusters.simulated.scheduler import why_not_live
-from backends.clusters.simulated.state import GiB, Guest, MiB
+from backends.clusters.simulated.state import FenceDevice, GiB, Guest, MiB
 from backends.clusters.simulated.world import Script, World
 
 LASTS_S = 6 * 3600.0
@@ -181,6 +181,26 @@ def _node_loss(world: World) -> Script:
         yield 60.0
 
 
+def _quorum_loss(world: World) -> Script:
+    """Half of the nodes lose their power at once, and come back."""
+    nodes = list(world.state.hosts)
+    lost = nodes[max(1, len(nodes) // 2) :]
+    yield 4.0
+    for node in lost:
+        world.kill(node)
+    yield 90.0
+    for node in lost:
+        world.boot(node)
+
+
+def _fencing_fails(world: World) -> Script:
+    """A node loses its power together with its fence device."""
+    host = list(world.state.hosts.values())[-1]
+    host.fence_device = FenceDevice.REFUSES
+    yield 4.0
+    world.kill(host.name)
+
+
 def _libvirt_down(world: World) -> Script:
     """The libvirt of one node stops answering, and comes back."""
     node = list(world.state.hosts)[-1]
@@ -341,6 +361,10 @@ _SCENARIOS: Mapping[str, _Scenario] = {
         "enable-startup-probes=false: a copy that never converges cannot be aborted", _no_probes
     ),
     "node-loss": _Scenario("a node dies, is fenced, and comes back", _node_loss),
+    "quorum-loss": _Scenario("half of the nodes die, and the others stop their VMs", _quorum_loss),
+    "fencing-fails": _Scenario(
+        "a node dies and cannot be fenced: its VMs wait for confirm-fencing", _fencing_fails
+    ),
     "reboot-fails": _Scenario(
         "a node that is rebooted does not come back: try a rolling reboot", _reboot_fails
     ),

@@ -1,7 +1,8 @@
-"""The demo leaves no files on the machine, even if it was killed."""
+"""The demo runs any command, and leaves no files on the machine, even if it was killed."""
 
 from __future__ import annotations
 
+import json
 import os
 import tempfile
 from pathlib import Path
@@ -40,3 +41,37 @@ def test_no_hook_runs_for_a_simulated_cluster(
     with pytest.raises(SystemExit):
         main()
     assert [target.hooks for target in shown] == [()]
+
+
+def test_a_command_changes_the_demo_and_leaves_no_journal(vmferry, home: Path) -> None:
+    ended = vmferry("demo", "--speed", "50", "migrate", "web1", "bravo", "--yes", "--json")
+    assert (ended.code, json.loads(ended.out.splitlines()[-1])["node"]) == (0, "bravo")
+    assert list(home.iterdir()) == []
+    assert "XDG_STATE_HOME" not in os.environ
+
+
+@pytest.mark.parametrize(
+    ("line", "code", "text"),
+    [
+        ("--scenario night why web1", 0, "bravo"),
+        ("--scenario night since -12h", 0, "fenced"),
+        ("--scenario quorum-loss status", 0, "no quorum"),
+        ("--scenario fencing-fails status", 0, "unclean"),
+        ("--scenario fencing-fails confirm-fencing delta --powered-off --yes", 0, "delta"),
+        ("--scenario failed status", 0, "blocked"),
+        ("--read-only stop web1 --yes", 4, "read-only"),
+        ("status alpha", 2, "no host"),
+        ("stop web1 --yes --host alpha", 2, "no host"),
+    ],
+)
+def test_commands_see_the_scenario_and_no_real_cluster(vmferry, line, code, text) -> None:
+    ended = vmferry("demo", "--speed", "50", *line.split())
+    assert text in (ended.out + ended.err).lower()
+    assert ended.code == code
+    assert vmferry.target is None
+
+
+def test_console_is_not_taken_for_a_host(vmferry) -> None:
+    ended = vmferry("console", "web1")
+    assert ended.code == 2
+    assert "press V" in ended.err

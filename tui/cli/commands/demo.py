@@ -1,4 +1,4 @@
-"""`vmferry demo`: the board on a simulated cluster."""
+"""`vmferry demo`: the board, or any command, on a simulated cluster."""
 
 from __future__ import annotations
 
@@ -17,11 +17,16 @@ from backends.clusters.simulated import SCENARIOS, SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.replace import replace
 from tui.cli.board import AT, moment_of, need_terminal
+from tui.cli.config import Target
 from tui.cli.context import takes_session
+from tui.cli.group import COMMANDS, vmferry
 from tui.cli.options import COMMON, Command
 from tui.cli.session import Session
 
 _PREFIX = "vmferry-demo-"
+_STATE_HOME = "XDG_STATE_HOME"
+_UNFOLDED_S = 25.0
+"""How far a scenario has got when a command looks at it."""
 _JUST_BEGUN_S = 60.0
 """Seconds that another demo may need between creating its directory and locking it."""
 
@@ -53,10 +58,29 @@ def _locked(directory: Path) -> Iterator[None]:
         os.close(descriptor)
 
 
-class DemoCommand(Command):
-    """A command whose help lists the scenarios."""
+@contextmanager
+def _keep_state_in(directory: Path) -> Iterator[None]:
+    """Whatever a command remembers stays apart from what is known of real clusters."""
+    previous = os.environ.get(_STATE_HOME)
+    os.environ[_STATE_HOME] = str(directory)
+    try:
+        yield
+    finally:
+        del os.environ[_STATE_HOME]
+        if previous is not None:
+            os.environ[_STATE_HOME] = previous
+
+
+class DemoCommand(Command, click.Group):
+    """Takes vmferry's other commands. Its help lists the scenarios."""
 
     common_sections = (COMMON,)
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        return [name for name in COMMANDS if name != self.name]
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        return None if cmd_name == self.name else vmferry.get_command(ctx, cmd_name)
 
     def sections(self, ctx: click.Context) -> dict[str, list[tuple[str, str]]]:
         return {**super().sections(ctx), "Scenarios": list(SCENARIOS.items())}
@@ -64,10 +88,13 @@ class DemoCommand(Command):
 
 @click.command(
     cls=DemoCommand,
-    short_help="Open the board on a simulated cluster.",
+    invoke_without_command=True,
+    subcommand_metavar="[COMMAND]",
+    short_help="Try the board, or any command, on a simulated cluster.",
     examples={
         "vmferry demo": "Four nodes and 24 VMs",
         "vmferry demo --scenario node-loss": "A node dies, is fenced, and comes back",
+        "vmferry demo --scenario night why web1": "Explain what happened to web1 last night",
     },
 )
 @click.option(
@@ -110,7 +137,9 @@ class DemoCommand(Command):
 )
 @AT
 @takes_session
+@click.pass_context
 def demo(
+    ctx: click.Context,
     session: Session,
     nodes: int,
     vms: int,
@@ -118,10 +147,28 @@ def demo(
     speed: float,
     scenario: str | None,
     at: str | None,
-) -> int:
-    """Open the board on a simulated cluster."""
-    if session.options.hosts or session.options.cluster:
-        raise click.UsageError("the demo has its own cluster: it takes no HOST and no -c")
+) -> int | None:
+    """Open the board on a simulated cluster, or run a COMMAND on it.
+
+    Each run begins with a new cluster, and leaves nothing on this machine.
+    """
+    session = replace(session, is_demo=True)
+    if ctx.invoked_subcommand is not None:
+        if at is not None:
+            raise click.UsageError(f"--at belongs to the board, not to {ctx.invoked_subcommand}")
+        watching = ctx.invoked_subcommand == "watch"
+        name, ahead_s = (scenario, 0.0) if watching else (scenario or "calm", _UNFOLDED_S)
+
+        def connect(target: Target) -> SimulatedBackend:
+            backend = SimulatedBackend(
+                nodes, vms, seed, speed, name, target.read_only, lambda: time.time() - ahead_s
+            )
+            backend.world.advance(ahead_s)
+            return backend
+
+        ctx.with_resource(_keep_state_in(ctx.with_resource(journal_directory())))
+        ctx.obj = replace(session, connect=connect, connect_past=lambda to: connect(to).record)
+        return None
     target, then = session.prepare(), moment_of(at)
     need_terminal()
     from tui.cli.launcher import show_board
@@ -130,7 +177,7 @@ def demo(
     with journal_directory() as directory:
         return show_board(
             backend,
-            replace(target, name="demo", hooks=()),  # nobody is paged for a simulated cluster
+            target,
             Journal(directory),
             clock=lambda: backend.world.state.now,
             at=then,
