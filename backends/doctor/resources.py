@@ -9,7 +9,13 @@ from msgspec import Struct, field
 
 from backends.model.vm_settings import Options
 from backends.pacemaker.agents import KNOWN, Agents
-from backends.pacemaker.cib.locations import members_of, permanent_bans
+from backends.pacemaker.cib.dependencies import Dependencies, read_dependencies
+from backends.pacemaker.cib.locations import (
+    Restriction,
+    members_of,
+    permanent_bans,
+    read_restrictions,
+)
 from backends.pacemaker.cib.vm_settings import own_operation
 from backends.pacemaker.config.options import allows_migration
 from backends.pacemaker.config.resolver import ResolvedConfig
@@ -85,6 +91,9 @@ class CibResources(Struct, frozen=True):
     node_utilization: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     release: Release = _OLDEST
     """The release of Pacemaker on the DC."""
+    dependencies: Dependencies = field(default_factory=Dependencies)
+    restrictions: tuple[Restriction, ...] = ()
+    """Those on resources that run no VM."""
 
     def of_agent(self, *agents: str) -> tuple[Resource, ...]:
         """The primitives of these agents, such as `ocf:linbit:drbd`."""
@@ -99,11 +108,15 @@ def parse_configuration(
     root = parse(cib, "cibadmin")
     configured = ResolvedConfig(root, clock)
     members = members_of(root)
+    resources = {resource.id: resource for resource in _resources(configured, agents)}
+    services = {name for name, resource in resources.items() if not resource.is_vm}
     return CibResources(
         options=configured.options,
         release=configured.release,
         fences=configured.fences,
-        resources={resource.id: resource for resource in _resources(configured, agents)},
+        resources=resources,
+        dependencies=read_dependencies(root, members),
+        restrictions=tuple(read_restrictions(configured, members, services)),
         dependent=frozenset(_dependent(root, members)),
         barred=permanent_bans(configured, members),
         node_utilization={

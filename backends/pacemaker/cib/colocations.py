@@ -8,16 +8,15 @@ count: those with a score of INFINITY or -INFINITY, and without a specific role.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from itertools import pairwise
 
 from lxml import etree
 from msgspec import Struct
 
+from backends.pacemaker.cib.dependencies import colocation_pairs
 from backends.pacemaker.config.nvpairs import INFINITY, score_of
 from backends.pacemaker.xml import truth
 
 Members = Mapping[str, tuple[str, ...]]
-_EVERY_ROLE = (None, "started", "unpromoted", "slave")
 
 
 class Colocation(Struct, frozen=True):
@@ -36,31 +35,14 @@ def colocations(root: etree._Element, members: Members) -> Iterator[Colocation]:
         if abs(score) < INFINITY:
             continue
         apart = score < 0
-        for dependent, other in _pairs(rule):
-            for vm in members.get(dependent, ()):
-                for each in members.get(other, ()):
+        for dependent, other in colocation_pairs(rule):
+            if dependent.promoted or other.promoted:
+                continue
+            for vm in members.get(dependent.id, ()):
+                for each in members.get(other.id, ()):
                     yield Colocation(name, vm, each, apart)
                     if apart:
                         yield Colocation(name, each, vm, apart)
-
-
-def _pairs(rule: etree._Element) -> Iterator[tuple[str, str]]:
-    """Pairs of a dependent resource and the one it depends on. In a sequential set, each resource
-    depends on the one before it. Each set depends on the next one."""
-    if _role(rule, "rsc-role") and _role(rule, "with-rsc-role") and rule.get("rsc"):
-        yield rule.get("rsc", ""), rule.get("with-rsc", "")
-    sets = [each for each in rule.iterfind("resource_set") if _role(each, "role")]
-    listed = [[ref.get("id", "") for ref in each.iterfind("resource_ref")] for each in sets]
-    for each, ids in zip(sets, listed, strict=True):
-        if truth(each.get("sequential")) is not False:
-            yield from zip(ids[1:], ids, strict=False)
-    for first, second in pairwise(listed):
-        yield from ((one, other) for one in first for other in second)
-
-
-def _role(element: etree._Element, name: str) -> bool:
-    said = element.get(name)
-    return (said.lower() if said is not None else None) in _EVERY_ROLE
 
 
 def missing_tickets(root: etree._Element, members: Members) -> Iterator[tuple[str, str]]:

@@ -11,8 +11,10 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.model.cluster import Obstacle
+from backends.pacemaker.cib.dependencies import PROMOTED
 from backends.pacemaker.config.id_refs import IdIndex
 from backends.pacemaker.config.node_attributes import permanent_attributes
 from backends.pacemaker.config.nvpairs import INFINITY, score_of
@@ -164,6 +166,41 @@ def current_obstacles(
                 yield vm, Obstacle(node, why)
 
 
+class Restriction(Struct, frozen=True):
+    """A location constraint with an infinite score, as it applies now."""
+
+    id: str
+    resource: str
+    """The primitive, group or clone that it names."""
+    primitives: tuple[str, ...]
+    banned: tuple[str, ...]
+    preferred: tuple[str, ...]
+    promoted: bool
+    """Whether it only says where the resource is promoted."""
+
+    def restricts(self, needs: Mapping[str, bool]) -> bool:
+        """Whether it applies to one of these primitives, each with whether it must be promoted."""
+        return any(needs[each] or not self.promoted for each in self.primitives if each in needs)
+
+
+def read_restrictions(
+    configured: ResolvedConfig, members: Mapping[str, tuple[str, ...]], of: Collection[str]
+) -> Iterator[Restriction]:
+    """Those on these primitives, also of moves, bans and DRBD's fence handler."""
+    root = configured.root
+    situations = {name: configured.situation(node=node) for name, node in configured.nodes.items()}
+    for location in root.iterfind("configuration/constraints/rsc_location"):
+        for resource in _subjects(root, location):
+            named = tuple(each for each in members.get(resource, ()) if each in of)
+            for roles in (_EVERY_ROLE, PROMOTED) if named else ():
+                scores = dict(_scores(location, configured.tree, situations, roles))
+                banned = tuple(node for node, score in scores.items() if score <= -INFINITY)
+                preferred = tuple(node for node, score in scores.items() if score >= INFINITY)
+                if banned or preferred:
+                    name = location.get("id", "")
+                    yield Restriction(name, resource, named, banned, preferred, roles == PROMOTED)
+
+
 def _why_not(
     name: str, scores: Mapping[str, int], nodes: Collection[str], *, exclusive: bool
 ) -> Iterator[tuple[str, str]]:
@@ -198,17 +235,18 @@ def _subjects(root: etree._Element, location: etree._Element) -> Iterator[str]:
 
 
 def _scores(
-    location: etree._Element, tree: IdIndex, situations: Mapping[str, Situation]
+    location: etree._Element,
+    tree: IdIndex,
+    situations: Mapping[str, Situation],
+    roles: Collection[str | None] = _EVERY_ROLE,
 ) -> Iterator[tuple[str, int]]:
-    """Nodes and scores of one constraint, as far as they are certain."""
-    if _role(location) not in _EVERY_ROLE:
-        return
+    """Nodes and scores of one constraint for these roles, as far as they are certain."""
     node, score = location.get("node"), _score(location)
-    if node is not None and score is not None:
+    if node is not None and score is not None and _role(location) in roles:
         yield node, score
     for rule in map(tree.resolved, location.iterfind("rule")):
         score = _score(rule) if rule is not None else None
-        if rule is not None and score is not None and _role(rule) in _EVERY_ROLE:
+        if rule is not None and score is not None and (_role(rule) or _role(location)) in roles:
             yield from (
                 (name, score)
                 for name, situation in situations.items()

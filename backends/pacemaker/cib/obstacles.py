@@ -15,9 +15,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from msgspec import Struct, field
 
 from backends.model.cluster import Obstacle
+from backends.pacemaker.agents import KNOWN
 from backends.pacemaker.cib import failures
-from backends.pacemaker.cib.colocations import Colocation, colocations, missing_tickets
-from backends.pacemaker.cib.locations import current_obstacles, members_of
+from backends.pacemaker.cib.colocations import Colocation, Members, colocations, missing_tickets
+from backends.pacemaker.cib.dependencies import read_dependencies
+from backends.pacemaker.cib.locations import current_obstacles, members_of, read_restrictions
 from backends.pacemaker.config.nvpairs import score_of
 from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.xml import number, truth
@@ -80,6 +82,7 @@ def obstacles(
     found: dict[str, list[Obstacle]] = {}
     for vm, obstacle in (
         *current_obstacles(configured, members),
+        *_inherited_bans(configured, members),
         *failures.obstacles(configured, ended),
         *(
             (vm, Obstacle(node, why))
@@ -110,6 +113,23 @@ def obstacles(
         else {},
         health,
     )
+
+
+def _inherited_bans(configured: ResolvedConfig, members: Members) -> Iterator[tuple[str, Obstacle]]:
+    """A ban on storage, or on another service, also keeps away what is colocated with it."""
+    dependencies = read_dependencies(configured.root, members)
+    needed = {other for others in dependencies.colocations.values() for other in others}
+    if not needed:
+        return
+    needed -= {each.id for each in configured.primitives() if KNOWN.runs_a_domain(each.agent)}
+    bans = [each for each in read_restrictions(configured, members, needed) if each.banned]
+    for vm in dependencies.colocations if bans else ():
+        needs = dependencies.colocated_with(vm)
+        for ban in bans:
+            if ban.restricts(needs) and vm not in members[ban.resource]:
+                state = "being promoted" if ban.promoted else "running"
+                why = f"it needs {ban.resource}, which {ban.id} keeps from {state} there"
+                yield from ((vm, Obstacle(node, why)) for node in ban.banned)
 
 
 def _needing_healthy_nodes(configured: ResolvedConfig) -> Iterator[str]:

@@ -1,24 +1,20 @@
 """What a CIB says of its resources beyond their state: what they depend on, what the fence devices
-fence, and the cluster options that are not at their default. Pure.
-
-Sources: "Pacemaker Explained" 2.1, "Specifying the Order in which Resources Should Start/Stop",
-"Placing Resources Relative to other Resources" and "Resource Sets".
-"""
+fence, and the cluster options that are not at their default. Pure."""
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator
-from itertools import pairwise
 
 from lxml import etree
 
 from backends.model.resources import Dependency, ResourceSettings
+from backends.pacemaker.cib.dependencies import colocation_pairs, order_pairs
 from backends.pacemaker.cib.fencing import targets_of
 from backends.pacemaker.config.defaults import changed_options
 from backends.pacemaker.config.nvpairs import INFINITY, score_of
 from backends.pacemaker.config.resolver import ResolvedConfig
-from backends.pacemaker.xml import parse, truth
+from backends.pacemaker.xml import parse
 
 _RESOURCES = ("primitive", "group", "clone", "master", "bundle")
 _ONLY_IF_BOTH = frozenset({"optional", "serialize"})
@@ -49,11 +45,8 @@ def _orders(root: etree._Element) -> Iterator[tuple[str, Dependency]]:
     for rule in root.iterfind("configuration/constraints/rsc_order"):
         optional = rule.get("kind", "").lower() in _ONLY_IF_BOTH or rule.get("score") == "0"
         text = "if both start, after" if optional else "after"
-        pairs = [(rule.get("then", ""), rule.get("first", ""))] if rule.get("then") else []
-        for earlier, later in pairwise(_sets(rule)):
-            pairs += [(then, first) for then in later for first in earlier]
-        for then, first in (*pairs, *_within_sets(rule)):
-            yield then, Dependency(rule.get("id", ""), "order", first, text)
+        for then, first in order_pairs(rule):
+            yield then.id, Dependency(rule.get("id", ""), "order", first.id, text)
 
 
 def _colocations(root: etree._Element) -> Iterator[tuple[str, Dependency]]:
@@ -62,20 +55,5 @@ def _colocations(root: etree._Element) -> Iterator[tuple[str, Dependency]]:
         text = "not with" if score < 0 else "with"
         if abs(score) < INFINITY:
             text = f"if possible, {text}"
-        pairs = [(rule.get("rsc", ""), rule.get("with-rsc", ""))] if rule.get("rsc") else []
-        for dependent, other in pairwise(_sets(rule)):
-            pairs += [(one, another) for one in dependent for another in other]
-        for name, other_name in (*pairs, *_within_sets(rule)):
-            yield name, Dependency(rule.get("id", ""), "colocation", other_name, text)
-
-
-def _sets(rule: etree._Element) -> list[list[str]]:
-    sets = rule.iterfind("resource_set")
-    return [[each.get("id", "") for each in one.iterfind("resource_ref")] for one in sets]
-
-
-def _within_sets(rule: etree._Element) -> Iterator[tuple[str, str]]:
-    """In a sequential set, each resource depends on the one before it."""
-    for one, names in zip(rule.iterfind("resource_set"), _sets(rule), strict=True):
-        if truth(one.get("sequential")) is not False:
-            yield from ((later, earlier) for earlier, later in pairwise(names))
+        for dependent, other in colocation_pairs(rule):
+            yield dependent.id, Dependency(rule.get("id", ""), "colocation", other.id, text)

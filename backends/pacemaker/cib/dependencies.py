@@ -1,0 +1,141 @@
+"""What each primitive starts after, and runs together with: by constraints and by groups. Pure.
+
+Sources: "Pacemaker Explained" 2.1, "Specifying the Order in which Resources Should Start/Stop",
+"Placing Resources Relative to other Resources" and "Resource Sets".
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import pairwise, product
+
+from lxml import etree
+from msgspec import Struct, field
+
+from backends.pacemaker.config.nvpairs import INFINITY, score_of
+from backends.pacemaker.xml import truth
+
+PROMOTED = ("promoted", "master")
+_OPPOSITES = {"stop": "start", "demote": "promote"}
+
+
+class Reference(Struct, frozen=True):
+    """A resource in a constraint, with its action (order) or its role (colocation)."""
+
+    id: str
+    state: str | None = None
+
+    @property
+    def promoted(self) -> bool:
+        return self.state in ("promote", *PROMOTED)
+
+
+Pair = tuple[Reference, Reference]
+"""A resource, and the one that it depends on."""
+Graph = Mapping[str, Mapping[str, bool]]
+
+
+class Dependencies(Struct, frozen=True):
+    """The methods follow chains. They return primitives, each with whether it must be promoted."""
+
+    orders: Graph = field(default_factory=dict)
+    colocations: Graph = field(default_factory=dict)
+
+    def ordered_after(self, primitive: str) -> dict[str, bool]:
+        """What starts before it, and stops after it. Optional orders count too."""
+        return _reachable(self.orders, primitive)
+
+    def colocated_with(self, primitive: str) -> dict[str, bool]:
+        """What must be active on its node."""
+        return _reachable(self.colocations, primitive)
+
+
+def read_dependencies(root: etree._Element, members: Mapping[str, tuple[str, ...]]) -> Dependencies:
+    orders = [
+        pair
+        for rule in root.iterfind("configuration/constraints/rsc_order")
+        for pair in _start_order(rule)
+    ]
+    colocations = [
+        pair
+        for rule in root.iterfind("configuration/constraints/rsc_colocation")
+        if (score_of(rule.get("score")) or 0) >= INFINITY
+        for pair in colocation_pairs(rule)
+    ]
+    for group in root.iterfind("configuration/resources//group"):
+        chain = [Reference(each.get("id", "")) for each in group.iterfind("primitive")]
+        for option, pairs in (("ordered", orders), ("collocated", colocations)):
+            setting = group.find(f"meta_attributes/nvpair[@name='{option}']")
+            if setting is None or truth(setting.get("value")) is not False:
+                pairs += zip(chain[1:], chain, strict=False)
+    return Dependencies(_graph(orders, members), _graph(colocations, members))
+
+
+def order_pairs(rule: etree._Element) -> Iterator[Pair]:
+    """Each set comes after the one before it."""
+    if then := rule.get("then"):
+        first = Reference(rule.get("first", ""), rule.get("first-action"))
+        yield Reference(then, rule.get("then-action", first.state)), first
+    for earlier, later in pairwise(_sets(rule, "action")):
+        yield from product(later, earlier)
+    yield from _within_sets(rule, "action")
+
+
+def colocation_pairs(rule: etree._Element) -> Iterator[Pair]:
+    """Each set depends on the next one."""
+    if dependent := rule.get("rsc"):
+        yield (
+            Reference(dependent, _lower(rule.get("rsc-role"))),
+            Reference(rule.get("with-rsc", ""), _lower(rule.get("with-rsc-role"))),
+        )
+    for dependents, others in pairwise(_sets(rule, "role")):
+        yield from product(dependents, others)
+    yield from _within_sets(rule, "role")
+
+
+def _start_order(rule: etree._Element) -> Iterator[Pair]:
+    """A symmetrical order of stops is the reverse order of starts."""
+    if _lower(rule.get("kind")) == "serialize":
+        return
+    for then, first in order_pairs(rule):
+        if then.state not in _OPPOSITES and first.state not in _OPPOSITES:
+            yield then, first
+        elif {then.state, first.state} <= _OPPOSITES.keys() and truth(rule.get("symmetrical", "1")):
+            yield first, Reference(then.id, _OPPOSITES[then.state or ""])
+
+
+def _sets(rule: etree._Element, attribute: str) -> Iterator[list[Reference]]:
+    for each in rule.iterfind("resource_set"):
+        state = _lower(each.get(attribute))
+        yield [Reference(member.get("id", ""), state) for member in each.iterfind("resource_ref")]
+
+
+def _within_sets(rule: etree._Element, attribute: str) -> Iterator[Pair]:
+    """In a sequential set, each resource depends on the one before it."""
+    for each, members in zip(rule.iterfind("resource_set"), _sets(rule, attribute), strict=True):
+        if truth(each.get("sequential")) is not False:
+            yield from zip(members[1:], members, strict=False)
+
+
+def _lower(value: str | None) -> str | None:
+    return value and value.lower()
+
+
+def _graph(pairs: Iterable[Pair], members: Mapping[str, tuple[str, ...]]) -> Graph:
+    graph: dict[str, dict[str, bool]] = {}
+    for dependent, other in pairs:
+        for one, another in product(members.get(dependent.id, ()), members.get(other.id, ())):
+            edges = graph.setdefault(one, {})
+            edges[another] = other.promoted or edges.get(another, False)
+    return graph
+
+
+def _reachable(graph: Graph, start: str) -> dict[str, bool]:
+    reached: dict[str, bool] = {}
+    pending = [start]
+    while pending:
+        for other, promoted in graph.get(pending.pop(), {}).items():
+            if other not in reached:
+                pending.append(other)
+            reached[other] = promoted or reached.get(other, False)
+    return reached
