@@ -42,6 +42,12 @@ def namespace_of(process: int | str) -> int:
     return os.open(f"/proc/{process}/ns/net", os.O_RDONLY | os.O_CLOEXEC)
 
 
+def unshare() -> None:
+    """Move the calling thread, and what it starts from now on, to a new and empty namespace."""
+    if ctypes.CDLL(None, use_errno=True).unshare(CLONE_NEWNET):
+        raise LabError(f"cannot make a network: {os.strerror(ctypes.get_errno())}")
+
+
 def enter(namespace: int) -> None:
     """Move the calling thread, and the threads and processes it starts from now on."""
     libc = ctypes.CDLL(None, use_errno=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -49,9 +49,9 @@ APT_ENVIRONMENT = {**ENVIRONMENT, "DEBIAN_FRONTEND": "noninteractive"} | {
 }
 
 
-def install(log: Path) -> None:
+def install(log: Path, names: Sequence[str] = (*NODE, *OF_THE_HOST)) -> None:
     """Install what is missing; what apt-get says goes to `log`."""
-    wanted = missing()
+    wanted = missing(names)
     if not wanted:
         return
     with _no_daemons(), log.open("a") as output:
@@ -67,9 +67,8 @@ def install(log: Path) -> None:
                 raise LabError(f"apt-get {command[0]} failed, see {log}")
 
 
-def missing() -> list[str]:
+def missing(wanted: Sequence[str]) -> list[str]:
     """The packages that are not installed."""
-    wanted = (*NODE, *OF_THE_HOST)
     listed = call(
         "dpkg-query", "-W", "-f", "${db:Status-Abbrev} ${Package}\n", *wanted, check=False
     )

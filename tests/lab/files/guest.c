@@ -222,6 +222,18 @@ static uint32_t count_boot(void) {
   return transfer(disk, WRITE, sector) ? boots : 0;
 }
 
+/* Counts on the disk, and says whether the number before was still there. */
+static void count_write(void) {
+  static uint32_t sector[SECTOR / 4], writes;
+  uint32_t *stored = &sector[SECTOR / 8];
+  uint16_t disk = find_disk();
+  int kept = transfer(disk, READ, (char *)sector) && *stored == writes;
+  *stored = ++writes;
+  write(transfer(disk, WRITE, (char *)sector) && kept ? "DISK kept " : "DISK lost ");
+  write_number(writes);
+  write("\r\n");
+}
+
 /* ---- Time ---- */
 
 /* Acknowledges the timer; that it woke the processor is all that is wanted. */
@@ -264,6 +276,7 @@ __attribute__((used)) static void run(const struct boot_information *boot) {
   const char *line = boot->command_line, *name = option(line, "lab.name=");
   uint32_t pages = thousandths(option(line, "lab.buffer=")) / 1000 * MIB_PAGES;
   uint32_t pages_per_s = thousandths(option(line, "lab.dirty=")) * MIB_PAGES / 1000;
+  uint32_t write_every_s = thousandths(option(line, "lab.write=")) / 1000;
   char boot_id[37];
 
   out8(SERIAL + 3, 3); /* eight bits, no parity */
@@ -289,6 +302,7 @@ __attribute__((used)) static void run(const struct boot_information *boot) {
       write(" tick=");
       write_number(tick++);
       write("\r\n");
+      if (write_every_s && tick % write_every_s == 0) count_write();
     }
     for (owed += pages ? pages_per_s : 0; owed >= WAKES_PER_S; owed -= WAKES_PER_S) {
       memory[page * PAGE / 4] = random_word() | 1;
