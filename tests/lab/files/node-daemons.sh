@@ -10,6 +10,10 @@ start_libvirtd() {
 }
 start_cluster() {
   pidof corosync >/dev/null || /usr/sbin/corosync >>/var/log/corosync.out 2>&1
+  if grep -q 'model: net' /etc/corosync/corosync.conf && ! pidof corosync-qdevice >/dev/null; then
+    mkdir -p /run/corosync-qdevice
+    /usr/sbin/corosync-qdevice >>/var/log/corosync.out 2>&1
+  fi
   pidof pacemakerd >/dev/null && return
   PCMK_logfile=/var/log/pacemaker/pacemaker.log PCMK_logfacility=none \
     setsid /usr/sbin/pacemakerd >>/var/log/pacemakerd.out 2>&1 &
