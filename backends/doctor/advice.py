@@ -44,8 +44,14 @@ def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdic
     """If a live migration in a verdict is expected to fail, add why, and which guests would reboot.
 
     The actions stay as the scheduler predicted them. What the doctor could not find out changes
-    nothing.
+    nothing. A move that would lose data is refused, be it live or with a restart.
     """
+    if verdict.kind is not VerdictKind.REFUSED:
+        lost = tuple(filter(None, (_why_data_is_lost(report, each) for each in verdict.actions)))
+        if lost:
+            return replace(
+                verdict, kind=VerdictKind.REFUSED, reasons=lost, reboots=(), returns_to=None
+            )
     reasons: list[str] = []
     failing: list[str] = []
     stopped: list[str] = []
@@ -73,9 +79,20 @@ def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdic
     )
 
 
+def _why_data_is_lost(report: Report, action: Action) -> str | None:
+    if action.source and action.target and action.source != action.target:
+        for finding in failures(report, action):
+            if finding.loses_data:
+                return f"{action.resource} would lose data on {action.target}: {in_words(finding)}"
+    return None
+
+
 def adjust_plan(cluster: Cluster, plan: Plan, report: Report, now: float) -> Plan:
     """Adjust the plan's verdict, and add the report's other remarks as warnings."""
     verdict = adjust_verdict(cluster, plan.verdict, report)
+    if verdict.kind is VerdictKind.REFUSED and verdict != plan.verdict:
+        age = age_in_words(report, now)
+        return replace(make_plan(cluster, verdict, keep=plan.keep), warnings=(age,) if age else ())
     told = [f"the doctor: {remark}" for remark in remarks(plan.verdict, report)]
     age = age_in_words(report, now)
     if age is not None and (told or verdict != plan.verdict):

@@ -1,7 +1,7 @@
 """Checks right before a live migration, for causes of failure that change by the hour.
 
 A backup may have started since the last examination, or the target may have filled up. Each node is
-asked once, all nodes in parallel.
+asked once, all nodes in parallel. With DRBD, a second round asks which disks are on it.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from backends.doctor.advice import migrations
 from backends.doctor.checks.guest import blockers, jobs, memory
 from backends.doctor.checks.network import transport
 from backends.doctor.checks.network.listener import daemon_of, judge_daemon
+from backends.doctor.checks.storage import disks, drbd, paths
 from backends.doctor.context import CheckContext
 from backends.doctor.examine import judge, probes_by_node
 from backends.doctor.probes import USER, VERSION, domain_probes
@@ -55,6 +56,7 @@ class Blocker(Struct, frozen=True):
     """Whether the migration would fail; `False` if that is not known."""
     check: str = ""
     """The check that found it. `room` means that the target has too little memory."""
+    loses_data: bool = False
 
 
 async def migration_blockers(backend: Backend, targets: Mapping[str, str]) -> tuple[Blocker, ...]:
@@ -84,7 +86,9 @@ async def check_migrations(
     if known is None:
         return report
     kept = (
-        f for f in known.findings if not (f.check in _ASKED_AGAIN and _affects_examined(context, f))
+        f
+        for f in known.findings
+        if not (_was_asked_again(context, f) and _affects_examined(context, f))
     )
     return replace(known, findings=(*report.findings, *kept))
 
@@ -110,7 +114,28 @@ async def _examine(backend: Backend, targets: Mapping[str, str]) -> tuple[CheckC
     if not vms:
         return context, Report(())
     context = context.with_facts(await backend.examine(probes_by_node(context, [_probes])))
+    if disks.paths(context) and any(drbd.is_loaded(context, node) for node in context.nodes):
+        context = context.with_facts(await backend.examine(probes_by_node(context, [_places])))
     return context, await run_in_thread(partial(judge, context, [_judge]))
+
+
+def _was_asked_again(context: CheckContext, finding: Finding) -> bool:
+    """A replica that was stale counts as stale until DRBD says otherwise."""
+    if finding.check == "drbd" and finding.paths:
+        new = [each for each in _of_drbd(context) if set(each.concerns) & set(finding.concerns)]
+        asked = [finding.node] if finding.node in context.nodes else context.nodes
+        return bool(new) and all(drbd.views(context, node) for node in asked)
+    return finding.check in _ASKED_AGAIN
+
+
+def _of_drbd(context: CheckContext) -> Iterator[Finding]:
+    return drbd.judge(
+        context, disks.Storage(disks.known_disks(context), disks.known_places(context))
+    )
+
+
+def _places(context: CheckContext, _node: str) -> Iterator[Probe]:
+    yield replace(paths.probe(disks.PLACES, disks.paths(context)), limit_s=_LIMIT_S)
 
 
 def _affects_examined(context: CheckContext, finding: Finding) -> bool:
@@ -130,6 +155,7 @@ def _all_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     yield from domain_probes(context, node)
     yield from jobs.probes(context, node)
     yield from memory.probes(context, node)
+    yield from drbd.probes(context, node)
     yield from transport.connection_probes(context, node)
 
 
@@ -140,6 +166,8 @@ def _judge(context: CheckContext) -> Iterator[Finding]:
     yield from jobs.judge(context)
     yield from blockers.judge(context)
     yield from memory.judge_room(context)
+    # The state of the replicas. Findings about DRBD's configuration have no paths.
+    yield from (each for each in _of_drbd(context) if each.paths or each.state is State.UNKNOWN)
 
 
 def _blocker(vm: str, finding: Finding, report: Report) -> Blocker:
@@ -151,4 +179,5 @@ def _blocker(vm: str, finding: Finding, report: Report) -> Blocker:
         fixes[0] if fixes else None,
         fails=finding.state is not State.UNKNOWN,
         check=finding.check,
+        loses_data=finding.loses_data,
     )

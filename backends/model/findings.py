@@ -138,6 +138,9 @@ class Finding(msgspec.Struct, frozen=True):
     node."""
     passes: bool = False
     """Whether it ends by itself, such as a resync."""
+    loses_data: bool = False
+    """Whether the guest would find older data on the target, also after a restart. Such a move is
+    refused, whatever the operator confirms."""
 
     def involves(self, nodes: Collection[str]) -> bool:
         """Whether it is about one of these nodes, or only about migrations from or to them."""
@@ -254,14 +257,15 @@ class Report:
         """The findings that make a live migration fail or that harm the guest.
 
         Findings from nodes with a login other than root's are left out: what such a login does not
-        find may still exist.
+        find may still exist. A loss of data that it does find counts.
         """
         unsure = {finding.node for finding in self.findings if finding.check == "login"}
         return Report(
             tuple(
                 finding
                 for finding in self.findings
-                if finding.effect not in (None, Effect.RESTARTS) and finding.node not in unsure
+                if finding.effect not in (None, Effect.RESTARTS)
+                if finding.loses_data or finding.node not in unsure
             )
         )
 

@@ -44,10 +44,11 @@ def answers(state: State, host: Host, probes: Iterable[Probe]) -> dict[str, Prob
 
 def answer(state: State, host: Host, probe: Probe) -> ProbeResult:
     """The result of this probe on the node. An unknown one fails like a command that is not
-    installed."""
+    installed, unless the node was given an answer to it (`Host.tells`)."""
     tell = _ANSWERS.get(probe.name) or _ANSWERS.get(probe.name.partition(" ")[0])
     if tell is None:
-        return _NO_SUCH_COMMAND
+        told = host.tells.get(probe.name)
+        return _NO_SUCH_COMMAND if told is None else ProbeResult(0, told)
     if tell in _FROM_LIBVIRT and _asked(state, host, probe).libvirt_down is not None:
         return _NO_LIBVIRT
     if probe.name.startswith("migration port "):

@@ -90,13 +90,22 @@ async def wait_until_safe(
         if unconfirmed:
             names = ", ".join(unconfirmed)
             raise Refused(f"Pacemaker would immediately stop {names}, which you did not confirm")
-        live = {a.resource: a.target for a in predicted if a.kind is ActionKind.MIGRATE}
-        await require_live(backend, live, report, confirmed)
+        await require_live(backend, moved_vms(backend, predicted), report, confirmed)
         stays = list(earlier_stays(cluster, predicted))
         if not stays and has_no_migration(backend.cluster):
             return
         for vm, node in stays:
             await clear_old_history(backend, entry, vm, node, report)
+
+
+def moved_vms(backend: Backend, actions: Sequence[Action]) -> dict[str, str]:
+    """The target of each VM that changes its node, live or with a restart."""
+    return {
+        action.resource: action.target
+        for action in actions
+        if action.target and action.source not in (None, action.target)
+        if backend.cluster.vm(action.resource) is not None
+    }
 
 
 async def require_live(
@@ -110,9 +119,10 @@ async def require_live(
     """Ask the nodes whether these live migrations would fail now, since snapshots, jobs and free
     memory change by the hour. Reports what could not be checked.
 
+    `confirmed`: the VMs that are refused only if they would lose data.
     `does_not_fit`: the VMs whose plan says that the target has too little memory. Raises `Refused`.
     """
-    asked = {vm: node for vm, node in targets.items() if node is not None and vm not in confirmed}
+    asked = {vm: node for vm, node in targets.items() if node is not None}
     if not asked:
         return
     # Imported here, so that the board appears before the doctor is loaded.
@@ -125,7 +135,10 @@ async def require_live(
         report(Progress(next(iter(asked)), Stage.PREPARING, why))
         return
     for blocker in blockers:
-        if blocker.check == ROOM and blocker.vm in does_not_fit:
+        if blocker.loses_data:
+            what = f"{blocker.vm} would lose data on {asked[blocker.vm]}: {blocker.reason}"
+            raise Refused(what, fix="repair the replication first: see `vmferry doctor`")
+        if blocker.vm in confirmed or (blocker.check == ROOM and blocker.vm in does_not_fit):
             continue
         if blocker.fails:
             raise Refused(

@@ -177,7 +177,8 @@ def adjust_evacuation(
     """Replace the live migrations of an evacuation that are expected to fail.
 
     A VM whose failure Pacemaker would block stays on its node. One that Pacemaker would stop and
-    start again is restarted, which has to be confirmed like any reboot.
+    start again is restarted, which has to be confirmed like any reboot. One that would lose data
+    stays, and keeps the node out of standby.
     """
     vms = tuple(_advised(cluster, plan.node, leaving, report) for leaving in plan.vms)
     age = age_in_words(report, now) if vms != plan.vms else None
@@ -188,6 +189,11 @@ def adjust_evacuation(
 def _advised(cluster: Cluster, node: str, leaving: EvacuatedVM, report: Report) -> EvacuatedVM:
     if leaving.target is not None and _verdict(cluster, leaving, node, leaving.target, report):
         leaving = replace(leaving, target=None)
+    action = Action(ActionKind.MIGRATE, leaving.vm, node, leaving.standby_target)
+    if why := _why_data_is_lost(report, action):
+        return replace(
+            leaving, by_standby=Outcome.STAY, standby_target=None, why=why, loses_data=True
+        )
     if leaving.by_standby is not Outcome.LIVE or leaving.standby_target is None:
         return leaving
     verdict = _verdict(cluster, leaving, node, leaving.standby_target, report)

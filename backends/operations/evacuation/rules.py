@@ -63,6 +63,8 @@ class EvacuatedVM(Struct, frozen=True):
     """How long its guest has to shut down if it is stopped."""
     clear: Command | None = None
     """Removes the constraint of its move."""
+    loses_data: bool = False
+    """Whether a standby would send it to a node that has older data."""
 
     def fate(self, way: EvacuationWay) -> Outcome:
         moved = way is EvacuationWay.VM_BY_VM and self.target is not None
@@ -134,6 +136,10 @@ class EvacuationPlan(Struct, frozen=True):
         """The VMs whose guests would be stopped. Enter alone does not confirm that."""
         return self.having(way, Outcome.REBOOT, Outcome.STOP)
 
+    def forbidding_standby(self, way: EvacuationWay) -> tuple[EvacuatedVM, ...]:
+        """The VMs that the standby would cost data. No confirmation covers that."""
+        return tuple(e for e in self.vms if e.loses_data and e.fate(way) is Outcome.STAY)
+
     def loads(self, way: EvacuationWay) -> tuple[Load, ...]:
         """The memory that each target would have to provide. VMs of unknown size count as 0."""
         needed: dict[str, int] = defaultdict(int)
@@ -162,9 +168,11 @@ class EvacuationPlan(Struct, frozen=True):
         evacuation VM by VM leaves out the standby."""
         standby = build_commands.standby(self.node, on=True)
         if way is EvacuationWay.STANDBY:
+            if self.forbidding_standby(way):
+                return ()
             return (*self.protections, *_forgets(self.vms, way), standby)
         back = tuple(leaving.clear for leaving in self.vms if leaving.target and leaving.clear)
-        ends = allow_reboot or not self.interrupted(way)
+        ends = (allow_reboot or not self.interrupted(way)) and not self.forbidding_standby(way)
         rest = [leaving for leaving in self.vms if leaving.target is None]
         end = (*_forgets(rest, way), standby) if ends else ()
         return (*self.protections, *self._there(), *end, *back)

@@ -85,6 +85,9 @@ class Evacuation:
         plan, way, cluster = self._plan, self._way, await self._backend.wait_for_answer()
         if reason := objection(cluster, plan.node):
             raise Refused(reason, where=plan.node)
+        forbidding = plan.forbidding_standby(way)
+        if forbidding and way is EvacuationWay.STANDBY:
+            raise Refused(describe_remaining(plan.node, forbidding), where=plan.node)
         stopped = plan.interrupted(way)
         if stopped and way is EvacuationWay.STANDBY and not self._allow_reboot:
             raise Refused(f"a standby would stop {', '.join(stopped)}", where=plan.node)
@@ -119,6 +122,7 @@ class Evacuation:
         )
         try:
             staying = [each for each in plan.vms if each.vm in set(stopped) - set(confirmed)]
+            staying += forbidding
             await _carry_out(
                 self._backend, entry, self.queue, staying, self._before_standby, report
             )

@@ -20,6 +20,7 @@ from backends.operations.core.preflight import (
     can_run_together,
     clear_old_history,
     commands_of_move,
+    moved_vms,
     require_live,
     require_permission,
 )
@@ -140,10 +141,12 @@ async def _require_live(
         vm for plan in plans for vm in (*plan.verdict.reboots, *plan.verdict.expected_failures)
     )
     accepted = {*may_restart, *known}
-    live = {vm: plan.node for plan in plans for vm in plan.vms if vm not in accepted}
+    own = {vm: plan.node for plan in plans for vm in plan.vms}
+    beside = moved_vms(backend, [action for plan in plans for action in plan.verdict.actions])
+    accepted |= beside.keys() - own.keys()
     full = [plan for plan in plans if plan.verdict.kind is VerdictKind.NO_ROOM]
     does_not_fit = [vm for plan in full for vm in plan.vms]
-    await require_live(backend, live, report, does_not_fit=does_not_fit)
+    await require_live(backend, beside | own, report, accepted, does_not_fit=does_not_fit)
 
 
 async def _require_no_worse(backend: Backend, plans: Sequence[Plan]) -> None:

@@ -25,6 +25,11 @@ def answer(name: str) -> str:
     return (ANSWERS / name).read_text()
 
 
+def sample(name: str) -> str:
+    """What a real machine answered."""
+    return (ANSWERS.parents[1] / "samples" / "machines" / name).read_text()
+
+
 def disk(
     path: str, *, kind: str = "file", cache: str = "none", device: str = "disk", more: str = ""
 ) -> str:

@@ -154,7 +154,9 @@ async def _confirm_and_evacuate(
         raise WorkflowFailed(
             f"{still} {'stay' if ', ' in still else 'stays'} on {node}, which is not in standby",
             where=node,
-            fix="--allow-reboot also moves what is left, with a restart",
+            fix="repair the replication first: see `vmferry doctor`"
+            if plan.forbidding_standby(way)
+            else "--allow-reboot also moves what is left, with a restart",
         )
 
 

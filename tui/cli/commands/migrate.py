@@ -99,8 +99,8 @@ async def _confirm_and_move(
     report: ProgressCallback,
 ) -> None:
     vm = ", ".join(plan.vms)
-    if plan.verdict.kind is VerdictKind.REFUSED:
-        raise Refused("; ".join(plan.verdict.reasons), where=vm, fix="nothing was changed")
+    if advised.verdict.kind is VerdictKind.REFUSED:
+        raise Refused("; ".join(advised.verdict.reasons), where=vm, fix="nothing was changed")
     await given.consent(vm, advised.verdict.reboots, f"Move {vm} to {plan.node}?")
     if protect:
         moving = [found for name in plan.vms if (found := backend.cluster.vm(name)) is not None]

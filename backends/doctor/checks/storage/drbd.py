@@ -70,7 +70,7 @@ def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
             if view is not None:
                 names.setdefault(view.resource.name, (view.series, vms))
                 for finding in _of_view(
-                    node, view, opened=_agent_allows_two_primaries(context, vms)
+                    context, node, view, opened=_agent_allows_two_primaries(context, vms)
                 ):
                     yield replace(finding, concerns=tuple(vms))
             elif any(place.exists for place in _places(storage, node, minor)):
@@ -101,14 +101,14 @@ def views(context: CheckContext, node: str) -> dict[int, View]:
         config = next((each for each in configured if each.name == resource.name), None)
         if shown is not None and resource.name in shown:
             net = _weakest_settings(
-                _peers_in_cluster(context, shown[resource.name], lambda each: each.peer)
+                _peers_in_cluster(context, node, shown[resource.name], lambda each: each.peer)
             )
         else:
             net = config.net if config is not None else Net()
         for minor in resource.minors or (config.minors if config is not None else ()):
             if minor not in found:
                 found[minor] = View(resource, net, series, _file(resource, config))
-    return {minor: _inside(context, view) for minor, view in found.items()}
+    return {minor: _inside(context, node, view, configured) for minor, view in found.items()}
 
 
 def _file(resource: Resource, config: Configured | None) -> str:
@@ -116,21 +116,45 @@ def _file(resource: Resource, config: Configured | None) -> str:
     return known or f"/etc/drbd.d/{resource.name}.res"
 
 
-def _inside(context: CheckContext, view: View) -> View:
-    peers = _peers_in_cluster(context, view.resource.peers, lambda each: each.name)
+def _inside(
+    context: CheckContext, node: str, view: View, configured: tuple[Configured, ...]
+) -> View:
+    """The view with the peers in this cluster, under the names that Pacemaker has for them."""
+    peers = view.resource.peers
+    hosts = (host for each in configured if each.name == view.resource.name for host in each.hosts)
+    others = [host for host in hosts if _node_named(context, host) != node]
+    if [peer.name for peer in peers] == ["peer"] and len(others) == 1:  # DRBD 8 names no peer
+        peers = (replace(peers[0], name=others[0]),)
+    peers = tuple(
+        replace(peer, name=_node_named(context, peer.name) or peer.name)
+        for peer in _peers_in_cluster(context, node, peers, lambda each: each.name)
+    )
     return replace(view, resource=replace(view.resource, peers=peers))
 
 
+def _node_named(context: CheckContext, host: str) -> str | None:
+    """The node with this short or full host name; `None` unless there is exactly one."""
+    if context.cluster.node(host) is not None:
+        return host
+    short = host.partition(".")[0].lower()
+    found = [n.name for n in context.cluster.nodes if n.name.partition(".")[0].lower() == short]
+    return found[0] if len(found) == 1 else None
+
+
 def _peers_in_cluster(
-    context: CheckContext, each: tuple[T, ...], name: Callable[[T], str | None]
+    context: CheckContext, node: str, each: tuple[T, ...], name: Callable[[T], str | None]
 ) -> tuple[T, ...]:
     """The peers that are nodes of this cluster. No guest migrates to a replica at another site.
 
-    If no peer has the name of a node, all peers count.
+    If more nodes have DRBD than were recognized among the peers, all peers count.
     """
-    nodes = {node.name.partition(".")[0] for node in context.cluster.nodes}
-    own = tuple(one for one in each if (name(one) or "").partition(".")[0] in nodes)
-    return own or each
+    own = tuple(one for one in each if _node_named(context, name(one) or ""))
+    others = sum(is_loaded(context, other) for other in context.nodes if other != node)
+    return own if own and len(own) >= others else each
+
+
+def is_loaded(context: CheckContext, node: str) -> bool:
+    return any(context.output(node, probe.name).ok for probe in (STATUS, PROC))
 
 
 def _weakest_settings(nets: tuple[Net, ...]) -> Net:
@@ -154,7 +178,7 @@ def _agent_allows_two_primaries(context: CheckContext, vms: list[str]) -> bool:
     return agents == {"ocf:alteeve:server"}
 
 
-def _of_view(node: str, view: View, *, opened: bool) -> Iterator[Finding]:
+def _of_view(context: CheckContext, node: str, view: View, *, opened: bool) -> Iterator[Finding]:
     resource, net, name = view.resource, view.net, shlex.quote(view.resource.name)
     problems: list[Finding] = []
 
@@ -169,7 +193,10 @@ def _of_view(node: str, view: View, *, opened: bool) -> Iterator[Finding]:
     ) -> None:
         text = f"{resource.name}: {seen}"
         finding = Finding(Topic.STORAGE, "drbd", state, text, why, node, fixes=fixes)
-        problems.append(replace(finding, effect=effect, paths=paths, passes=passes))
+        loses = effect is Effect.HARMS
+        problems.append(
+            replace(finding, effect=effect, paths=paths, passes=passes, loses_data=loses)
+        )
 
     fails = Effect.SENDING_FAILS
     adjust = _options(view)
@@ -195,11 +222,13 @@ def _of_view(node: str, view: View, *, opened: bool) -> Iterator[Finding]:
         seen = f"its local replica is {', '.join(syncing)}, and another one is up to date"
         add(State.WARNING, seen, why, Fix((f"drbdadm status {name}",)), passes=True)
     for peer in resource.peers:
+        # A peer that is not recognized may be any node.
+        anywhere = () if context.cluster.node(peer.name) else (MigrationPath(),)
         if not peer.connected:
             why = "disconnected replicas diverge; the other one cannot become primary safely"
             fix = Fix((f"drbdadm connect {name}", f"drbdadm status {name}"))
             seen = f"not connected to {peer.name} ({peer.connection})"
-            between = (MigrationPath(node, peer.name), MigrationPath(peer.name, node))
+            between = anywhere or (MigrationPath(node, peer.name), MigrationPath(peer.name, node))
             passes = peer.connection != "StandAlone"
             add(State.WRONG, seen, why, fix, effect=Effect.HARMS, paths=between, passes=passes)
             continue
@@ -208,7 +237,7 @@ def _of_view(node: str, view: View, *, opened: bool) -> Iterator[Finding]:
         if behind:
             why = "until the copy is complete, the other replica cannot become primary"
             seen = f"the replica on {peer.name} is {', '.join(behind)}"
-            there = (MigrationPath(target=peer.name),)
+            there = anywhere or (MigrationPath(target=peer.name),)
             add(State.WRONG, seen, why, fix, effect=fails, paths=there, passes=True)
         elif syncing:
             why = "until the resync ends, disk I/O of a guest there uses the network, which is slow"

@@ -18,6 +18,7 @@ class Configured(Struct, frozen=True):
     net: Net
     minors: frozenset[int] = frozenset()
     file: str | None = None
+    hosts: tuple[str, ...] = ()
 
 
 def parse_configured(text: str) -> tuple[Configured, ...]:
@@ -37,6 +38,7 @@ def parse_configured(text: str) -> tuple[Configured, ...]:
                 if (minor := number(device.get("minor"))) is not None
             ),
             file=resource.get("conf-file-line", "").rpartition(":")[0] or None,
+            hosts=tuple(host.get("name", "") for host in resource.iterfind("host")),
         )
         for resource in root.iterfind("resource")
     )

@@ -6,6 +6,8 @@ import json
 
 import pytest
 
+from backends.clusters.simulated import SimulatedBackend
+from backends.doctor.advice import adjust_plan
 from backends.doctor.checks.storage import drbd, suite
 from backends.doctor.checks.storage.disks import PLACES, Storage
 from backends.doctor.checks.storage.drbd_config import parse_configured
@@ -16,9 +18,19 @@ from backends.doctor.checks.storage.drbd_status import (
     parse_status,
     series,
 )
+from backends.doctor.examine import examine
+from backends.doctor.recheck import check_plan
 from backends.doctor.resources import Resource
+from backends.journal.store import Journal
+from backends.model.errors import Refused, WorkflowFailed
 from backends.model.findings import Effect, Finding, State
-from support.storage.cases import Outputs, answer, bad, block, context, disk, places
+from backends.model.plan import VerdictKind
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.rules import EvacuationWay, Outcome
+from backends.operations.evacuation.run import evacuate
+from backends.operations.move.run import migrate
+from support.storage.cases import Outputs, answer, bad, block, context, disk, domain, places, sample
+from support.workflow_helpers import written
 
 DISK = disk("/dev/drbd1", kind="block")
 BELOW = block("/dev/drbd1", answer("lsblk-drbd.json"))
@@ -276,6 +288,77 @@ def test_an_agent_that_allows_two_primaries_by_itself_is_believed() -> None:
 def test_a_node_that_does_not_say_is_unknown() -> None:
     (finding,) = bad(found({}))
     assert (finding.state, finding.node) == (State.UNKNOWN, "bravo")
+
+
+@pytest.mark.parametrize(
+    ("host", "resolved"), [("alpha", True), ("Alpha.example.org", True), ("storage-1", False)]
+)
+def test_the_peer_of_8_is_named_by_the_configuration_or_is_any_node(host, resolved) -> None:
+    config = answer("drbdadm-8.4-dump-xml.xml").replace('"alpha"', f'"{host}"')
+    (finding,) = bad(found({drbd.PROC.name: split("bravo"), drbd.CONFIGURED.name: config}))
+    assert finding.affects("web", "alpha", "bravo") and finding.affects("web", "bravo", "alpha")
+    assert finding.affects("web", "alpha", "charlie") is not resolved
+
+
+def test_a_peer_of_9_may_have_a_full_host_name() -> None:
+    status = answer("drbdsetup-9-status.json").replace('"bravo"', '"alpha.example.org"')
+    status = status.replace('"Connected"', '"Connecting"')
+    (finding,) = bad(found({**nine(), drbd.STATUS.name: status}))
+    assert finding.affects("web", "alpha", "bravo")
+
+
+@pytest.mark.parametrize("vm", ["web1", "mail"], ids=["live", "with a reboot"])
+async def test_a_move_is_refused_if_the_link_broke_after_the_examination(vm, tmp_path) -> None:
+    async with SimulatedBackend(speed=500, scenario="calm") as backend:
+        plan = await backend.plan([vm], "bravo")
+        on_drbd(backend, vm, split("alpha"))
+        with pytest.raises(Refused, match="lose data"):
+            await migrate(backend, plan, Journal(tmp_path), lambda _: None, [vm])
+        assert written(backend) == []
+        old = await examine(backend)
+        refused = adjust_plan(backend.cluster, plan, old, 0)
+        assert (refused.verdict.kind, refused.commands) == (VerdictKind.REFUSED, ())
+
+
+async def test_only_an_answer_of_drbd_lifts_the_refusal() -> None:
+    async with SimulatedBackend(speed=500, scenario="calm") as backend:
+        plan = await backend.plan(["web1"], "bravo")
+        on_drbd(backend, "web1", split("alpha"))
+        old = await examine(backend)
+        for proc, refused in (("?", True), (answer("proc-drbd-8.4"), False)):
+            on_drbd(backend, "web1", proc)
+            new = adjust_plan(backend.cluster, plan, await check_plan(backend, plan, old), 0)
+            assert (new.verdict.kind is VerdictKind.REFUSED) is refused
+
+
+@pytest.mark.parametrize("examined", [True, False])
+@pytest.mark.parametrize("way", list(EvacuationWay))
+async def test_no_evacuation_restarts_a_guest_on_a_stale_replica(way, examined, tmp_path) -> None:
+    async with SimulatedBackend(speed=500, scenario="calm") as backend:
+        on_drbd(backend, "mail", split("alpha"))
+        plan = await plan_evacuation(backend, "alpha", await examine(backend) if examined else None)
+        assert ("mail" in plan.having(way, Outcome.STAY)) is examined
+        said = []
+        try:
+            await evacuate(backend, plan, way, Journal(tmp_path), said.append, allow_reboot=True)
+        except (Refused, WorkflowFailed) as error:
+            said.append(error)
+        assert "lose data" in str(said[-1])
+        assert not backend.cluster.node("alpha").standby
+        assert backend.cluster.vm("mail").node == "alpha"
+
+
+def split(node: str) -> str:
+    """`/proc/drbd` of a real node whose link is broken, with the minor of `DISK`."""
+    text = sample(f"drbd84-disconnected-{node}.txt").partition("drbd proc: exit 0\n")[2]
+    return text.replace(" 0: cs:", " 1: cs:")
+
+
+def on_drbd(backend: SimulatedBackend, vm: str, proc: str) -> None:
+    hosts = backend.world.state.hosts
+    for name, host in hosts.items():
+        host.tells.update({drbd.PROC.name: proc, PLACES: places(name, BELOW)})
+    hosts["alpha"].tells["domains"] = domain(DISK, name=backend.world.guest(vm).domain)
 
 
 def nine() -> dict[str, str]:
