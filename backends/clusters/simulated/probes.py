@@ -340,6 +340,8 @@ _ANSWERS: Mapping[str, Answer] = {
     "cpu": _compared,
     QUORUM.name: _quorum,
     "storage qemu": _version,
+    "storage iscsi states": _nothing,
+    "storage gfs2 withdrawn": _nothing,
     "locking settings": _nothing,
     "boot id": _boot_id,
     "installed and running": _kernels,

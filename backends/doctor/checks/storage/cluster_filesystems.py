@@ -13,7 +13,7 @@ from backends.doctor.checks.storage.filesystem_types import CLUSTERED
 from backends.doctor.checks.storage.paths import Mount, PathInfo, parse_mounts
 from backends.doctor.context import CheckContext
 from backends.model.errors import BadAnswer
-from backends.model.findings import Family, Finding, Fix, Probe, ProbeResult, State, Topic
+from backends.model.findings import Effect, Family, Finding, Fix, Probe, ProbeResult, State, Topic
 from backends.model.replace import replace
 
 MOUNTS = Probe.of(
@@ -22,6 +22,16 @@ MOUNTS = Probe.of(
 )
 LOCKSPACES = Probe.of("storage dlm lockspaces", "dlm_tool", "ls")
 DLM = Probe.of("storage dlm", "dlm_tool", "status")
+WITHDRAWN = Probe(
+    "storage gfs2 withdrawn",
+    r"""for fs in /sys/fs/gfs2/*; do
+  [ "$(cat "$fs/withdraw" 2>/dev/null)" = 1 ] || continue
+  printf '%s\t' "${fs##*/}"
+  findmnt --list --noheadings --output TARGET --source "$(cat "$fs/id")" | tr '\n' '\t'
+  echo
+done""",
+)
+"""A line for each GFS2 that has withdrawn: its name and its mount points, separated by tabs."""
 O2CB = Probe(
     "storage o2cb",
     "cat /sys/fs/ocfs2/cluster_stack 2>/dev/null || exit 127\n"
@@ -106,16 +116,22 @@ def parse_o2cb(text: str) -> O2cb:
 
 
 def probes(_case: CheckContext, _node: str) -> Iterator[Probe]:
-    yield from (MOUNTS, LOCKSPACES, DLM, O2CB)
+    yield from (MOUNTS, LOCKSPACES, DLM, O2CB, WITHDRAWN)
 
 
 def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
-    vms = storage.vms_on(context, lambda place: _cluster_mount(place) is not None)
-    homes = (place for vm, _ in context.vms for place in storage.paths_of(vm))
-    mounts = (mount for place in homes if (mount := _cluster_mount(place)) is not None)
-    used = {mount.target: mount for mount in mounts}
-    if used:
-        yield from (replace(finding, concerns=vms) for finding in _judge(context, used))
+    used: dict[str, Mount] = {}
+    users: dict[str, dict[str, None]] = {}
+    for vm, _ in context.vms:
+        for mount in filter(None, map(_cluster_mount, storage.paths_of(vm))):
+            used[mount.target] = mount
+            users.setdefault(mount.target, {})[vm.id] = None
+    # A fault of the lock manager is found for each file system, and reported once.
+    found: dict[Finding, dict[str, None]] = {}
+    for target, mount in used.items():
+        for finding in _judge(context, {target: mount}):
+            found.setdefault(finding, {}).update(users[target])
+    yield from (replace(finding, concerns=tuple(vms)) for finding, vms in found.items())
 
 
 def _cluster_mount(place: PathInfo) -> Mount | None:
@@ -142,6 +158,8 @@ def _of_node(context: CheckContext, node: str, used: dict[str, Mount]) -> Iterat
             why = "a guest with a disk on it cannot run on this node"
             seen = f"{mount.fstype} is not mounted on {target}"
             yield _wrong(node, seen, why, *(_of_resource(context, node, target) or _clone(mount)))
+        elif mount.fstype == "gfs2":
+            yield from _withdrawn(context, node, target)
     stacks = {mount.fstype for mount in used.values()}
     if "ocfs2" in stacks:
         output = context.output(node, O2CB.name)
@@ -154,6 +172,16 @@ def _of_node(context: CheckContext, node: str, used: dict[str, Mount]) -> Iterat
             stacks.discard("ocfs2")
     if stacks:
         yield from _of_dlm(context, node)
+
+
+def _withdrawn(context: CheckContext, node: str, target: str) -> Iterator[Finding]:
+    """One whose mount point is not known may be any."""
+    for line in context.output(node, WITHDRAWN.name).lines:
+        name, *targets = line.strip().split("\t")
+        if target in targets or not targets:
+            why = "all I/O on it fails until the storage is repaired and it is mounted again"
+            fix = Fix(("journalctl -k | grep -i gfs2",))
+            yield _wrong(node, f"gfs2 {name} has withdrawn", why, fix)
 
 
 def _of_dlm(context: CheckContext, node: str) -> Iterator[Finding]:
@@ -220,4 +248,13 @@ def _clone(mount: Mount) -> tuple[Fix, ...]:
 
 
 def _wrong(node: str, seen: str, why: str, *fixes: Fix) -> Finding:
-    return Finding(Topic.STORAGE, "file system", State.WRONG, seen, why, node, fixes=fixes)
+    return Finding(
+        Topic.STORAGE,
+        "file system",
+        State.WRONG,
+        seen,
+        why,
+        node,
+        fixes=fixes,
+        effect=Effect.SENDING_FAILS,
+    )

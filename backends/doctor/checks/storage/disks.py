@@ -112,6 +112,15 @@ def _of_disk(
         return
     where = storage.where(disk.path, context.hosts(vm.id))
     home = where.get(vm.node or "")
+    faults = {node: fault for node, place in where.items() if (fault := place.fault)}
+    for node, fault in faults.items():
+        seen = f"{disk.target}: {disk.path} cannot be read: {fault}"
+        why = "QEMU cannot use the disk there: the migration fails"
+        fix = Fix(("lsblk --paths --output NAME,STATE,TRAN", "journalctl -k -p warning"))
+        yield _finding(vm, State.WRONG, seen, why, node, (fix,), Effect.SENDING_FAILS)
+        del where[node]
+    if faults and (vm.node in faults or len(where) < 2):
+        return
     if home is None or not home.exists or len(where) < 2:
         seen = f"{disk.target}: {disk.path} could not be checked on every node"
         yield _finding(vm, State.UNKNOWN, seen, "only a disk that all nodes share can be migrated")

@@ -11,10 +11,22 @@ from msgspec import Struct
 from backends.doctor.checks.storage.disks import Storage
 from backends.doctor.context import CheckContext
 from backends.model.errors import BadAnswer
-from backends.model.findings import Family, Finding, Fix, Probe, ProbeResult, State, Topic
+from backends.model.findings import (
+    Effect,
+    Family,
+    Finding,
+    Fix,
+    MigrationPath,
+    Probe,
+    ProbeResult,
+    State,
+    Topic,
+)
 from backends.model.replace import replace
 
 SESSIONS = Probe.of("storage iscsi sessions", "iscsiadm", "-m", "session")
+STATES = Probe.of("storage iscsi states", "iscsiadm", "-m", "session", "-P", "1")
+"""`SESSIONS` lists a dead session like a live one."""
 # Reading the records takes a lock, which would create its directory on nodes that never used iSCSI.
 RECORDS = Probe(
     "storage iscsi records", "iscsiadm -m session >/dev/null || exit\niscsiadm -m node -o show"
@@ -51,6 +63,18 @@ def parse_sessions(output: ProbeResult) -> tuple[Session, ...]:
     return tuple(found)
 
 
+def parse_states(output: ProbeResult) -> list[tuple[str, str]]:
+    """Parse `iscsiadm -m session -P 1`: the target and the state of each session."""
+    found, target = [], ""
+    for line in output.lines:
+        name, _, value = line.strip().partition(": ")
+        if name == "Target":
+            target = value.partition(" ")[0]
+        elif name == "iSCSI Session State" and value != "Unknown":
+            found.append((target, value))
+    return found
+
+
 def parse_records(output: ProbeResult) -> dict[str, str]:
     """Parse `iscsiadm -m node -o show`: `node.startup` of each target. Raises `BadAnswer`."""
     if output.exit_status == NO_OBJECTS:
@@ -69,13 +93,16 @@ def parse_records(output: ProbeResult) -> dict[str, str]:
 
 
 def probes(_case: CheckContext, _node: str) -> Iterator[Probe]:
-    yield from (SESSIONS, RECORDS)
+    yield from (SESSIONS, STATES, RECORDS)
 
 
 def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
     vms = storage.vms_on(context, lambda place: place.carried_by("iscsi"))
     if vms:
-        yield from (replace(finding, concerns=vms) for finding in _judge(context, storage))
+        yield from (
+            replace(finding, concerns=finding.concerns or vms)
+            for finding in _judge(context, storage)
+        )
 
 
 def _paths_to(storage: Storage, context: CheckContext, node: str) -> State:
@@ -95,6 +122,35 @@ def _paths_to(storage: Storage, context: CheckContext, node: str) -> State:
     return state
 
 
+def _cut_off(context: CheckContext, storage: Storage, node: str) -> tuple[str, ...]:
+    """The VMs with a disk on iSCSI that this node lacks or cannot read."""
+    places = storage.places.get(node, {})
+    lost = {path for path, place in places.items() if place.fault or not place.exists}
+    return storage.vms_on(context, lambda home: home.carried_by("iscsi") and home.path in lost)
+
+
+def _sessions_down(context: CheckContext, storage: Storage, node: str) -> Iterator[Finding]:
+    """While other sessions work, only the disks tell which VMs a dead one concerns."""
+    states = parse_states(context.output(node, STATES.name))
+    down = [(target, state) for target, state in states if state != "LOGGED_IN"]
+    for target, state in dict(down).items():
+        vms = () if down == states else _cut_off(context, storage, node)
+        fails = down == states or bool(vms)
+        yield Finding(
+            Topic.STORAGE,
+            "iscsi",
+            State.WRONG if fails else State.WARNING,
+            f"a session with {target} is down ({state})",
+            "a guest that needs one of its LUNs cannot run there"
+            if fails
+            else "the guests' disks depend on the remaining sessions",
+            node,
+            fixes=(Fix(("iscsiadm -m session -P 1", "journalctl -u iscsid.service")),),
+            concerns=vms,
+            effect=Effect.SENDING_FAILS if fails else None,
+        )
+
+
 def _judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
     sessions: dict[str, tuple[Session, ...]] = {}
     for node in filter(context.answered, context.nodes):
@@ -112,6 +168,13 @@ def _judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
             for target in sorted(missing)
             if state is not State.OK
         ]
+        if problems and state is State.WRONG and (vms := _cut_off(context, storage, node)):
+            here = (MigrationPath(target=node),)
+            problems = [
+                replace(each, concerns=vms, effect=Effect.SENDING_FAILS, paths=here)
+                for each in problems
+            ]
+        problems += _sessions_down(context, storage, node)
         if not managed:
             problems += _not_automatic(context, node, known)
         seen = f"logged in to {', '.join(sorted({each.target for each in known}))}"

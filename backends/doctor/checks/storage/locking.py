@@ -207,6 +207,10 @@ def _shared_directories(context: CheckContext, known: Mapping[str, Settings]) ->
         missing = [node for node, place in where.items() if not place.exists]
         there = {node: place for node, place in where.items() if place.exists}
         for node in missing:
+            if error := where[node].error:
+                seen, why = f"{path} cannot be read: {error}", "no disk can be locked there"
+                yield Finding(Topic.LOCKING, "directory", State.WRONG, seen, why, node)
+                continue
             yield _bad_directory(node, f"there is no {path}", path)
         if len(there) > 1:
             how, evidence = path_info.sharing(there, frozenset())

@@ -11,7 +11,7 @@ from backends.doctor.checks.storage.disks import Storage
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import decode, unanswered
 from backends.model.errors import BadAnswer
-from backends.model.findings import Family, Finding, Fix, Probe, State, Topic
+from backends.model.findings import Effect, Family, Finding, Fix, Probe, State, Topic
 from backends.model.replace import replace
 
 # LVM before 2.03 does not have all these fields, and fails if it is asked for one that it lacks.
@@ -32,6 +32,9 @@ LOCKS = Probe("storage lvm locks", "lvmlockctl --info")
 """For groups that lvmlockd shares, only its locks show who uses a volume exclusively. lvs reports
 every active volume as `active exclusively`: LVM 2.03 always, 2.02 in groups that are not clustered
 (`_lvactiveexclusively_disp`, lib/report)."""
+
+_Users = dict[tuple[str, str], list[str]]
+"""The VMs on each logical volume, by (group, volume)."""
 
 
 class Group(msgspec.Struct, frozen=True, rename=lambda name: f"vg_{name}"):
@@ -124,13 +127,19 @@ def same_groups(context: CheckContext) -> frozenset[str]:
 
 def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
     vms = storage.vms_on(context, lambda place: bool(place.volume_groups))
-    homes = (place for vm, _ in context.vms for place in storage.paths_of(vm))
-    volumes = list(dict.fromkeys(each for place in homes for each in place.logical_volumes))
+    volumes: _Users = {}
+    for vm, _ in context.vms:
+        for place in storage.paths_of(vm):
+            for volume in place.logical_volumes:
+                volumes.setdefault(volume, []).append(vm.id)
     if volumes:
-        yield from (replace(finding, concerns=vms) for finding in _judge(context, volumes))
+        yield from (
+            replace(finding, concerns=finding.concerns or vms)
+            for finding in _judge(context, volumes)
+        )
 
 
-def _judge(context: CheckContext, volumes: list[tuple[str, str]]) -> Iterator[Finding]:
+def _judge(context: CheckContext, volumes: _Users) -> Iterator[Finding]:
     known = views(context)
     used = list(dict.fromkeys(group for group, _ in volumes))
     for node in filter(context.answered, context.nodes):
@@ -139,7 +148,9 @@ def _judge(context: CheckContext, volumes: list[tuple[str, str]]) -> Iterator[Fi
             yield Finding(Topic.STORAGE, "lvm", State.UNKNOWN, seen, node=node)
             continue
         problems = [
-            problem for group in used if (problem := _of_node(node, group, known[node])) is not None
+            _failing(problem, [vm for key, vms in volumes.items() if key[0] == group for vm in vms])
+            for group in used
+            if (problem := _of_node(node, group, known[node])) is not None
         ]
         problems += _exclusive(context, node, volumes, known[node])
         seen = f"volume group{'s are' if len(used) > 1 else ' is'} there: {', '.join(used)}"
@@ -148,6 +159,10 @@ def _judge(context: CheckContext, volumes: list[tuple[str, str]]) -> Iterator[Fi
         groups = [view.groups[name] for view in known.values() if name in view.groups]
         if groups and not any(group.guarded for group in groups):
             yield _unguarded(name)
+
+
+def _failing(finding: Finding, vms: list[str]) -> Finding:
+    return replace(finding, effect=Effect.SENDING_FAILS, concerns=tuple(dict.fromkeys(vms)))
 
 
 def _of_node(node: str, name: str, view: View) -> Finding | None:
@@ -185,9 +200,7 @@ def _of_node(node: str, name: str, view: View) -> Finding | None:
     )
 
 
-def _exclusive(
-    context: CheckContext, node: str, used: list[tuple[str, str]], view: View
-) -> Iterator[Finding]:
+def _exclusive(context: CheckContext, node: str, used: _Users, view: View) -> Iterator[Finding]:
     """Find volumes below the VMs' disks that are active exclusively.
 
     Groups of lvmlockd are checked by its locks, those of clvmd by lvs.
@@ -210,7 +223,8 @@ def _exclusive(
         if group is None or (volume.vg_name, volume.lv_name) not in used:
             continue
         if volume.lv_uuid in locked if group.shared else volume.lv_active_exclusively:
-            yield _exclusively_active(node, volume, group)
+            vms = used[volume.vg_name, volume.lv_name]
+            yield _failing(_exclusively_active(node, volume, group), vms)
 
 
 def _exclusively_active(node: str, volume: Volume, group: Group) -> Finding:

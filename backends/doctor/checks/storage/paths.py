@@ -27,20 +27,23 @@ SCRIPT = r"""
 cat /proc/sys/kernel/random/boot_id
 for path; do
   printf '%s\0' "$path"
-  stat -L -c '%F:%d:%i' -- "$path" 2>/dev/null
+  stat -L -c '%F:%d:%i' -- "$path" 2>&1
   printf '\0'
   findmnt --json --output SOURCE,FSTYPE,TARGET,FS-OPTIONS --target "$path" 2>/dev/null
   printf '\0'
   device=$path
   [ -b "$path" ] || device=$(findmnt --noheadings --output SOURCE --target "$path" 2>/dev/null)
   case $device in
-    /dev/*) lsblk --json --inverse --paths --output NAME,TYPE,WWN,TRAN -- "${device%%\[*}" 2>/dev/null ;;
+    /dev/*) lsblk --json --inverse --paths --output NAME,TYPE,WWN,TRAN,STATE -- "${device%%\[*}" 2>/dev/null ;;
   esac
   printf '\0'
 done
 """  # noqa: E501
 """For a POSIX shell. Prints the boot id on a line, then four fields for each path, each followed by
 NUL."""
+
+_ABSENT = ("", "No such file or directory", "Not a directory")
+_OFFLINE = ("offline", "transport-offline", "blocked", "dead")
 
 
 class Mount(msgspec.Struct, frozen=True):
@@ -63,6 +66,7 @@ class Device(msgspec.Struct, frozen=True):
     kind: str
     wwn: str | None = None
     tran: str | None = None
+    state: str | None = None
 
 
 class PathInfo(msgspec.Struct, frozen=True):
@@ -76,6 +80,18 @@ class PathInfo(msgspec.Struct, frozen=True):
     mount: Mount | None = None
     devices: tuple[Device, ...] = ()
     """From the device of the path, or of its file system, down to the disks."""
+    error: str | None = None
+    """Why stat(1) failed, unless it is because nothing is there."""
+
+    @property
+    def fault(self) -> str | None:
+        """Why it cannot be read: all paths to one of its disks are down, or stat(1) failed."""
+        disks = [device for device in self.devices if device.kind == "disk"]
+        working = {disk.wwn for disk in disks if disk.state not in _OFFLINE}
+        if working and any(device.kind.startswith("raid") for device in self.devices):
+            return self.error
+        lost = (f"{disk.name} is {disk.state}" for disk in disks if disk.wwn not in working)
+        return ", ".join(lost) or self.error
 
     @property
     def exists(self) -> bool:
@@ -160,6 +176,7 @@ class _Block(msgspec.Struct, frozen=True):
     type: str | None = None
     wwn: str | None = None
     tran: str | None = None
+    state: str | None = None
     children: tuple[_Block, ...] = ()
 
 
@@ -174,7 +191,7 @@ def parse_mounts(text: str) -> tuple[Mount, ...]:
 
 
 def parse_devices(text: str) -> tuple[Device, ...]:
-    """Parse `lsblk --json --inverse --paths --output NAME,TYPE,WWN,TRAN` into a flat sequence.
+    """Parse `lsblk --json --inverse --paths --output …` into a flat sequence.
 
     Devices below a DRBD device are left out, because they are this node's own replica. Raises
     `BadAnswer`.
@@ -184,7 +201,7 @@ def parse_devices(text: str) -> tuple[Device, ...]:
 
 def _flat(blocks: Iterable[_Block]) -> Iterator[Device]:
     for block in blocks:
-        yield Device(block.name, block.type or "", block.wwn, block.tran)
+        yield Device(block.name, block.type or "", block.wwn, block.tran, block.state)
         if drbd_minor(block.name) is None:
             yield from _flat(block.children)
 
@@ -202,12 +219,14 @@ def parse(text: str) -> dict[str, PathInfo]:
 def _place(boot_id: str, path: str, stat: str, mounts: str, blocks: str) -> PathInfo:
     found = re.fullmatch(r"([a-z -]+):(\d{1,20}):(\d{1,20})\s*", stat)
     mount = parse_mounts(mounts)[-1:] if mounts.strip() else ()
+    error = stat.rpartition(": ")[2].strip()
     return PathInfo(
         path=path,
         kind=found[1] if found else "",
         identity=(boot_id, int(found[2]), int(found[3])) if found else None,
         mount=mount[0] if mount else None,
         devices=parse_devices(blocks) if blocks.strip() else (),
+        error=None if found or error in _ABSENT else error,
     )
 
 

@@ -17,7 +17,7 @@ from backends.doctor.checks.storage.cluster_filesystems import (
 )
 from backends.doctor.checks.storage.disks import PLACES
 from backends.doctor.resources import Resource
-from backends.model.findings import Family, Finding, ProbeResult, State
+from backends.model.findings import Effect, Family, Finding, ProbeResult, State
 from support.storage.cases import Outputs, answer, bad, context, disk, place, places
 
 GFS2 = answer("findmnt-gfs2.json")
@@ -105,6 +105,12 @@ def test_ocfs2_on_the_dlm_needs_the_dlm() -> None:
 def test_a_dlm_that_does_not_answer_is_unknown() -> None:
     (finding,) = bad(of_fs({**good(), fs.DLM.name: ProbeResult()}, "gfs2"))
     assert (finding.state, finding.node) == (State.UNKNOWN, "bravo")
+
+
+@pytest.mark.parametrize(("where", "fails"), [("/srv/vm\t", True), ("", True), ("/mnt\t", False)])
+def test_a_withdrawn_gfs2_makes_the_migration_of_its_vms_fail(where, fails) -> None:
+    findings = bad(of_fs({**good(), "storage gfs2 withdrawn": f"real:vms\t{where}\n"}, "gfs2"))
+    assert [(f.effect, f.concerns) for f in findings] == [(Effect.SENDING_FAILS, ("web",))] * fails
 
 
 def good(fstype: str = "gfs2") -> dict[str, ProbeResult | str]:

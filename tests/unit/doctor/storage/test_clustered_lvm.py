@@ -8,7 +8,7 @@ import pytest
 from backends.doctor.checks.storage import lvm, suite
 from backends.doctor.checks.storage.disks import PLACES
 from backends.doctor.checks.storage.lvm import parse_groups, parse_locks, parse_volumes
-from backends.model.findings import Finding, ProbeResult, State
+from backends.model.findings import Effect, Finding, ProbeResult, State
 from support.storage.cases import Outputs, answer, bad, block, context, disk, places
 
 LSBLK = answer("lsblk-iscsi.json").replace('"0x600140573a2f0c1d"', "null").replace("iscsi", "fc")
@@ -116,6 +116,12 @@ def test_a_node_that_does_not_say_is_unknown() -> None:
     silent: Outputs = {lvm.GROUPS.name: ProbeResult()}
     findings = bad(found(seeing(answer("vgs-shared.json")), silent))
     assert (State.UNKNOWN, "bravo") in {(each.state, each.node) for each in findings}
+
+
+def test_a_migration_to_a_node_without_the_group_fails() -> None:
+    findings = bad(found(seeing(answer("vgs-shared.json")), seeing(NONE)))
+    (finding,) = [each for each in findings if each.check == "lvm"]
+    assert finding.effect is Effect.SENDING_FAILS and finding.affects("web", "alpha", "bravo")
 
 
 def seeing(

@@ -9,8 +9,8 @@ from backends.doctor.checks.storage.disks import PLACES, Storage
 from backends.doctor.checks.storage.iscsi import Session, parse_records, parse_sessions
 from backends.doctor.resources import Resource
 from backends.model.errors import BadAnswer
-from backends.model.findings import Family, Finding, ProbeResult, State
-from support.storage.cases import Outputs, answer, block, context, disk, place, places
+from backends.model.findings import Effect, Family, Finding, ProbeResult, State
+from support.storage.cases import Outputs, answer, block, context, disk, place, places, sample
 
 VM = "iqn.2003-01.org.linux-iscsi.nas:vm"
 BACKUP = "iqn.2003-01.org.linux-iscsi.nas:backup"
@@ -100,6 +100,36 @@ def test_a_node_that_does_not_say_is_unknown() -> None:
 def test_sessions_below_no_vm_are_nobodys_business() -> None:
     outputs: dict[str, Outputs] = {"alpha": good(), "bravo": {iscsi.SESSIONS.name: NONE}}
     assert list(iscsi.judge(context(outputs, disk("/srv/a.img")), Storage())) == []
+
+
+def test_a_session_that_is_listed_but_down_makes_the_migration_fail() -> None:
+    states = f"Target: {VM} (non-flash)\n" + sample("iscsi-session-failed.txt")
+    _, down = of_iscsi({**good(), "storage iscsi states": states})
+    assert down.effect is Effect.SENDING_FAILS and "is down (FREE)" in down.seen
+    assert down.affects("web", "alpha", "bravo") and not down.may_affect("other")
+    _, one = of_iscsi({**good(), "storage iscsi states": states + "iSCSI Session State: LOGGED_IN"})
+    assert (one.state, one.effect) == (State.WARNING, None)
+
+
+@pytest.mark.parametrize(("paths", "fails"), [(1, False), (2, True)])
+def test_a_lun_is_lost_with_its_last_path(paths, fails) -> None:
+    lun = LUN.replace('"iscsi"', '"iscsi", "state": "transport-offline"', paths)
+    assert any("transport-offline" in each.seen for each in failing(lun)) is fails
+
+
+def test_an_io_error_is_not_a_missing_disk() -> None:
+    error = "stat: cannot statx '/dev/vg-vm/web': Input/output error\n"
+    (finding,) = failing(f"/dev/vg-vm/web\0{error}\0\0\0")
+    assert "Input/output error" in finding.seen and "there is no" not in finding.seen
+
+
+def failing(on_bravo: str) -> list[Finding]:
+    outputs = {
+        "alpha": {PLACES: places("alpha", LUN), **good()},
+        "bravo": {PLACES: places("bravo", on_bravo), **good()},
+    }
+    findings = suite.judge(context(outputs, disk("/dev/vg-vm/web", kind="block")))
+    return [each for each in findings if each.effect and each.affects("web", "alpha", "bravo")]
 
 
 def good() -> dict[str, ProbeResult | str]:
