@@ -47,7 +47,7 @@ def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdic
     nothing. A move that would lose data is refused, be it live or with a restart.
     """
     if verdict.kind is not VerdictKind.REFUSED:
-        lost = tuple(filter(None, (_why_data_is_lost(report, each) for each in verdict.actions)))
+        lost = tuple(filter(None, (why_data_is_lost(report, each) for each in verdict.actions)))
         if lost:
             return replace(
                 verdict, kind=VerdictKind.REFUSED, reasons=lost, reboots=(), returns_to=None
@@ -79,7 +79,7 @@ def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdic
     )
 
 
-def _why_data_is_lost(report: Report, action: Action) -> str | None:
+def why_data_is_lost(report: Report, action: Action) -> str | None:
     if action.source and action.target and action.source != action.target:
         for finding in failures(report, action):
             if finding.loses_data:

@@ -14,7 +14,7 @@ from backends.analysis.preconditions import standby_unset, why_unsupported
 from backends.analysis.quorum import why_no_move
 from backends.audit.impact import audit_moves
 from backends.backend import Backend
-from backends.doctor.advice import adjust_verdict, age_in_words, failures
+from backends.doctor.advice import adjust_verdict, age_in_words, failures, why_data_is_lost
 from backends.model import commands
 from backends.model import findings as doctor
 from backends.model.audit import Audit, PlannedMoves
@@ -190,7 +190,7 @@ def _advised(cluster: Cluster, node: str, leaving: EvacuatedVM, report: Report) 
     if leaving.target is not None and _verdict(cluster, leaving, node, leaving.target, report):
         leaving = replace(leaving, target=None)
     action = Action(ActionKind.MIGRATE, leaving.vm, node, leaving.standby_target)
-    if why := _why_data_is_lost(report, action):
+    if why := why_data_is_lost(report, action):
         return replace(
             leaving, by_standby=Outcome.STAY, standby_target=None, why=why, loses_data=True
         )
