@@ -76,7 +76,7 @@ class Writer(ABC):
 
 
 class Console(ABC):
-    """The open console of a domain on one node."""
+    """The open console of a domain on one node, or a shell there."""
 
     @abstractmethod
     async def read(self) -> bytes:
@@ -215,6 +215,11 @@ class Backend(ABC):
         """Open the console of a VM on this node; leaving the context closes it. Entering raises
         `Unreachable`, `NotPermitted`, or `Refused` if this backend shows the past."""
         raise Refused("no console while viewing the past")
+
+    def shell(self, node: str, size: tuple[int, int]) -> AbstractAsyncContextManager[Console]:
+        """Open the login's shell on a terminal of so many columns and lines. Raises `Unreachable`,
+        or `Refused` if this backend is read-only or has no real nodes."""
+        raise Refused(f"{node} is no real machine, and has no shell")
 
     @property
     def cluster(self) -> Cluster:

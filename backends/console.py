@@ -1,4 +1,4 @@
-"""The console of a VM, wherever its guest runs.
+"""The console of a VM, wherever its guest runs, and the shell of a node.
 
 During a migration, the console on the target is opened while memory is still copied: what a guest
 writes while nobody has its console open is lost.
@@ -10,6 +10,7 @@ import asyncio
 import time
 from collections.abc import Callable, Iterator
 from contextlib import aclosing
+from functools import partial
 
 from backends.aio.race import cancel
 from backends.backend import Backend, Console, ticking
@@ -103,3 +104,32 @@ def _places(cluster: Cluster, name: str) -> Iterator[str]:
         yield from reversed(ends) if switched else ends
     elif vm is not None and vm.node is not None:
         yield vm.node
+
+
+class NodeShell:
+    """Like `GuestConsole`, for a shell on a terminal of this `size`."""
+
+    def __init__(
+        self, backend: Backend, node: str, size: tuple[int, int], receive: Callable[[bytes], None]
+    ) -> None:
+        self._open = partial(backend.shell, node, size)
+        self._receive = receive
+        self._shell: Console | None = None
+
+    @property
+    def state(self) -> str:
+        return "not open" if self._shell is None else "open"
+
+    async def follow(self) -> None:
+        """Read until the shell ends. Raises what `Backend.shell` raises."""
+        try:
+            async with self._open() as self._shell:
+                while data := await self._shell.read():
+                    self._receive(data)
+        finally:
+            self._shell = None
+
+    async def write(self, data: bytes) -> None:
+        if self._shell is None:
+            raise Refused("the shell is not open")
+        await self._shell.write(data)

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import time
 from collections.abc import Callable
 from typing import TypeVar
 
 T = TypeVar("T")
 
-PATIENCE_S = 180.0
+PATIENCE_S = float(os.environ.get("VMFERRY_TEST_PATIENCE", "180"))
 """Nothing is promised within this time: a state that a busy machine has not reached by then never
 comes."""
 

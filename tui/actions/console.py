@@ -51,7 +51,7 @@ class ConsoleAction:
         vm, backend = chosen.vm, self._runner.backend
         self._runner.ui.open(
             ConsoleScreen(
-                vm,
+                f"Console of {vm}",
                 self._terminal(vm),
                 lambda receive: GuestConsole(backend, vm, receive),
                 read_only=self._runner.read_only,

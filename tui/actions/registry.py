@@ -14,12 +14,14 @@ from tui.actions.change import CHANGES, ChangeAction, OfferedChange
 from tui.actions.checklist import CHECKLIST, ChecklistAction
 from tui.actions.clear import CLEAR, ClearAction
 from tui.actions.console import CONSOLE, ConsoleAction
+from tui.actions.domain import DOMAIN_XML, DomainAction
 from tui.actions.evacuation import EVACUATE, EvacuateAction
 from tui.actions.logs import OPEN_LOGS, OpenLogsAction
 from tui.actions.move import PICK_UP
 from tui.actions.reboot import ROLLING_REBOOT, RollingRebootAction
 from tui.actions.rescue import ABORT, GUARD, RescueAction, abort_or_recover
 from tui.actions.services import Services
+from tui.actions.shell import SHELL, ShellAction
 from tui.actions.tuning import DOWNTIME, SPEED, TuneAction, downtime_dialog, speed_dialog
 from tui.actions.undo import UNDO, UndoAction
 from tui.actions.unstandby import BRING_BACK, EndStandbyAction
@@ -56,6 +58,8 @@ ACTIONS = (
     Registration(CLEAR, lambda g: ClearAction(g.runner, g.doctor)),
     Registration(OPEN_LOGS, lambda g: OpenLogsAction(g.runner, g.session_events, g.open_logs)),
     Registration(CONSOLE, lambda g: ConsoleAction(g.runner)),
+    Registration(DOMAIN_XML, lambda g: DomainAction(g.runner)),
+    Registration(SHELL, lambda g: ShellAction(g.runner)),
     Registration(WHY, lambda g: ExplainAction(g.runner, g.session_history, g.health_monitor,
                                               g.session_events)),
     *(Registration(each.spec, partial(change_action, each)) for each in CHANGES),

@@ -50,19 +50,21 @@ class ConsoleScreen(Modal[None]):
         Binding("end", "follow", "End", id="console.end", tooltip="To the newest line"),
     ]  # fmt: skip
 
+    RECEIVER: ClassVar[str] = "guest"
+
     typing = var(False)
     """Whether every key goes to the guest."""
 
     def __init__(
         self,
-        vm: str,
+        heading: str,
         terminal: GuestTerminal,
         connect: Callable[[Callable[[bytes], None]], OpenConsole],
         *,
         read_only: bool,
     ) -> None:
         super().__init__()
-        self._vm = vm
+        self._heading = heading
         self._terminal = terminal
         self._guest = connect(terminal.receive)
         self._read_only = read_only
@@ -116,9 +118,9 @@ class ConsoleScreen(Modal[None]):
 
     def _tell_what_is_below(self) -> None:
         """Where the console is, and the keys that work now."""
-        title = f"Console of {self._vm}, {self._guest.state}"
+        title = f"{self._heading}, {self._guest.state}"
         if self.typing:
-            keys = "TYPING: every key goes to the guest  ·  Ctrl+G to stop"
+            keys = f"TYPING: every key goes to the {self.RECEIVER}  ·  Ctrl+G to stop"
         else:
             types = "" if self._read_only else "t types  ·  "
             keys = f"{types}↑ ↓ scroll  ·  y copies all  ·  Esc closes"

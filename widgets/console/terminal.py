@@ -59,10 +59,10 @@ def _cells(look: Char) -> Mapping[str, Char]:
 class _Screen(pyte.Screen):
     """Keeps the lines that leave it."""
 
-    def __init__(self) -> None:
+    def __init__(self, size: tuple[int, int]) -> None:
         self.left: deque[Line] = deque(maxlen=KEPT_LINES)
         self.silent_bytes = 0
-        super().__init__(COLUMNS, LINES)
+        super().__init__(*size)
 
     def draw(self, data: str) -> None:
         """pyte would drop the rest of a text after a character that takes no place."""
@@ -121,8 +121,9 @@ def _used_lines(screen: pyte.Screen) -> int:
 class GuestTerminal:
     """What a guest has written: `KEPT_LINES` lines that have left its screen, and the screen."""
 
-    def __init__(self) -> None:
-        self._screen = _Screen()
+    def __init__(self, size: tuple[int, int] = (COLUMNS, LINES)) -> None:
+        self.columns = size[0]
+        self._screen = _Screen(size)
         self._stream = pyte.ByteStream(self._screen)
         self._waiting = bytearray()
 
@@ -171,7 +172,7 @@ class GuestTerminal:
     def height(self) -> int:
         """The number of lines, down to that of the cursor."""
         used = self._screen.cursor.y + 1
-        if used < LINES:
+        if used < self._screen.lines:
             used = max(used, _used_lines(self._screen))
         return len(self._screen.left) + used
 

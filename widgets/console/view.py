@@ -6,7 +6,7 @@ from textual.geometry import Size
 from textual.strip import Strip
 from textual.widget import Widget
 
-from widgets.console.terminal import COLUMNS, GuestTerminal
+from widgets.console.terminal import GuestTerminal
 
 
 class ConsoleText(Widget):
@@ -14,7 +14,6 @@ class ConsoleText(Widget):
 
     DEFAULT_CSS = """
     ConsoleText {
-        width: 80;
         height: auto;
     }
     """
@@ -22,6 +21,7 @@ class ConsoleText(Widget):
     def __init__(self, terminal: GuestTerminal) -> None:
         super().__init__()
         self._terminal = terminal
+        self.styles.width = terminal.columns
         self._height = terminal.height
 
     def get_content_height(self, container: Size, viewport: Size, width: int) -> int:
@@ -35,5 +35,5 @@ class ConsoleText(Widget):
 
     def render_line(self, y: int) -> Strip:
         if y >= self._terminal.height:
-            return Strip.blank(COLUMNS, self.rich_style)
+            return Strip.blank(self._terminal.columns, self.rich_style)
         return self._terminal.strip(y, cursor=True).apply_style(self.rich_style)

@@ -208,6 +208,11 @@ class LiveBackend(Backend):
         name = self._domains.get(vm, vm)
         return watcher.console(name, read_only=self._read_only)
 
+    def shell(self, node: str, size: tuple[int, int]) -> AbstractAsyncContextManager[Console]:
+        if self._read_only:
+            raise Refused("vmferry was started read-only: it opens no shell")
+        return self._host_pool.host(node).shell(size)
+
     def _watch(self, node: str) -> None:
         if node not in self._watchers:
             host = self._host_pool.host(node)

@@ -12,6 +12,7 @@ import uuid
 from collections.abc import Callable, Iterable, Mapping
 from urllib.parse import urlsplit
 
+from backends.clusters.simulated.guests import find_guests, print_addresses, print_traffic
 from backends.clusters.simulated.state import LIBVIRT, QEMU, Guest, Host, Stage, State
 from backends.model.findings import Probe, ProbeResult
 from backends.model.quoting import escaped
@@ -109,6 +110,10 @@ def _capabilities(_state: State, host: Host, _probe: Probe) -> str:
 
 def _domains(state: State, host: Host, _probe: Probe) -> str:
     return "".join(_domain(guest) for guest in state.on(host.name) if is_valid_in_xml(guest.domain))
+
+
+def _one_domain(state: State, host: Host, probe: Probe) -> str:
+    return "".join(map(_domain, find_guests(state, host, probe)))
 
 
 def is_valid_in_xml(name: str) -> bool:
@@ -290,6 +295,7 @@ def _lines(lines: Iterable[str]) -> str:
 
 _FROM_LIBVIRT = frozenset(
     {_job_of, _capabilities, _domains, _snapshots_and_jobs, _version, _compared}
+    | {_one_domain, print_addresses, print_traffic}
 )
 
 
@@ -318,6 +324,9 @@ _ANSWERS: Mapping[str, Answer] = {
     "capabilities": _capabilities,
     "devices": _devices,
     "domains": _domains,
+    "guest addresses": print_addresses,
+    "guest traffic": print_traffic,
+    "guest xml": _one_domain,
     "processes": _processes,
     "libvirt settings": _nothing,
     "libvirt options": _nothing,

@@ -10,7 +10,7 @@ from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanage
 from pathlib import Path
 from typing import ClassVar
 
-from backends.backend import CommandResult
+from backends.backend import CommandResult, Console
 from backends.clusters.ssh import process_io, sudo
 from backends.clusters.ssh.process_io import Process, Reader, Tail, as_line, lines_of
 from backends.clusters.ssh.timeouts import IdleTimeout, Lifetime
@@ -57,6 +57,10 @@ class Host(ABC):
     @abstractmethod
     def connected(self) -> bool:
         """Whether commands can be sent without connecting first."""
+
+    @abstractmethod
+    def shell(self, size: tuple[int, int]) -> AbstractAsyncContextManager[Console]:
+        """Open the login's shell on a terminal of this size. Raises `Unreachable`."""
 
     @abstractmethod
     def start_connecting(self) -> None:

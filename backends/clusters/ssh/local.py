@@ -7,12 +7,14 @@ import os
 import signal
 from asyncio.subprocess import PIPE, Process
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from pathlib import Path
 
+from backends.backend import Console
 from backends.clusters.ssh.host import Host
 from backends.clusters.ssh.process_io import Reader, drain
 from backends.clusters.ssh.relay import local_socket
+from backends.clusters.ssh.shell import open_local
 from backends.clusters.ssh.timeouts import Lifetime
 from backends.model.errors import Unreachable
 
@@ -27,6 +29,9 @@ class LocalHost(Host):
     @property
     def connected(self) -> bool:
         return True
+
+    def shell(self, size: tuple[int, int]) -> AbstractAsyncContextManager[Console]:
+        return open_local(size)
 
     def start_connecting(self) -> None:
         """There is nothing to connect to."""

@@ -9,6 +9,7 @@ from contextlib import AbstractAsyncContextManager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from backends.backend import Console
 from backends.clusters.ssh.host import Host
 from backends.clusters.ssh.import_asyncssh import import_asyncssh
 from backends.clusters.ssh.local import LocalHost
@@ -196,6 +197,9 @@ class UnreachableHost(Host):
         raise self._reason()
 
     async def wait_connected(self) -> None:
+        raise self._reason()
+
+    def shell(self, size: tuple[int, int]) -> AbstractAsyncContextManager[Console]:
         raise self._reason()
 
     def forward(self, remote_socket: str) -> AbstractAsyncContextManager[Path]:

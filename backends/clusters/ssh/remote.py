@@ -6,18 +6,20 @@ import asyncio
 import copy
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager, suppress
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from pathlib import Path
 
 import asyncssh
 from asyncssh import DEVNULL
 
+from backends.backend import Console
 from backends.clusters.ssh.backoff import Backoff
 from backends.clusters.ssh.channels import SshProcess, SshSocket, with_group_line
 from backends.clusters.ssh.dial import Route, close_connection, dial, route
 from backends.clusters.ssh.host import Host
 from backends.clusters.ssh.login import Address, Login
 from backends.clusters.ssh.relay import local_socket
+from backends.clusters.ssh.shell import open_remote
 from backends.clusters.ssh.timeouts import Lifetime
 from backends.command_log import CommandLog
 from backends.model.errors import LoginRefused, Unreachable, VmferryError
@@ -74,6 +76,9 @@ class SshHost(Host):
     @property
     def connected(self) -> bool:
         return self._connection is not None and not self._connection.is_closed()
+
+    def shell(self, size: tuple[int, int]) -> AbstractAsyncContextManager[Console]:
+        return open_remote(self.connection, size)
 
     def start_connecting(self) -> None:
         idle = self._attempt is None and self._failure is None

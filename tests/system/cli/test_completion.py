@@ -110,7 +110,7 @@ def known(tmp_path_factory: pytest.TempPathFactory) -> Path:
 SILENT = """
 import os, sys, time
 from pathlib import Path
-from cli.still_backend import StillBackend
+from support.cli.still_backend import StillBackend
 from tui.cli.entry import main
 
 class Silent(StillBackend):

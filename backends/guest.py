@@ -1,0 +1,122 @@
+"""What libvirt tells of a running guest on request: its addresses, its traffic and its XML.
+
+Each answer takes up QEMU's time, so none is part of the cluster's state.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+import shlex
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+
+from msgspec import Struct
+
+from backends.backend import Backend
+from backends.model.cluster import VM
+from backends.model.errors import CommandFailed, Refused, Unreachable
+from backends.model.findings import NO_ANSWER, Probe
+from backends.model.guest import Traffic
+from backends.pacemaker.secrets import REDACTED, masked
+
+_VIRSH = ("virsh", "-q", "-c", "qemu:///system")
+_SOURCES = ("agent", "lease", "arp")
+_MARK = "vmferry-guest"
+_ADDRESS = re.compile(r"\sipv[46]\s+([0-9a-fA-F:.]+)")
+_COUNTER = re.compile(r"^\s*(?:block|net)\.\d+\.(rd|wr|rx|tx)\.bytes=(\d+)$", re.MULTILINE)
+_FREE_TEXT = re.compile(r"(<(entry|cookie)\b[^>]*(?<!/)>)[^<]*|(<qemu:\w+ [^>]*?value=')[^']*")
+"""Where sites pass credentials to a guest or to QEMU. libvirt hides only its own."""
+
+
+class Counters(Struct, frozen=True):
+    """The bytes of all disks and interfaces of a domain, since it came to its node."""
+
+    at: float
+    node: str | None
+    totals: Mapping[str, int]
+
+
+async def read_addresses(backend: Backend, vms: Iterable[VM]) -> dict[str, tuple[str, ...]]:
+    """The IP addresses by VM, with one virsh on each node. VMs without an answer are left out."""
+    guests: dict[str, list[VM]] = {}
+    for vm in vms:
+        if vm.node is not None and backend.cluster.migration(vm.id) is None:
+            guests.setdefault(vm.node, []).append(vm)
+    probes = {node: [_build_address_probe(some)] for node, some in guests.items()}
+    addresses = {}
+    for node, facts in (await backend.examine(probes)).items():
+        *sections, _ = facts.outputs.get("guest addresses", NO_ANSWER).stdout.split(_MARK)
+        for vm, section in zip(guests[node], sections, strict=False):
+            addresses[vm.id] = tuple(dict.fromkeys(parse_addresses(section)))
+    return addresses
+
+
+def _build_address_probe(vms: Iterable[VM]) -> Probe:
+    """virsh quotes as a shell does, and goes on after a source that the guest does not have."""
+    lines = []
+    for vm in vms:
+        domain = shlex.quote(vm.domain or vm.id)
+        lines += [f"domifaddr --domain {domain} --source {source}" for source in _SOURCES]
+        lines.append(f"echo {_MARK}")
+    return Probe.of("guest addresses", *_VIRSH, " ; ".join(lines))
+
+
+def parse_addresses(text: str) -> Iterator[str]:
+    """Those of `virsh domifaddr` at which others can reach the guest."""
+    for word in _ADDRESS.findall(text):
+        with suppress(ValueError):
+            address = ipaddress.ip_address(word)
+            if not (address.is_loopback or address.is_link_local):
+                yield str(address)
+
+
+async def read_counters(backend: Backend, vm: VM) -> Counters:
+    """Raises what `read_xml` raises."""
+    options = ("--block", "--interface", "--nowait")
+    text, at = await _ask(backend, vm, "guest traffic", "domstats", *options)
+    totals: dict[str, int] = {}
+    for direction, count in _COUNTER.findall(text):
+        totals[direction] = totals.get(direction, 0) + int(count)
+    return Counters(at, vm.node, totals)
+
+
+def measure_traffic(first: Counters, second: Counters) -> Traffic:
+    """A rate is not known across a migration or a restart, after which libvirt counts anew."""
+
+    def measure(direction: str) -> float | None:
+        old, new = first.totals.get(direction), second.totals.get(direction)
+        if old is None or new is None or new < old:
+            return None
+        return (new - old) / (second.at - first.at)
+
+    if first.node != second.node or second.at <= first.at:
+        return Traffic()
+    return Traffic(*map(measure, ("rd", "wr", "rx", "tx")))
+
+
+async def read_xml(backend: Backend, vm: VM) -> str:
+    """The running domain's XML without secrets.
+
+    Raises `Refused`, `Unreachable` or `CommandFailed`.
+    """
+    text, _ = await _ask(backend, vm, "guest xml", "dumpxml")
+    return redact_xml(text)
+
+
+def redact_xml(text: str) -> str:
+    return masked(_FREE_TEXT.sub(lambda match: f"{match[1] or match[3]}{REDACTED}", text))
+
+
+async def _ask(backend: Backend, vm: VM, name: str, *words: str) -> tuple[str, float]:
+    """What virsh prints about the VM's domain, and when it did."""
+    if vm.node is None:
+        raise Refused(f"{vm.id} is not running, so libvirt has no domain of it")
+    probe = Probe.of(name, *_VIRSH, *words, "--domain", vm.domain or vm.id)
+    facts = await backend.collect(vm.node, [probe])
+    result = facts.outputs.get(name, NO_ANSWER)
+    if not result.answered:
+        raise Unreachable(facts.error or "libvirt gave no answer in time", where=vm.node)
+    if not result.ok:
+        raise CommandFailed(f"virsh {words[0]} failed: {result.stderr.strip()}", where=vm.node)
+    return result.stdout, facts.answered_at
