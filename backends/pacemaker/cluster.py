@@ -43,7 +43,7 @@ _ROLES = {
 
 def build_cluster(status: Status, cib: Cib, agents: Agents = KNOWN) -> Cluster:
     """The cluster state as Pacemaker knows it, without the data from libvirt."""
-    resources = _by_id(status.resources)
+    resources = _index_resources(status.resources)
     states = {node.name: node.state for node in status.nodes}
     places = {name: resource.nodes for name, resource in resources.items()}
     migrations = {
@@ -51,14 +51,14 @@ def build_cluster(status: Status, cib: Cib, agents: Agents = KNOWN) -> Cluster:
         for vm in cib.vms
         for migration in in_flight(vm.id, cib.history.get(vm.id, ()), states)
     }
-    migrations.update({m.vm: m for m in _waiting(status, cib, migrations)})
-    constraints = _by_resource(cib.constraints)
+    migrations.update({m.vm: m for m in _find_waiting_migrations(status, cib, migrations)})
+    constraints = _group_constraints(cib.constraints)
     vms = (
         *(
-            _vm(vm, resources.get(vm.id), cib, states, migrations, places, constraints)
+            _build_vm(vm, resources.get(vm.id), cib, states, migrations, places, constraints)
             for vm in cib.vms
         ),
-        *_orphans(status, cib, agents, states),
+        *_find_orphans(status, cib, agents, states),
     )
     return Cluster(
         name=cib.cluster_name,
@@ -70,10 +70,10 @@ def build_cluster(status: Status, cib: Cib, agents: Agents = KNOWN) -> Cluster:
         fencing_enabled=status.fencing_enabled,
         migration_limit=cib.migration_limit,
         startup_probes=cib.startup_probes,
-        busy_resources=tuple(_pending(cib, states)),
+        busy_resources=tuple(_find_busy_resources(cib, states)),
         pacemaker_version=status.pacemaker_version,
         version=cib.version,
-        nodes=tuple(_node(node, cib) for node in status.nodes),
+        nodes=tuple(_build_node(node, cib) for node in status.nodes),
         vms=vms,
         resources=tuple(with_state(cib.resources, status.resources, {vm.id for vm in vms})),
         migrations=tuple(migrations.values()),
@@ -83,14 +83,14 @@ def build_cluster(status: Status, cib: Cib, agents: Agents = KNOWN) -> Cluster:
     )
 
 
-def _by_resource(constraints: Iterable[Constraint]) -> dict[str, tuple[Constraint, ...]]:
-    found: dict[str, tuple[Constraint, ...]] = {}
+def _group_constraints(constraints: Iterable[Constraint]) -> dict[str, tuple[Constraint, ...]]:
+    by_resource: dict[str, tuple[Constraint, ...]] = {}
     for constraint in constraints:
-        found[constraint.vm] = (*found.get(constraint.vm, ()), constraint)
-    return found
+        by_resource[constraint.vm] = (*by_resource.get(constraint.vm, ()), constraint)
+    return by_resource
 
 
-def _pending(cib: Cib, states: Mapping[str, NodeState]) -> Iterator[str]:
+def _find_busy_resources(cib: Cib, states: Mapping[str, NodeState]) -> Iterator[str]:
     """The resources with a pending operation. Those on lost nodes do not count: their end is never
     recorded."""
     for resource, history in cib.history.items():
@@ -100,7 +100,7 @@ def _pending(cib: Cib, states: Mapping[str, NodeState]) -> Iterator[str]:
                 break
 
 
-def _node(node: Node, cib: Cib) -> Node:
+def _build_node(node: Node, cib: Cib) -> Node:
     return replace(
         node,
         health=cib.obstacles.health.get(node.name),
@@ -111,24 +111,27 @@ def _node(node: Node, cib: Cib) -> Node:
     )
 
 
-def _by_id(resources: Iterable[Resource]) -> dict[str, Resource]:
+def _index_resources(resources: Iterable[Resource]) -> dict[str, Resource]:
     """One resource for each id. The instances of a clone (`vm`, or `vm:0` if they are numbered) are
     merged: the result is active on all their nodes, and otherwise equals the worst active instance.
     Orphaned instances count only if there are no others."""
     instances: dict[str, list[Resource]] = defaultdict(list)
     for resource in resources:
         instances[resource.id.partition(":")[0]].append(resource)
-    return {name: _as_one(each) if len(each) > 1 else each[0] for name, each in instances.items()}
+    return {
+        name: _merge_instances(each) if len(each) > 1 else each[0]
+        for name, each in instances.items()
+    }
 
 
-def _as_one(every: Sequence[Resource]) -> Resource:
+def _merge_instances(every: Sequence[Resource]) -> Resource:
     instances = [each for each in every if not each.orphan] or every
     nodes = tuple(dict.fromkeys(node for each in instances for node in each.nodes))
     worst = max(instances, key=lambda each: (bool(each.nodes), each.blocked, each.failed))
     return worst if worst.nodes == nodes else replace(worst, nodes=nodes)
 
 
-def _orphans(
+def _find_orphans(
     status: Status, cib: Cib, agents: Agents, states: dict[str, NodeState]
 ) -> Iterator[VM]:
     """VMs that still run although they are no longer in the configuration (`stop-orphan-resources`
@@ -143,7 +146,7 @@ def _orphans(
         ):
             yield VM(
                 id=resource.id,
-                state=_state(resource, resource.nodes[0], states, None),
+                state=_judge_state(resource, resource.nodes[0], states, None),
                 node=resource.nodes[0],
                 nodes=resource.nodes,
                 agent=resource.agent,
@@ -166,45 +169,51 @@ def in_flight(
     since.
     """
     newest: dict[str, Operation] = {}
-    left: dict[str, Operation] = {}
+    departures: dict[str, Operation] = {}
     for operation in history:
         if operation.task != "monitor":
             newest[operation.node] = operation
         if operation.task == "migrate_to":
-            left[operation.node] = operation
-    for node, operation in left.items():
+            departures[operation.node] = operation
+    for node, operation in departures.items():
         target, last = operation.target, newest[node]
         if states.get(node, NodeState.OFFLINE) in LOST:
             continue
         if operation.pending:
             yield Migration(vm, node, target, Phase.COPYING)
         elif operation.succeeded and target is not None and states.get(target) not in LOST:
-            arrived = newest.get(target)
-            came = arrived if arrived is not None and arrived.task == "migrate_from" else None
-            if came is not None and came.succeeded:
+            last_on_target = newest.get(target)
+            migrate_from = (
+                last_on_target
+                if last_on_target is not None and last_on_target.task == "migrate_from"
+                else None
+            )
+            if migrate_from is not None and migrate_from.succeeded:
                 if last is operation or (last.task == "stop" and last.pending):
                     yield Migration(vm, node, target, Phase.STOPPING)
             elif (
                 last is operation
-                and (came is None or came.pending)
+                and (migrate_from is None or migrate_from.pending)
                 and not _migrate_from_failed(operation, history)
             ):
                 yield Migration(vm, node, target, Phase.SWITCHING)
 
 
-def _migrate_from_failed(sent: Operation, history: Iterable[Operation]) -> bool:
+def _migrate_from_failed(migrate_to: Operation, history: Iterable[Operation]) -> bool:
     """Whether the migrate_from that belongs to this migrate_to has failed. One that is older
     belongs to an earlier migration between the same nodes."""
     return any(
-        came.task == "migrate_from"
-        and (came.source, came.node) == (sent.node, sent.target)
-        and not (came.pending or came.succeeded)
-        and (came.at is None or sent.at is None or came.at >= sent.at)
-        for came in history
+        migrate_from.task == "migrate_from"
+        and (migrate_from.source, migrate_from.node) == (migrate_to.node, migrate_to.target)
+        and not (migrate_from.pending or migrate_from.succeeded)
+        and (migrate_from.at is None or migrate_to.at is None or migrate_from.at >= migrate_to.at)
+        for migrate_from in history
     )
 
 
-def _waiting(status: Status, cib: Cib, running: dict[str, Migration]) -> Iterator[Migration]:
+def _find_waiting_migrations(
+    status: Status, cib: Cib, running: dict[str, Migration]
+) -> Iterator[Migration]:
     """VMs that should move, but have to wait because of the migration-limit. Pacemaker reports them
     nowhere.
 
@@ -234,7 +243,7 @@ def _waiting(status: Status, cib: Cib, running: dict[str, Migration]) -> Iterato
             yield Migration(constraint.vm, place[0], constraint.node, Phase.WAITING)
 
 
-def _vm(
+def _build_vm(
     vm: VMResource,
     resource: Resource | None,
     cib: Cib,
@@ -245,15 +254,15 @@ def _vm(
 ) -> VM:
     nodes = resource.nodes if resource is not None else ()
     migration = migrations.get(vm.id)
-    node = migration.source if migration is not None else _standing(nodes, states)
-    known = VM(
+    node = migration.source if migration is not None else _choose_surviving_node(nodes, states)
+    built = VM(
         id=vm.id,
-        state=_state(resource, node, states, migration),
+        state=_judge_state(resource, node, states, migration),
         domain=vm.domain,
         node=node,
         nodes=nodes,
         agent=vm.agent,
-        live_migration=_live_migration(vm),
+        live_migration=_judge_live_migration(vm),
         managed=resource.managed if resource is not None else True,
         failed=resource.failed if resource is not None else False,
         maintenance=vm.maintenance,
@@ -280,19 +289,19 @@ def _vm(
         history=cib.history.get(vm.id, ()),
         obstacles=(
             *cib.obstacles.of(vm.id, places),
-            *_held(vm, node, states),
-            *_waits(vm, nodes, states, places),
+            *_find_stickiness_obstacles(vm, node, states),
+            *_find_group_obstacles(vm, nodes, states, places),
         ),
         settings=replace(vm.settings, unprobed_nodes=cib.unprobed.get(vm.id, ())),
     )
     if migration is not None or len(nodes) < 2:
-        return known
+        return built
     # After a failed migration Pacemaker names both nodes, but the guest runs on only one.
-    proven = runs_on_after_failure(known) or only_possible_node(known) or node
-    return replace(known, node=proven, state=_state(resource, proven, states, migration))
+    proven = runs_on_after_failure(built) or only_possible_node(built) or node
+    return replace(built, node=proven, state=_judge_state(resource, proven, states, migration))
 
 
-def _waits(
+def _find_group_obstacles(
     vm: VMResource,
     nodes: Sequence[str],
     states: Iterable[str],
@@ -307,7 +316,9 @@ def _waits(
         yield from (Obstacle(node, why) for node in states)
 
 
-def _held(vm: VMResource, node: str | None, states: Mapping[str, NodeState]) -> Iterator[Obstacle]:
+def _find_stickiness_obstacles(
+    vm: VMResource, node: str | None, states: Mapping[str, NodeState]
+) -> Iterator[Obstacle]:
     """A stickiness of INFINITY keeps the VM on its node: a preference has the same score, and
     cannot outweigh it."""
     if node is not None and vm.stickiness >= INFINITY:
@@ -321,7 +332,7 @@ def _held(vm: VMResource, node: str | None, states: Mapping[str, NodeState]) -> 
         yield from (Obstacle(other, why) for other in states if other != node)
 
 
-def _standing(nodes: Sequence[str], states: dict[str, NodeState]) -> str | None:
+def _choose_surviving_node(nodes: Sequence[str], states: dict[str, NodeState]) -> str | None:
     """The first node that is not lost, when nothing more is known."""
     for node in nodes:
         if node in states and states[node] not in LOST:
@@ -332,18 +343,18 @@ def _standing(nodes: Sequence[str], states: dict[str, NodeState]) -> str | None:
 ORPHAN = "it is no longer in the configuration"
 
 
-def _live_migration(vm: VMResource) -> LiveMigration:
+def _judge_live_migration(vm: VMResource) -> LiveMigration:
     if vm.allow_migrate is None:
         return LiveMigration(
             None, "allow-migrate depends on a rule that only Pacemaker can evaluate"
         )
     if vm.allow_migrate:
         return LiveMigration(True)
-    said = f"allow-migrate is {vm.allow_migrate_said or 'not set'} on it"
-    return LiveMigration(False, said)
+    reason = f"allow-migrate is {vm.allow_migrate_said or 'not set'} on it"
+    return LiveMigration(False, reason)
 
 
-def _state(
+def _judge_state(
     resource: Resource | None,
     node: str | None,
     states: dict[str, NodeState],

@@ -85,19 +85,21 @@ def parse_status(data: bytes) -> Status:
         maintenance=flag(options, "maintenance-mode") if options is not None else None,
         fencing_enabled=_fencing_enabled(options),
         stops_all=flag(options, "stop-all-resources") if options is not None else None,
-        nodes=tuple(_node(element) for element in root.iterfind("nodes/node")),
+        nodes=tuple(_parse_node(element) for element in root.iterfind("nodes/node")),
         resources=tuple(
-            _resource(element)
+            _parse_resource(element)
             for section in root.iterfind("resources")
             for element in section.iter("resource")
         ),
-        failures=tuple(_failure(element) for element in root.iterfind("failures/failure")),
-        fencing=tuple(_fencing(element) for element in root.iterfind("fence_history/fence_event")),
-        fail_counts=tuple(_fail_counts(root)),
+        failures=tuple(_parse_failure(element) for element in root.iterfind("failures/failure")),
+        fencing=tuple(
+            _parse_fencing(element) for element in root.iterfind("fence_history/fence_event")
+        ),
+        fail_counts=tuple(_parse_fail_counts(root)),
     )
 
 
-def _fail_counts(root: etree._Element) -> Iterator[FailCount]:
+def _parse_fail_counts(root: etree._Element) -> Iterator[FailCount]:
     for node in root.iterfind("node_history/node"):
         for history in node.iterfind("resource_history[@fail-count]"):
             count = score_of(history.get("fail-count"))
@@ -111,14 +113,14 @@ def _fencing_enabled(options: etree._Element | None) -> bool | None:
     return truth(options.get("fencing-enabled") or options.get("stonith-enabled"))
 
 
-def _node(element: etree._Element) -> Node:
+def _parse_node(element: etree._Element) -> Node:
     kind = _KINDS.get(element.get("type", ""), NodeKind.MEMBER)
     if kind is NodeKind.REMOTE and element.get("id_as_resource"):
         kind = NodeKind.GUEST
     return Node(
-        name=_required(element, "name"),
+        name=_require_attribute(element, "name"),
         id=element.get("id", ""),
-        state=_node_state(element),
+        state=_parse_node_state(element),
         kind=kind,
         is_dc=bool(flag(element, "is_dc")),
         standby=bool(flag(element, "standby") or flag(element, "standby_onfail")),
@@ -129,7 +131,7 @@ def _node(element: etree._Element) -> Node:
     )
 
 
-def _node_state(element: etree._Element) -> NodeState:
+def _parse_node_state(element: etree._Element) -> NodeState:
     """The most severe of its flags, in the same order as crm_mon uses to describe a node."""
     if flag(element, "unclean"):
         return NodeState.UNCLEAN
@@ -144,9 +146,9 @@ def _node_state(element: etree._Element) -> NodeState:
     return NodeState.ONLINE
 
 
-def _resource(element: etree._Element) -> Resource:
+def _parse_resource(element: etree._Element) -> Resource:
     return Resource(
-        id=_required(element, "id"),
+        id=_require_attribute(element, "id"),
         agent=element.get("resource_agent", "").replace("::", ":"),  # 1.1 writes "::"
         role=element.get("role", "Unknown"),
         active=bool(flag(element, "active")),
@@ -157,7 +159,7 @@ def _resource(element: etree._Element) -> Resource:
         pending=element.get("pending"),
         target_role=element.get("target_role"),
         orphan=bool(flag(element, "orphaned") or flag(element, "removed")),
-        nodes=tuple(_required(node, "name") for node in element.iterfind("node")),
+        nodes=tuple(_require_attribute(node, "name") for node in element.iterfind("node")),
         locked_to=element.get("locked_to"),
     )
 
@@ -170,8 +172,8 @@ _OP_KEY = re.compile(
 contain underscores and the names of tasks."""
 
 
-def _failure(element: etree._Element) -> Failure:
-    resource, task = _resource_and_task(element.get("op_key", ""), element.get("task"))
+def _parse_failure(element: etree._Element) -> Failure:
+    resource, task = _split_operation_key(element.get("op_key", ""), element.get("task"))
     reason = xml_repair.in_words(element.get("exitreason", ""))
     return Failure(
         resource=element.get("id") or resource,
@@ -183,7 +185,7 @@ def _failure(element: etree._Element) -> Failure:
     )
 
 
-def _resource_and_task(key: str, task: str | None) -> tuple[str, str]:
+def _split_operation_key(key: str, task: str | None) -> tuple[str, str]:
     """If the output has no separate task, it is taken from the operation key."""
     parts = _OP_KEY.fullmatch(key)
     if task or parts is None:
@@ -195,7 +197,7 @@ _NO_REASON = ("", "none")
 """What crm_mon prints if the agent gave no reason."""
 
 
-def _fencing(element: etree._Element) -> Fencing:
+def _parse_fencing(element: etree._Element) -> Fencing:
     return Fencing(
         node=element.get("target", ""),
         action=element.get("action", ""),
@@ -214,7 +216,7 @@ def moment(text: str | None) -> float | None:
     return when.timestamp() if when.tzinfo is not None else None
 
 
-def _required(element: etree._Element, name: str) -> str:
+def _require_attribute(element: etree._Element, name: str) -> str:
     value = element.get(name)
     if value is None:
         raise BadAnswer(f"crm_mon's answer has a <{element.tag}> without {name}")

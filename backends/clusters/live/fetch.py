@@ -55,8 +55,8 @@ PACKED_FROM_BYTES = 65536
 """Size of the CIB from which the answer is compressed with xz. sshd's own compression makes a
 smaller one as small. Before the first answer the size is unknown, and may be large."""
 
-_SAID = re.compile(rb"\n#vmferry (\w+) (\d+)\n")
-_COMPLAINT = re.compile(rb"^#vmferry (\w+)\n", re.MULTILINE)
+_END_OF_ANSWER = re.compile(rb"\n#vmferry (\w+) (\d+)\n")
+_START_OF_STDERR = re.compile(rb"^#vmferry (\w+)\n", re.MULTILINE)
 
 
 def load_parser() -> Callable[
@@ -83,20 +83,20 @@ async def fetch_state(
     attempts = 0
     while True:
         attempts += 1
-        understood, answer = await asyncio.gather(
-            asyncio.to_thread(load_parser), _asked(host, packed)
+        parse_state, answer = await asyncio.gather(
+            asyncio.to_thread(load_parser), _run_script(host, packed)
         )
         answers = await run_in_thread(split_answers, answer)
         try:
-            reading = await run_in_thread(understood, host.name, answers, agents, before)
+            state = await run_in_thread(parse_state, host.name, answers, agents, before)
         except VmferryError as error:
             error.where = error.where or host.name
             raise
-        if reading.proven or attempts == ATTEMPTS:
-            return replace(reading, attempts=attempts)
+        if state.proven or attempts == ATTEMPTS:
+            return replace(state, attempts=attempts)
 
 
-async def _asked(host: Host, packed: bool) -> CommandResult:
+async def _run_script(host: Host, packed: bool) -> CommandResult:
     """Ask for a compressed answer if `packed`. If that fails on the node, ask again without."""
     if packed:
         with suppress(BadAnswer):
@@ -108,12 +108,14 @@ async def _asked(host: Host, packed: bool) -> CommandResult:
 
 def split_answers(answer: CommandResult) -> dict[str, CommandResult]:
     """Split the script's output into each tool's answer; of a tool that ran twice, the second."""
-    complaints = _COMPLAINT.split(answer.stderr)
-    said = dict(zip(complaints[1::2], complaints[2::2], strict=True))
+    stderr_parts = _START_OF_STDERR.split(answer.stderr)
+    stderr_by_tool = dict(zip(stderr_parts[1::2], stderr_parts[2::2], strict=True))
     answers: dict[str, CommandResult] = {}
     start = 0
-    for found in _SAID.finditer(answer.stdout):
-        text = answer.stdout[start : found.start()]
-        answers[found[1].decode()] = CommandResult(int(found[2]), text, said.get(found[1], b""))
-        start = found.end()
+    for mark in _END_OF_ANSWER.finditer(answer.stdout):
+        text = answer.stdout[start : mark.start()]
+        answers[mark[1].decode()] = CommandResult(
+            int(mark[2]), text, stderr_by_tool.get(mark[1], b"")
+        )
+        start = mark.end()
     return answers

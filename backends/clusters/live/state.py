@@ -48,32 +48,35 @@ def parse_state(
     no_answer = CommandResult(None)
     query, mon = (answers.get(tool, no_answer) for tool in ("cibadmin", "crm_mon"))
     if mon.exit_status in (_INSUFFICIENT_PRIVILEGES, _NOT_FOUND):
-        _check(mon, where, "crm_mon")  # cibadmin would only say that nothing runs
+        _require_success(mon, where, "crm_mon")  # cibadmin would only say that nothing runs
     # The CIB first: if ACLs hide parts of it, its error says so, while crm_mon only fails on it.
-    _check(query, where, "cibadmin")
+    _require_success(query, where, "cibadmin")
     cib = parse_cib(query.stdout, agents=agents, before=before.cib if before else None)
-    _check(mon, where, "crm_mon")
+    _require_success(mon, where, "crm_mon")
     status = parse_status(mon.stdout)
-    asked_at = cib_version(parse(answers.get("version", no_answer).stdout, "cibadmin"))
-    proven = asked_at == cib.version
-    cib = replace(cib, version=asked_at)
+    version = cib_version(parse(answers.get("version", no_answer).stdout, "cibadmin"))
+    proven = version == cib.version
+    cib = replace(cib, version=version)
     cluster = build_cluster(status, cib, agents)
     if before is not None:
-        cluster = _kept(cluster, before.cluster)
+        cluster = _reuse_unchanged_vms(cluster, before.cluster)
     return PacemakerState(where, status, cib, query.stdout, cluster, proven)
 
 
-def _kept(cluster: Cluster, before: Cluster) -> Cluster:
+def _reuse_unchanged_vms(cluster: Cluster, before: Cluster) -> Cluster:
     """Reuse the earlier objects of equal VMs, so that nobody needs to compare them again."""
-    known = {vm.id: vm for vm in before.vms}
-    vms = (old if (old := known.get(vm.id)) is not None and old == vm else vm for vm in cluster.vms)
+    previous_vms = {vm.id: vm for vm in before.vms}
+    vms = (
+        old if (old := previous_vms.get(vm.id)) is not None and old == vm else vm
+        for vm in cluster.vms
+    )
     return replace(cluster, vms=tuple(vms))
 
 
-def _check(answer: CommandResult, where: str, tool: str) -> None:
+def _require_success(answer: CommandResult, where: str, tool: str) -> None:
     if answer.exit_status == 0:
         return
-    said = " ".join((answer.stderr.strip() or answer.stdout).decode(errors="replace").split())
+    message = " ".join((answer.stderr.strip() or answer.stdout).decode(errors="replace").split())
     match answer.exit_status:
         case status if status == _NOT_FOUND:
             raise NotACluster(
@@ -87,14 +90,14 @@ def _check(answer: CommandResult, where: str, tool: str) -> None:
                 where=where,
                 fix="start it (systemctl start pacemaker), or connect to another node",
             )
-        case _ if answer.exit_status == _INSUFFICIENT_PRIVILEGES or "ermission denied" in said:
+        case _ if answer.exit_status == _INSUFFICIENT_PRIVILEGES or "ermission denied" in message:
             raise NotPermitted(
-                f"this login may not query Pacemaker: {said}",
+                f"this login may not query Pacemaker: {message}",
                 where=where,
                 fix="log in as root or as a member of the group haclient, or use --sudo",
             )
         case _:
             raise BadAnswer(
-                f"{tool} exited with {answer.exit_status}: {said[:300] or 'no output'}",
+                f"{tool} exited with {answer.exit_status}: {message[:300] or 'no output'}",
                 where=where,
             )
