@@ -1,8 +1,8 @@
-"""The table of options in the documentation, as data."""
+"""The table of options in the documentation, with the values that tests try."""
 
 from __future__ import annotations
 
-import re
+import tomllib
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from support.paths import ROOT
 
 PAGE = ROOT / "docs/options.md"
+TRIED = ROOT / "tests/support/options/tried.toml"
 
 KINDS = {
     "Cluster options": "cluster",
@@ -35,16 +36,16 @@ class Row:
 
 
 def rows() -> Iterator[Row]:
-    kind = ""
+    kind, trials = "", tomllib.loads(TRIED.read_text())
     for line in PAGE.read_text().splitlines():
         if line.startswith("## "):
             kind = KINDS.get(line[3:], "")
         cells = [cell.strip() for cell in line.strip("|").split("|")]
-        if kind and line.startswith("| `") and len(cells) == 4:
-            name, tried, treatment, test = cells
-            values = tuple(re.findall(r"`([^`]+)`", tried))
-            default = MOVES if values else ""
-            yield Row(kind, name.strip("`"), values, treatment, test.strip("`") or default)
+        if kind and line.startswith("| `") and len(cells) == 2:
+            name, treatment = cells[0].strip("`"), cells[1]
+            trial = trials[kind].get(name, {})
+            values = tuple(trial.get("tried", ()))
+            yield Row(kind, name, values, treatment, trial.get("test", MOVES if values else ""))
 
 
 def tried(known: Mapping[str, frozenset[str]]) -> dict[str, dict[str, tuple[str, ...]]]:
