@@ -47,7 +47,8 @@ demo: $(STAMP)
 PYTEST := $(BIN)/pytest -n $(JOBS) --dist loadfile --no-loadscope-reorder --durations=20 --durations-min=20
 
 test: $(STAMP)
-	$(PYTEST) -m 'not lab' tests/unit tests/simulated tests/contract
+	VMFERRY_TEST_PATIENCE=$${VMFERRY_TEST_PATIENCE:-60} \
+	  $(PYTEST) -m 'not lab' tests/unit tests/simulated tests/contract
 
 test-system: $(STAMP)
 	$(PYTEST) --prepare -m 'not variant' tests/system
