@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from operator import attrgetter
 
 from msgspec import Struct
 
-from backends.model.logs import Level, LogLine, Source
+from backends.model.cluster import Cluster
+from backends.model.logs import Level, LogLine, LogRequest, Source
+from backends.model.replace import replace
 
 _AT = attrgetter("at")
 
@@ -81,8 +84,39 @@ class LogFilter(Struct, frozen=True):
 
     def _matches(self, line: LogLine) -> bool:
         words = (line.node, line.source, line.program, line.level.word, line.text, *line.vms)
-        said = "\n".join(words).casefold()
-        return all(part in said for part in self.text.casefold().split())
+        text = "\n".join(words).casefold()
+        return all(part in text for part in self.text.casefold().split())
+
+    def narrow(self, request: LogRequest, cluster: Cluster) -> LogRequest:
+        """The request with which the nodes apply this filter themselves, before any limit. They
+        may send more than passes, but never less."""
+        domains = {vm.id: vm.domain or vm.id for vm in cluster.vms}
+        labels = [*Source, "libvirtd", *(level.word for level in Level)]
+        labels += [node.name.casefold() for node in cluster.nodes]
+        choices = []
+        for word in map(_plain_part, self.text.casefold().split()):
+            if not any(word in label for label in labels):  # these need not be in the raw line
+                named = (name for vm, name in domains.items() if word in vm.casefold())
+                choices.append([word, *(name for name in named if word not in name.casefold())])
+        if self.vm is not None:
+            domains = {self.vm: domains.get(self.vm, self.vm)}
+            choices.append([self.vm, domains[self.vm]])
+        return replace(
+            request,
+            sources=request.sources if self.source is None else (self.source,),
+            domains=tuple(domains.values()),
+            patterns=tuple(map(any_word, choices)),
+        )
+
+
+def any_word(words: Iterable[str]) -> str:
+    """A pattern of `LogRequest` for the lines that contain one of these words."""
+    return "|".join(dict.fromkeys(_plain_part(word).replace(".", "[.]") or "." for word in words))
+
+
+def _plain_part(word: str) -> str:
+    """The longest part that reads the same in a file, in JSON and in each locale."""
+    return max(re.split(r"[^A-Za-z0-9_.:/@=,-]", word), key=len)
 
 
 @dataclass(slots=True)

@@ -15,10 +15,12 @@ from backends.aio.race import cancel
 from backends.aio.threads import run_in_thread
 from backends.analysis.clocks import CLOCK, ClockOffset, clock_offset, likely_offsets
 from backends.backend import Backend
+from backends.logs.coverage import Coverage
+from backends.logs.duplicates import Duplicates
 from backends.logs.parser import LineParser
 from backends.model.cluster import LOST, Cluster, NodeKind
 from backends.model.errors import Unknown, VmferryError
-from backends.model.logs import Gap, LogLine, LogRequest
+from backends.model.logs import LONGEST_TEXT, Gap, LogLine, LogRequest, Source
 from backends.model.replace import replace
 from backends.pacemaker.secrets import masked, masker
 
@@ -47,6 +49,8 @@ class LogPortion(Struct, frozen=True):
     lines: Sequence[LogLine]
     gaps: tuple[Gap, ...] = ()
     dropped: int = 0
+    has_past: bool = True
+    """Whether each node that answers has sent all that it logged before the reading began."""
 
 
 Take = Callable[[LogPortion], None]
@@ -75,14 +79,13 @@ async def read_logs(
     cancelled. `may_drop`: drop the oldest lines if they come faster than they can be parsed."""
     if not nodes:
         return
-    offsets = await _offsets(backend, nodes)
-    mask = await _mask(backend)
+    offsets, mask = await asyncio.gather(_offsets(backend, nodes), _mask(backend))
     readers = [
         _NodeReader(backend, node, request, offsets.get(node, 0.0), mask, may_drop=may_drop)
         for node in nodes
     ]
     tasks = [asyncio.create_task(reader.run()) for reader in readers]
-    told: LogPortion | None = None
+    previous: LogPortion | None = None
     try:
         ended = False
         while not ended:
@@ -94,12 +97,13 @@ async def read_logs(
             ended = not running and not any(reader.waiting for reader in readers)
             portion = LogPortion(
                 lines,
-                tuple(gap for reader in readers for gap in reader.gaps.values()),
+                tuple(gap for reader in readers for gap in reader.gaps),
                 sum(reader.dropped for reader in readers),
+                all(reader.has_past for reader in readers),
             )
-            if lines or replace(portion, lines=()) != told or ended:
+            if lines or replace(portion, lines=()) != previous or ended:
                 take(portion)
-            told = replace(portion, lines=())
+            previous = replace(portion, lines=())
             if not running:
                 await asyncio.sleep(0)
         for task in tasks:
@@ -157,47 +161,65 @@ class _NodeReader:
     ) -> None:
         self._backend = backend
         self._node = node
-        self._request = request
+        self._request = _for_node(request, backend.cluster, node)
         self._ahead_s = ahead_s
         self._mask = mask
         self._may_drop = may_drop
-        names = {vm.domain: vm.id for vm in backend.cluster.vms if vm.domain is not None}
-        names |= {vm.id: vm.id for vm in backend.cluster.vms}
-        near = request.since if request.until is None else request.until
-        self._parser = LineParser(node, names, near=near, ahead_s=ahead_s)
+        self._parser, self._coverage = self._begin(self._request)
         self._began_at = self._last_at = request.since
         self._room = asyncio.Event()
         self._remarks: list[str] = []
         self.waiting: deque[str] = deque()
         self.dropped = 0
-        self.gaps: dict[str, Gap] = {}
-        """By reason."""
+        self._duplicates = Duplicates()
+        self._failure: Gap | None = None
+        self._earlier_gaps: tuple[Gap, ...] = ()
+        """Those from before the connection was lost."""
+
+    def _begin(self, request: LogRequest) -> tuple[LineParser, Coverage]:
+        cluster = self._backend.cluster
+        names = {vm.domain: vm.id for vm in cluster.vms if vm.domain is not None}
+        names |= {vm.id: vm.id for vm in cluster.vms}
+        parser = LineParser(self._node, names, near=cluster.taken_at, ahead_s=self._ahead_s)
+        return parser, Coverage(parser, request, cluster.taken_at)
+
+    @property
+    def gaps(self) -> tuple[Gap, ...]:
+        gaps = (self._failure, *self._earlier_gaps, *self._coverage.gaps())
+        return tuple(dict.fromkeys(filter(None, gaps)))
+
+    @property
+    def has_past(self) -> bool:
+        return self._coverage.has_past or self._failure is not None
 
     async def run(self) -> None:
         while True:
             try:
                 await self._read()
             except VmferryError as error:
-                self.gaps = {"": Gap(self._node, error.what, error.fix or "")}
+                self._failure = Gap(
+                    self._node, f"its logs cannot be read: {error.what}", error.fix or ""
+                )
             if not self._request.follow:
                 return
             await asyncio.sleep(_AGAIN_S)
 
     async def _read(self) -> None:
-        if self._last_at > self._began_at:
-            self._began_at = self._last_at + 1e-6  # its last line is known already
+        # The past comes log by log: if it broke off, the last line says nothing of the others.
+        if self._coverage.has_past and self._last_at > self._began_at:
+            self._began_at = self._last_at + 1e-6
+        self._duplicates.start_again()
         until = self._request.until
         by_its_clock = replace(
             self._request,
-            since=self._last_at + self._ahead_s,
+            since=self._began_at + self._ahead_s,
             until=None if until is None else until + self._ahead_s,
         )
         async with self._backend.read_log(self._node, by_its_clock) as lines:
-            self.gaps, counter = {}, count(1)
+            self._failure, counter = None, count(1)
+            self._earlier_gaps = self.gaps
+            self._parser, self._coverage = self._begin(replace(self._request, since=self._began_at))
             async for line in lines:
-                if line.startswith("#:"):
-                    self._remarks.append(line)  # these are never dropped
-                    continue
                 self.waiting.append(line)
                 if len(self.waiting) > MOST_WAITING:
                     await self._make_room()
@@ -207,8 +229,11 @@ class _NodeReader:
     async def _make_room(self) -> None:
         """Drop a line, or wait until some are parsed. The node waits then, too."""
         if self._may_drop:
-            self.waiting.popleft()
-            self.dropped += 1
+            line = self.waiting.popleft()
+            if line.startswith("#:"):
+                self._remarks.append(line)
+            else:
+                self.dropped += 1
         else:
             self._room.clear()
             await self._room.wait()
@@ -226,10 +251,31 @@ class _NodeReader:
         return lines
 
     def _parse(self, raw: Sequence[str]) -> Iterator[LogLine]:
-        until = self._request.until or float("inf")
-        for found in self._parser.parse(raw):
-            if isinstance(found, Gap):
-                self.gaps[found.reason] = found
-            elif self._began_at <= found.at <= until and found.level <= self._request.level:
-                self._last_at = max(self._last_at, found.at)
-                yield replace(found, text=self._mask(found.text))
+        for text in raw:
+            line = self._parser.parse(text)
+            if text.startswith("#:"):
+                self._coverage.note(text)
+            elif line and self._wants(line) and self._duplicates.is_new(text.split(":")[0], line):
+                self._last_at = max(self._last_at, line.at)
+                yield replace(line, text=_shorten(self._mask(line.text)))
+
+    def _wants(self, line: LogLine) -> bool:
+        request = self._request
+        return (
+            self._began_at <= line.at <= (request.until or float("inf"))
+            and line.level <= request.level
+            and line.source in request.sources
+        )
+
+
+def _for_node(request: LogRequest, cluster: Cluster, name: str) -> LogRequest:
+    """A remote node runs no corosync, so that its log is not missing there."""
+    node = cluster.node(name)
+    if node is None or node.kind is not NodeKind.REMOTE:
+        return request
+    sources = tuple(source for source in request.sources if source is not Source.COROSYNC)
+    return replace(request, sources=sources or request.sources)
+
+
+def _shorten(text: str) -> str:
+    return text if len(text) <= LONGEST_TEXT else f"{text[:LONGEST_TEXT]} … (shortened)"

@@ -1,171 +1,285 @@
-r"""The shell script that prints the logs of one node, from its journal or from files.
+r"""The shell script that prints the logs of one node.
 
-Each line begins with a word that says where it comes from, and a colon: `journal`, the name of a
-`Source`, or `#` for a remark of the script. The lines of QEMU also name their domain, which ends
-with a tab.
+Each line begins with its origin and a colon: `journal`, `syslog`, the `Source` of a file, or `#`
+for a remark, which `coverage` reads. A line of QEMU also names its domain, which ends with a tab.
 
-- The script sends too much rather than too little: the level of a line is only known once it is
-  parsed. A failed operation is a notice in Pacemaker's log.
-- The journal is read where the daemon logs into it. Pacemaker writes only notices and worse there,
-  so its file is preferred if more is wanted. libvirt and QEMU write their times in UTC, Pacemaker
-  and corosync in the node's time zone and without a year. The script prints that zone.
-- Rotated files are read as well, as far as they were changed since the wanted time.
-- Several processes write to the same output, so each writes whole lines. `grep` can do that without
-  reading byte by byte, as `sed -u` does: only few lines get that far.
+- Neither the journal nor a file is taken for complete, so both are read. The files of syslog stand
+  in for the time before the journal begins.
+- Each log is filtered first, and limited last. `grep` discards most lines, since awk is far slower.
+- libvirt and QEMU write UTC. The others write local time, mostly without a year. The script adds
+  the year, from the time at which the file was last changed.
+- While following, several processes write to one output, so each writes whole lines. mawk cannot be
+  used there: it waits until its input buffer is full.
 - Following ends when stdin ends: the script then ends its whole process group. A `tail` that waits
   for new lines would not notice that its reader is gone.
 """
 
 from __future__ import annotations
 
-from backends.model.logs import Level, LogRequest, Source
+import shlex
 
-MOST_LINES = 20_000
-"""The number of lines that are read of each file. If there are more, the newest."""
-MOST_DOMAINS_BYTES = 60_000
-"""The length of a command line is limited."""
+from backends.logs import sources
+from backends.model.logs import LONGEST_TEXT, Level, LogRequest, Source
 
-_WORDS = {
-    Level.ERROR: "emerg|alert|crit|error|timed out",
-    Level.WARNING: "warn",
-    Level.NOTICE: "notice",
-    Level.INFO: "info",
-    Level.DEBUG: "debug|trace",
-}
+_MOST_DOMAINS_BYTES = 60_000
+"""The length of a command line is limited. With more names, the logs of all domains are read."""
 
-SCRIPT = r"""
-LC_ALL=C; export LC_ALL
-since=$1 until=$2 follow=$3 most=$4 level=$5 words=$6 sources=$7; shift 7
-local_since=$(date -d "@$since" '+%m-%d %H:%M:%S')
-local_until=${until:+$(date -d "@$until" '+%m-%d %H:%M:%S')}
-utc_since=$(date -u -d "@$since" '+%Y-%m-%d %H:%M:%S')
-utc_until=${until:+$(date -u -d "@$until" '+%Y-%m-%d %H:%M:%S')}
-echo "#:zone $(date -d "@$since" +%z)"
-
-local='[a-z]{3} [ 0-9][0-9]' utc='[0-9]{4}-[0-9]{2}-[0-9]{2}'  # how dates look in files
-
+_FILTERS = r"""
 wanted() { case " $sources " in *" $1 "*) ;; *) return 1 ;; esac; }
+cleaned() { tr -s '\000' '\n' | cut -b "-$longest"; }  # a power cut leaves zeros in a file
+label() { grep --line-buffered -a -H --label="$1" ''; }
 
-in_journal() {
-  [ -n "$(journalctl -q -n 1 -o cat _TRANSPORT=syslog _TRANSPORT=journal "$@" 2>/dev/null)" ]
+matching() {  # PATTERNS, each ended by a newline: the lines that match all
+  case ${1#*"$nl"} in
+    '') grep $unbuffered -a -i -E -e "${1%"$nl"}" ;;
+    *) matching "${1%%"$nl"*}$nl" | matching "${1#*"$nl"}" ;;
+  esac
 }
 
-lines() { label=$1; shift; grep --line-buffered -a -H --label="$label" -E "$@"; }
-
-find_file() {  # SOURCE FILE...: sets `file` to the first one that exists; says if none is readable
-  source=$1 file=; shift
-  for each; do
-    if [ -r "$each" ] && [ -f "$each" ]; then file=$each; return 0; fi
-  done
-  for each; do
-    folder=${each%/*}
-    if [ -e "$each" ] || { [ -d "$folder" ] && [ ! -x "$folder" ]; }; then
-      denied=$each; return 1
-    fi
-  done
-  return 1
+candidates() {  # ORIGIN
+  if [ "$1" = syslog ]; then grep $unbuffered -a -E " ($programs)[:[]" | matching "$patterns"
+  elif [ -n "$patterns" ]; then matching "$patterns" | grep $unbuffered -a -F -e "$marks"
+  else grep $unbuffered -a -F -e "$marks"; fi
 }
 
-past() {  # FILE SIZE SINCE UNTIL: its lines of that time, also those in rotated files
-  stat -c '%Y %n' -- "$1" "$1"[-.]* 2>/dev/null | sort -n | while read -r changed each; do
-    [ "$changed" -ge "$since" ] || continue
-    if [ "$each" = "$1" ]; then head -c "$2" -- "$each"; else zcat -f -- "$each"; fi
-  done | awk -v since="$3" -v until="$4" '
-    BEGIN { months = "JanFebMarAprMayJunJulAugSepOctNovDec" }
-    {
-      if ($0 ~ /^[0-9][0-9][0-9][0-9]-/) key = substr($0, 1, 19)
-      else key = sprintf("%02d-%02d %s", (index(months, substr($0, 1, 3)) + 2) / 3, $2, $3)
-      if (!begun && key >= since) begun = 1
-      if (begun && until != "" && key > until && (until >= since || key < since)) exit
-      if (begun) print
-    }' | tail -n "$most"
+dated() {  # ORIGIN CHANGED: the lines, with their year
+  cleaned | awk -v origin="$1" -v last="$(date -d "@$(($2 + 86400))" +%F)" '
+    /^[0-9][0-9][0-9][0-9]-/ { print origin ":" substr($0, 1, 10) " " substr($0, 12); next }
+    match($0, /^[A-Z][a-z][a-z] +[0-9]+ /) {
+      day = sprintf("%02d-%02d", (index("JanFebMarAprMayJunJulAugSepOctNovDec", $1) + 2) / 3, $2)
+      print origin ":" (substr(last, 1, 4) - (day > substr(last, 6))) "-" day substr($0, RLENGTH)
+    }'
 }
 
-read_file() {  # SOURCE SINCE UNTIL
-  size=$(stat -c %s -- "$file")
-  {
-    past "$file" "$size" "$2" "$3"
-    [ -z "$follow" ] || exec tail -c "+$((size + 1))" -F -- "$file"
-  } 2>/dev/null | lines "$1" -i "^($local|$utc) .*[^a-z]($words)" &
+selected() {  # FROM TO: the dated lines of that time and of the wanted level
+  awk -v from="$1" -v to="$2" -v level="$level" -v any="[ \t:]($all_levels):?[ \t]" \
+    -v levels="$levels" -v failed="$failed" -v trouble="$trouble" '
+    { time = substr($0, index($0, ":") + 1, 19) }
+    time < from || time > to { next }
+    { line = tolower($0); word = match(line, any) ? substr(line, RSTART, RLENGTH) : "" }
+    word ~ levels || (word ~ /notice/ && line ~ failed) ||
+      (/^syslog/ && (level >= 5 || line ~ trouble))'
 }
 
-units=
-choose() {  # SOURCE SINCE UNTIL UNITS FILE...: from the journal or from a file
-  source=$1 from=$2 to=$3 its_units=$4 denied=; shift 4
-  wanted "$source" || return 0
-  matches=
-  for each in $its_units; do matches="$matches _SYSTEMD_UNIT=$each.service"; done
-  if [ "$level" -gt 5 ] && find_file "$source" "$@"; then
-    read_file "$source" "$from" "$to"
-  elif in_journal $matches; then
-    units="$units $matches"
-  elif find_file "$source" "$@"; then
-    read_file "$source" "$from" "$to"
-  elif [ -n "$denied" ]; then
-    echo "#:denied $source $denied"
-  elif [ "$source" != libvirt ]; then  # libvirt may never have logged anything
-    echo "#:missing $source"
-  fi
+newest() {  # at most so many lines; a remark has the last one that is left out
+  tail -n "$((most + 1))" | awk -v most="$most" '
+    { lines[NR] = $0 }
+    END { for (n = 1; n <= NR; n++) print (n == 1 && NR > most ? "#:limit " : "") lines[n] }'
 }
+"""
 
+_FILES = r"""
 setting() { sed -n -E "$@" 2>/dev/null | tail -n 1 | tr -d "\"'"; }
+by_age() { stat -L -c '%Y %n' -- "$@" 2>/dev/null | sort -k 1,1n -k 2r; }
 
-choose pacemaker "$local_since" "$local_until" 'pacemaker pacemaker_remote' \
-  "$(setting 's/^[[:space:]]*(export )?PCMK_logfile=//p' \
-    /etc/default/pacemaker /etc/sysconfig/pacemaker)" \
-  /var/log/pacemaker/pacemaker.log /var/log/pacemaker.log
-choose corosync "$local_since" "$local_until" corosync \
-  "$(setting 's/^[[:space:]]*logfile:[[:space:]]*//p' /etc/corosync/corosync.conf)" \
-  /var/log/corosync/corosync.log /var/log/cluster/corosync.log
-choose libvirt "$utc_since" "$utc_until" 'libvirtd virtqemud virtproxyd virtlogd virtlockd' \
-  /var/log/libvirt/libvirtd.log /var/log/libvirt/virtqemud.log
+through() {  # ORIGIN FILE COMMAND...: gives the text of the file to the command
+  its_origin=$1 path=$2; shift 2
+  [ -r "$path" ] || { echo "#:denied $its_origin $path" >&3; return; }
+  case $path in
+    *.gz | *.Z) tool=gzip ;; *.xz | *.lzma) tool=xz ;; *.bz2) tool=bzip2 ;;
+    *.zst | *.zstd) tool=zstd ;; *.lz4) tool=lz4 ;;
+    *) "$@" <"$path"; return ;;
+  esac
+  { "$tool" -dc <"$path" 2>/dev/null || echo "#:damaged $tool $path" >&3; } | "$@"
+}
 
-if [ -n "$units" ]; then
-  journalctl -q -a --no-pager -o json --since "@$since" ${until:+--until "@$until"} \
-    -p "$([ "$level" -gt 5 ] && echo "$level" || echo 5)" \
-    --output-fields=MESSAGE,PRIORITY,SYSLOG_IDENTIFIER,_COMM,_SYSTEMD_UNIT \
-    ${follow:+--no-tail -f} $units 2>/dev/null | lines journal '^' &
-fi
-
-if wanted qemu && [ $# -gt 0 ]; then
-  if cd /var/log/libvirt/qemu 2>/dev/null; then
-    for each; do
-      if [ -e "./$each.log" ] && [ ! -r "./$each.log" ]; then
-        echo "#:denied qemu $PWD/$each.log"; break
-      fi
-    done
-    for each; do shift; set -- "$@" "./$each.log"; done
-    tail -v -c 65536 ${follow:+-F} -- "$@" 2>/dev/null |
-      grep --line-buffered -a -E "^==> |^$utc[ T]" | sed -u -n -E '
-      /^==> \.\/(.*)\.log <==$/ { s//\1/; h; d; }
-      G; s/^(.*)\n(.*)$/qemu:\2\t\1/p' &
-  elif [ -d /var/log/libvirt/qemu ]; then
-    echo "#:denied qemu /var/log/libvirt/qemu"
+read_files() {  # ORIGIN FROM TO FILE...: the first of the files that exists, with its rotated ones
+  origin=$1 from=$2 to=$3 files= size=; shift 3
+  for file; do
+    case $file in /dev/* | [!/]* | '') continue ;; esac
+    if [ -d "${file%/*}" ] && [ ! -x "${file%/*}" ]; then
+      echo "#:denied $origin $file"; return
+    fi
+    files=$(by_age "$file"[-.]*; by_age "$file")
+    [ -z "$files" ] || break
+  done
+  [ -n "$files" ] || return
+  if [ -n "$follow" ] && [ -r "$file" ] && [ "$to" = 9999 ]; then
+    size=$(stat -L -c %s -- "$file") followed="$followed$origin $size $file$nl"
   fi
-fi
+  if [ -e "$file" ] && [ ! -r "$file" ]; then echo "#:denied $origin $file"; return; fi
+  oldest=${files%%"$nl"*}
+  first=$(through "$origin" "${oldest#* }" head -n 50 3>/dev/null | dated "$origin" "${oldest%% *}")
+  printf '#:begins %s %s %.80s\n' "$origin" "${oldest%% *}" "${first%%"$nl"*}"
+  printf '%s\n' "$files" | while read -r changed each; do
+    [ "$changed" -ge "$since" ] || continue
+    if [ -n "$size" ] && [ "$each" = "$file" ]; then head -c "$size" "$file" | candidates "$origin"
+    else through "$origin" "$each" candidates "$origin"; fi | dated "$origin" "$changed"
+  done | selected "$from" "$to" | newest
+}
 
-if [ -n "$follow" ]; then cat >/dev/null; kill 0; fi
-wait
+of_domain() {  # DOMAIN FROM TO: a last word of QEMU has no time, and gets that of the next line
+  cleaned | domain=$1 awk -v from="$2" -v to="$3" -v level="$level" '
+    function put(line) {
+      if (time >= from && time <= to) print "qemu:" ENVIRON["domain"] "\t" line
+    }
+    function flush() { for (n = 1; n <= held; n++) put(stamp " " undated[n]); held = 0 }
+    /^[0-9][0-9][0-9][0-9]-/ {
+      if (/: starting up/) flush()
+      time = substr($0, 1, 10) " " substr($0, 12, 8)
+      stamp = $1 ~ /Z/ ? $1 : $1 " " $2
+      flush()
+      if (level >= 5 || $1 ~ /Z/ || /crashed|qemu|kvm/) put($0)
+      next
+    }
+    /^([^ =]*(qemu|kvm|KVM)[^ =]*|libvirt): / { undated[++held] = $0 }
+    END { flush() }'
+}
+
+read_qemu() {  # FROM TO
+  folder=/var/log/libvirt/qemu
+  for each in "${folder%/*}" "$folder"; do
+    [ -d "$each" ] || return
+    [ -x "$each" ] || { echo "#:denied qemu $folder"; return; }
+  done
+  by_age "$folder"/*.log "$folder"/*.log[-.]* | while read -r changed each; do
+    [ "$changed" -ge "$since" ] || continue
+    domain=${each##*/}; domain=${domain%.log*}
+    case /$domains/ in
+      '/*/' | *"/$domain/"*) through qemu "$each" of_domain "$domain" "$1" "$2" ;;
+    esac
+  done | matching "$patterns" | sort -s -t "$tab" -k 2.1,2.10 -k 2.12,2.23 | newest
+}
+
+follow_qemu() {
+  cd /var/log/libvirt/qemu 2>/dev/null || return
+  if [ "$domains" = '*' ]; then set -- ./*.log
+  else set -f; IFS=/; for each in $domains; do set -- "$@" "./$each.log"; done; fi
+  tail -v -c 65536 -F -- "$@" 2>/dev/null |
+    grep --line-buffered -a -E '^==> |^[0-9]{4}-' | sed -u -n -E '
+    /^==> \.\/(.*)\.log <==$/ { s//\1/; h; d; }
+    G; s/^(.*)\n(.*)$/qemu:\2\t\1/p'
+}
+"""
+
+_JOURNAL = r"""
+journal() {
+  journalctl -q -a --no-pager -o json \
+    --output-fields=MESSAGE,PRIORITY,SYSLOG_IDENTIFIER,_COMM,_SYSTEMD_UNIT,UNIT "$@" 2>/dev/null
+}
+
+entries() {  # OPTION...
+  is='" ?: ?"'
+  { journal -p "$((level > 5 ? level : 5))" "$@" || echo "#:damaged journalctl the journal" >&3; } |
+    grep $unbuffered -a -E "(UNIT|IDENTIFIER|_COMM)$is($programs)([.]service|[[][0-9]+]:?)?\"" |
+    matching "PRIORITY$is[0-$level]|$failed|$storage_trouble$nl$patterns" | label journal
+}
+
+kernel_entries() {  # OPTION...: trouble that has a lower priority than `entries` reads
+  wanted kernel && [ "$level" -le 5 ] || return
+  journal "$@" _TRANSPORT=kernel PRIORITY=6 | matching "$storage_trouble$nl$patterns" |
+    label journal
+}
+
+read_journal() {  # OPTION...
+  echo "#:begins journal $journal_begins"
+  for each in pacemaker corosync; do
+    wanted "$each" || continue
+    [ -n "$(journal -n 1 _TRANSPORT=syslog _TRANSPORT=journal \
+      "_SYSTEMD_UNIT=$each.service" "_SYSTEMD_UNIT=${each}_remote.service")" ] ||
+      echo "#:unjournaled $each"
+  done
+  if [ "$(setting 's/^btime //p' /proc/stat)" -gt "$since" ]; then
+    TZ=UTC journalctl -q --no-pager --list-boots 2>/dev/null | sed 's/^/#:boot /'
+  fi
+  journal "$@" MESSAGE_ID=a596d6fe7bfa4994828e72309e95d61e | grep -a -E "($programs)[.]service" |
+    sed 's/^/#:suppressed journal:/'
+  entries "$@" | newest
+  kernel_entries "$@" | newest
+}
+"""
+
+_MAIN = r"""
+LC_ALL=C; export LC_ALL
+exec 3>&1
+nl='
+' tab=$(printf '\t') now=$(date +%s) unbuffered= followed=
+if [ -n "$follow" ]; then end=$now; else end=${until:-$((now + 1))}; fi
+clock() { if [ -n "$1" ]; then date $2 -d "@$1" '+%F %T'; else echo 9999; fi; }
+
+read_past() {
+  start=$((end - since > 40000000 ? end - 40000000 : since))
+  zones=$(seq -f @%.0f "$((start / 1800 * 1800 - 3600))" 1800 "$((end + 3600))" |
+    date -f - '+#:zone %z %s' | uniq -w 12)
+  echo "$zones"
+  case $zones in *"$nl"*) slack=3600 ;; *) slack=0 ;; esac  # an hour may occur twice
+  local_from=$(clock "$((since - slack))") local_to=$(clock "${until:+$((until + slack))}")
+  utc_from=$(clock "$since" -u) utc_to=$(clock "$until" -u)
+
+  journal_begins=$(journal --system | head -n 1 |
+    setting 's/.*"__REALTIME_TIMESTAMP" ?: ?"([0-9]+)[0-9]{6}".*/\1/p')
+  if [ -n "$journal_begins" ]; then
+    read_journal --since "@$((since < end ? since : end))" --until "@$end"
+  elif [ -d /run/systemd/journal ] && [ "$(id -u)" != 0 ]; then
+    echo "#:denied journal the journal"
+  fi
+  wanted pacemaker && read_files pacemaker "$local_from" "$local_to" \
+    "$(setting 's/^[[:space:]]*(export )?PCMK_logfile=//p' \
+      /etc/default/pacemaker /etc/sysconfig/pacemaker)" \
+    /var/log/pacemaker/pacemaker.log /var/log/pacemaker.log
+  wanted corosync && read_files corosync "$local_from" "$local_to" \
+    "$(setting 's/^[[:space:]]*logfile:[[:space:]]*//p' /etc/corosync/corosync.conf)" \
+    /var/log/corosync/corosync.log /var/log/cluster/corosync.log
+  wanted libvirt && read_files libvirt "$utc_from" "$utc_to" \
+    "$(setting 's/^[[:space:]]*log_outputs.*:file:([^ "]+).*/\1/p' \
+      /etc/libvirt/libvirtd.conf /etc/libvirt/virtqemud.conf)" \
+    /var/log/libvirt/virtqemud.log /var/log/libvirt/libvirtd.log
+  if [ -z "$journal_begins" ] || [ "$journal_begins" -gt "$since" ]; then
+    [ "${journal_begins:-$end}" -ge "$end" ] || local_to=$(clock "$journal_begins")
+    read_files syslog "$local_from" "$local_to" /var/log/syslog /var/log/messages
+  fi
+  [ -z "$follow" ] || utc_to=$(clock "$((now - 1))" -u)
+  [ -z "$domains" ] || read_qemu "$utc_from" "$utc_to"
+  echo "#:read $now"
+}
+
+follow_all() {
+  unbuffered=--line-buffered
+  if [ -n "$journal_begins" ]; then
+    entries --since "@$now" --no-tail -f &
+    kernel_entries --since "@$now" --no-tail -f &
+  fi
+  [ -z "$domains" ] || follow_qemu &
+  printf %s "$followed" | while read -r origin size file; do
+    tail -c "+$((size + 1))" -F -- "$file" 2>/dev/null | candidates "$origin" | label "$origin" &
+  done
+}
+
+[ -n "$follow" ] || { read_past 2>&1 >&3 | label '#:failed '; exit 0; }
+{ read_past; follow_all; } 2>&1 >&3 | label '#:failed ' &
+cat >/dev/null; kill 0
 """
 
 
-def command(request: LogRequest, most_lines: int = MOST_LINES) -> tuple[str, ...]:
+def command(request: LogRequest) -> tuple[str, ...]:
     """The command that prints what is requested. The times are by the node's clock."""
-    words = "|".join(word for level, word in _WORDS.items() if level <= request.level)
-    domains: list[str] = []
-    left_bytes = MOST_DOMAINS_BYTES
-    for domain in request.domains if Source.QEMU in request.sources else ():
-        left_bytes -= len(domain.encode(errors="replace")) + 3
-        if left_bytes >= 0 and not {"/", "\n", "\0"} & set(domain):
-            domains.append(domain)
-    return (
-        *("sh", "-c", SCRIPT, "vmferry-logs"),
-        str(int(request.since)),
-        "" if request.until is None else str(int(request.until) + 1),
-        "yes" if request.follow else "",
-        str(most_lines),
-        str(int(request.level)),
-        words,
-        " ".join(request.sources),
-        *domains,
-    )
+    levels = [word for word, level in sources.LEVELS.items() if level <= request.level]
+    marks = (*levels, *map(str.upper, levels), *sources.FAILED_MARKS)
+    variables = {
+        "since": max(0, int(request.since)),
+        "until": "" if request.until is None else int(request.until) + 1,
+        "follow": "yes" if request.follow else "",
+        "most": request.most_lines,
+        "longest": 4 * LONGEST_TEXT,
+        "level": int(request.level),
+        "levels": "|".join(levels),
+        "all_levels": "|".join(sources.LEVELS),
+        "marks": "\n".join(marks) if request.level < Level.INFO else "",
+        "sources": " ".join(request.sources),
+        "programs": "|".join(sources.PROGRAMS.get(each, each) for each in request.sources),
+        "patterns": "".join(f"{pattern}\n" for pattern in request.patterns),
+        "domains": _domains(request),
+        "failed": sources.FAILED,
+        "trouble": sources.TROUBLE.lower(),
+        "storage_trouble": sources.STORAGE_TROUBLE,
+    }
+    assignments = " ".join(f"{name}={shlex.quote(str(value))}" for name, value in variables.items())
+    return "sh", "-c", assignments + _FILTERS + _FILES + _JOURNAL + _MAIN, "vmferry-logs"
+
+
+def _domains(request: LogRequest) -> str:
+    """The names, joined by the one character that libvirt does not allow in them."""
+    if Source.QEMU not in request.sources:
+        return ""
+    names = "/".join(name for name in request.domains if not {"/", "\n", "\0"} & set(name))
+    return names if len(names.encode(errors="replace")) <= _MOST_DOMAINS_BYTES else "*"

@@ -6,6 +6,11 @@ from enum import IntEnum, StrEnum
 
 from msgspec import Struct
 
+MOST_LINES = 50_000
+"""The number of lines that are read of one log of a node, after all filters."""
+LONGEST_TEXT = 4_000
+"""The number of characters to which a line is shortened."""
+
 
 class Source(StrEnum):
     """Whose log it is."""
@@ -14,6 +19,12 @@ class Source(StrEnum):
     COROSYNC = "corosync"
     LIBVIRT = "libvirt"
     QEMU = "qemu"
+    KERNEL = "kernel"
+    SBD = "sbd"
+    QDEVICE = "qdevice"
+    DLM = "dlm"
+    SANLOCK = "sanlock"
+    ISCSID = "iscsid"
 
 
 class Level(IntEnum):
@@ -47,15 +58,15 @@ class LogLine(Struct, frozen=True):
 
 
 class Gap(Struct, frozen=True):
-    """Lines of one node that cannot be read, and what to do about it."""
+    """Lines or records of one node that are missing, and what to do about it."""
 
     node: str
     reason: str
     fix: str = ""
 
     def __str__(self) -> str:
-        said = f"{self.node}: {self.reason}"
-        return f"{said} — {self.fix}" if self.fix else said
+        text = f"{self.node}: {self.reason}"
+        return f"{text} — {self.fix}" if self.fix else text
 
 
 class LogRequest(Struct, frozen=True):
@@ -72,3 +83,7 @@ class LogRequest(Struct, frozen=True):
     sources: tuple[Source, ...] = tuple(Source)
     domains: tuple[str, ...] = ()
     """The libvirt domains whose QEMU logs are read."""
+    patterns: tuple[str, ...] = ()
+    """For `grep -iE`. A node need not send a line unless it matches all of them."""
+    most_lines: int = MOST_LINES
+    """If a log has more, the newest are read."""

@@ -23,7 +23,7 @@ from backends.clusters.simulated import losses as predict_losses
 from backends.clusters.simulated import probes as probe_output
 from backends.clusters.simulated.console import SimulatedConsole
 from backends.clusters.simulated.excerpt import SettledVMs
-from backends.clusters.simulated.node_logs import printed
+from backends.clusters.simulated.node_logs import REMARKS, printed
 from backends.clusters.simulated.world import TICK_S, World
 from backends.command_log import CommandLog
 from backends.doctor import script as doctor_round
@@ -205,8 +205,7 @@ class SimulatedBackend(Backend):
 
     async def _log_lines(self, node: str, request: LogRequest) -> AsyncGenerator[str, None]:
         host, logs, read = self.world.state.hosts[node], self.world.state.logs, 0
-        yield "#:zone +0000"
-        for remark in host.log_remarks:
+        for remark in (*REMARKS, *host.log_remarks):
             yield f"#:{remark}"
         async for _ in self.states():
             new, read = list(logs.after(read)), logs.count

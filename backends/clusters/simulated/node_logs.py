@@ -11,6 +11,8 @@ from typing import NamedTuple
 
 from backends.model.logs import Level, LogRequest, Source
 
+REMARKS = ("zone +0000", *(f"begins {source} 0" for source in Source), "read 0")
+"""Those of a node whose logs lack nothing."""
 _KEPT = 20_000
 _STEP_S = 0.00001
 """Lines of the same simulated moment follow each other by this much."""
@@ -60,7 +62,7 @@ class NodeLogs:
 
 
 def printed(logged: Logged, ahead_s: float, request: LogRequest) -> str | None:
-    """The line as `logs.reading_script` prints it; `None` if it is not requested. `ahead_s`: how
+    """The line as `logs.script` prints it; `None` if it is not requested. `ahead_s`: how
     far the clock of its node is ahead."""
     at, source = logged.at + ahead_s, logged.source
     until = float("inf") if request.until is None else request.until

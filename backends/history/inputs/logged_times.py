@@ -13,12 +13,11 @@ from enum import Enum
 
 from msgspec import Struct
 
-from backends.logs import script as reading_script
+from backends.logs import script
+from backends.logs.duplicates import Duplicates
 from backends.logs.parser import LineParser
-from backends.model.logs import Level, LogLine, LogRequest, Source
+from backends.model.logs import LogRequest, Source
 
-_MOST_LINES = 500_000
-"""They are filtered on the node."""
 _SILENT = 0.9
 """On a calm ring the token rests for a fifth of its timeout. The node fell silent in that time."""
 
@@ -42,16 +41,16 @@ class LoggedTime(Struct, frozen=True):
 
 
 def command(since: float) -> tuple[str, ...]:
-    request = LogRequest(since, level=Level.NOTICE, sources=(Source.PACEMAKER, Source.COROSYNC))
-    wanted = "|".join(("^#:", *(each.value for each in Logged)))
-    script = 'wanted=$1; shift; "$@" | LC_ALL=C grep -aE "$wanted"'
-    return "sh", "-c", script, "vmferry", wanted, *reading_script.command(request, _MOST_LINES)
+    pattern = "|".join(each.value for each in Logged)
+    sources = (Source.PACEMAKER, Source.COROSYNC)
+    return script.command(LogRequest(since, sources=sources, patterns=(pattern,)))
 
 
 def parse(node: str, answer: bytes, since: float) -> Iterator[LoggedTime]:
-    lines = answer.decode(errors="replace").splitlines()
-    for line in LineParser(node, {}, near=since).parse(lines):
-        if not isinstance(line, LogLine):
+    parser, duplicates = LineParser(node, {}, near=since), Duplicates()
+    for raw in answer.decode(errors="replace").splitlines():
+        line = parser.parse(raw)
+        if line is None or not duplicates.is_new(raw.partition(":")[0], line):
             continue
         for what in Logged:
             if (found := re.search(what.value, line.text)) is None:

@@ -25,7 +25,8 @@ async def test_a_migration_is_followed_across_nodes_and_no_reader_is_left(stage:
         return next((x for x in log.lines if text in x.text and node in (None, x.node)), None)
 
     domain = stage.vm(vm).domain or vm
-    request = LogRequest(stage.cluster.taken_at, follow=True, domains=(domain,))
+    sources = (Source.PACEMAKER, Source.COROSYNC, Source.LIBVIRT, Source.QEMU)
+    request = LogRequest(stage.cluster.taken_at, follow=True, sources=sources, domains=(domain,))
     reading = asyncio.create_task(read_logs(stage.backend, nodes, request, take))
     try:
         await until(lambda: portions and all(map(stage.log_readers, nodes)), "each node is read")

@@ -236,7 +236,18 @@ class LogLineSchema(Strict):
     schema: Literal[1]
     at: float
     node: str
-    source: Literal["pacemaker", "corosync", "libvirt", "qemu"]
+    source: Literal[
+        "pacemaker",
+        "corosync",
+        "libvirt",
+        "qemu",
+        "kernel",
+        "sbd",
+        "qdevice",
+        "dlm",
+        "sanlock",
+        "iscsid",
+    ]
     level: Literal["error", "warning", "notice", "info", "debug"]
     program: str
     text: str

@@ -8,14 +8,16 @@ from datetime import UTC, datetime
 import pytest
 
 from backends.logs.parser import LineParser
-from backends.model.logs import Gap, Level, LogLine, Source
+from backends.model.logs import Level, LogLine, Source
 
 NAMES = {"web1": "web1", "web1-domain": "web1", "mail server": "mail server"}
 NOW = datetime(2026, 12, 24, 14, 0, tzinfo=UTC).timestamp()
 
 
-def parse(*lines: str, near: float = NOW, ahead_s: float = 0.0) -> list[LogLine | Gap]:
-    return list(LineParser("alpha", NAMES, near=near, ahead_s=ahead_s).parse(lines))
+def parse(*lines: str, near: float = NOW, ahead_s: float = 0.0) -> list[LogLine]:
+    return list(
+        filter(None, map(LineParser("alpha", NAMES, near=near, ahead_s=ahead_s).parse, lines))
+    )
 
 
 def only(*lines: str, near: float = NOW) -> LogLine:
@@ -144,15 +146,6 @@ def test_times_without_a_year_and_in_the_zone_of_the_node() -> None:
 def test_a_fast_clock_is_put_right() -> None:
     (line,) = parse(entry(MESSAGE=""), ahead_s=2.0)
     assert isinstance(line, LogLine) and line.at == 1798118828.472
-
-
-def test_what_cannot_be_read_says_what_to_do() -> None:
-    denied, missing = parse(
-        "#:denied pacemaker /var/log/pacemaker/pacemaker.log", "#:missing corosync"
-    )
-    assert "alpha: your login may not read /var/log/pacemaker/pacemaker.log" in str(denied)
-    assert "--sudo" in str(denied) and "haclient" in str(denied)
-    assert "corosync" in str(missing)
 
 
 @pytest.mark.parametrize(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import shutil
 import time
@@ -9,9 +10,10 @@ from collections.abc import Callable, Iterable
 
 import click
 
+from backends.aio.race import cancel
 from backends.backend import Backend
 from backends.logs.merge import FoldedLine, HeldBack, LogFilter, fold
-from backends.logs.reader import LogPortion, read_logs, readable_nodes
+from backends.logs.reader import EVERY_S, LogPortion, read_logs, readable_nodes
 from backends.model.errors import BadConfiguration
 from backends.model.logs import Level, LogLine, LogRequest, Source
 from backends.model.replace import replace
@@ -29,6 +31,8 @@ from tui.cli.times import parse_time
 DEFAULT = "-1h"
 _HELD_S = 1.0
 """How long a new line waits for older ones of slower nodes."""
+_PAST_S = 10.0
+"""How long the first lines wait for the past of all nodes, while following."""
 _TONE = {Level.ERROR: Tone.BAD, Level.WARNING: Tone.WARNING}
 _LEVELS = [level.word for level in Level]
 
@@ -80,9 +84,11 @@ def logs(
     grep: str,
     as_json: bool,
 ) -> int:
-    """Show the logs of Pacemaker, corosync, libvirt and QEMU from all nodes, or the NODEs given.
+    """Show the logs of Pacemaker, corosync, libvirt, QEMU, the kernel and the storage daemons from
+    all nodes, or the NODEs given.
 
-    The lines are sorted by time, even if the nodes' clocks differ. Without --host or a
+    The lines are sorted by time, even if the nodes' clocks differ. What is missing is named on
+    stderr. Without --host or a
     configured cluster, vmferry connects to the first NODE that answers.
     """
     now = time.time()
@@ -99,8 +105,9 @@ def logs(
         raise BadConfiguration("--until is before --since", fix="give the earlier time to --since")
     target = session.prepare()
     through = _with_hosts(target, nodes)
-    printer = _Printer(LogFilter(vm=vm, text=grep), as_json=as_json, follow=follow, now=now)
-    run(_read(session.connect(through), nodes, request, vm, printer, named=through is target))
+    printer = _Printer(as_json=as_json, follow=follow, now=now)
+    only = LogFilter(vm=vm, text=grep)
+    run(_read(session.connect(through), nodes, request, only, printer, named=through is target))
     return 0
 
 
@@ -117,7 +124,7 @@ async def _read(
     backend: Backend,
     nodes: tuple[str, ...],
     request: LogRequest,
-    vm: str | None,
+    only: LogFilter,
     printer: _Printer,
     *,
     named: bool,
@@ -128,35 +135,47 @@ async def _read(
         if not named:
             hosts = [node.rpartition("@")[2] for node in nodes]
             nodes = tuple(host for host in hosts if cluster.node(host) is not None)
-        vms = cluster.vms if vm is None else (named_vm(backend, vm),)
-        domains = tuple(each.domain or each.id for each in vms)
-        await read_logs(
-            backend,
-            readable_nodes(cluster, nodes),
-            replace(request, domains=domains),
-            printer.take,
-        )
+        if only.vm is not None:
+            only = replace(only, vm=named_vm(backend, only.vm).id)
+        printing = asyncio.create_task(printer.keep_printing())
+        try:
+            await read_logs(
+                backend,
+                readable_nodes(cluster, nodes),
+                only.narrow(request, cluster),
+                lambda portion: printer.take(portion, only),
+            )
+        finally:
+            await cancel(printing)
         printer.end()
 
 
 class _Printer:
     """Prints lines in their order, and each gap once."""
 
-    def __init__(self, only: LogFilter, *, as_json: bool, follow: bool, now: float) -> None:
-        self._only = only
+    def __init__(self, *, as_json: bool, follow: bool, now: float) -> None:
         self._now = now
         self._print: Callable[[Iterable[LogLine]], None] = _emit if as_json else self._say
         self._held = HeldBack(_HELD_S if follow else float("inf"))
+        self._silent_until = time.monotonic() + _PAST_S
         self._reported: set[str] = set()
 
-    def take(self, portion: LogPortion) -> None:
+    def take(self, portion: LogPortion, only: LogFilter) -> None:
         for gap in map(str, portion.gaps):
             if gap not in self._reported:
                 self._reported.add(gap)
                 say(f"! {gap}", Tone.WARNING, err=True)
         now = time.monotonic()
-        self._held.add(filter(self._only.passes, portion.lines), now)
-        self._print(self._held.ready(now))
+        self._held.add(filter(only.passes, portion.lines), now)
+        if portion.has_past:
+            self._silent_until = now
+
+    async def keep_printing(self) -> None:
+        """Print the lines that have waited long enough, also if no others follow them."""
+        while True:
+            await asyncio.sleep(EVERY_S)
+            if (now := time.monotonic()) >= self._silent_until:
+                self._print(self._held.ready(now))
 
     def end(self) -> None:
         """Print what is still held back."""
