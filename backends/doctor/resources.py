@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import posixpath
 from collections.abc import Collection, Iterator, Mapping
 
 from lxml import etree
@@ -21,7 +22,7 @@ from backends.pacemaker.config.options import allows_migration
 from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.dates import Clock
 from backends.pacemaker.releases import Release
-from backends.pacemaker.xml import parse
+from backends.pacemaker.xml import parse, truth
 
 
 class ConfiguredOperation(Struct, frozen=True):
@@ -58,6 +59,32 @@ class Resource(Struct, frozen=True):
     @property
     def is_vm(self) -> bool:
         return self.is_own_agent or KNOWN.runs_a_domain(self.agent)
+
+    @property
+    def outer_id(self) -> str:
+        """The id by which constraints name it."""
+        return self.clone or self.group or self.id
+
+    @property
+    def promoted_max(self) -> str:
+        return self.meta.get("promoted-max") or self.meta.get("master-max") or "1"
+
+    @property
+    def promotable(self) -> bool:
+        """DRBD always is: the old `<master>` has no attribute that says so."""
+        promotes = self.agent.endswith(":drbd") or truth(self.meta.get("promotable")) is True
+        return self.clone is not None and promotes
+
+    @property
+    def on_one_node(self) -> bool:
+        """Whether only one node at a time can use it."""
+        return self.clone is None or (self.promotable and self.promoted_max == "1")
+
+    @property
+    def mount_point(self) -> str | None:
+        """That of a Filesystem resource."""
+        directory = self.parameters.get("directory") if self.agent.endswith(":Filesystem") else None
+        return directory and posixpath.normpath(directory)
 
     @property
     def config(self) -> str | None:

@@ -170,9 +170,11 @@ async def test_sanlock_is_understood_as_it_really_runs(editable_lab: Lab) -> Non
     lab = editable_lab
     set_up_sanlock(lab, {node: number for number, node in enumerate(lab.nodes, 1)})
     findings = [each for each in await look(lab) if each.topic is Topic.LOCKING]
-    assert {(each.state, each.node) for each in findings} == {
+    assert {(each.state, each.node) for each in findings if each.check != "leases"} == {
         (State.OK, node) for node in lab.nodes
     }
+    without_lease = {each.vm for each in findings if each.check == "leases"}
+    assert without_lease == set(lab.cluster.placement()), "they were started before sanlock"
 
     lab.run("charlie", "sh", "-c", f"sed -i 's/^host_id.*/host_id = 1/' {SANLOCK}")
     twins = {each.node for each in wrong(await look(lab)) if "host_id 1" in each.seen}

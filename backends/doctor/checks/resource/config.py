@@ -22,7 +22,7 @@ _CAPACITY = "crm_attribute --utilization --name hv_memory --update MEBIBYTES"
 
 def judge(context: CheckContext) -> Iterator[Finding]:
     for vm, resource in context.vms:
-        yield _judge_allow_migrate(vm, resource)
+        yield _judge_allow_migrate(context, vm, resource)
         yield from _judge_transport(vm, resource)
         yield from _judge_role(vm, resource)
         yield from _judge_recording(vm, resource, context.configuration.release)
@@ -66,7 +66,7 @@ def _judge_agent(vm: VM, resource: Resource) -> Iterator[Finding]:
     )
 
 
-def _judge_allow_migrate(vm: VM, resource: Resource) -> Finding:
+def _judge_allow_migrate(context: CheckContext, vm: VM, resource: Resource) -> Finding:
     said = resource.meta.get("allow-migrate")
     if resource.allow_migrate is None:
         seen = "allow-migrate depends on a rule that only Pacemaker can evaluate"
@@ -74,6 +74,9 @@ def _judge_allow_migrate(vm: VM, resource: Resource) -> Finding:
     if resource.allow_migrate:
         seen = f"allow-migrate is {said}"
         return Finding(Topic.RESOURCE, "allow-migrate", State.OK, seen, vm=vm.id)
+    configuration = context.configuration
+    needed = map(configuration.resources.get, configuration.dependencies.ordered_after(vm.id))
+    fails_over = any(each and each.mount_point and each.on_one_node for each in needed)
     return Finding(
         Topic.RESOURCE,
         "allow-migrate",
@@ -81,7 +84,7 @@ def _judge_allow_migrate(vm: VM, resource: Resource) -> Finding:
         f"allow-migrate is {said or 'not set'}",
         "a move, a standby or a rebalancing shuts the guest down and boots it elsewhere",
         vm=vm.id,
-        fixes=Fix.of(commands.set_meta(vm.id, "allow-migrate", "true")),
+        fixes=() if fails_over else Fix.of(commands.set_meta(vm.id, "allow-migrate", "true")),
         effect=Effect.RESTARTS,
     )
 

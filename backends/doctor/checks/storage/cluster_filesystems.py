@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Iterator
 
 from msgspec import Struct
 
-from backends.doctor.checks.storage.disks import Storage
+from backends.doctor.checks.storage import fixes
+from backends.doctor.checks.storage.disks import Storage, managed_mounts
 from backends.doctor.checks.storage.filesystem_types import CLUSTERED
-from backends.doctor.checks.storage.paths import Mount, PathInfo, parse_mounts
+from backends.doctor.checks.storage.paths import Mount, parse_mounts
 from backends.doctor.context import CheckContext
+from backends.doctor.probes import unanswered
+from backends.doctor.resources import Resource
 from backends.model.errors import BadAnswer
-from backends.model.findings import Effect, Family, Finding, Fix, Probe, ProbeResult, State, Topic
+from backends.model.findings import Effect, Finding, Fix, Probe, ProbeResult, State, Topic
 from backends.model.replace import replace
 
 MOUNTS = Probe.of(
@@ -35,10 +37,13 @@ done""",
 O2CB = Probe(
     "storage o2cb",
     "cat /sys/fs/ocfs2/cluster_stack 2>/dev/null || exit 127\n"
+    "export SYSTEMCTL_SKIP_REDIRECT=1\n"  # or the script would print `systemctl status`
     "for tool in /etc/init.d/o2cb /sbin/o2cb.init /usr/lib/ocfs2/o2cb.init; do\n"
     '  [ -x "$tool" ] && exec "$tool" status\n'
     "done",
 )
+_DLM = Resource("dlm", "ocf:pacemaker:controld", clone="dlm-clone")
+_TIMEOUT_S = 120
 
 
 class Lockspace(Struct, frozen=True):
@@ -108,6 +113,10 @@ def parse_o2cb(text: str) -> O2cb:
         raise BadAnswer(f"OCFS2 named no cluster stack: {stack[:80]!r}")
     online = re.search(r'^Checking O2CB cluster "?[^":\n]*"?: (\w+)', status, re.MULTILINE)
     heartbeat = re.search(r"^Checking O2CB heartbeat: (.+)$", status, re.MULTILINE)
+    if stack.strip() == "o2cb" and online is None:
+        if "Not loaded" in status or "Not mounted" in status:
+            return O2cb("o2cb", online=False)
+        raise BadAnswer(f"o2cb did not say whether its cluster is online: {status[:80]!r}")
     return O2cb(
         stack.strip(),
         online[1] == "Online" if online else None,
@@ -120,58 +129,68 @@ def probes(_case: CheckContext, _node: str) -> Iterator[Probe]:
 
 
 def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
-    used: dict[str, Mount] = {}
+    used: dict[str, tuple[Mount, str | None]] = {}
     users: dict[str, dict[str, None]] = {}
     for vm, _ in context.vms:
-        for mount in filter(None, map(_cluster_mount, storage.paths_of(vm))):
-            used[mount.target] = mount
-            users.setdefault(mount.target, {})[vm.id] = None
+        for place in storage.paths_of(vm):
+            if (mount := place.mount) and not place.is_block and mount.fstype in CLUSTERED:
+                used[mount.target] = mount, place.stable_device
+                users.setdefault(mount.target, {})[vm.id] = None
     # A fault of the lock manager is found for each file system, and reported once.
-    found: dict[Finding, dict[str, None]] = {}
-    for target, mount in used.items():
-        for finding in _judge(context, {target: mount}):
-            found.setdefault(finding, {}).update(users[target])
-    yield from (replace(finding, concerns=tuple(vms)) for finding, vms in found.items())
+    findings: dict[Finding, dict[str, None]] = {}
+    for mount, device in used.values():
+        for node in filter(context.answered, context.nodes):
+            for finding in _of_node(context, node, mount, device):
+                findings.setdefault(finding, {}).update(users[mount.target])
+    yield from (replace(finding, concerns=tuple(vms)) for finding, vms in findings.items())
 
 
-def _cluster_mount(place: PathInfo) -> Mount | None:
-    mount = None if place.is_block else place.mount
-    return mount if mount is not None and mount.fstype in CLUSTERED else None
-
-
-def _judge(context: CheckContext, used: dict[str, Mount]) -> Iterator[Finding]:
-    for node in filter(context.answered, context.nodes):
+def _of_node(context: CheckContext, node: str, mount: Mount, device: str | None) -> list[Finding]:
+    """The lock manager comes first: without it nothing can be mounted."""
+    problems: list[Finding] = []
+    for part in (_of_stack(context, node, mount), _of_mount(context, node, mount, device)):
         try:
-            problems = list(_of_node(context, node, used))
+            problems += part
         except BadAnswer as error:
-            yield Finding(Topic.STORAGE, "file system", State.UNKNOWN, error.what, node=node)
-            continue
-        listed = ", ".join(f"{mount.fstype} on {target}" for target, mount in used.items())
-        seen = f"{listed}: mounted, and its lock manager runs"
-        yield from problems or [Finding(Topic.STORAGE, "file system", State.OK, seen, node=node)]
+            problems.append(
+                Finding(Topic.STORAGE, "file system", State.UNKNOWN, error.what, node=node)
+            )
+    seen = f"{mount.fstype} on {mount.target}: mounted, and its lock manager runs"
+    return problems or [Finding(Topic.STORAGE, "file system", State.OK, seen, node=node)]
 
 
-def _of_node(context: CheckContext, node: str, used: dict[str, Mount]) -> Iterator[Finding]:
-    mounted = {mount.target for mount in parse_cluster_mounts(context.output(node, MOUNTS.name))}
-    for target, mount in used.items():
-        if target not in mounted:
-            why = "a guest with a disk on it cannot run on this node"
-            seen = f"{mount.fstype} is not mounted on {target}"
-            yield _wrong(node, seen, why, *(_of_resource(context, node, target) or _clone(mount)))
-        elif mount.fstype == "gfs2":
-            yield from _withdrawn(context, node, target)
-    stacks = {mount.fstype for mount in used.values()}
-    if "ocfs2" in stacks:
-        output = context.output(node, O2CB.name)
-        state = O2cb("none") if output.missing else parse_o2cb(output.stdout)
-        if state.stack == "none" or state.online is False or state.heartbeat is False:
-            why = "without its cluster stack OCFS2 cannot be mounted, or fences the node"
-            fix = Fix(("systemctl enable --now o2cb.service ocfs2.service",))
-            yield _wrong(node, "the cluster stack of OCFS2 is not online", why, fix)
-        if state.stack in ("o2cb", "none"):
-            stacks.discard("ocfs2")
-    if stacks:
+def _of_mount(
+    context: CheckContext, node: str, mount: Mount, device: str | None
+) -> Iterator[Finding]:
+    mounted = {each.target for each in parse_cluster_mounts(context.output(node, MOUNTS.name))}
+    if mount.target not in mounted:
+        why = "a guest with a disk on it cannot run on this node"
+        seen = f"{mount.fstype} is not mounted on {mount.target}"
+        if resource := managed_mounts(context).get(mount.target):
+            yield _wrong(node, seen, why, Fix(fixes.probe_again(resource, node)))
+        else:
+            yield _wrong(node, seen, why, *_create_mount(context, mount, device))
+    elif mount.fstype == "gfs2":
+        yield from _withdrawn(context, node, mount.target)
+
+
+def _of_stack(context: CheckContext, node: str, mount: Mount) -> Iterator[Finding]:
+    if _uses_dlm(context, mount):
         yield from _of_dlm(context, node)
+        return
+    output = context.output(node, O2CB.name)
+    state = O2cb("none", online=False) if output.missing else parse_o2cb(output.stdout)
+    # With a local heartbeat, it begins with the first mount.
+    mounted = mount.target in context.output(node, MOUNTS.name).stdout
+    if not state.online or (mounted and state.heartbeat is False):
+        why = "OCFS2 cannot be mounted without its cluster stack, or fences the node"
+        fix = Fix(("systemctl enable o2cb.service", "systemctl restart o2cb.service"))
+        yield _wrong(node, "the cluster stack of OCFS2 is not online", why, fix)
+
+
+def _uses_dlm(context: CheckContext, mount: Mount) -> bool:
+    stacks = {line for node in context.nodes for line in context.output(node, O2CB.name).lines[:1]}
+    return mount.fstype == "gfs2" or not stacks.isdisjoint(("pcmk", "cman"))
 
 
 def _withdrawn(context: CheckContext, node: str, target: str) -> Iterator[Finding]:
@@ -191,63 +210,41 @@ def _of_dlm(context: CheckContext, node: str) -> Iterator[Finding]:
     if not output.answered:
         yield Finding(Topic.STORAGE, "file system", State.UNKNOWN, "dlm_tool: no answer", node=node)
     elif not state.running:
-        yield _wrong(node, "the dlm is not running", why, *_controld())
+        yield _wrong(node, "the dlm is not running", why, _start_dlm(context, node))
     elif not state.quorate:
         yield _wrong(node, "the dlm has no quorum", why, Fix(("corosync-quorumtool -s",)))
+    elif not (lockspaces := context.output(node, LOCKSPACES.name)).answered:
+        yield unanswered(Topic.STORAGE, "file system", node, "the dlm's lockspaces", lockspaces)
     else:
-        for space in parse_lockspaces(context.output(node, LOCKSPACES.name).stdout):
+        for space in parse_lockspaces(lockspaces.stdout):
             if space.stopped:
                 seen = f"lockspace {space.name} is stopped: it is waiting for fencing"
                 fix = Fix(("dlm_tool ls -n", "stonith_admin --history '*'"))
                 yield _wrong(node, seen, why, fix)
 
 
-def _controld() -> tuple[Fix, ...]:
-    """Create a clone of the dlm, with the command-line tool of each distribution."""
-    crm = (
-        "crm configure primitive dlm ocf:pacemaker:controld op monitor interval=30s on-fail=fence",
-        "crm configure clone dlm-clone dlm meta interleave=true",
-    )
-    pcs = "pcs resource create dlm ocf:pacemaker:controld op monitor interval=30s on-fail=fence"
-    return (
-        Fix((f"{pcs} clone interleave=true ordered=true",), family=Family.RHEL),
-        Fix(crm, family=Family.SUSE),
-        Fix(crm, family=Family.DEBIAN),
-    )
+def _start_dlm(context: CheckContext, node: str) -> Fix:
+    if configured := context.configuration.of_agent(_DLM.agent):
+        return Fix(fixes.probe_again(configured[0], node))
+    return Fix((fixes.create_clone(_DLM, _TIMEOUT_S),))
 
 
-def _of_resource(context: CheckContext, node: str, target: str) -> tuple[Fix, ...]:
-    """If the cluster should already mount it: find out why it does not, and make it try again."""
-    for resource in context.configuration.of_agent("ocf:heartbeat:Filesystem"):
-        if resource.parameters.get("directory", "").rstrip("/") == target.rstrip("/"):
-            name, where = shlex.quote(resource.clone or resource.id), shlex.quote(node)
-            why = f"crm_resource --why --resource {name} --node {where}"
-            return (Fix((why, f"crm_resource --cleanup --resource {name} --node {where}")),)
-    return ()
+def _create_mount(context: CheckContext, mount: Mount, device: str | None) -> tuple[Fix, ...]:
+    """No advice without a name that means the same disk on every node."""
+    if device is None:
+        return ()
+    name = "fs" + re.sub(r"[^A-Za-z0-9]+", "-", mount.target)
+    parameters = {"device": device, "directory": mount.target, "fstype": mount.fstype}
+    if not all(value.isprintable() for value in parameters.values()):
+        return ()
+    resource = Resource(name, "ocf:heartbeat:Filesystem", parameters, clone=f"{name}-clone")
+    lines = [fixes.create_clone(resource, _TIMEOUT_S)]
+    if _uses_dlm(context, mount) and (dlm := context.configuration.of_agent(_DLM.agent)):
+        lines += (fixes.order(resource, dlm[0]), fixes.colocate(resource, dlm[0]))
+    return (Fix(tuple(lines)),)
 
 
-def _clone(mount: Mount) -> tuple[Fix, ...]:
-    device, directory = shlex.quote(mount.source), shlex.quote(mount.target)
-    words = f"device={device} directory={directory} fstype={mount.fstype}"
-    crm = (
-        f"crm configure primitive vm-storage ocf:heartbeat:Filesystem params {words}",
-        "crm configure clone vm-storage-clone vm-storage meta interleave=true",
-        "crm configure order dlm-then-storage Mandatory: dlm-clone vm-storage-clone",
-        "crm configure colocation storage-with-dlm inf: vm-storage-clone dlm-clone",
-    )
-    pcs = (
-        f"pcs resource create vm-storage ocf:heartbeat:Filesystem {words} clone interleave=true",
-        "pcs constraint order start dlm-clone then vm-storage-clone",
-        "pcs constraint colocation add vm-storage-clone with dlm-clone",
-    )
-    return (
-        Fix(pcs, family=Family.RHEL),
-        Fix(crm, family=Family.SUSE),
-        Fix(crm, family=Family.DEBIAN),
-    )
-
-
-def _wrong(node: str, seen: str, why: str, *fixes: Fix) -> Finding:
+def _wrong(node: str, seen: str, why: str, *advice: Fix) -> Finding:
     return Finding(
         Topic.STORAGE,
         "file system",
@@ -255,6 +252,6 @@ def _wrong(node: str, seen: str, why: str, *fixes: Fix) -> Finding:
         seen,
         why,
         node,
-        fixes=fixes,
+        fixes=advice,
         effect=Effect.SENDING_FAILS,
     )

@@ -12,9 +12,11 @@ from backends.doctor.checks.network.listener import SETTINGS, settings_of
 from backends.doctor.checks.storage import paths as places
 from backends.doctor.checks.storage.domain_disks import Disk, disks_of, is_copied, is_the_same
 from backends.doctor.checks.storage.filesystem_types import CLUSTERED, SHARED
+from backends.doctor.checks.storage.fixes import probe_again
 from backends.doctor.checks.storage.paths import PathInfo, Sharing
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.resources import Resource
+from backends.model import commands
 from backends.model.cluster import VM
 from backends.model.errors import BadAnswer
 from backends.model.findings import Effect, Finding, Fix, MigrationPath, State, Topic
@@ -66,6 +68,14 @@ def paths(context: CheckContext) -> list[str]:
     return list(dict.fromkeys(disk.path for disk in disks if disk.path))
 
 
+@cached_per_context
+def managed_mounts(context: CheckContext) -> dict[str, Resource]:
+    """The Filesystem resources, by mount point."""
+    resources = context.configuration.resources.values()
+    return {each.mount_point: each for each in resources if each.mount_point}
+
+
+@cached_per_context
 def known_places(context: CheckContext) -> dict[str, dict[str, PathInfo]]:
     """What the paths are on each node. Nodes that did not answer are left out."""
     found = {}
@@ -129,6 +139,10 @@ def _of_disk(
     there = {node: place for node, place in where.items() if place.exists}
     how, evidence = places.sharing(there, storage.same_groups)
     own = places.own_file_system(home)
+    mount = managed_mounts(context).get(home.mount.target) if home.mount else None
+    if own and mount is not None and mount.on_one_node:
+        yield _of_failover(vm, resource, f"{disk.target}: {disk.path} is on {own}", mount)
+        return
     if own and missing:
         how, evidence = Sharing.LOCAL, f"on a local file system ({own})"
     if is_copied(resource, disk) and not (missing and home.is_block):
@@ -159,12 +173,21 @@ def _of_disk(
             f"{disk.target}: there is no {disk.path}",
             "QEMU could not open the disk there: the migration fails",
             node=node,
-            fixes=_to_bring(home, disk, vm),
+            fixes=_to_bring(home, disk, vm, mount, node),
             effect=Effect.SENDING_FAILS,
             paths=(MigrationPath(target=node),),
         )
     if not missing and disk.writable:
         yield from _of_sharing(context, vm, resource, disk, how, evidence, home)
+
+
+def _of_failover(vm: VM, resource: Resource, disk: str, mount: Resource) -> Finding:
+    seen = f"{disk}, which {mount.id} mounts on one node at a time"
+    if resource.allow_migrate is False:
+        return _finding(vm, State.OK, seen, "")
+    why = "a live migration needs it on two, and mounting it twice would destroy it"
+    fixes = Fix.of(commands.set_meta(vm.id, "allow-migrate", "false"))
+    return _finding(vm, State.WRONG, seen, why, fixes=fixes, effect=Effect.SENDING_FAILS)
 
 
 def _of_sharing(
@@ -180,7 +203,7 @@ def _of_sharing(
     release = probes.libvirt_release(context, vm.node or "")
     if how is Sharing.DIFFERENT:
         why = "after a migration the guest would write to a different disk: its data is lost"
-        fixes = _stable_path(vm, resource)
+        fixes = _stable_path(vm, resource, home)
         yield _finding(vm, State.WRONG, seen, why, fixes=fixes, effect=Effect.HARMS)
     elif how is Sharing.UNKNOWN:
         why = "only a disk that all nodes share can be migrated"
@@ -282,23 +305,28 @@ def _to_shared(vm: VM, resource: Resource, disk: Disk) -> tuple[Fix, ...]:
     )
 
 
-def _to_bring(home: PathInfo, disk: Disk, vm: VM) -> tuple[Fix, ...]:
+def _to_bring(
+    home: PathInfo, disk: Disk, vm: VM, mount: Resource | None, node: str
+) -> tuple[Fix, ...]:
     if not disk.writable and "backing" not in disk.target:
         words = ("change-media", _name(vm), disk.target, "--eject")
         return (Fix((shlex.join(("virsh", "-c", "qemu:///system", *words)),), node=vm.node),)
+    if mount is not None:
+        return (Fix(probe_again(mount, node)),)
     if home.mount is not None and not home.is_block:
-        mount = ("mount", "-t", home.mount.fstype, home.mount.source, home.mount.target)
-        return (Fix((shlex.join(mount),)),)
-    if groups := home.volume_groups:
-        return (Fix(tuple(f"lvchange -asy {shlex.quote(group)}" for group in groups)),)
+        if home.mount.fstype not in SHARED or home.stable_device is None:
+            return ()  # a second mount would destroy it, or might be of another disk
+        command = ("mount", "-t", home.mount.fstype, home.stable_device, home.mount.target)
+        return (Fix((shlex.join(command),)),)
+    if volumes := home.logical_volumes:
+        return (Fix((shlex.join(("lvchange", "-asy", "/".join(volumes[0]))),)),)
     return (Fix(("lsblk --paths --output NAME,WWN,TRAN",)),)
 
 
-def _stable_path(vm: VM, resource: Resource) -> tuple[Fix, ...]:
-    return (
-        Fix(("ls -l /dev/disk/by-id/",), node=vm.node),
-        Fix(("<source dev='/dev/disk/by-id/…'/>",), resource.config),
-    )
+def _stable_path(vm: VM, resource: Resource, home: PathInfo) -> tuple[Fix, ...]:
+    if home.stable_device in (None, home.path):
+        return (Fix(("ls -l /dev/disk/by-id/",), node=vm.node),)
+    return (Fix((f"<source dev='{home.stable_device}'/>",), resource.config, restarts=True),)
 
 
 def _finding(

@@ -8,11 +8,13 @@ from typing import TypeVar
 
 from msgspec import Struct
 
+from backends.doctor.checks.storage import drbd_fixes
 from backends.doctor.checks.storage import drbd_status as answers
-from backends.doctor.checks.storage.disks import Storage
-from backends.doctor.checks.storage.drbd_config import Configured, parse_configured
+from backends.doctor.checks.storage.disks import Storage, managed_mounts
+from backends.doctor.checks.storage.drbd_config import Configured, View, in_force, parse_configured
 from backends.doctor.checks.storage.drbd_status import Net, Resource, peer_behind, stale_volumes
-from backends.doctor.checks.storage.paths import PathInfo
+from backends.doctor.checks.storage.filesystem_types import LOCAL
+from backends.doctor.checks.storage.paths import PathInfo, own_file_system
 from backends.doctor.context import CheckContext
 from backends.model.errors import BadAnswer
 from backends.model.findings import Effect, Family, Finding, Fix, MigrationPath, Probe, State, Topic
@@ -27,60 +29,81 @@ STATUS = Probe(
     _LOADED + 'out=$(drbdsetup status --json 2>/dev/null) && printf "%s\\n" "$out" || '
     "drbdsetup status",
 )
-SHOW = Probe("storage drbd show", _LOADED + "drbdsetup show --json --show-defaults")
+SHOW = Probe(
+    "storage drbd show", _LOADED + "drbdsetup show --json --show-defaults || drbdsetup show all"
+)
 PROC = Probe("storage drbd proc", _LOADED + "cat /proc/drbd")
 CONFIGURED = Probe("storage drbd config", _LOADED + "drbdadm dump-xml")
 
 _AGENTS = ("ocf:linbit:drbd", "ocf:heartbeat:drbd")
 
 
-class View(Struct, frozen=True):
-    """One DRBD resource, as one node sees it."""
-
-    resource: Resource
-    net: Net
-    series: str
-    """`8.3`, `8.4` or `9`: their configuration differs."""
-    file: str
-    """The file that configures it."""
-
-    @property
-    def by_linstor(self) -> bool:
-        """Whether LINSTOR writes its file, and would overwrite any change."""
-        return self.file.startswith("/var/lib/linstor")
-
-
 def probes(_case: CheckContext, _node: str) -> Iterator[Probe]:
     yield from (STATUS, SHOW, PROC, CONFIGURED)
 
 
+class _Use(Struct, frozen=True):
+    """A DRBD device, and what stands on it."""
+
+    views: Mapping[str, View]
+    """By node."""
+    vms: tuple[str, ...]
+    local_filesystem: str | None
+    """Its type. A second primary would allow a second mount, which destroys it."""
+
+
 def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
-    used: dict[int, list[str]] = {}
+    users: dict[int, dict[str, None]] = {}
     for vm, _ in context.vms:
         for place in storage.paths_of(vm):
             for minor in place.drbd_minors:
-                used.setdefault(minor, []).append(vm.id)
-    if not used:
+                users.setdefault(minor, {})[vm.id] = None
+    if not users:
         return
-    names: dict[str, tuple[str, list[str]]] = {}
-    for node in filter(context.answered, context.nodes):
-        known = views(context, node)
-        for minor, vms in used.items():
-            view = known.get(minor)
-            if view is not None:
-                names.setdefault(view.resource.name, (view.series, vms))
-                for finding in _of_view(
-                    context, node, view, opened=_agent_allows_two_primaries(context, vms)
-                ):
-                    yield replace(finding, concerns=tuple(vms))
+    devices = {node: views(context, node) for node in filter(context.answered, context.nodes)}
+    local = _local_filesystems(context, storage, devices)
+    for minor, vms in users.items():
+        sides = {node: each[minor] for node, each in devices.items() if minor in each}
+        name = next((view.resource.name for view in sides.values()), "")
+        use = _Use(sides, tuple(vms), local.get(name))
+        findings = list(_of_pacemaker(context, name, use))
+        for node in devices:
+            if node in sides:
+                findings += _of_view(context, node, use)
             elif any(place.exists for place in _places(storage, node, minor)):
                 seen = f"/dev/drbd{minor} ({', '.join(vms)}): DRBD there did not report its state"
-                yield Finding(
-                    Topic.STORAGE, "drbd", State.UNKNOWN, seen, node=node, concerns=tuple(vms)
-                )
-    for name, (series, vms) in names.items():
-        for finding in _of_pacemaker(context, name, series):
-            yield replace(finding, concerns=tuple(vms))
+                findings.append(Finding(Topic.STORAGE, "drbd", State.UNKNOWN, seen, node=node))
+        yield from (replace(finding, concerns=use.vms) for finding in findings)
+
+
+def _local_filesystems(
+    context: CheckContext, storage: Storage, devices: Mapping[str, Mapping[int, View]]
+) -> dict[str, str]:
+    """By DRBD resource: below a VM's disk, or mounted by Pacemaker from any of its volumes."""
+    names = {minor: view.resource.name for each in devices.values() for minor, view in each.items()}
+    local = {
+        names[minor]: fstype
+        for places in storage.places.values()
+        for place in places.values()
+        for minor in place.drbd_minors
+        if minor in names and (fstype := own_file_system(place))
+    }
+    for mount in managed_mounts(context).values():
+        device = f"{mount.parameters.get('device')}/"
+        for minor, name in names.items():
+            on_it = device.startswith((f"/dev/drbd{minor}/", f"/dev/drbd/by-res/{name}/"))
+            if on_it and mount.parameters.get("fstype") in LOCAL:
+                local[name] = mount.parameters["fstype"]
+    return local
+
+
+def is_in_sync(context: CheckContext, name: str | None) -> bool:
+    """Whether a resource is known to be connected, with all replicas up to date."""
+    everywhere = (view.resource for node in context.nodes for view in views(context, node).values())
+    pairs = [(each, peer) for each in everywhere if each.name == name for peer in each.peers]
+    return bool(pairs) and all(
+        peer.connected and {*each.disks, *peer.disks} <= answers.GOOD for each, peer in pairs
+    )
 
 
 def views(context: CheckContext, node: str) -> dict[int, View]:
@@ -95,8 +118,11 @@ def views(context: CheckContext, node: str) -> dict[int, View]:
         config = next((each for each in configured if minor in each.minors), None)
         if config is not None:
             resource = replace(resource, name=config.name)
-            net = replace(config.net, protocol=net.protocol or config.net.protocol)
-        found[minor] = View(resource, net, series, _file(resource, config))
+            running = in_force(context.output(node, SHOW.name).stdout, config)
+            net = replace(running, protocol=net.protocol or running.protocol)
+        found[minor] = View(
+            resource, net, series, _file(resource, config), config.net if config else None
+        )
     for resource in _try(answers.parse_status, context.output(node, STATUS.name).stdout) or ():
         config = next((each for each in configured if each.name == resource.name), None)
         if shown is not None and resource.name in shown:
@@ -107,7 +133,9 @@ def views(context: CheckContext, node: str) -> dict[int, View]:
             net = config.net if config is not None else Net()
         for minor in resource.minors or (config.minors if config is not None else ()):
             if minor not in found:
-                found[minor] = View(resource, net, series, _file(resource, config))
+                found[minor] = View(
+                    resource, net, series, _file(resource, config), config.net if config else None
+                )
     return {minor: _inside(context, node, view, configured) for minor, view in found.items()}
 
 
@@ -172,13 +200,14 @@ def _weakest_settings(nets: tuple[Net, ...]) -> Net:
     )
 
 
-def _agent_allows_two_primaries(context: CheckContext, vms: list[str]) -> bool:
+def _agent_allows_two_primaries(context: CheckContext, vms: tuple[str, ...]) -> bool:
     """Whether the VMs' agent itself allows two primaries, and only during a migration."""
     agents = {resource.agent for vm, resource in context.vms if vm.id in vms}
     return agents == {"ocf:alteeve:server"}
 
 
-def _of_view(context: CheckContext, node: str, view: View, *, opened: bool) -> Iterator[Finding]:
+def _of_view(context: CheckContext, node: str, use: _Use) -> Iterator[Finding]:
+    view = use.views[node]
     resource, net, name = view.resource, view.net, shlex.quote(view.resource.name)
     problems: list[Finding] = []
 
@@ -199,21 +228,33 @@ def _of_view(context: CheckContext, node: str, view: View, *, opened: bool) -> I
         )
 
     fails = Effect.SENDING_FAILS
-    adjust = _options(view)
+    adjust = drbd_fixes.allow_two_primaries(view)
+    opened = _agent_allows_two_primaries(context, use.vms)
     both = "during a migration both nodes have its disk open: DRBD must let both be primary"
-    if net.two_primaries is None and not opened:
+    if use.local_filesystem:
+        why = f"a second mount destroys the {use.local_filesystem} on it"
+        if net.two_primaries:
+            add(State.WARNING, "two primaries are allowed", f"{why}: remove allow-two-primaries")
+        elif any(resource.allow_migrate for vm, resource in context.vms if vm.id in use.vms):
+            why = f"no live migration is possible, and that has to stay so: {why}"
+            add(State.WRONG, "only one node may be primary", why, effect=fails)
+    elif net.two_primaries is None and not opened:
         add(State.UNKNOWN, "it is not known whether two primaries are allowed", both)
     elif not net.two_primaries and not opened:
         add(State.WRONG, "allow-two-primaries is off", both, *adjust, effect=fails)
-    if net.protocol not in (None, "C"):
+    if net.protocol not in (None, "C") and not use.local_filesystem:
         why = "with two primaries, a write must be on both nodes before it is complete: protocol C"
         add(State.WRONG, f"protocol {net.protocol}", why, *adjust)
+    attach = Fix((f"drbdadm attach {name}    # once its disk works again",))
+    if "Diskless" in resource.disks and view.series != "9":
+        add(State.WARNING, "it has lost its local disk", "only one replica is left", attach)
     bad, syncing = stale_volumes(resource)
     if bad:
         why = "a replica that is not up to date cannot become primary: the guest cannot move there"
         seen = f"its local replica is {', '.join(bad)}"
         here = (MigrationPath(target=node),)
-        add(State.WRONG, seen, why, Fix((f"drbdadm up {name}",)), effect=fails, paths=here)
+        fix = attach if "Failed" in bad else Fix((f"drbdadm status {name}",))
+        add(State.WRONG, seen, why, fix, effect=fails, paths=here)
     elif syncing:
         why = (
             "a guest here reads the missing data over the network, which is slow; if the other "
@@ -226,11 +267,17 @@ def _of_view(context: CheckContext, node: str, view: View, *, opened: bool) -> I
         anywhere = () if context.cluster.node(peer.name) else (MigrationPath(),)
         if not peer.connected:
             why = "disconnected replicas diverge; the other one cannot become primary safely"
-            fix = Fix((f"drbdadm connect {name}", f"drbdadm status {name}"))
+            advice: tuple[Fix, ...] = (drbd_fixes.reconnect(view, peer),)
             seen = f"not connected to {peer.name} ({peer.connection})"
             between = anywhere or (MigrationPath(node, peer.name), MigrationPath(peer.name, node))
             passes = peer.connection != "StandAlone"
-            add(State.WRONG, seen, why, fix, effect=Effect.HARMS, paths=between, passes=passes)
+            sides = {each: use.views[each] for each in (node, peer.name) if each in use.views}
+            if _is_split_brain(sides):
+                seen, passes = f"{seen}: a split brain", False
+                why = "both sides count as current: the changes of one have to be discarded"
+                in_use = {vm.node for vm, _ in context.vms if vm.id in use.vms}
+                advice = drbd_fixes.resolve_split_brain(sides, in_use)
+            add(State.WRONG, seen, why, *advice, effect=Effect.HARMS, paths=between, passes=passes)
             continue
         behind, syncing = peer_behind(resource, peer)
         fix = Fix((f"drbdadm status {name}",))
@@ -246,51 +293,32 @@ def _of_view(context: CheckContext, node: str, view: View, *, opened: bool) -> I
             )
             add(State.WARNING, seen, why, fix, passes=True)
     if net.fencing == "dont-care" and not net.quorum:
-        why = "with two primaries a lost connection causes split-brain unless the peer is fenced"
-        add(State.WARNING, "fencing is dont-care", why, *_fencing(view))
+        why = "a lost connection may cause a split brain unless the peer is fenced"
+        add(State.WARNING, "fencing is dont-care", why, *drbd_fixes.enable_fencing(view))
     allowed = "the agent allows two primaries" if opened else "two primaries allowed"
+    if use.local_filesystem:
+        allowed = "one primary"
     seen = f"{resource.name}: {allowed}, connected, up to date"
     yield from problems or [Finding(Topic.STORAGE, "drbd", State.OK, seen, node=node)]
 
 
-def _options(view: View) -> tuple[Fix, ...]:
-    name = shlex.quote(view.resource.name)
-    if view.by_linstor:
-        words = "linstor resource-definition drbd-options --allow-two-primaries yes --protocol C"
-        return (Fix((f"{words} {name}",)),)
-    if view.series == "8.3":
-        lines = ("protocol C;", "net {", "    allow-two-primaries;", "}")
-    else:
-        lines = ("net {", "    protocol C;", "    allow-two-primaries yes;", "}")
-    return Fix(lines, view.file), Fix((f"drbdadm adjust {name}",))
-
-
-def _fencing(view: View) -> tuple[Fix, ...]:
-    name = shlex.quote(view.resource.name)
-    if view.by_linstor:
-        words = "linstor resource-definition drbd-options --quorum majority --on-no-quorum io-error"
-        return (Fix((f"{words} {name}    # with three nodes",)),)
-    new = view.series == "9"
-    suffix = ".9.sh" if new else ".sh"
-    lines = (
-        f"{'net' if new else 'disk'} {{",
-        "    fencing resource-and-stonith;",
-        "}",
-        "handlers {",
-        f'    fence-peer "/usr/lib/drbd/crm-fence-peer{suffix}";',
-        f"    {'unfence-peer' if new else 'after-resync-target'}"
-        f' "/usr/lib/drbd/crm-unfence-peer{suffix}";',
-        "}",
+def _is_split_brain(sides: Mapping[str, View]) -> bool:
+    """Both are primary. Or neither is outdated, and both have given up, as DRBD does then."""
+    resources = [view.resource for view in sides.values()]
+    gave_up = all(
+        set(each.disks) == {"UpToDate"}
+        and any(peer.connection == "StandAlone" and peer.name in sides for peer in each.peers)
+        for each in resources
     )
-    return Fix(lines, view.file), Fix((f"drbdadm adjust {name}",))
+    return len(sides) == 2 and (gave_up or all(each.role == "Primary" for each in resources))
 
 
-def _of_pacemaker(context: CheckContext, name: str, series: str) -> Iterator[Finding]:
+def _of_pacemaker(context: CheckContext, name: str, use: _Use) -> Iterator[Finding]:
+    auto_promotes = all(view.series == "9" for view in use.views.values())
     for resource in context.configuration.of_agent(*_AGENTS):
         if resource.parameters.get("drbd_resource") != name or resource.clone is None:
             continue
-        most = resource.meta.get("promoted-max") or resource.meta.get("master-max") or "1"
-        if most == "1":
+        if resource.promoted_max == "1" and not use.local_filesystem:
             clone = shlex.quote(resource.clone)
             yield Finding(
                 Topic.STORAGE,
@@ -304,7 +332,7 @@ def _of_pacemaker(context: CheckContext, name: str, series: str) -> Iterator[Fin
                     Fix((f"crm resource meta {clone} set promoted-max 2",), family=Family.DEBIAN),
                 ),
                 # DRBD 9 becomes primary automatically when the device is opened.
-                effect=Effect.SENDING_FAILS if series != "9" else None,
+                effect=None if auto_promotes else Effect.SENDING_FAILS,
             )
 
 

@@ -1,13 +1,15 @@
-"""Parse the DRBD configuration that `drbdadm dump-xml` of 8.3, 8.4 and 9 prints. Pure."""
+"""The configuration of DRBD 8.3, 8.4 and 9: in its files, and in force. Pure."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 
 from lxml import etree
 from msgspec import Struct
 
-from backends.doctor.checks.storage.drbd_status import Net
+from backends.doctor.checks.storage.drbd_status import Net, Resource
+from backends.model.replace import replace
 from backends.pacemaker.xml import number, parse, truth
 
 
@@ -19,6 +21,24 @@ class Configured(Struct, frozen=True):
     minors: frozenset[int] = frozenset()
     file: str | None = None
     hosts: tuple[str, ...] = ()
+
+
+class View(Struct, frozen=True):
+    """One DRBD resource, as one node sees it."""
+
+    resource: Resource
+    net: Net
+    series: str
+    """`8.3`, `8.4` or `9`: their configuration differs."""
+    file: str
+    """The file that configures it."""
+    configured: Net | None = None
+    """What that file says. `net` is what is in force."""
+
+    @property
+    def by_linstor(self) -> bool:
+        """Whether LINSTOR writes its file, and would overwrite any change."""
+        return self.file.startswith("/var/lib/linstor")
 
 
 def parse_configured(text: str) -> tuple[Configured, ...]:
@@ -42,6 +62,24 @@ def parse_configured(text: str) -> tuple[Configured, ...]:
         )
         for resource in root.iterfind("resource")
     )
+
+
+def in_force(shown: str, configured: Configured) -> Net:
+    """The settings in `drbdsetup show` of 8.4, which leaves out defaults.
+
+    What it does not show is taken from the file: a StandAlone resource has no network settings.
+    """
+    pattern = rf'^resource "?{re.escape(configured.name)}"? \{{$(.*?)^\}}'
+    section = re.search(pattern, shown, re.MULTILINE | re.DOTALL)
+    net = configured.net
+    if section is None:
+        return net
+    options = dict(re.findall(r"^\s*([\w-]+)[ \t]*([^;\n]*);", section[1], re.MULTILINE))
+    if "meta-disk" in options:
+        net = replace(net, fencing=options.get("fencing", "dont-care"))
+    if "_remote_host" in section[1]:
+        net = replace(net, two_primaries=options.get("allow-two-primaries") in ("", "yes"))
+    return net
 
 
 def _net(layers: Iterable[etree._Element]) -> Net:

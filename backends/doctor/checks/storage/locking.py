@@ -17,13 +17,14 @@ from functools import partial
 from msgspec import Struct, field
 
 from backends.doctor.checks.network.listener import restart_of
-from backends.doctor.checks.storage import disks, sanlock, virtlockd
+from backends.doctor.checks.storage import disks, leases, providers, sanlock, virtlockd
 from backends.doctor.checks.storage import paths as path_info
 from backends.doctor.checks.storage.paths import Sharing
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import unanswered
 from backends.model.errors import BadAnswer
 from backends.model.findings import Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.replace import replace
 
 _FILES = ("/etc/libvirt/qemu.conf", sanlock.CONF, virtlockd.CONF)
 _KEYS = (
@@ -66,8 +67,10 @@ def probes(_case: CheckContext, _node: str) -> Iterator[Probe]:
     yield from (SETTINGS, virtlockd.SOCKETS, sanlock.STATUS, sanlock.HOSTS)
 
 
-def further_probes(context: CheckContext, _node: str) -> Iterator[Probe]:
+def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     """Examine the directories that the settings from the first round name."""
+    if (own := _settings_by_node(context).get(node)) and _uses(own, "virtlockd"):
+        yield leases.LOCKED_FILES
     if paths := sorted(
         {path for each in _settings_by_node(context).values() for path in _directories(each)}
     ):
@@ -99,6 +102,21 @@ def judge(context: CheckContext) -> Iterator[Finding]:
     yield from sanlock.judge(of_sanlock, statuses, hosts, restart)
     yield from virtlockd.judge(of_lockd, sockets, on_block, restart)
     yield from _shared_directories(context, known)
+    for node, settings in of_sanlock.items():
+        yield from leases.of_sanlock(context, node, settings)
+    for node, directories in of_lockd.items():
+        yield from leases.of_virtlockd(context, node, directories)
+    for path in sorted({each.directory for each in of_sanlock.values() if each.auto}):
+        places = (_places(context, node).get(path) for node in of_sanlock)
+        place = next((each for each in places if each and each.exists), path_info.PathInfo(path))
+        yield from leases.of_lockspace(context, place, of_sanlock)
+
+
+def _places(context: CheckContext, node: str) -> dict[str, path_info.PathInfo]:
+    try:
+        return path_info.parse(context.output(node, PLACES).stdout)
+    except BadAnswer:
+        return {}
 
 
 def _settings_by_node(context: CheckContext) -> dict[str, Settings]:
@@ -193,10 +211,7 @@ def _none(context: CheckContext, on_block: frozenset[str]) -> Finding:
 def _shared_directories(context: CheckContext, known: Mapping[str, Settings]) -> Iterator[Finding]:
     looked: dict[str, dict[str, path_info.PathInfo]] = {}
     for node, settings in known.items():
-        try:
-            answered = path_info.parse(context.output(node, PLACES).stdout)
-        except BadAnswer:
-            answered = {}
+        answered = _places(context, node)
         for path in _directories(settings):
             if path in answered:
                 looked.setdefault(path, {})[node] = answered[path]
@@ -211,7 +226,12 @@ def _shared_directories(context: CheckContext, known: Mapping[str, Settings]) ->
                 seen, why = f"{path} cannot be read: {error}", "no disk can be locked there"
                 yield Finding(Topic.LOCKING, "directory", State.WRONG, seen, why, node)
                 continue
-            yield _bad_directory(node, f"there is no {path}", path)
+            fault = where[node].fault
+            seen = f"{path} cannot be read: {fault}" if fault else f"there is no {path}"
+            finding = _bad_directory(node, seen, path)
+            # Another mount there would hide the locks of the other nodes.
+            managed = providers.filesystem(context, path_info.PathInfo(path))
+            yield replace(finding, fixes=()) if fault or managed else finding
         if len(there) > 1:
             how, evidence = path_info.sharing(there, frozenset())
             if how is Sharing.UNKNOWN:

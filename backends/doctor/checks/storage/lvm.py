@@ -8,6 +8,7 @@ from collections.abc import Iterator
 import msgspec
 
 from backends.doctor.checks.storage.disks import Storage
+from backends.doctor.checks.storage.paths import own_file_system
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import decode, unanswered
 from backends.model.errors import BadAnswer
@@ -130,7 +131,8 @@ def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
     volumes: _Users = {}
     for vm, _ in context.vms:
         for place in storage.paths_of(vm):
-            for volume in place.logical_volumes:
+            # A volume below XFS or ext4 has to stay with one node.
+            for volume in () if own_file_system(place) else place.logical_volumes:
                 volumes.setdefault(volume, []).append(vm.id)
     if volumes:
         yield from (
@@ -255,7 +257,7 @@ def _unguarded(name: str) -> Finding:
         fixes=(
             Fix(
                 (
-                    "first run dlm and lvmlockd as clones, and stop the guests that use the group",
+                    "# first run dlm and lvmlockd as clones, and stop the guests in the group",
                     f"vgchange --lock-type dlm {group}",
                 )
             ),

@@ -120,6 +120,20 @@ class PathInfo(msgspec.Struct, frozen=True):
         """The world wide names of the disks below the path, as far as they have one."""
         return frozenset(device.wwn for device in self.devices if device.wwn)
 
+    @property
+    def stable_device(self) -> str | None:
+        """A name of its device that holds on every node and after a boot, unlike `/dev/sdb`."""
+        name = self.path if self.is_block or self.mount is None else self.mount.source
+        top = self.devices[0] if self.devices else Device(name, "")
+        if not re.match(r"/dev/(sd|vd|xvd|nvme|dm-|mapper/mpath)", top.name):
+            return top.name
+        if len(self.wwns) != 1:
+            return None
+        (wwn,) = self.wwns
+        number = re.search(r"\d+$", top.name) if top.kind == "part" else None
+        prefix = "wwn" if wwn.startswith("0x") else "nvme"
+        return f"/dev/disk/by-id/{prefix}-{wwn}{f'-part{number[0]}' if number else ''}"
+
     def carried_by(self, tran: str) -> bool:
         """Whether a disk below the path is attached by this transport (`iscsi`, `fc`)."""
         return any(device.tran == tran for device in self.devices)

@@ -6,6 +6,7 @@ import re
 import shlex
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
+from itertools import count
 
 from msgspec import Struct
 
@@ -117,6 +118,7 @@ def judge(
     known: dict[str, Status] = {}
     bad: set[str] = set()
     ids = Counter(each.host_id for each in settings.values() if each.auto and each.host_id)
+    free_ids = (number for number in count(1) if str(number) not in ids)
     for node, conf in settings.items():
         try:
             known[node] = parse_status(statuses[node])
@@ -124,7 +126,7 @@ def judge(
             yield Finding(Topic.LOCKING, "sanlock", State.UNKNOWN, error.what, node=node)
             bad.add(node)
             continue
-        for problem in _of_node(node, conf, known[node], ids, restart(node)):
+        for problem in _of_node(node, conf, known[node], ids, next(free_ids), restart(node)):
             bad.add(node)
             yield problem
     for problem in _judge_visibility(known, hosts):
@@ -137,7 +139,7 @@ def judge(
 
 
 def _of_node(
-    node: str, conf: Settings, status: Status, ids: Counter[str], restart: Fix
+    node: str, conf: Settings, status: Status, ids: Counter[str], free_id: int, restart: Fix
 ) -> Iterator[Finding]:
     if not status.running:
         why = "libvirt uses sanlock there: without its daemon no guest starts on this node"
@@ -147,7 +149,7 @@ def _of_node(
         )
     if not conf.auto:
         return
-    own = Fix(("host_id = N   (a different number on each node, 1 to 2000)",), CONF)
+    own = Fix((f"host_id = {free_id}",), CONF)
     if conf.host_id is None:
         why = "with auto_disk_leases libvirt does not start without a host_id"
         yield _wrong(node, "host_id is not set", why, own, restart)

@@ -4,7 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backends.doctor.checks.storage import cluster_filesystems, disks, drbd, guest_files, iscsi, lvm
+from backends.doctor.checks.storage import (
+    cluster_filesystems,
+    constraints,
+    disks,
+    drbd,
+    guest_files,
+    iscsi,
+    lvm,
+    secrets,
+)
 from backends.doctor.checks.storage import paths as path_info
 from backends.doctor.checks.storage.disks import Storage
 from backends.doctor.context import CheckContext
@@ -24,6 +33,7 @@ def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     """Examine paths that are known only from the domains' XML of the first round."""
     if paths := dict.fromkeys((*disks.paths(context), *guest_files.paths(context))):
         yield path_info.probe(disks.PLACES, list(paths))
+    yield from secrets.further_probes(context, node)
     yield from guest_files.further_probes(context, node)
 
 
@@ -36,6 +46,8 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         disks.known_disks(context), disks.known_places(context), lvm.same_groups(context)
     )
     yield from disks.judge(context, storage)
+    yield from secrets.judge(context)
+    yield from constraints.judge(context, storage)
     yield from guest_files.judge(context, storage)
     for part in _PARTS:
         yield from part.judge(context, storage)

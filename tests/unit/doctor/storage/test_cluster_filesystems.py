@@ -17,7 +17,7 @@ from backends.doctor.checks.storage.cluster_filesystems import (
 )
 from backends.doctor.checks.storage.disks import PLACES
 from backends.doctor.resources import Resource
-from backends.model.findings import Effect, Family, Finding, ProbeResult, State
+from backends.model.findings import Effect, Finding, ProbeResult, State
 from support.storage.cases import Outputs, answer, bad, context, disk, place, places
 
 GFS2 = answer("findmnt-gfs2.json")
@@ -59,13 +59,13 @@ def test_ocfs2_that_is_mounted_everywhere_is_good() -> None:
 
 
 def test_gfs2_that_is_not_mounted_is_wrong_there() -> None:
-    findings = bad(of_fs({**good(), fs.MOUNTS.name: answer("findmnt-none.json")}, "gfs2"))
+    dlm = Resource("dlm", "ocf:pacemaker:controld", clone="locking")
+    findings = bad(of_fs({**good(), fs.MOUNTS.name: answer("findmnt-none.json")}, "gfs2", dlm))
     assert [(each.state, each.node) for each in findings] == [(State.WRONG, "bravo")]
-    families = {fix.family for fix in findings[0].fixes}
-    assert families == {Family.DEBIAN, Family.RHEL, Family.SUSE}
-    for fix in findings[0].fixes:
-        told = "\n".join(fix.lines)
-        assert "interleave=true" in told and "order" in told and "colocation" in told
+    clone, order, colocation = findings[0].fixes[0].lines
+    assert (
+        "interleave" in clone and 'first="locking"' in order and 'with-rsc="locking"' in colocation
+    )
 
 
 def test_what_pacemaker_is_to_mount_already_needs_no_second_resource() -> None:
@@ -73,7 +73,7 @@ def test_what_pacemaker_is_to_mount_already_needs_no_second_resource() -> None:
     gone = {**good(), fs.MOUNTS.name: answer("findmnt-none.json")}
     (finding,) = bad(of_fs(gone, "gfs2", clone))
     (fix,) = finding.fixes
-    assert fix.lines[-1] == "crm_resource --cleanup --resource fs-clone --node bravo"
+    assert fix.lines[-1] == "crm_resource --refresh --resource fs-clone --node bravo"
 
 
 @pytest.mark.parametrize(

@@ -221,6 +221,9 @@ def test_the_fix_is_written_as_the_version_reads_it() -> None:
 def test_the_fix_names_the_file_that_there_is() -> None:
     show = answer("drbdsetup-9-show.json").replace('"protocol": "C"', '"protocol": "A"')
     (finding,) = bad(found({**nine(), drbd.SHOW.name: show}))
+    assert [fix.lines for fix in finding.fixes] == [("drbdadm adjust web",)], "the file is right"
+    config = answer("drbdadm-9-dump-xml.xml").replace('"C"', '"A"')
+    (finding,) = bad(found({**nine(), drbd.SHOW.name: show, drbd.CONFIGURED.name: config}))
     assert finding.fixes[0].file == "/etc/drbd.conf"
 
 
@@ -269,7 +272,7 @@ def test_pacemaker_must_promote_two() -> None:
             {"master-max": most},
             clone="ms-web",
         )
-        return bad(found(nine(), resource))
+        return [each for each in bad(found(nine(), resource)) if each.check == "drbd"]
 
     assert promoted("2") == []
     (finding,) = promoted("1")

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from hashlib import sha256
+
 import pytest
 
-from backends.doctor.checks.storage import locking, sanlock, virtlockd
+from backends.doctor.checks.storage import disks, leases, locking, sanlock, virtlockd
 from backends.doctor.checks.storage.locking import PLACES, parse_settings
 from backends.doctor.checks.storage.sanlock import Lockspace, Status, parse_hosts, parse_status
 from backends.model.findings import Effect, Finding, MigrationPath, ProbeResult, State
@@ -17,6 +19,10 @@ NO_DAEMON = ProbeResult(1)
 SOCKETS = (
     "u_str LISTEN 0      4096   /run/libvirt/virtlockd-sock 24561 * 0   \n"
     "u_str LISTEN 0      20     /run/libvirt/libvirt-sock 24562 * 0   \n"
+)
+LEASE = f"p 5244 web\nr {sanlock.LIBVIRT}:6d51:{sanlock.LEASES}/6d51:0:1 p 5244\n"
+LOCKS = "".join(
+    f"/srv/locks/{sha256(path).hexdigest()}\n" for path in (b"/srv/web.img", b"/dev/vg/web")
 )
 BLOCK = disk("/dev/vg/web", kind="block")
 
@@ -171,6 +177,15 @@ def test_a_node_that_does_not_say_is_unknown() -> None:
     assert (State.UNKNOWN, "bravo") in {(each.state, each.node) for each in findings}
 
 
+@pytest.mark.parametrize(
+    ("files", "unlocked"), [("", ["web"]), ("66:8\n", ["web"]), ("66:7\n", [])]
+)
+def test_a_guest_whose_disk_virtlockd_has_not_locked_is_named(files, unlocked) -> None:
+    image = places("alpha", place("/srv/web.img", file=(66, 7)))
+    alpha = {leases.LOCKED_FILES.name: files, disks.PLACES: image}
+    assert [each.vm for each in bad(found(LOCKD, LOCKD, alpha=alpha))] == unlocked
+
+
 def sanlock_found(
     ids: tuple[str, str] = ("1", "2"),
     bravo: Outputs | None = None,
@@ -185,7 +200,7 @@ def sanlock_found(
     states: list[Outputs] = [
         {
             sanlock.STATUS.name: f"daemon x\np -1 helper\np -1 status\n"
-            f"s {sanlock.LIBVIRT}:{host_id}:{sanlock.LEASES}/{sanlock.LIBVIRT}:0\n",
+            f"s {sanlock.LIBVIRT}:{host_id}:{sanlock.LEASES}/{sanlock.LIBVIRT}:0\n{LEASE}",
             sanlock.HOSTS.name: both,
         }
         for host_id in (1, 2)
@@ -213,6 +228,7 @@ def found(
         outputs[node] = {
             locking.SETTINGS.name: texts[n],
             virtlockd.SOCKETS.name: SOCKETS,
+            leases.LOCKED_FILES.name: LOCKS,
             PLACES: places(node, directories[n]),
             **(more or {}),
         }

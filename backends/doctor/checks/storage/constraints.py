@@ -1,0 +1,133 @@
+"""Storage: Pacemaker must know what each VM stands on, and no forgotten constraint may hold it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from backends.doctor.checks.storage import drbd, providers
+from backends.doctor.checks.storage.disks import Storage
+from backends.doctor.checks.storage.fixes import colocate, order
+from backends.doctor.checks.storage.paths import PathInfo
+from backends.doctor.context import CheckContext
+from backends.doctor.resources import CibResources, Resource
+from backends.model import commands
+from backends.model.cluster import VM
+from backends.model.findings import Finding, Fix, State, Topic
+from backends.model.replace import replace
+from backends.model.text import all_of
+from backends.pacemaker.cib.locations import Restriction, is_cli_constraint
+
+_FENCE_HANDLER = "drbd-fence-by-handler-"
+
+
+def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
+    configuration = context.configuration
+    users: dict[tuple[str, str], list[str]] = {}
+    restricted: dict[Restriction, list[str]] = {}
+    for vm, resource in context.vms:
+        needed = configuration.dependencies.colocated_with(vm.id)
+        for place in _places(vm, resource, storage):
+            stack = [resource, *providers.layers(context, vm.node or "", place)]
+            for dependent, provider in providers.needs(context, stack):
+                users.setdefault((dependent.id, provider.id), []).append(vm.id)
+                needed[provider.id] = provider.promotable
+        for restriction in configuration.restrictions:
+            if restriction.restricts(needed):
+                restricted.setdefault(restriction, []).append(vm.id)
+    for (upper, lower), vms in users.items():
+        dependent, provider = configuration.resources[upper], configuration.resources[lower]
+        for finding in _of_need(configuration, dependent, provider):
+            if dependent.is_vm:
+                yield replace(finding, vm=dependent.id)
+            else:
+                yield replace(finding, concerns=tuple(dict.fromkeys(vms)))
+    for restriction, vms in restricted.items():
+        yield replace(_of_restriction(context, restriction), concerns=tuple(vms))
+
+
+def _places(vm: VM, resource: Resource, storage: Storage) -> Iterator[PathInfo]:
+    """The disks of a VM, and the file with its XML."""
+    examined = storage.places.get(vm.node or "", {})
+    disks = (disk.path for disk in storage.disks.get(vm.id, ()))
+    for path in filter(None, (*disks, resource.config)):
+        yield examined.get(path) or PathInfo(path)
+
+
+def _of_need(
+    configuration: CibResources, dependent: Resource, provider: Resource
+) -> Iterator[Finding]:
+    needs = f"{dependent.id} needs {provider.id}"
+    if not _includes(configuration.dependencies.ordered_after(dependent.id), provider):
+        yield Finding(
+            Topic.STORAGE,
+            "order",
+            State.WARNING,
+            f"{needs}, but is not ordered after {'its promotion' if provider.promotable else 'it'}",
+            "after a boot it may start too early, and in a standby its storage may be taken away "
+            "while it still runs",
+            fixes=_unless_grouped(dependent, provider, order(dependent, provider)),
+        )
+    if not _is_colocated(configuration, dependent, provider):
+        role = "its promoted instance" if provider.promotable else "it"
+        yield Finding(
+            Topic.STORAGE,
+            "colocation",
+            State.WRONG if provider.on_one_node else State.WARNING,
+            f"{needs}, but is not colocated with {role}",
+            "Pacemaker may send it to a node without its storage, where it fails to start",
+            fixes=_unless_grouped(dependent, provider, colocate(dependent, provider)),
+        )
+
+
+def _includes(dependencies: Mapping[str, bool], provider: Resource) -> bool:
+    return provider.id in dependencies and (dependencies[provider.id] or not provider.promotable)
+
+
+def _is_colocated(configuration: CibResources, dependent: Resource, provider: Resource) -> bool:
+    """Two resources are also together if both follow one that is on a single node."""
+    own, others = (
+        configuration.dependencies.colocated_with(each.id) | {each.id: each.promotable}
+        for each in (dependent, provider)
+    )
+    common = filter(None, map(configuration.resources.get, own.keys() & others.keys()))
+    return _includes(own, provider) or any(
+        each.on_one_node and _includes(own, each) and _includes(others, each) for each in common
+    )
+
+
+def _unless_grouped(dependent: Resource, provider: Resource, command: str) -> tuple[Fix, ...]:
+    """A constraint against the order of a group would be a loop."""
+    if dependent.group and dependent.group == provider.group:
+        advice = f"# in the group {dependent.group}, put {provider.id} before {dependent.id}"
+        return (Fix((advice,), restarts=True),)
+    return (Fix((command,)),)
+
+
+def _of_restriction(context: CheckContext, restriction: Restriction) -> Finding:
+    name, resource = restriction.id, restriction.resource
+    if restriction.banned:
+        state = "being promoted" if restriction.promoted else "running"
+        seen = f"{name} keeps {resource} from {state} on {all_of(restriction.banned)}"
+        why = "the VMs that need it cannot run there, not even when their own node is lost"
+    else:
+        seen = f"{name} holds {resource} on {all_of(restriction.preferred)}"
+        why = "it returns there whenever it can, and takes the VMs that need it along"
+    finding = Finding(Topic.STORAGE, "constraints", State.WARNING, seen, why)
+    if name.startswith(_FENCE_HANDLER):
+        return _of_fence_handler(context, restriction, finding)
+    if not is_cli_constraint(name):
+        return replace(finding, state=State.NOT_USED)
+    nodes = restriction.banned or restriction.preferred
+    clear = Fix(tuple(str(commands.clear_move(resource, node)) for node in nodes))
+    return replace(finding, why=f"a move or a ban left it behind: {why}", fixes=(clear,))
+
+
+def _of_fence_handler(context: CheckContext, restriction: Restriction, finding: Finding) -> Finding:
+    """Until the replicas are the same again, this constraint keeps guests from stale data."""
+    resources = (context.configuration.resources[each] for each in restriction.primitives)
+    if all(drbd.is_in_sync(context, each.parameters.get("drbd_resource")) for each in resources):
+        why = f"DRBD's fence handler left it behind, and the replicas are in sync: {finding.why}"
+        delete = Fix((str(commands.delete_constraint(restriction.id)),))
+        return replace(finding, why=why, fixes=(delete,))
+    why = f"{finding.why}. Leave it until DRBD is in sync: it keeps them from outdated data"
+    return replace(finding, why=why)

@@ -1,0 +1,78 @@
+"""Advice for DRBD, as each release and each state needs it. Pure."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Collection, Mapping
+
+from backends.doctor.checks.storage.drbd_config import View
+from backends.doctor.checks.storage.drbd_status import Peer
+from backends.model.findings import Fix
+
+
+def allow_two_primaries(view: View) -> tuple[Fix, ...]:
+    name = shlex.quote(view.resource.name)
+    if view.by_linstor:
+        words = "linstor resource-definition drbd-options --allow-two-primaries yes --protocol C"
+        return (Fix((f"{words} {name}",)),)
+    if view.series == "8.3":
+        lines = ("protocol C;", "net {", "    allow-two-primaries;", "}")
+    else:
+        lines = ("net {", "    protocol C;", "    allow-two-primaries yes;", "}")
+    file = view.configured
+    return _adjust(view, () if file and file.two_primaries and file.protocol == "C" else lines)
+
+
+def enable_fencing(view: View) -> tuple[Fix, ...]:
+    name = shlex.quote(view.resource.name)
+    if view.by_linstor:
+        words = "linstor resource-definition drbd-options --quorum majority --on-no-quorum io-error"
+        return (Fix((f"{words} {name}    # with three nodes",)),)
+    new = view.series == "9"
+    suffix = ".9.sh" if new else ".sh"
+    lines = (
+        f"{'net' if new else 'disk'} {{",
+        "    fencing resource-and-stonith;",
+        "}",
+        "handlers {",
+        f'    fence-peer "/usr/lib/drbd/crm-fence-peer{suffix}";',
+        f"    {'unfence-peer' if new else 'after-resync-target'}"
+        f' "/usr/lib/drbd/crm-unfence-peer{suffix}";',
+        "}",
+    )
+    return _adjust(
+        view, () if view.configured and view.configured.fencing != "dont-care" else lines
+    )
+
+
+def _adjust(view: View, lines: tuple[str, ...]) -> tuple[Fix, ...]:
+    """Without lines, the file is right already and was never applied."""
+    adjust = Fix((f"drbdadm adjust {shlex.quote(view.resource.name)}",))
+    section = f"# within: resource {view.resource.name} {{ … }}"
+    return (Fix((section, *lines), view.file), adjust) if lines else (adjust,)
+
+
+def reconnect(view: View, peer: Peer) -> Fix:
+    """`connect` fails on a node that already waits for its peer."""
+    verb = "connect" if peer.connection == "StandAlone" else "cstate"
+    return Fix((f"drbdadm {verb} {shlex.quote(view.resource.name)}",))
+
+
+def resolve_split_brain(
+    sides: Mapping[str, View], in_use: Collection[str | None]
+) -> tuple[Fix, ...]:
+    """Discard the side without guests. If both have guests, no command keeps all data."""
+    idle = [node for node in sides if node not in in_use]
+    if len(idle) != 1:
+        return ()
+    (victim,), (survivor,) = idle, sides.keys() - idle
+    view = sides[victim]
+    name = shlex.quote(view.resource.name)
+    discard = (
+        "-- --discard-my-data connect" if view.series == "8.3" else "connect --discard-my-data"
+    )
+    lines = (
+        f"# This discards what {victim} wrote since the split. The guests run on {survivor}.",
+        f"drbdadm secondary {name} && drbdadm disconnect {name} && drbdadm {discard} {name}",
+    )
+    return Fix(lines, node=victim), Fix((f"drbdadm adjust {name}",), node=survivor)

@@ -1,0 +1,63 @@
+"""Commands that tell Pacemaker about storage. They need neither crm nor pcs. Pure."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping
+
+from lxml import etree
+
+from backends.doctor.resources import Resource
+
+
+def order(dependent: Resource, provider: Resource) -> str:
+    then, first = dependent.outer_id, provider.outer_id
+    attributes = {"id": f"{then}-after-{first}", "first": first, "then": then}
+    if provider.promotable:
+        attributes |= {"first-action": "promote", "then-action": "start"}
+    return _create("constraints", etree.Element("rsc_order", attributes))
+
+
+def colocate(dependent: Resource, provider: Resource) -> str:
+    one, other = dependent.outer_id, provider.outer_id
+    attributes = {"id": f"{one}-with-{other}", "rsc": one, "with-rsc": other, "score": "INFINITY"}
+    if provider.promotable:
+        attributes["with-rsc-role"] = "Master"  # the name that every schema accepts
+    return _create("constraints", etree.Element("rsc_colocation", attributes))
+
+
+def probe_again(resource: Resource, node: str) -> tuple[str, ...]:
+    """Ask why it is not active there. Then make Pacemaker look, and start it."""
+    where = shlex.join(("--resource", resource.outer_id, "--node", node))
+    return f"crm_resource --why {where}", f"crm_resource --refresh {where}"
+
+
+def create_clone(resource: Resource, timeout_s: int) -> str:
+    """An interleaved clone of this primitive."""
+    name = resource.id
+    standard, *provider, agent_type = resource.agent.split(":")
+    clone = etree.Element("clone", id=resource.outer_id)
+    _add_pairs(clone, "meta_attributes", {"interleave": "true"})
+    primitive = etree.SubElement(
+        clone, "primitive", {"id": name, "class": standard}, type=agent_type
+    )
+    if provider:
+        primitive.set("provider", provider[0])
+    if resource.parameters:
+        _add_pairs(primitive, "instance_attributes", resource.parameters)
+    operations = etree.SubElement(primitive, "operations")
+    for action, interval in (("start", "0s"), ("stop", "0s"), ("monitor", "60s")):
+        times = {"interval": interval, "timeout": f"{timeout_s}s"}
+        etree.SubElement(operations, "op", times, id=f"{name}-{action}", name=action)
+    return _create("resources", clone)
+
+
+def _add_pairs(parent: etree._Element, tag: str, values: Mapping[str, str]) -> None:
+    block = etree.SubElement(parent, tag, id=f"{parent.get('id')}-{tag}")
+    for name, value in values.items():
+        etree.SubElement(block, "nvpair", id=f"{parent.get('id')}-{name}", name=name, value=value)
+
+
+def _create(scope: str, element: etree._Element) -> str:
+    xml = etree.tostring(element, encoding="unicode")
+    return shlex.join(("cibadmin", "--create", "--scope", scope, "--xml-text", xml))

@@ -1,0 +1,35 @@
+"""A guest cannot go to a node that lacks a secret which its domain names."""
+
+import pytest
+
+from backends.doctor.checks.storage import secrets
+from backends.model.findings import Effect, ProbeResult, State
+from support.storage.cases import bad, context, disk
+
+UUID = "5ec2e700-0000-4000-8000-000000000001"
+LISTED = f" {UUID}   ceph client.libvirt secret\n"
+NO_VALUE = f"error: Secret not found: secret '{UUID}' does not have a value\n"
+DEVICES = {
+    "luks": disk("/srv/a.img", more=f"<encryption><secret uuid='{UUID}'/></encryption>"),
+    "usage": disk("/srv/a.img", more="<auth><secret usage='client.libvirt secret'/></auth>"),
+    "tpm": f"<tpm><backend type='emulator'><encryption secret='{UUID}'/></backend></tpm>",
+}
+
+
+def problems(device, on_bravo):
+    outputs = {"alpha": {secrets.SECRETS.name: LISTED}, "bravo": {secrets.SECRETS.name: on_bravo}}
+    return bad(secrets.judge(context(outputs, DEVICES[device])))
+
+
+@pytest.mark.parametrize("device", DEVICES)
+@pytest.mark.parametrize("answer", ["\n", ProbeResult(0, LISTED, NO_VALUE)])
+def test_a_secret_that_is_missing_or_empty_fails_migrations_to_that_node(device, answer):
+    assert problems(device, LISTED) == []
+    (finding,) = problems(device, answer)
+    assert finding.effect is Effect.SENDING_FAILS
+    assert finding.affects("web", "alpha", "bravo") and not finding.affects("web", "bravo", "alpha")
+    assert all("ssh -n alpha" in line and UUID in line for line in finding.fixes[0].lines)
+
+
+def test_no_answer_is_not_a_missing_secret():
+    assert [each.state for each in problems("luks", ProbeResult())] == [State.UNKNOWN]
