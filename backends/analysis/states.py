@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from backends.model.cluster import VM, Cluster, NodeState, VMState
+from backends.model.cluster import VM, Cluster, Node, NodeState, VMState
 
 _NODE_WORDS = {
     NodeState.STANDBY: "in standby",
@@ -57,3 +57,13 @@ def standing_text(vm: VM) -> str:
     """The VM, its state and its nodes, such as `web1 is running on alpha`."""
     where = " and ".join(vm.nodes) or vm.node
     return f"{vm.id} {state_text(vm)}{f' on {where}' if where else ''}"
+
+
+def is_down(vm: VM) -> bool:
+    """Whether it should run, and runs nowhere."""
+    return vm.state is VMState.STOPPED and (vm.target_role or "").casefold() != "stopped"
+
+
+def is_rebooting(node: Node) -> bool:
+    """Whether a rolling reboot has emptied it, and it has left the cluster in good order."""
+    return node.rolling_reboot is not None and node.standby and node.state is NodeState.OFFLINE

@@ -58,14 +58,15 @@ class Hands:
         """A place on the VM's card, in the view."""
         found = self.board.viewport.scene.find(vm)
         assert found is not None, f"{vm} is not on the board"
-        region = self.board.viewport.layout.card(*found)
-        left, top = self.board.scroll_offset
-        return region.x + 3 - left, region.y - top
+        region = self.board.viewport.place(*found)
+        return region.x + 3, region.y
 
     def column(self, node: str | None) -> tuple[int, int]:
         """A place in the middle of a node's column, in the view."""
         index = self.board.viewport.scene.index(node)
         assert index is not None, f"{node} is not on the board"
+        if node is None:
+            return 40, self.board.viewport.tray_y
         region = self.board.viewport.layout.columns[index]
         left, top = self.board.scroll_offset
         return region.x + region.width // 2 - left, region.y + region.height // 2 - top

@@ -39,7 +39,7 @@ _LEGEND = (
     Chapter(
         "VMs", (*_signs(VM_MARKS.values()), Entry(STALE_GLYPH, "the last known state", Tone.MUTED))
     ),
-    Chapter("Badges", _signs(BADGES)),
+    Chapter("Badges", _signs(badge[:3] for badge in BADGES)),
     Chapter(
         "Running migrations",
         (

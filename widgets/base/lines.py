@@ -27,6 +27,7 @@ class Background(StrEnum):
     REBOOT = "reboot"
     REFUSED = "refused"
     LABEL = "label"
+    ALARM = "alarm"
 
 
 StyleLookup: TypeAlias = Callable[[Tone, Background], Style]

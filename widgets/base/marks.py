@@ -44,6 +44,8 @@ class Badge(NamedTuple):
     glyph: str
     meaning: str
     tone: Tone
+    word: str = ""
+    """For cards that have room."""
 
 
 NODE_MARKS = {
@@ -67,6 +69,10 @@ VM_MARKS = {
     VMState.UNKNOWN: Mark("?", "unknown", Tone.WARN),
 }
 
+DOWN = Mark("✖", "DOWN", Tone.BAD)
+"""A VM that should run, and does not."""
+REBOOTING = Mark("◔", "rebooting", Tone.BUSY)
+"""A node that a rolling reboot has taken down."""
 STALE_GLYPH = "◌"
 """Replaces the state's own glyph where the state is only the last known one."""
 
@@ -112,15 +118,15 @@ MOBILITY_MARKS = {
 """What a move of a VM would be, as the scheduler and the doctor said last."""
 
 LIVE_MIGRATABLE = Badge("⇄", "can be migrated live", Tone.MUTED)
-LIVE_WITH_OTHERS = Badge("◐", "can be migrated live, with side effects", Tone.WARN)
-WOULD_FAIL = Badge("⊗", "a live migration would fail", Tone.BAD)
-WOULD_REBOOT = Badge("⊘", "a move would reboot it", Tone.WARN)
+LIVE_WITH_OTHERS = Badge("◐", "can be migrated live, with side effects", Tone.WARN, "side effects")
+WOULD_FAIL = Badge("⊗", "a live migration would fail", Tone.BAD, "move fails")
+WOULD_REBOOT = Badge("⊘", "a move would reboot it", Tone.WARN, "move reboots")
 MOVE_UNKNOWN = Badge("?", "not yet known whether it can migrate live", Tone.MUTED)
-CONSTRAINT_LEFT = Badge("⚑", "a move or ban has left a constraint", Tone.WARN)
+CONSTRAINT_LEFT = Badge("⚑", "a move or ban has left a constraint", Tone.WARN, "constraint")
 HAS_FAILED = Badge("✖", "Pacemaker has recorded a failure", Tone.BAD)
 REBOOTED = Badge("↻", "its guest was rebooted; A removes the mark", Tone.BAD)
 QUEUED = Badge("◷", "its move is queued", Tone.BUSY)
-UNMANAGED = Badge("‖", "Pacemaker does not manage it", Tone.WARN)
+UNMANAGED = Badge("‖", "Pacemaker does not manage it", Tone.WARN, "not managed")
 MOBILITY_BADGES = {
     MobilityKind.LIVE: LIVE_MIGRATABLE,
     MobilityKind.SIDE_EFFECTS: LIVE_WITH_OTHERS,
@@ -128,13 +134,23 @@ MOBILITY_BADGES = {
     MobilityKind.REBOOT: WOULD_REBOOT,
     MobilityKind.UNKNOWN: MOVE_UNKNOWN,
 }
-BADGES = (*MOBILITY_BADGES.values(), CONSTRAINT_LEFT, HAS_FAILED, UNMANAGED, QUEUED, REBOOTED)
+BADGES = (
+    LIVE_WITH_OTHERS,
+    WOULD_FAIL,
+    WOULD_REBOOT,
+    CONSTRAINT_LEFT,
+    HAS_FAILED,
+    UNMANAGED,
+    QUEUED,
+    REBOOTED,
+)
 """All badges, for the legend."""
 
 
 def badges(vm: VM, mobility: Mobility) -> Iterator[Badge]:
-    """The badges of a VM, in the order of `BADGES`."""
-    if vm.node is not None and mobility.kind in MOBILITY_BADGES:
+    """The badges of a VM, in the order of `BADGES`. Only exceptions have one."""
+    is_usual = mobility.kind in (MobilityKind.LIVE, MobilityKind.UNKNOWN)
+    if vm.node is not None and mobility.kind in MOBILITY_BADGES and not is_usual:
         yield MOBILITY_BADGES[mobility.kind]
     if vm.constraints and (left_over(vm) or (len(deliberate_bans(vm)) > 1 and vm.agent != SEAPATH)):
         yield CONSTRAINT_LEFT

@@ -51,7 +51,7 @@ class ComponentStyles:
             return (tone.value,)
         blurred = ground is Background.CURSOR and not self._widget.has_focus
         on = _BLURRED if blurred else f"on-{ground.value}"
-        if ground is Background.LABEL and self._own_labels:
+        if ground in (Background.LABEL, Background.ALARM) and self._own_labels:
             return (on,)
         if ground in _UNCOLOURED or not self._widget.has_pseudo_class("ansi"):
             return (on, tone.value)

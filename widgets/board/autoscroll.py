@@ -8,8 +8,8 @@ from textual.geometry import Offset
 from textual.scroll_view import ScrollView
 from textual.timer import Timer
 
-CELLS = 2
-"""Width of the edge."""
+_BELOW = 2
+"""Lines of the lower edge."""
 _TICK_S = 0.06
 
 
@@ -19,7 +19,7 @@ class AutoScroll:
     def __init__(self, view: ScrollView, scrolled: Callable[[], None]) -> None:
         self._view = view
         self._scrolled = scrolled
-        self._way = (0, 0)
+        self._way = 0
         self._timer: Timer | None = None
 
     @property
@@ -27,12 +27,8 @@ class AutoScroll:
         return self._timer is not None
 
     def point(self, at: Offset) -> None:
-        width, height = self._view.size
-        self._way = (
-            (at.x >= width - CELLS) - (at.x < CELLS),
-            (at.y >= height - 1) - (at.y < 1),
-        )
-        if self._way == (0, 0):
+        self._way = (at.y >= self._view.size.height - _BELOW) - (at.y < 1)
+        if self._way == 0:
             self.leave()
         elif self._timer is None:
             self._timer = self._view.set_interval(_TICK_S, self._scroll)
@@ -44,6 +40,5 @@ class AutoScroll:
             self._timer = None
 
     def _scroll(self) -> None:
-        x, y = self._way
-        self._view.scroll_relative(3 * x, y, animate=False, immediate=True)
+        self._view.scroll_relative(y=self._way, animate=False, immediate=True)
         self._scrolled()

@@ -30,6 +30,9 @@ from widgets.board.painter import PaintedBoard, Painter, ViewState, dirty_region
 from widgets.board.target_list import TargetListController
 from widgets.board.viewport import Viewport
 
+_TALL = 36
+"""Lines from which a header has room for a trend."""
+
 
 class Board(ScrollView, can_focus=True):
     """Shows a `Cluster`; mouse and keys feed one drag (`widgets.board.drag`).
@@ -116,7 +119,8 @@ class Board(ScrollView, can_focus=True):
     @property
     def viewport(self) -> Viewport:
         """The visible part."""
-        return Viewport(self._model.scene, self._model.layout, self._model.view, self.scroll_offset)
+        model, in_tray = self._model, self.selection.vm if self.selection.node is None else None
+        return Viewport(model.scene, model.layout, model.view, self.scroll_offset, in_tray)
 
     def visible_nodes(self) -> tuple[str, ...]:
         """The nodes whose columns are visible, that under the pointer first."""
@@ -203,20 +207,22 @@ class Board(ScrollView, can_focus=True):
 
     def _look_at(self, spot: Position | None) -> None:
         """Scroll a region into view, and paint."""
+        if self._model.expand(self.selection.node):
+            self._place()
         if spot is not None:
             there = self.viewport.to_see(*spot)
             if there != self.scroll_offset:
-                self.scroll_to(*there, animate=False, immediate=True)
+                self.scroll_to(*there, animate=False, immediate=True, force=True)
         self._renew()
 
     def _place(self) -> None:
         """Lay everything out again; during a drag, cards do not move closer together."""
         self._painter.keep(self._model.scene)
-        here = self.scroll_offset
-        there = self._model.place(self.size, here, keep_pitch=bool(self.dragging))
+        self._model.expand(self.selection.node)
+        # By the terminal's height, so that no card jumps when a task takes a line.
+        head_lines = 4 if self.app.size.height >= _TALL else 3
+        self._model.place(self.size, head_lines, steady=bool(self.dragging))
         self.virtual_size = self._model.extent
-        if there != here:
-            self.scroll_to(*there, animate=False, immediate=True)
 
     def _moved(self) -> None:
         """Everything has a new place: Textual asks for all lines."""
@@ -247,10 +253,6 @@ class Board(ScrollView, can_focus=True):
         self._place()
         self._moved()
         self._look_at(seen)
-
-    def watch_scroll_x(self, old_value: float, new_value: float) -> None:
-        super().watch_scroll_x(old_value, new_value)
-        self._moved()
 
     def watch_scroll_y(self, old_value: float, new_value: float) -> None:
         super().watch_scroll_y(old_value, new_value)

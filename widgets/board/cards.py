@@ -35,6 +35,8 @@ from widgets.base.marks import (
 from widgets.base.text import gauge, gauge_parts
 from widgets.board.scene import Card
 
+_BOTH_SIZES = 24
+"""Cells from which a card has vCPUs beside its memory."""
 _WIDE = 34
 """Cells from which a card has words and a bar instead of short forms."""
 
@@ -71,6 +73,9 @@ def _resting(card: Card, width: int, lines: int, marked: bool) -> list[_Spans]:
     glyph, tone = (STALE_GLYPH, Tone.MUTED) if card.stale else (mark.glyph, mark.tone)
     title: list[Span] = [(f"{glyph} ", tone), (vm.id, _name_tone(card))]
     signs: list[Span] = [(f" {badge.glyph}", badge.tone) for badge in badges(vm, card.mobility)]
+    in_full = [(f" {b.glyph} {b.word}".rstrip(), b.tone) for b in badges(vm, card.mobility)]
+    if lines == 2 and _cells([*title, *in_full]) + 2 <= width:
+        signs = in_full
     if card.queued_for is not None:
         signs = [_queued(card.queued_for, title, width)]
     doubted = card.stale and vm.state is not VMState.UNKNOWN
@@ -92,11 +97,12 @@ def _resting(card: Card, width: int, lines: int, marked: bool) -> list[_Spans]:
         return [(title, signs)]
     room = width - (len(word) + 3 if in_words else 9)
     memory = bytes_short(vm.memory_bytes)
-    sizes = (
+    sizes: tuple[str, ...] = (
         f"{_count(vm.vcpus)} vCPU {bytes_text(vm.memory_bytes)}",
-        f"{_count(vm.vcpus)}c {memory}",
+        bytes_text(vm.memory_bytes),
         memory,
     )
+    sizes = sizes[width < _BOTH_SIZES :]  # cards of one width say the same things
     size = next((text for text in sizes if cell_len(text) <= room), "")
     if vm.node is None and vm.vcpus is None and vm.memory_bytes is None:
         size = UNKNOWN

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 
-from textual.geometry import Region
 from textual.message import Message
 
 from backends.analysis.health.problems import Assessment
@@ -70,8 +69,7 @@ class BoardController:
     def seen_in(self, viewport: Viewport) -> Position | None:
         """The position of the cursor, if it is visible."""
         spot = self._spot()
-        view = Region(0, 0, *viewport.view)
-        return spot if spot is not None and view.overlaps(viewport.place(*spot)) else None
+        return spot if spot is not None and viewport.clipped(viewport.place(*spot)) else None
 
     def _follow(self, before: Position | None) -> None:
         spot = followed(self._model.scene, self.selection, before)
@@ -146,8 +144,11 @@ class BoardController:
         return self.sources(self.selection.with_others(vm, order), complain=complain)
 
     def lift(self, sources: Mapping[str, str]) -> None:
-        """Start a drag by key."""
+        """Start a drag by key. If there is only one other node, that is the target."""
         self.feed(drag.Lift(tuple(sources), frozenset(sources.values())))
+        others = set(self._model.scene.nodes).difference(sources.values())
+        if len(others) == 1:
+            self.feed(drag.Aim(others.pop()))
 
     def lift_selected(self) -> None:
         """Start a drag of the marked VMs, or of the selected one."""

@@ -33,6 +33,7 @@ Board {
     & > .board--on-side-effects { background: $warning 22%; }
     & > .board--on-reboot { background: $error 24%; }
     & > .board--on-refused { background: $foreground 8%; }
+    & > .board--on-alarm { background: $error; color: auto; text-style: bold; }
     & > .board--on-label { background: $primary; color: auto; text-style: bold; }
 
     &:ansi {
@@ -46,6 +47,7 @@ Board {
         & > .board--on-live { background: ansi_green; color: ansi_black; }
         & > .board--on-side-effects { background: ansi_yellow; color: ansi_black; }
         & > .board--on-reboot { background: ansi_red; color: ansi_bright_white; }
+        & > .board--on-alarm { background: ansi_red; color: ansi_bright_white; }
         & > .board--on-refused { background: ansi_default; }
         & > .board--on-label { background: ansi_blue; color: ansi_bright_white; }
     }

@@ -5,19 +5,30 @@ A header keeps its height whatever it says, so that no card moves under the mous
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from msgspec import Struct
 from rich.cells import cell_len
 from rich.segment import Segment
 
 from backends.analysis.health.problems import Grade
-from backends.model.cluster import Node
+from backends.analysis.states import is_rebooting
+from backends.model.cluster import Node, NodeState
 from backends.model.plan import VerdictKind
-from backends.model.text import UNKNOWN, bytes_text, change_text, percent_text
+from backends.model.text import UNKNOWN, bytes_text, change_text, percent_of, percent_text
 from widgets.base.lines import Background, Line, Span, StyleLookup, row
-from widgets.base.marks import BEST, NODE_MARKS, VERDICT_MARKS, Tone, load_tone
-from widgets.base.text import gauge_parts, sparkline, wrap
+from widgets.base.marks import (
+    BEST,
+    GRADE_MARKS,
+    NODE_MARKS,
+    REBOOTED,
+    REBOOTING,
+    VERDICT_MARKS,
+    Mark,
+    Tone,
+    load_tone,
+)
+from widgets.base.text import escape_control, fit, gauge_parts, sparkline, wrap
 from widgets.board.scene import Column
 from widgets.board.targets import DropVerdict
 
@@ -76,35 +87,92 @@ def frame_of(column: Column, selected: bool, offer: DropVerdict | None) -> Frame
     return Frame(tone=Tone.BAD if column.grade is Grade.ERROR else Tone.FAINT)
 
 
-def paint_header(
-    column: Column,
-    width: int,
-    lines: int,
-    look: StyleLookup,
-    *,
-    frame: Frame,
-    on_head: bool = False,
-    offer: DropVerdict | None = None,
-    history: Sequence[float | None] = (),
-    filtered: bool = False,
-) -> tuple[Line, ...]:
-    """Border with the name, `lines` lines and a rule: `lines` + 2 lines of `width` cells."""
-    inner = width - 4
-    ground = Background.CURSOR if on_head else Background.PLAIN
-    if offer is not None and column.node is not None:
-        ground = ground_of(offer)
-        texts = _verdict(column.node, offer, inner, lines)
-    elif column.node is None:
-        texts = _tray(column, filtered)
+class Header(Struct, frozen=True):
+    """Everything that decides what the header of a node says."""
+
+    column: Column
+    frame: Frame
+    selected: bool = False
+    offer: DropVerdict | None = None
+    filtered: bool = False
+
+    @property
+    def node(self) -> Node:
+        assert self.column.node is not None, "the tray has no header"
+        return self.column.node
+
+    @property
+    def mark(self) -> Mark:
+        mark = REBOOTING if is_rebooting(self.node) else NODE_MARKS[self.node.state]
+        return Mark(mark.glyph, f"{mark.word}?", Tone.MUTED) if self.column.stale else mark
+
+    @property
+    def ground(self) -> Background:
+        if self.offer is not None:
+            return ground_of(self.offer)
+        return Background.CURSOR if self.selected else Background.PLAIN
+
+
+def paint_row(
+    header: Header, width: int, name_cells: int, look: StyleLookup, *, expanded: bool
+) -> Line:
+    """A node in one line: its load and what is unusual, or the verdict during a drag."""
+    column, node, frame, offer = header.column, header.node, header.frame, header.offer
+    pointed_at = offer.target if offer is not None else header.selected
+    spans: list[Span] = [
+        (frame.box[:2] if expanded else "▌›" if pointed_at else " ›", frame.tone),
+        (f" {header.mark.glyph} ", header.mark.tone),
+        (fit(escape_control(node.name), min(name_cells, width // 4)) + " ", Tone.STRONG),
+    ]
+    if offer is not None:
+        (words, best), *facts = _verdict(node, offer, width, 3)
+        tone = Tone.STRONG if pointed_at else tone_of(offer)
+        parts: list[_Spans] = [([(f"{words[0][0]:<10}", tone)], best), *facts]
     else:
-        texts = _load(column, column.node, inner, lines, history, filtered)
+        count, tone = _counted(column, header.filtered)
+        spans += [("DC" if node.is_dc else "  ", Tone.ACCENT), (f"{count:>8}", tone)]
+        parts = list(_summary(header, width))
+    for left, right in parts:
+        spans += [("  ", Tone.TEXT), *left, (" " * bool(right), Tone.TEXT), *right]
+    spans.append((" ", Tone.TEXT))
+    end, fill = (frame.box[2], frame.box[1]) if expanded else ("", " ")
+    ground = header.ground if pointed_at else Background.PLAIN
+    return row(width, spans, [(end, frame.tone)], look=look, ground=ground, fill=(fill, frame.tone))
+
+
+def _summary(header: Header, width: int) -> Iterator[_Spans]:
+    """What a row says of its node, and of VMs whose cards it may hide."""
+    column, node = header.column, header.node
+    memory = percent_of(node.memory_used_bytes, node.memory_bytes)
+    for name, percent in (("cpu", node.cpu_percent), ("mem", memory)) * column.numbers_known:
+        left, right = _gauge(name, percent, percent_text(percent), "", width // 5)
+        yield [*left, *right], []
+    if (state := _state(header)) != [NODE_MARKS[NodeState.ONLINE][1:]]:
+        yield state, []
+    if column.trouble:
+        yield [(column.trouble, Tone.WARN)], []
+    for card in column.cards:
+        if card.grade in (Grade.ERROR, Grade.WARNING):
+            mark = GRADE_MARKS[card.grade]
+            yield [(f"{mark.glyph} {card.vm.id}", mark.tone)], []
+        elif card.restarted_at is not None:
+            yield [(f"{REBOOTED.glyph} {card.vm.id}", REBOOTED.tone)], []
+
+
+def paint_header(header: Header, width: int, lines: int, look: StyleLookup) -> tuple[Line, ...]:
+    """Border with the name, `lines` lines and a rule: `lines` + 2 lines of `width` cells."""
+    inner, frame, ground = width - 4, header.frame, header.ground
+    if header.offer is not None:
+        texts = _verdict(header.node, header.offer, inner, lines)
+    else:
+        texts = _load(header, inner, lines)
     edge = frame.edge(look)
     empty: _Spans = ([], [])
     body = [
         [edge, *_padded(width - 2, texts[i] if i < len(texts) else empty, look, ground), edge]
         for i in range(lines)
     ]
-    return (_title(column, width, look, frame, on_head), *body, _rule(width, look, frame))
+    return (_title(header, width, look), *body, _rule(width, look, frame))
 
 
 _Spans = tuple[Sequence[Span], Sequence[Span]]
@@ -115,19 +183,14 @@ def _padded(width: int, text: _Spans, look: StyleLookup, ground: Background) -> 
     return row(width, [space, *text[0]], [*text[1], space], look=look, ground=ground)
 
 
-def _title(column: Column, width: int, look: StyleLookup, frame: Frame, on_head: bool) -> Line:
-    box, tone = frame.box, frame.tone
-    if column.node is None:
-        name: list[Span] = [("not running", Tone.MUTED)]
-    else:
-        mark = NODE_MARKS[column.node.state]
-        name = [
-            (f"{mark.glyph} ", Tone.MUTED if column.stale else mark.tone),
-            (column.node.name, Tone.ACCENT if on_head else Tone.STRONG),
-        ]
+def _title(header: Header, width: int, look: StyleLookup) -> Line:
+    box, tone = header.frame.box, header.frame.tone
+    name = [
+        (f"{header.mark.glyph} ", header.mark.tone),
+        (header.node.name, Tone.ACCENT if header.selected else Tone.STRONG),
+    ]
     left: list[Span] = [(f"{box[0]}{box[1]} ", tone), *name, (" ", tone)]
-    dc = column.node is not None and column.node.is_dc
-    right: list[Span] = [(" DC ", Tone.ACCENT)] if dc else []
+    right: list[Span] = [(" DC ", Tone.ACCENT)] if header.node.is_dc else []
     right.append((f"{box[1]}{box[2]}", tone))
     return row(width, left, right, look=look, fill=(box[1], tone))
 
@@ -138,25 +201,19 @@ def _rule(width: int, look: StyleLookup, frame: Frame) -> Line:
     return [Segment(line, look(frame.tone, Background.PLAIN))]
 
 
-def _load(
-    column: Column,
-    node: Node,
-    width: int,
-    lines: int,
-    history: Sequence[float | None],
-    filtered: bool,
-) -> list[_Spans]:
-    mark = NODE_MARKS[node.state]
-    word = f"{mark.word}?" if column.stale else mark.word
-    if column.emptied:
-        word = "being emptied"
-    health: list[Span] = [(f", health {node.health}", Tone.WARN)] if node.health else []
-    if node.rolling_reboot:
-        health.append((", reboot due", Tone.WARN))
-    state: _Spans = (
-        [(word, Tone.MUTED if column.stale else mark.tone), *health],
-        [_counted(column, filtered)],
-    )
+def _state(header: Header) -> list[Span]:
+    node, mark = header.node, header.mark
+    spans = [("being emptied" if header.column.emptied else mark.word, mark.tone)]
+    if node.health:
+        spans.append((f", health {node.health}", Tone.WARN))
+    if node.rolling_reboot and not is_rebooting(node):
+        spans.append((", reboot due", Tone.MUTED))
+    return spans
+
+
+def _load(header: Header, width: int, lines: int) -> list[_Spans]:
+    column, node, history = header.column, header.node, header.column.trend
+    state: _Spans = (_state(header), [_counted(column, header.filtered)])
     if not column.numbers_known and column.trouble:
         wrapped = wrap(column.trouble, width, lines - 1)
         return [state, *(([(text, Tone.WARN)], []) for text in wrapped)]
@@ -197,10 +254,6 @@ def _memory(node: Node, width: int) -> _Spans:
     elif used is None and total is None:
         number = f"  {UNKNOWN} "
     return _gauge("mem", percent, number, "", width)
-
-
-def _tray(column: Column, filtered: bool) -> list[_Spans]:
-    return [([_counted(column, filtered)], [])]
 
 
 def _counted(column: Column, filtered: bool) -> Span:

@@ -1,8 +1,8 @@
 """Where everything on the board is. Pure geometry, in cells of the whole board.
 
-Columns stand side by side. Where they do not fit, a narrow board scrolls sideways, and a wide one
-wraps them to bands below each other. Cards in a wide column stand in several lanes. A header stays
-visible while its band is scrolled.
+Nodes are columns, side by side or in a few bands, as long as all of them are in sight. Otherwise
+each node is a row: one line, with its cards below it if it is expanded. Cards stand in several
+lanes where one is too long. A header stays visible while its band is scrolled.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Sequence
 from enum import Enum
+from itertools import accumulate, pairwise
 
 from msgspec import Struct
 from textual.geometry import Region, Size
@@ -17,12 +18,9 @@ from textual.geometry import Region, Size
 MIN_COLUMN = 25
 NARROWEST = 15
 """Width down to which columns stay in their band when something else takes room."""
-MIN_LANE = 31
+MIN_LANE = 25
+WIDE_LANE = 36
 GAP = 1
-WRAP_FROM = 104
-ROOMY_FROM = 32
-PITCHES = (3, 2, 1)
-"""Lines from one card to the next: two and a gap, two, one."""
 
 
 class Part(Enum):
@@ -53,18 +51,24 @@ class Layout(Struct, frozen=True):
 
     columns: tuple[Region, ...]
     counts: tuple[int, ...]
+    """The number of cards that each shows."""
     bands: tuple[Band, ...]
     pitch: int
+    """Lines from one card to the next: two and a gap, two, or one."""
     head_lines: int
+    """Lines between the title and the cards; 0 for rows."""
     width: int
     height: int
-    side_by_side: int = 1
-    """How many columns are visible at once in a line."""
+    lanes: int = 1
+
+    @property
+    def has_rows(self) -> bool:
+        return not self.head_lines
 
     @property
     def head_height(self) -> int:
-        """Border, header lines and rule."""
-        return self.head_lines + 2
+        """Title, header lines and rule."""
+        return 1 if self.has_rows else self.head_lines + 2
 
     @property
     def card_lines(self) -> int:
@@ -85,21 +89,18 @@ class Layout(Struct, frozen=True):
         lowest = band.top + max(0, band.height - self.head_height - 1)
         return max(band.top, min(scroll_y, lowest))
 
-    def lanes(self, column: int) -> int:
-        return _lanes(self.columns[column].width)
-
     def lane(self, column: int, lane: int) -> tuple[int, int]:
         """The left edge and the width of a lane."""
-        region, lanes = self.columns[column], self.lanes(column)
+        region, lanes = self.columns[column], self.lanes
         width, spare = divmod(region.width - 2, lanes)
         return region.x + 1 + lane * width + min(lane, spare), width + (lane < spare)
 
     def lane_widths(self, column: int) -> tuple[int, ...]:
-        return tuple(self.lane(column, lane)[1] for lane in range(self.lanes(column)))
+        return tuple(self.lane(column, lane)[1] for lane in range(self.lanes))
 
     def card(self, column: int, index: int) -> Region:
         """The region of the `index`-th card of a column."""
-        row, lane = divmod(index, self.lanes(column))
+        row, lane = divmod(index, self.lanes)
         x, width = self.lane(column, lane)
         y = self.columns[column].y + self.head_height + row * self.pitch
         return Region(x, y, width, self.card_lines)
@@ -117,29 +118,39 @@ class Layout(Struct, frozen=True):
         if y < self.head_top(band, scroll_y) + self.head_height:
             return Hit(column, Part.HEAD)
         row, line = divmod(y - band.top - self.head_height, self.pitch)
-        for lane in range(self.lanes(column) if line < self.card_lines else 0):
+        for lane in range(self.lanes if line < self.card_lines else 0):
             left, width = self.lane(column, lane)
-            index = row * self.lanes(column) + lane
+            index = row * self.lanes + lane
             if left <= x < left + width and index < self.counts[column]:
                 return Hit(column, Part.CARD, index)
         return Hit(column, Part.BODY)
 
 
-def arrange_in(
-    size: Size, counts: Sequence[int], pitch: int | None = None, kept: Layout | None = None
-) -> tuple[Layout, Size]:
-    """Place columns in a view of that size, and return the size that is left of it.
+NO_LAYOUT = Layout((), (), (), 1, 3, 0, 0)
 
-    A scrollbar takes a column at the right, and the overview a line below where not all columns are
-    visible. As many columns are visible side by side as in `kept`, if they are not too narrow.
+
+class Wishes(Struct, frozen=True):
+    """What besides the room decides a layout."""
+
+    pitch: int | None = None
+    """`None`: the roomiest that fits."""
+    head_lines: int = 3
+    expanded: int | None = None
+    """The row that shows its cards, if not all can; `None`: all do."""
+    side_by_side: int | None = None
+    """Keep so many columns in a band, if they do not get too narrow; 0: keep rows."""
+
+
+def arrange_in(size: Size, counts: Sequence[int], wishes: Wishes) -> tuple[Layout, Size]:
+    """Place the nodes in a view of that size, and return the size that is left of it.
+
+    A scrollbar takes a column at the right, and the overview a line below where not all nodes are
+    visible.
     """
     bars = Size(0, 0)
     while True:
         view = size - bars
-        # A scrollbar must not change whether columns wrap, or it would remove the reason for
-        # itself.
-        layout = arrange(view.width, view.height, counts, pitch, _wraps(size.width, kept),
-                         kept.side_by_side if kept is not None else None)  # fmt: skip
+        layout = arrange(view.width, view.height, counts, wishes)
         needed = Size(
             int(bool(bars.width or layout.height > view.height)),
             int(bool(bars.height or is_partial(layout, view))),
@@ -149,96 +160,75 @@ def arrange_in(
         bars = needed
 
 
-def _wraps(width: int, kept: Layout | None) -> bool:
-    return width >= WRAP_FROM or (kept is not None and len(kept.bands) > 1)
-
-
 def is_partial(layout: Layout, view: Size) -> bool:
-    """Whether a view of that size never shows all columns at once."""
-    return layout.width > view.width or (len(layout.bands) > 1 and layout.height > view.height)
+    """Whether a view of that size never shows all nodes at once."""
+    return len(layout.bands) > 1 and layout.height > view.height
 
 
-def arrange(
-    width: int,
-    height: int,
-    counts: Sequence[int],
-    pitch: int | None = None,
-    wraps: bool | None = None,
-    side_by_side: int | None = None,
+def arrange(width: int, height: int, counts: Sequence[int], wishes: Wishes) -> Layout:
+    """Place nodes with these numbers of cards, in the roomiest way that fits."""
+    if not counts:
+        return NO_LAYOUT
+    kept = wishes.side_by_side
+    if kept and (width + GAP) // (NARROWEST + GAP) >= kept:
+        return _columns(width, height, counts, wishes, kept)
+    bands = -(-len(counts) // max(1, (width + GAP) // (MIN_COLUMN + GAP)))
+    layout = _columns(width, height, counts, wishes, -(-len(counts) // bands))
+    if kept != 0 and (bands == 1 or layout.height <= height):
+        return layout
+    return _rows(width, height, counts, wishes)
+
+
+def _densities(width: int, pitch: int | None, *, stacked: bool) -> list[tuple[int, int]]:
+    """Pitches and numbers of lanes for a node of this width, the roomiest first."""
+    few, many = (max(1, (width - 2) // lane) for lane in (WIDE_LANE, MIN_LANE))
+    ways = [*([(3, 1), (2, 1)] if stacked else []), (3, few), (2, few), (1, few), (1, many)]
+    return [way for way in ways if pitch in (None, way[0])]
+
+
+def _columns(
+    width: int, height: int, counts: Sequence[int], wishes: Wishes, per_band: int
 ) -> Layout:
-    """Place columns with these numbers of cards; without a `pitch`, the roomiest that fits.
-
-    `side_by_side`: how many columns in a band, if they are not too narrow.
-    """
-    wraps = width >= WRAP_FROM if wraps is None else wraps
-    pitches = PITCHES if pitch is None else (pitch,)
-    layouts = (
-        _arrange(width, height, counts, roomy, _widths(width, len(counts), wraps, side_by_side))
-        for roomy in pitches
-    )
-    return next(
-        layout for layout in layouts if layout.height <= height or layout.pitch == pitches[-1]
-    )
-
-
-def _arrange(
-    width: int, height: int, counts: Sequence[int], pitch: int, widths: Sequence[int]
-) -> Layout:
-    head_lines = 4 if height >= ROOMY_FROM else 3
-    per_band = len(widths) or 1
+    each, wider = divmod(width - GAP * (per_band - 1), per_band)
     firsts = range(0, len(counts), per_band)
-    needed = [
-        head_lines + 3 + _body(counts[first : first + per_band], widths, pitch) for first in firsts
-    ]
-    spare = max(0, height - sum(needed))
+    fullest = [max(counts[first : first + per_band]) for first in firsts]
+    for pitch, lanes in _densities(each, wishes.pitch, stacked=True):
+        needed = [wishes.head_lines + 3 + _body(count, pitch, lanes) for count in fullest]
+        if sum(needed) <= height:
+            break
+    spare, taller = divmod(max(0, height - sum(needed)), len(firsts))
     columns: list[Region] = []
     bands: list[Band] = []
     top = 0
     for number, first in enumerate(firsts):
-        last = min(first + per_band, len(counts))
-        tall = needed[number] + spare // len(firsts) + (number < spare % len(firsts))
-        x = 0
-        for column in widths[: last - first]:
-            columns.append(Region(x, top, column, tall))
-            x += column + GAP
+        last, tall = min(first + per_band, len(counts)), needed[number] + spare + (number < taller)
+        columns += (
+            Region(place * (each + GAP) + min(place, wider), top, each + (place < wider), tall)
+            for place in range(last - first)
+        )
         bands.append(Band(top, tall, first, last))
         top += tall
-    total = sum(widths) + GAP * max(0, len(widths) - 1)
-    visible = sum(column.right <= width for column in columns[: len(widths)])
     return Layout(
-        tuple(columns),
-        tuple(counts),
-        tuple(bands),
-        pitch,
-        head_lines,
-        total,
-        top,
-        max(1, visible),
+        tuple(columns), tuple(counts), tuple(bands), pitch, wishes.head_lines, width, top, lanes
     )
 
 
-def _widths(width: int, columns: int, wraps: bool, side_by_side: int | None) -> list[int]:
-    """The widths of a band's columns; where they do not wrap, each screen shows whole columns."""
-    least = MIN_COLUMN
-    if side_by_side is not None and (width + GAP) // (NARROWEST + GAP) >= side_by_side:
-        least = min(least, (width + GAP) // side_by_side - GAP)
-    fitting = max(1, (width + GAP) // (least + GAP))
-    in_view = per_band = max(1, columns)
-    if columns > fitting and wraps:
-        in_view = per_band = -(-columns // -(-columns // fitting))
-    elif columns > fitting:
-        in_view = fitting
-    each, spare = divmod(width - GAP * (in_view - 1), in_view)
-    return [
-        max(least, each + (number % in_view < spare)) for number in range(min(per_band, columns))
-    ]
+def _rows(width: int, height: int, counts: Sequence[int], wishes: Wishes) -> Layout:
+    def heights(shown: Sequence[int], pitch: int, lanes: int) -> list[int]:
+        return [2 + _body(count, pitch, lanes) if count else 1 for count in shown]
+
+    ways = _densities(width, wishes.pitch, stacked=False)
+    shown = at_most = counts
+    if wishes.expanded is not None and sum(heights(counts, *ways[-1])) > height:
+        shown = [count * (number == wishes.expanded) for number, count in enumerate(counts)]
+        at_most = [max(counts), *[0] * (len(counts) - 1)]  # all nodes have cards of one size
+    pitch, lanes = next((way for way in ways if sum(heights(at_most, *way)) <= height), ways[-1])
+    tops = list(accumulate(heights(shown, pitch, lanes), initial=0))
+    bands = tuple(Band(top, end - top, n, n + 1) for n, (top, end) in enumerate(pairwise(tops)))
+    rows = tuple(Region(0, band.top, width, band.height) for band in bands)
+    return Layout(rows, tuple(shown), bands, pitch, 0, width, tops[-1], lanes)
 
 
-def _body(counts: Sequence[int], widths: Sequence[int], pitch: int) -> int:
-    """The lines that the fullest of these columns needs, without the gap below its last card."""
-    rows = max(-(-count // _lanes(width)) for count, width in zip(counts, widths, strict=False))
-    return max(1, rows * pitch - (pitch - min(2, pitch)))
-
-
-def _lanes(width: int) -> int:
-    return max(1, (width - 2) // MIN_LANE)
+def _body(count: int, pitch: int, lanes: int) -> int:
+    """The lines that so many cards need, without the gap below the last one."""
+    return max(1, -(-count // lanes) * pitch - (pitch - min(2, pitch)))

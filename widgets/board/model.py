@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left
-
-from textual.geometry import Offset, Size
+from textual.geometry import Size
 
 from backends.analysis.health.problems import Assessment
 from backends.model.cluster import Cluster
-from widgets.board.layout import Layout, arrange, arrange_in, is_partial
+from widgets.board.layout import NO_LAYOUT, Layout, Wishes, arrange_in
 from widgets.board.scene import BoardCards, Scene, build_cards, make_scene
 from widgets.board.trends import Trends
-
-ORIGIN = Offset(0, 0)
 
 
 class BoardModel:
@@ -21,7 +17,7 @@ class BoardModel:
     def __init__(self) -> None:
         self.cluster = Cluster()
         self.scene = Scene()
-        self.layout = arrange(0, 0, ())
+        self.layout = NO_LAYOUT
         self.view = Size(0, 0)
         """The size of the widget without scrollbars."""
         self.pitch: int | None = None
@@ -29,7 +25,8 @@ class BoardModel:
         self._board_cards = BoardCards()
         self._size = Size(0, 0)
         self._held: Layout | None = None
-        self._placed: tuple[Size, tuple[int, ...], int | None, Layout | None] | None = None
+        self._placed: tuple[Size, tuple[int, ...], Wishes] | None = None
+        self._expanded: str | None = None
         self._judged = Assessment()
         self._trends = Trends()
         self._filter = ""
@@ -60,8 +57,8 @@ class BoardModel:
 
     @property
     def extent(self) -> Size:
-        """The size of everything, with the overview line."""
-        below = is_partial(self.layout, self.view)
+        """The size of everything, with the lines below the nodes."""
+        below = self._size.height - self.view.height
         return Size(self.layout.width, self.layout.height + below)
 
     @property
@@ -73,26 +70,25 @@ class BoardModel:
         """Whether the layout was made for a widget of that size, or the widget is hidden."""
         return size == self._size or not size.area
 
-    def place(self, size: Size, scroll: Offset = ORIGIN, *, keep_pitch: bool = False) -> Offset:
-        """Lay the scene out for a widget of that size; `keep_pitch`: cards come no closer.
+    def expand(self, node: str | None) -> bool:
+        """Where nodes are rows, let this one show its cards. Returns whether the layout changes."""
+        before, self._expanded = self._expanded, node or self._expanded
+        return self.layout.has_rows and before != self._expanded
 
-        Returns how far to scroll so that the columns visible at `scroll` stay visible, and whole.
-        """
-        counts = tuple(len(column.cards) for column in self.scene.columns)
-        pitch = self.pitch
-        if pitch is None and (self._held or (keep_pitch and self.layout.columns)):
-            pitch = (self._held or self.layout).pitch
-        if size.area:
+    def place(self, size: Size, head_lines: int = 3, *, steady: bool = False) -> None:
+        """Lay the scene out for a widget of that size; `steady`: in the same way as now."""
+        if size.area:  # out of sight it has none, and comes back as it was
             self._size = size
-        size = self._size  # out of sight it has none, and comes back as it was
-        wanted = (size, counts, pitch, self._held)
-        if wanted == self._placed:
-            return scroll
-        before = [column.x for column in self.layout.columns]
-        self._placed = wanted
-        self.layout, self.view = arrange_in(size, counts, pitch, self._held)
-        now = [column.x for column in self.layout.columns]
-        first = bisect_left(before, scroll.x)
-        if now == before or not scroll.x or first >= len(now):
-            return scroll
-        return Offset(now[first], scroll.y)
+        scene = self.scene
+        counts = tuple(len(column.cards) for column in scene.columns if column.node is not None)
+        kept = self._held or (self.layout if steady and self.layout.columns else None)
+        wishes = Wishes(
+            self.pitch or (kept.pitch if kept else None),
+            head_lines,
+            None if scene.filtered else scene.index(self._expanded) or 0,
+            None if kept is None else 0 if kept.has_rows else kept.bands[0].last,
+        )
+        wanted = (self._size - Size(0, scene.tray is not None), counts, wishes)
+        if wanted != self._placed:
+            self._placed = wanted
+            self.layout, self.view = arrange_in(*wanted)

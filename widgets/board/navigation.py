@@ -27,6 +27,10 @@ def selectable(scene: Scene, column: int) -> list[int]:
 def moved(scene: Scene, layout: Layout, spot: Position, way: Direction, cards: int = 1) -> Position:
     """The position one step away, or so many cards up or down; the same one at the end."""
     column, index = spot
+    if column >= len(layout.columns):
+        return _in_tray(scene, column, index or 0, way)
+    if layout.has_rows and index is None:
+        return _from_row(scene, column, way, cards)
     if way in (Direction.LEFT, Direction.RIGHT):
         return _sideways(scene, layout, column, index, way)
     for _ in range(cards):
@@ -34,29 +38,46 @@ def moved(scene: Scene, layout: Layout, spot: Position, way: Direction, cards: i
         if further == (column, index):
             break
         column, index = further
+    if (column, index) == spot and way is Direction.DOWN and scene.tray and scene.tray.cards:
+        return len(layout.columns), 0
     return column, index
+
+
+def _in_tray(scene: Scene, column: int, index: int, way: Direction) -> Position:
+    if way is Direction.UP and column:
+        return column - 1, ends(scene, column - 1)[1]
+    return column, _nearest(scene, column, index + way.value[0])
+
+
+def _from_row(scene: Scene, column: int, way: Direction, steps: int) -> Position:
+    """From the line of a node, up and down go to other nodes, and right goes to its cards."""
+    column = max(0, min(column + way.value[1] * steps, len(scene.columns) - 1))
+    to_cards = way is Direction.RIGHT or scene.columns[column].node is None
+    return column, ends(scene, column)[0] if to_cards else None
 
 
 def _sideways(
     scene: Scene, layout: Layout, column: int, index: int | None, way: Direction
 ) -> Position:
-    lanes, step = layout.lanes(column), sum(way.value)
+    lanes, step = layout.lanes, sum(way.value)
     if index is not None:
         beside = index + step
         same_row = beside >= 0 and beside // lanes == index // lanes
         if same_row and beside in selectable(scene, column):
             return column, beside
+    if layout.has_rows:
+        return column, index if step > 0 else None
     other = neighbour(layout, column, way)
     if index is None or other == column:
         return other, index
-    lane = 0 if step > 0 else layout.lanes(other) - 1
-    return other, _nearest(scene, other, index // lanes * layout.lanes(other) + lane)
+    lane = 0 if step > 0 else layout.lanes - 1
+    return other, _nearest(scene, other, index // lanes * layout.lanes + lane)
 
 
 def _vertically(
     scene: Scene, layout: Layout, column: int, index: int | None, way: Direction
 ) -> Position:
-    lanes, step = layout.lanes(column), sum(way.value)
+    lanes, step = layout.lanes, sum(way.value)
     cards = selectable(scene, column)
     if index is None:
         if step > 0 and cards:
@@ -76,7 +97,7 @@ def _vertically(
 def neighbour(layout: Layout, column: int, way: Direction) -> int:
     """The neighbouring column; up and down, the one in the next band."""
     step = sum(way.value)
-    if way in (Direction.LEFT, Direction.RIGHT):
+    if way in (Direction.LEFT, Direction.RIGHT) or column >= len(layout.columns):
         return max(0, min(column + step, len(layout.columns) - 1))
     band = layout.band_of(column)
     number = layout.bands.index(band) + step

@@ -1,6 +1,6 @@
 """All nodes in one line below the columns, a cell each, where not all of them fit. Pure.
 
-It stands where a scrollbar would be, and shows the state, load and trouble of every node, which of
+It shows the state, load and trouble of every node, which of
 them are visible, and the names of those beyond its ends. A click goes there.
 """
 
@@ -22,6 +22,7 @@ from widgets.board.scene import Column
 from widgets.board.targets import DragSession
 from widgets.board.viewport import Viewport
 
+_TITLE = "nodes "
 _MOST_NAMES = 3
 _LONGEST_NAME = 20
 
@@ -88,13 +89,14 @@ def _pieces(viewport: Viewport, session: DragSession) -> Iterator[_Piece]:
     cells = min(len(nodes), width) * each
     room = (width - cells) // 2 - 2
     before, after = viewport.beyond()
-    sideways = viewport.layout.width > width
-    yield from _beyond(before, "‹" if sideways else "↑", 1, room)
+    yield from _beyond(before, "↑", 1, room - len(_TITLE))
     start = (width - cells) // 2
+    if room >= len(_TITLE):
+        yield _Piece(start - len(_TITLE), (_TITLE, Tone.MUTED))
     for number, column in enumerate(nodes[: cells // each]):
         span = _cell(column, session)
         yield _Piece(start + number * each, (span[0].center(each), span[1]), column.name, True)
-    ends = list(_beyond(after, "›" if sideways else "↓", 0, room))
+    ends = list(_beyond(after, "↓", 0, room))
     taken = sum(cell_len(piece.span[0]) for piece in ends)
     for piece in ends:
         yield _Piece(width - 1 - taken + piece.x, piece.span, piece.node)

@@ -12,14 +12,16 @@ from textual.strip import Strip
 from widgets.base.lines import Background, Line, StyleLookup, changed_spans
 from widgets.base.marks import Tone
 from widgets.base.selection import Selection
+from widgets.base.text import widest
 from widgets.board.cards import paint_card
-from widgets.board.headers import Frame, frame_of, paint_header
+from widgets.board.headers import Frame, Header, frame_of, paint_header, paint_row
 from widgets.board.navigation import Position
 from widgets.board.node_strip import paint_overview
 from widgets.board.overlays import label_region, paint_foot, paint_label
 from widgets.board.scene import Card, CardKey, Scene
 from widgets.board.target_list import TargetList
 from widgets.board.targets import DragSession, DropVerdict
+from widgets.board.tray import paint_tray
 from widgets.board.viewport import Viewport
 
 MANY_REGIONS = 100
@@ -93,6 +95,7 @@ class Painter:
         self._frames: dict[int, Frame] = {}
         self._overview: tuple[tuple[object, ...], Line] | None = None
         self._shown = ViewState()
+        self._name_cells = 0
         self._held: frozenset[str] = frozenset()
         self._overlays: list[tuple[Region, Line]] = []
 
@@ -129,8 +132,7 @@ class Painter:
     def strip(self, shown: ViewState, y: int, width: int) -> Strip:
         """Line `y` of the view, `width` cells of it."""
         self._begin(shown)
-        left, top = shown.viewport.scroll
-        strip = self._line(y + top, left, width).crop(left, left + width)
+        strip = self._line(y + shown.viewport.scroll.y, width).crop(0, width)
         for region, over in self._overlays:
             if y == region.y:
                 before, after = strip.crop(0, region.x), strip.crop(region.right, width)
@@ -141,15 +143,16 @@ class Painter:
         if shown is not self._shown:
             self._shown = shown
             self._frames.clear()
+            self._name_cells = widest(shown.viewport.scene.nodes)
             self._held = frozenset(shown.session.vms)
             self._overlays = self._above(shown)
 
-    def _line(self, y: int, left: int, width: int) -> Strip:
+    def _line(self, y: int, width: int) -> Strip:
         """A line of the whole board, at least up to the right edge of the view."""
         layout = self._shown.viewport.layout
         band = layout.band_at(y)
         if band is None:
-            return Strip([self._blank(left + width)], left + width)
+            return Strip([self._blank(width)], width)
         head_line = y - layout.head_top(band, self._shown.viewport.scroll.y)
         line: Line = []
         x = 0
@@ -157,16 +160,14 @@ class Painter:
             region = layout.columns[column]
             if region.x > x:
                 line.append(self._blank(region.x - x))
-            if region.right <= left or region.x >= left + width:
-                line.append(self._blank(region.width))
-            elif 0 <= head_line < layout.head_height:
+            if 0 <= head_line < layout.head_height:
                 line += self._head_lines(column)[head_line]
             else:
                 line += self._body_line(column, y - region.y)
             x = region.right
-        if x < left + width:
-            line.append(self._blank(left + width - x))
-        return Strip(line, max(x, left + width))
+        if x < width:
+            line.append(self._blank(width - x))
+        return Strip(line, max(x, width))
 
     def _blank(self, width: int) -> Segment:
         return Segment(" " * width, self._look(Tone.TEXT, Background.PLAIN))
@@ -178,7 +179,7 @@ class Painter:
         if line == region.height - 1:
             return frame.bottom(region.width, self._look)
         row_number, part = divmod(line - layout.head_height, layout.pitch)
-        lanes = layout.lanes(column)
+        lanes = layout.lanes
         edge = frame.edge(self._look)
         body: Line = [edge]
         for lane in range(lanes):
@@ -216,20 +217,16 @@ class Painter:
         content, frame = viewport.scene.columns[column], self._frame(column)
         width, lines = viewport.layout.columns[column].width, viewport.layout.head_lines
         on_head = self._is_selected(column) and self._shown.selection.vm is None
-        token = (content, width, lines, frame, on_head, offer, viewport.scene.filtered)
+        expanded, filtered = bool(viewport.layout.counts[column]), viewport.scene.filtered
+        header = Header(content, frame, on_head, offer, filtered)
+        token = (header, width, lines, expanded, self._name_cells)
         known = self._heads.get(column)
         if known is not None and known[0] == token:
             return known[1]
-        painted = paint_header(
-            content,
-            width,
-            lines,
-            self._look,
-            frame=frame,
-            on_head=on_head,
-            offer=offer,
-            history=content.trend,
-            filtered=viewport.scene.filtered,
+        painted = (
+            (paint_row(header, width, self._name_cells, self._look, expanded=expanded),)
+            if viewport.layout.has_rows
+            else paint_header(header, width, lines, self._look)
         )
         self._heads[column] = token, painted
         return painted
@@ -259,6 +256,9 @@ class Painter:
         session, view, above = shown.session, shown.viewport.view, list[tuple[Region, Line]]()
         if shown.viewport.partial:
             above.append((Region(0, view.height, view.width, 1), self._overview_line(shown)))
+        if (tray := shown.viewport.scene.tray) is not None:
+            line = paint_tray(tray, view.width, shown.selection, self._look)
+            above.append((Region(0, shown.viewport.tray_y, view.width, 1), line))
         if session.dragging is None:
             return above
         verdict = session.verdicts.get(session.target or "")

@@ -11,16 +11,18 @@ from msgspec import Struct, field
 from backends.analysis.health.problems import Assessment, Grade
 from backends.analysis.moves.forecast import Forecast
 from backends.analysis.moves.mobility import UNKNOWN, Mobility
-from backends.analysis.states import SILENT, is_stale, silent_nodes
+from backends.analysis.states import SILENT, is_down, is_rebooting, is_stale, silent_nodes
 from backends.model.cluster import (
     VM,
     Cluster,
     Migration,
     Node,
     NodeKind,
+    NodeState,
 )
 from backends.model.replace import replace
 from backends.model.text import moment_text
+from widgets.base.facts import completed_text
 from widgets.base.text import natural_order
 from widgets.board.trends import Trend
 
@@ -98,6 +100,7 @@ def build_cards(
         migration = migrations.get(vm.id) if migrations else None
         if migration is not None and migration.target != home and migration.target in cards_on:
             cards_on[migration.target].append((vm, migration))
+    cards_on[None].sort(key=lambda vm: isinstance(vm, tuple) or not is_down(vm))
     silent = silent_nodes(cluster)
     alike = replace(assessment, forecasts={}) == replace(before.assessment, forecasts={})
     moving = {each.vm for each in (*cluster.migrations, *before.migrations)}
@@ -218,7 +221,7 @@ class Column(Struct, frozen=True):
 
     @property
     def lost(self) -> bool:
-        return self.node is not None and self.node.state in SILENT
+        return self.node is not None and self.node.state in SILENT and not is_rebooting(self.node)
 
     @property
     def name(self) -> str | None:
@@ -245,6 +248,11 @@ class Scene(Struct, frozen=True):
     @property
     def cards(self) -> Iterator[Card]:
         return chain.from_iterable(column.cards for column in self.columns)
+
+    @property
+    def tray(self) -> Column | None:
+        """The VMs that run nowhere, if there are any. They are the last column."""
+        return self.columns[-1] if self.columns and self.columns[-1].node is None else None
 
     @property
     def names(self) -> tuple[str | None, ...]:
@@ -274,7 +282,9 @@ def make_scene(
         libvirt_since = entry.since if entry else node.hypervisor.since
         numbers_known = entry is None and not node.hypervisor.is_silent
         trouble = None
-        if not numbers_known:
+        if node.state in SILENT and not stale:
+            trouble = _fencing_text(cluster, node)
+        elif not numbers_known:
             trouble = f"libvirt: unreachable since {moment_text(libvirt_since, cluster.taken_at)}"
         elif stale:
             trouble = f"pacemaker: unreachable since {moment_text(stale.since, cluster.taken_at)}"
@@ -299,8 +309,19 @@ def make_scene(
             Column(None, column_cards.cards, nowhere, stale=bool(stale), worst=column_cards.worst)
         )
     if filtered:  # what was looked for comes first; the others stay, as targets of a drag
-        columns.sort(key=lambda column: not column.cards)
+        columns.sort(key=lambda column: (column.node is None, not column.cards))
     return Scene(tuple(columns), filtered, bool(stale))
+
+
+def _fencing_text(cluster: Cluster, node: Node) -> str | None:
+    """What fencing has done about a node that is gone."""
+    entries = [entry for entry in cluster.fencing if entry.node == node.name]
+    last = max(entries, key=lambda entry: entry.at or 0.0, default=None)
+    if node.state is NodeState.UNCLEAN:
+        return "fencing has failed" if last and last.status == "failed" else "not fenced yet"
+    if last is None or last.status != "success" or is_rebooting(node):
+        return None
+    return f"last fenced {completed_text(last, cluster.taken_at)}"
 
 
 def _in_order(nodes: tuple[Node, ...]) -> list[Node]:

@@ -1,7 +1,7 @@
 """The ranked list of targets, drawn over the cards during a drag.
 
 It lies below the headers, on the side where the dragged VMs are not: it hides no verdict and
-nothing under the mouse, and nothing moves to make room. The edges stay free for scrolling.
+nothing under the mouse, and nothing moves to make room.
 """
 
 from __future__ import annotations
@@ -18,16 +18,18 @@ from widgets.base.marks import BEST, VERDICT_MARKS, Tone
 from widgets.base.selection import Selection
 from widgets.base.text import cut, escape_control, widest
 from widgets.board import drag, node_strip
-from widgets.board.autoscroll import CELLS
 from widgets.board.controller import BoardController
 from widgets.board.model import BoardModel
 from widgets.board.navigation import Direction, Position, spot_of
 from widgets.board.targets import DragSession, Target, targets
 from widgets.board.viewport import Viewport
 
+_MARGIN = 2
 _WIDEST = 84
 _ONE_LINE_FROM = 64
 """Width from which the reason stands on the same line."""
+_FEW = 8
+"""So many nodes can be compared at a glance."""
 _LONGEST_NAME = 16
 _TITLE = " targets, the best first "
 
@@ -37,7 +39,7 @@ def place(viewport: Viewport, count: int, *, left: bool) -> Region:
     view, top = viewport.view, viewport.layout.head_height
     width = min(_WIDEST, view.width // 2)
     height = min(count * _lines_each(width) + 2, view.height - 1 - top)
-    x = CELLS if left else view.width - width - CELLS
+    x = _MARGIN if left else view.width - width - _MARGIN
     return Region(x, top, width, max(0, height))
 
 
@@ -136,8 +138,8 @@ def _border(width: int, look: StyleLookup, start: str, text: str, end: str) -> L
 
 
 class TargetListController:
-    """Shows the list whenever it is asked for, and during a drag by key also where not every node
-    is visible. Under the mouse it would cover the columns."""
+    """Shows the list whenever it is asked for, and during a drag by key also where there are many
+    nodes. Under the mouse it would cover the columns."""
 
     def __init__(self, model: BoardModel, controller: BoardController) -> None:
         self._model = model
@@ -163,7 +165,7 @@ class TargetListController:
         elif self._wanted or (
             self._wanted is None
             and not session.by_mouse
-            and len(viewport.heads()) < len(viewport.scene.nodes)
+            and (viewport.partial or len(viewport.scene.nodes) > _FEW)
         ):
             self.ranking = self._rank(session, viewport)
         else:

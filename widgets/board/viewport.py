@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from msgspec import Struct, field
 from textual.geometry import Offset, Region, Size
 
-from widgets.board.layout import Hit, Layout, arrange, is_partial
+from widgets.board import tray
+from widgets.board.layout import NO_LAYOUT, Hit, Layout, Part, is_partial
 from widgets.board.scene import Column, Scene
 
 
@@ -13,9 +16,11 @@ class Viewport(Struct, frozen=True):
     """A scene with its layout, and the visible part of it. `scroll` is the view's offset."""
 
     scene: Scene = field(default_factory=Scene)
-    layout: Layout = field(default_factory=lambda: arrange(0, 0, ()))
+    layout: Layout = NO_LAYOUT
     view: Size = field(default_factory=Size)
     scroll: Offset = field(default_factory=Offset)
+    in_tray: str | None = None
+    """The selected VM, if it is in the tray."""
 
     @property
     def region(self) -> Region:
@@ -56,21 +61,32 @@ class Viewport(Struct, frozen=True):
     def cards(self, column: int) -> range:
         """The indexes of a column's visible cards."""
         top, height = self.scroll.y, self.view.height
-        lanes, pitch = self.layout.lanes(column), self.layout.pitch
+        lanes, pitch = self.layout.lanes, self.layout.pitch
         body = self.layout.columns[column].y + self.layout.head_height
         first = max(0, (top - body) // pitch)
         last = max(0, -(-(top + height - body) // pitch))
-        count = len(self.scene.columns[column].cards)
+        count = self.layout.counts[column]
         return range(min(count, first * lanes), min(count, last * lanes))
 
     def place(self, column: int, card: int | None) -> Region:
         """The region of a card or header in the view, visible or not."""
+        if column >= len(self.layout.columns):
+            cells = self._tray_places().get(card or 0, range(0))
+            return Region(cells.start, self.tray_y, len(cells), 1)
         if card is not None:
             return self.layout.card(column, card).translate(-self.scroll)
         region = self.layout.columns[column]
         top = self.layout.head_top(self.layout.band_of(column), self.scroll.y)
         head = Region(region.x, top, region.width, self.layout.head_height)
         return head.translate(-self.scroll)
+
+    @property
+    def tray_y(self) -> int:
+        return self.view.height + self.partial
+
+    def _tray_places(self) -> Mapping[int, range]:
+        content = self.scene.tray
+        return tray.places(content, self.view.width, self.in_tray) if content else {}
 
     def frame(self, column: int) -> tuple[Region, ...]:
         """The lines at the sides and the bottom of a column, in the view."""
@@ -82,9 +98,9 @@ class Viewport(Struct, frozen=True):
         )
 
     def clipped(self, region: Region) -> Region:
-        """The part of a region that is in the view, or in the line below it."""
-        width, height = self.view
-        return region.intersection(Region(0, 0, width, height + self.partial))
+        """The part of a region that is in the view, or in the lines below it."""
+        height = self.tray_y + (self.scene.tray is not None)
+        return region.intersection(Region(0, 0, self.view.width, height))
 
     def same_places(self, other: Viewport) -> bool:
         """Whether everything has the same place as before."""
@@ -97,6 +113,9 @@ class Viewport(Struct, frozen=True):
 
     def hit(self, at: Offset) -> Hit | None:
         """What is at a place of the view."""
+        if at.y == self.tray_y and self.scene.tray is not None:
+            card = next((i for i, cells in self._tray_places().items() if at.x in cells), None)
+            return Hit(len(self.layout.columns), Part.BODY if card is None else Part.CARD, card)
         if not Region(0, 0, *self.view).contains(*at):
             return None
         left, top = self.scroll
@@ -109,14 +128,16 @@ class Viewport(Struct, frozen=True):
 
     def to_see(self, column: int, card: int | None) -> Offset:
         """How far to scroll to show a card or header: no further than necessary."""
+        if column >= len(self.layout.columns):
+            return self.scroll
         layout, region = self.layout, self.layout.columns[column]
-        left, top = self.scroll
-        width, height = self.view
-        x = min(region.x, max(left, region.right - width))
+        top, height = self.scroll.y, self.view.height
+        if card is None and layout.has_rows:  # one more line, which a drag covers
+            return Offset(0, min(region.y, max(top, region.bottom + 1 - height)))
         if card is None:
             head_top = layout.head_top(layout.band_of(column), top)
             seen = head_top in range(top, top + height - layout.head_height + 1)
-            return Offset(x, top if seen else region.y)
+            return Offset(0, top if seen else region.y)
         place = layout.card(column, card)
         foot = 2 if place.bottom >= region.bottom - 1 else 1
-        return Offset(x, min(place.y - layout.head_height, max(top, place.bottom + foot - height)))
+        return Offset(0, min(place.y - layout.head_height, max(top, place.bottom + foot - height)))

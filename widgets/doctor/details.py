@@ -102,7 +102,7 @@ def _fixes(entry: Entry, report: Report, waits: frozenset[str]) -> Iterator[Cont
         elif str(own) in waits:
             mark = styled(f"{WAITS.glyph} ", WAITS.tone)
         else:
-            mark = Content.styled("c ", "bold $primary")
+            mark = Content.styled("f ", "bold $primary")
         yield Content.assemble(mark, styled(str(line), Tone.TEXT if own is None else Tone.ACCENT))
     if len(lines) > MOST_FIXES:
         more = f"  and {len(lines) - MOST_FIXES} more like these: Enter opens the list"

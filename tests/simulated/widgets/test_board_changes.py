@@ -47,9 +47,9 @@ async def test_a_selected_vm_stays_in_sight_on_its_new_node() -> None:
 
 @pytest.mark.parametrize("key", ["enter", "escape"])
 async def test_a_drag_to_a_far_node_ends_where_it_began(key: str) -> None:
-    async with on_board(make_cluster(12, 120), size=(80, 24)) as hands:
+    async with on_board(make_cluster(30, 120), size=(80, 24)) as hands:
         hands.board.select("web01")
-        await hands.press("m", *"node12")
+        await hands.press("m", *"node30")
         assert hands.board.cursor_at is None, "out of sight"
         await hands.press(key)
         assert not hands.board.dragging

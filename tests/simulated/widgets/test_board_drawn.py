@@ -54,7 +54,7 @@ async def test_a_card_shows_its_size_and_load() -> None:
         _, y = hands.where("web01")
         lines = hands.lines()
         assert "web01" in lines[y]
-        assert "⇄" in lines[y]
+        assert "⇄" not in lines[y], "only exceptions are marked"
         assert "2 vCPU 4 GiB" in lines[y + 1]
         assert "12%" in lines[y + 1]
 
@@ -176,13 +176,11 @@ async def test_without_pacemaker_only_guests_that_libvirt_reports_are_known_to_r
 
 async def test_vms_that_run_nowhere_have_a_place_only_when_there_are_any() -> None:
     async with on_board(make_cluster()) as hands:
-        assert "not running" not in hands.screen_text()
+        assert "not running" not in hands.board.render_line(39).text
         stopped = vm("off01", None, VMState.STOPPED)
         lost = vm("lost01", "node99")
         await hands.show(replace(make_cluster(), vms=(*make_cluster().vms, stopped, lost)))
-        assert "not running" in hands.screen_text()
-        assert "○ off01" in hands.screen_text()
-        assert "lost01" in hands.screen_text()
+        assert "not running  ✖ off01 DOWN  ● lost01 running" in hands.board.render_line(39).text
 
 
 async def test_the_filter_hides_and_counts() -> None:

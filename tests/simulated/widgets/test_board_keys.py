@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from backends.model.cluster import VMState
 from backends.model.plan import Verdict, VerdictKind
+from backends.model.replace import replace
 from support.board_app import on_board
-from support.sample_clusters import make_cluster, migrating
+from support.sample_clusters import make_cluster, migrating, vm
 from widgets.board import Board
 
 
@@ -49,7 +51,7 @@ async def test_typing_a_part_of_a_name_chooses_the_node_and_brings_it_into_sight
         await hands.press("m", "e", "2", "8")
         assert hands.board.target == "node28"
         assert "e28▏" in hands.lines()[-1]
-        assert "node28" in hands.lines()[0]
+        assert "node28" in hands.board.viewport.heads()
         await hands.press("backspace", "9")
         assert hands.board.target == "node29"
         await hands.press("x", "enter")
@@ -135,9 +137,10 @@ async def test_down_goes_through_every_card_below_and_keeps_it_in_sight() -> Non
                 assert 0 <= x < board.viewport.view.width
                 assert board.selected_vm in board.render_line(y).text
                 seen.append(board.selected_vm)
-            board.action_step("DOWN")
-        below = ("node01", "node04", "node07")
-        assert set(seen) == {vm.id for vm in make_cluster(9, 300).vms if vm.node in below}
+            board.action_step("DOWN" if board.selected_vm else "RIGHT")
+        viewport = board.viewport
+        first_lanes = (column.cards[:: viewport.layout.lanes] for column in viewport.scene.columns)
+        assert seen == [card.vm.id for lane in first_lanes for card in lane]
         assert len(seen) == len(set(seen))
 
 
@@ -189,3 +192,26 @@ async def test_no_card_moves_when_a_vm_is_picked_up() -> None:
         await hands.press("m")
         await hands.pilot.pause()
         assert hands.board.viewport.layout == before
+
+
+async def test_the_only_other_node_is_the_target() -> None:
+    async with on_board(make_cluster(2, 6)) as hands:
+        await hands.press("m", "enter")
+        assert [each.node for each in hands.said(Board.Dropped)] == ["node02"]
+
+
+async def test_stopped_vms_take_one_line_in_which_keys_and_mouse_reach_each() -> None:
+    cluster = make_cluster()
+    off = [replace(vm(f"off{n}", None, VMState.STOPPED), target_role="Stopped") for n in range(12)]
+    cluster = replace(cluster, vms=(*cluster.vms, *off, vm("zulu", None, VMState.STOPPED)))
+    async with on_board(cluster, size=(80, 24)) as hands:
+        assert "off" not in hands.screen_text() and len(hands.lines()) == 23
+        await hands.press("end", "down")
+        assert "not running ▌✖ zulu DOWN" in hands.board.render_line(23).text
+        for each in off:
+            hands.board.action_step("RIGHT")
+            assert f"▌○ {each.id} " in hands.board.render_line(23).text
+        await hands.mouse_down(hands.where("off11"))
+        assert hands.board.selected_vm == "off11"
+        await hands.press("up")
+        assert hands.board.selection.node is not None

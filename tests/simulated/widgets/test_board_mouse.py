@@ -127,20 +127,20 @@ async def test_what_is_migrating_cannot_be_picked_up_and_says_why() -> None:
 
 
 async def test_the_edge_scrolls_while_dragging() -> None:
-    async with on_board(make_cluster(12, 24), size=(80, 24)) as hands:
+    async with on_board(make_cluster(30, 60), size=(80, 24)) as hands:
         board = hands.board
         await hands.mouse_down(hands.where("web01"))
         await hands.hover((40, 12))
-        await hands.hover((79, 12))
+        await hands.hover((5, 22))
         for _ in range(200):
-            if board.scroll_offset.x == board.max_scroll_x:
+            if board.scroll_offset.y == board.max_scroll_y:
                 break
             await hands.pilot.pause(0.05)
-        assert board.scroll_offset.x == board.max_scroll_x
-        assert board.target == "node12"
-        await hands.mouse_up((79, 12))
+        assert board.scroll_offset.y == board.max_scroll_y
+        assert board.target == "node30"
+        await hands.mouse_up((5, 22))
         assert isinstance(dropped := hands.said(Board.Dropped)[0], Board.Dropped)
-        assert dropped.node == "node12"
+        assert dropped.node == "node30"
         assert not board._mouse.edge.scrolling
 
 

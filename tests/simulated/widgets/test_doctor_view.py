@@ -18,7 +18,7 @@ from widgets.doctor.rows import ASK_AGAIN_S, Examination, PendingFix, new_and_go
 from widgets.doctor.view import DoctorView
 
 NOON = 1_763_899_200.0
-SET = Command(("crm_resource", "--resource", "web1", "--set-parameter", "delete"), "tell it")
+SET = Command(("crm_resource", "--resource", "web1", "--set-parameter", "x"), "tell it")
 RESTART = "the guest reboots"
 
 
@@ -131,7 +131,7 @@ async def test_the_selected_one_says_what_was_seen_where_why_and_the_fix_of_its_
         assert not any("apt-get" in line for line in reader.lines())
         await reader.press("down", "down")
         assert reader.line("web1, web2: not set")
-        assert "(restarts the VM" in reader.line(f"c {SET}")
+        assert "(restarts the VM" in reader.line(f"f {SET}")
         assert reader.line("vmferry can do this for all of them")
 
 
@@ -139,8 +139,8 @@ async def test_a_group_is_unfolded_with_enter_or_a_click_and_keeps_the_cursor() 
     async with reading(Examination(REPORT, NOON)) as reader:
         await reader.press("down", "down", "enter")
         assert "▾ 2 VMs" in reader.line("on-fail")
-        inner = [row.split() for row in reader.rows() if row.startswith("c ")]
-        assert inner == [["f", "web1", "not", "set"], ["c", "web2", "not", "set"]]
+        inner = [row.split() for row in reader.rows() if row.startswith("f ")]
+        assert inner == [["f", "web1", "not", "set"], ["f", "web2", "not", "set"]]
         await reader.press("down", "f")
         said = reader.said()
         assert isinstance(said, DoctorView.FixWanted)
@@ -172,7 +172,7 @@ async def test_a_checklist_has_all_that_is_about_its_vm_and_begins_at_the_worst(
         assert sum("on-fail" in row for row in reader.rows()) == 1
         assert any("clock" in row for row in reader.rows())
         assert reader.line("alpha: nothing on port 16509"), "its words are in sight"
-        await reader.press("escape")
+        await reader.press("v")
         assert reader.line("▸ 2 VMs")
 
 

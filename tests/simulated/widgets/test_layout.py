@@ -8,22 +8,28 @@ from hypothesis import given
 from hypothesis import strategies as st
 from textual.geometry import Size
 
-from widgets.board.layout import Layout, Part, arrange, arrange_in
+from widgets.board.layout import Part, Wishes, arrange, arrange_in
 
 counts = st.lists(st.integers(0, 90), min_size=1, max_size=33)
 widths = st.integers(20, 260)
 heights = st.integers(8, 80)
-pitches = st.sampled_from([None, 1, 2, 3])
+wished = st.builds(
+    Wishes,
+    st.sampled_from([None, 1, 2, 3]),
+    st.integers(3, 4),
+    st.sampled_from([None, 0, 1]),
+    st.none(),
+)
 
 
-@given(widths, heights, counts, pitches)
-def test_nothing_overlaps(width: int, height: int, counts: list[int], pitch: int | None) -> None:
-    layout = arrange(width, height, counts, pitch)
+@given(widths, heights, counts, wished)
+def test_nothing_overlaps(width: int, height: int, counts: list[int], wishes: Wishes) -> None:
+    layout = arrange(width, height, counts, wishes)
     for one, other in combinations(layout.columns, 2):
         assert not one.overlaps(other)
     for column, region in enumerate(layout.columns):
         cells: set[tuple[int, int]] = set()
-        for index in range(counts[column]):
+        for index in range(layout.counts[column]):
             card = layout.card(column, index)
             assert region.contains_region(card)
             assert card.y >= region.y + layout.head_height
@@ -33,13 +39,13 @@ def test_nothing_overlaps(width: int, height: int, counts: list[int], pitch: int
             cells |= covered
 
 
-@given(widths, heights, counts, pitches, st.data())
+@given(widths, heights, counts, wished, st.data())
 def test_every_card_is_found_where_it_stands(
-    width: int, height: int, counts: list[int], pitch: int | None, data: st.DataObject
+    width: int, height: int, counts: list[int], wishes: Wishes, data: st.DataObject
 ) -> None:
-    layout = arrange(width, height, counts, pitch)
+    layout = arrange(width, height, counts, wishes)
     column = data.draw(st.integers(0, len(counts) - 1))
-    for index in range(counts[column]):
+    for index in range(layout.counts[column]):
         card = layout.card(column, index)
         for place in ((card.x, card.y), (card.right - 1, card.bottom - 1)):
             hit = layout.at(*place)
@@ -47,11 +53,11 @@ def test_every_card_is_found_where_it_stands(
             assert (hit.column, hit.part, hit.card) == (column, Part.CARD, index)
 
 
-@given(widths, heights, counts, pitches, st.data())
+@given(widths, heights, counts, wished, st.data())
 def test_whatever_is_hit_stands_there(
-    width: int, height: int, counts: list[int], pitch: int | None, data: st.DataObject
+    width: int, height: int, counts: list[int], wishes: Wishes, data: st.DataObject
 ) -> None:
-    layout = arrange(width, height, counts, pitch)
+    layout = arrange(width, height, counts, wishes)
     x = data.draw(st.integers(-2, layout.width + 2))
     y = data.draw(st.integers(-2, layout.height + 2))
     hit = layout.at(x, y)
@@ -67,7 +73,7 @@ def test_whatever_is_hit_stands_there(
 def test_a_head_stays_in_sight_while_its_band_is(
     width: int, height: int, counts: list[int], data: st.DataObject
 ) -> None:
-    layout = arrange(width, height, counts)
+    layout = arrange(width, height, counts, Wishes())
     scroll = data.draw(st.integers(0, layout.height - 1))
     band = layout.band_at(scroll)
     assert band is not None
@@ -82,30 +88,34 @@ def test_a_head_stays_in_sight_while_its_band_is(
 
 @given(widths, heights, counts)
 def test_what_does_not_fit_gets_a_scrollbar(width: int, height: int, counts: list[int]) -> None:
-    layout, view = arrange_in(Size(width, height), counts)
+    layout, view = arrange_in(Size(width, height), counts, Wishes())
     assert view.width < width or layout.height <= view.height
-    assert view.height < height or layout.width <= view.width
+    assert layout.width <= view.width
 
 
-def test_a_narrow_board_scrolls_sideways_and_a_wide_one_wraps() -> None:
-    def bands(layout: Layout) -> int:
-        return len(layout.bands)
-
-    narrow, wide = arrange(80, 24, [4] * 8), arrange(200, 50, [4] * 8)
-    assert bands(narrow) == 1
-    assert narrow.width > 80
-    assert bands(wide) == 2
-    assert wide.width <= 200
+def test_nodes_are_columns_while_all_are_in_sight_and_rows_otherwise() -> None:
+    narrow, wide = (arrange(*size, [4] * 8, Wishes(expanded=2)) for size in ((80, 24), (200, 50)))
     assert [band.last - band.first for band in wide.bands] == [4, 4]
+    assert [band.height for band in narrow.bands if band.first != 2] == [1] * 7
+    assert narrow.counts == (0, 0, 4, 0, 0, 0, 0, 0)
+
+
+def test_all_rows_are_expanded_if_they_fit() -> None:
+    layout = arrange(80, 19, [6] * 4, Wishes(expanded=0))
+    assert layout.has_rows and layout.counts == (6,) * 4 and layout.height <= 19
+
+
+def test_a_few_cards_stand_below_each_other_however_wide_their_node_is() -> None:
+    assert arrange(200, 50, [3, 3], Wishes()).lanes == 1
 
 
 def test_three_whole_columns_fit_80_cells() -> None:
-    layout = arrange(80, 24, [4, 4, 4])
+    layout = arrange(80, 24, [4, 4, 4], Wishes())
     assert layout.width <= 80
     assert len({region.y for region in layout.columns}) == 1
 
 
 def test_cards_get_denser_only_when_they_must() -> None:
-    assert arrange(120, 40, [5, 5]).pitch == 3
-    assert arrange(80, 40, [14, 14, 14]).pitch == 2
-    assert arrange(80, 40, [30, 30, 30]).pitch == 1
+    assert arrange(120, 40, [5, 5], Wishes()).pitch == 3
+    assert arrange(80, 40, [14, 14, 14], Wishes()).pitch == 2
+    assert arrange(80, 40, [30, 30, 30], Wishes()).pitch == 1

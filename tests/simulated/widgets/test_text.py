@@ -33,7 +33,7 @@ from support.sample_clusters import node, vm
 from widgets.base.lines import Background, plain_look, text_of
 from widgets.base.text import cut, escape_control, fit, gauge_parts, sparkline, wrap
 from widgets.board.cards import paint_card
-from widgets.board.headers import Frame, paint_header
+from widgets.board.headers import Frame, Header, paint_header, paint_row
 from widgets.board.scene import Card, Column
 from widgets.board.targets import DropVerdict
 
@@ -118,17 +118,11 @@ def test_a_head_fills_its_cells_and_no_more(
 ) -> None:
     verdict = Verdict((name,), name, kind, (name, name)) if kind else None
     for offer in (None, DropVerdict(verdict), DropVerdict(verdict, target=True)):
-        strips = paint_header(
-            Column(node(name), (), 3, trouble=name or None, numbers_known=not name),
-            width,
-            lines,
-            plain_look,
-            frame=Frame(),
-            offer=offer,
-            history=[1.0, None, 99.0],
-        )
+        column = Column(node(name), (), 3, name or None, not name, trend=(1.0, None, 99.0))
+        header = Header(column, Frame(), offer=offer)
+        strips = paint_header(header, width, lines, plain_look)
         assert len(strips) == lines + 2
-        for strip in strips:
+        for strip in (*strips, paint_row(header, width, 12, plain_look, expanded=lines == 3)):
             assert sum(cell_len(segment.text) for segment in strip) == width
             assert_harmless(text_of(strip))
 
@@ -217,7 +211,7 @@ def test_every_badge_shows() -> None:
     assert all(glyph in text for glyph in "⊘⚑✖‖")
     calm = Card(vm("x", "a"), mobility=Mobility(MobilityKind.LIVE))
     quiet = paint_card(calm, 40, 2, plain_look, Background.PLAIN, False)[0]
-    assert "⇄" in text_of(quiet)
+    assert text_of(quiet).split() == ["●", "x"]
 
 
 def test_a_moment_has_its_date_when_it_is_not_today() -> None:
