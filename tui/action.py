@@ -22,12 +22,15 @@ class Scope(Enum):
     NODE = "node"
     EITHER = "VM or node"
     CLUSTER = "cluster"
+    ANY = "whatever is selected, or the cluster"
 
     def of(self, chosen: Selection) -> str | None:
         """The name of what is selected; `None` if nothing fits. For the cluster it is
         empty."""
         if self is Scope.CLUSTER:
             return ""
+        if self is Scope.ANY:
+            return chosen.vm or chosen.node or ""
         if self is Scope.EITHER:
             return chosen.vm or chosen.node
         if self is Scope.RESOURCE:

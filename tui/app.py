@@ -83,7 +83,7 @@ class VmferryApp(App[None]):
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("question_mark", "help", "Help", key_display="?", id="help",
                 tooltip="All keys and symbols"),
-        Binding("colon,ctrl+p", "command_palette", "Palette", key_display=":", id="palette",
+        Binding("colon,ctrl+p", "command_palette", "Find", key_display=":", id="palette",
                 show=False,
                 tooltip="Search for a node, a VM, a view, an action or a theme (also ctrl+p)"),
         Binding("T", "next_theme", "Theme", id="theme", show=False,

@@ -1,172 +1,137 @@
-"""The command palette: nodes and VMs by name, and everything the program can do."""
+"""The palette: a name goes there, and the words of the command line act (`stop web2`)."""
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Callable, Iterable, Iterator, Sequence
+import re
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import NamedTuple
 
 from textual.command import DiscoveryHit, Hit, Hits, Provider
 from textual.content import Content
-from textual.style import Style
 
-from backends.model.cluster import Cluster
-from tui.action import Scope
-from tui.actions.registry import ACTIONS
+from tui.actions.registry import SPECS
 from tui.screens.main import MainScreen
+from tui.synonyms import words_for_label
 from tui.themes import OURS
 from tui.views.registry import VIEWS
 from widgets.base.selection import Selection
 from widgets.base.text import escape_control
 
-MATCHED_AT_ONCE = 200
-"""Candidates that are matched before others may run."""
-
-
-HERE, USUAL, FAR = 1.5, 1.0, 0.6
-"""How much more what concerns the selection counts, and how much less what concerns many VMs."""
-BY_OTHER_WORD, BY_HELP = 0.7, 0.5
-"""Matches in other words and in a description rank below matches in a name."""
-_LONG = 3
-"""With fewer letters, the beginning of another word says nothing yet."""
+_GO_TO, _HERE, _USUAL, _BARRED = 4.0, 1.2, 1.0, 0.05
+"""The weights of going somewhere, of actions on the selection, of others, of impossible ones."""
+_MOST_NAMES = 30
 
 
 class _Command(NamedTuple):
     text: str
     help: str
     run: Callable[[], object]
-    weight: float = USUAL
-    moves_many: bool = False
-    """Whether it may move many VMs: then only whole words find it."""
+    weight: float = _USUAL
     other_words: Sequence[str] = ()
-    """Other words that it is found by, as soon as they are begun."""
 
-    def is_called(self, words: Sequence[str]) -> bool:
-        """Whether one of the words begins one of its other words, and its text has the rest."""
-        long = [word for word in words if len(word) >= _LONG]
-        others = [w for w in long if any(other.startswith(w) for other in self.other_words)]
-        return bool(others) and _names([w for w in words if w not in others], self.text)
-
-
-def _names(words: Sequence[str], text: str) -> bool:
-    """Whether every word occurs in the text."""
-    return all(word in text.casefold() for word in words)
+    def score(self, words: Sequence[str]) -> float:
+        """0 unless each word begins one of its own: `start` must not find Restart. The description
+        counts only if it has all words, so never together with a name."""
+        own = _words(self.text)
+        scores = [max(_fit(word, own), 0.8 * _fit(word, self.other_words)) for word in words]
+        if all(scores):
+            return self.weight * sum(scores)
+        return self.weight * 0.1 * all(_fit(word, _words(self.help)) for word in words)
 
 
-def _highlighted(text: str, offsets: Sequence[int], style: Style) -> Content:
-    """Like `Matcher.highlight`, which would read names as markup."""
-    content = Content(text)
-    for offset in offsets:
-        if not text[offset].isspace():
-            content = content.stylize(style, offset, offset + 1)
-    return content
+def _words(text: str) -> list[str]:
+    """Names are there as a whole, and in their parts."""
+    return [*text.casefold().split(), *re.findall(r"[^\W\d_]+|\d+", text.casefold())]
+
+
+def _fit(typed: str, words: Sequence[str]) -> float:
+    return 1.0 if typed in words else 0.5 * any(word.startswith(typed) for word in words)
 
 
 class ClusterCommands(Provider):
     """Goes to a node or VM, starts actions, switches views and themes."""
 
     async def discover(self) -> Hits:
-        for command in (*self._here(), *self._fixed()):
-            yield DiscoveryHit(Content(command.text), command.run, command.text, command.help)
+        for command in self._commands(()):
+            if command.weight > _BARRED:
+                yield DiscoveryHit(Content(command.text), command.run, command.text, command.help)
 
     async def search(self, query: str) -> Hits:
-        matcher, words = self.matcher(query), query.casefold().split()
-        for number, command in enumerate(self._all()):
-            if number % MATCHED_AT_ONCE == 0:
-                await asyncio.sleep(0)
-            score, offsets = matcher.fuzzy_search.match(query, command.text)
-            if command.moves_many and not _names(words, command.text):
-                score = 0.0
-            if not score and command.is_called(words):
-                score = BY_OTHER_WORD
-            if not score and _names(words, command.help):
-                score = BY_HELP
-            if score > 0:
-                shown = _highlighted(command.text, offsets, matcher.match_style)
-                weighed = score * command.weight
-                yield Hit(weighed, shown, command.run, command.text, command.help)
+        words = query.casefold().split()
+        for number, command in enumerate(self._commands(words)):
+            if score := command.score(words):
+                score -= number * 1e-7  # equal ones keep their order
+                yield Hit(score, Content(command.text), command.run, command.text, command.help)
 
-    def _all(self) -> Iterator[_Command]:
-        yield from self._here()
-        yield from self._fixed()
-        yield from self._named()
-
-    def _here(self) -> Iterator[_Command]:
-        """Actions on the selection."""
-        screen = self.screen
-        if not isinstance(screen, MainScreen):
-            return
-        chosen = screen.selection
-        for spec, _ in ACTIONS:
-            name, action = spec.about.of(chosen), screen.controller.actions[spec.name]
-            if name and action.suits(screen.cluster, chosen):
-                text = f"{spec.named(screen.cluster, chosen)}: {escape_control(name)}"
-                run = partial(screen.action_start, spec.name)
-                moves_many = spec.about not in (Scope.VM, Scope.RESOURCE)
-                yield _Command(text, spec.tooltip, run, HERE, moves_many, spec.other_words)
-        if chosen.vm is not None:
-            text, run = (
-                f"Mark: {escape_control(chosen.vm)}",
-                partial(screen.board.toggle, chosen.vm),
-            )
-            yield _Command(text, "Mark it or remove the mark: marked VMs move together", run, HERE)
-
-    def _fixed(self) -> Iterator[_Command]:
-        screen = self.screen
-        if isinstance(screen, MainScreen):
+    def _commands(self, words: Sequence[str]) -> Iterator[_Command]:
+        if isinstance(screen := self.screen, MainScreen):
+            yield from _of_cluster(screen, words)
             for view in VIEWS:
                 run = partial(screen.action_view, view.NAME)
-                yield _Command(f"View: {view.TITLE}", view.ABOUT, run)
-            yield from self._actions_for(screen, Scope.CLUSTER, (Selection(),))
+                others = (view.NAME, view.TAB.title.lower(), *words_for_label(view.TITLE))
+                yield _Command(f"View: {view.TITLE}", view.ABOUT, run, other_words=others)
             yield _Command("Refresh", "Read the cluster again now", screen.action_refresh)
             yield _Command("Pause", "Pause the display, or resume it", screen.action_pause)
             yield _Command("Filter", "Show only some VMs", screen.action_filter)
             yield _Command("Help", "All keys and symbols", screen.action_help)
-        yield _Command("Quit", "Quit vmferry; running migrations continue", self._quit)
+        yield _Command("Quit", "Running migrations continue", self.app.action_quit)
         for theme in OURS:
-            yield _Command(f"Theme: {theme}", "Change the colours", partial(self._theme, theme))
-
-    def _named(self) -> Iterator[_Command]:
-        screen = self.screen
-        if not isinstance(screen, MainScreen):
-            return
-        nodes, vms = _nodes(screen.cluster), _vms(screen.cluster)
-        for node in nodes:
-            name = escape_control(node.node or "")
-            run = partial(screen.go_to, node)
-            yield _Command(f"Go to node {name}", "Select it on the board", run)
-        for vm in vms:
-            name = escape_control(vm.vm or "")
-            yield _Command(f"Go to VM {name}", "Select it", partial(screen.go_to, vm))
-        yield from self._actions_for(screen, Scope.NODE, nodes)
-        yield from self._actions_for(screen, Scope.VM, vms)
-
-    def _actions_for(
-        self, screen: MainScreen, about: Scope, choices: Iterable[Selection]
-    ) -> Iterator[_Command]:
-        """The actions that make sense for each of these."""
-        for spec, _ in ACTIONS:
-            if spec.about is not about or spec.listed is None:
-                continue
-            for chosen in choices:
-                if screen.controller.actions[spec.name].suits(screen.cluster, chosen):
-                    text = spec.listed.format(escape_control(chosen.vm or chosen.node or ""))
-                    run = partial(screen.select_and_start, spec.name, chosen)
-                    moves_many = spec.about not in (Scope.VM, Scope.RESOURCE)
-                    weight = FAR if moves_many else USUAL
-                    yield _Command(text, spec.help, run, weight, moves_many, spec.other_words)
-
-    def _theme(self, name: str) -> None:
-        self.app.theme = name
-
-    async def _quit(self) -> None:
-        await self.app.run_action("quit")
+            yield _Command(f"Theme: {theme}", "", partial(setattr, self.app, "theme", theme))
 
 
-def _nodes(cluster: Cluster) -> tuple[Selection, ...]:
-    return tuple(Selection(node=node.name) for node in cluster.nodes)
+def _named(names: Sequence[str], words: Sequence[str]) -> list[str]:
+    """The names that were typed in full; without any, those that contain the last word."""
+    whole = [name for name in names if name.casefold() in words]
+    parts = (name for name in names if words and words[-1] in name.casefold())
+    return whole or sorted(parts, key=len)[:_MOST_NAMES]
 
 
-def _vms(cluster: Cluster) -> tuple[Selection, ...]:
-    return tuple(Selection(vm=vm.id) for vm in cluster.vms)
+def _of_cluster(screen: MainScreen, words: Sequence[str]) -> Iterator[_Command]:
+    cluster, here = screen.cluster, screen.selection
+    all_nodes = [node.name for node in cluster.nodes]
+    vms, nodes = _named([vm.id for vm in cluster.vms], words), _named(all_nodes, words)
+    named = [*(Selection(vm=vm) for vm in vms), *map(Selection, nodes)]
+    for chosen in named:
+        name = chosen.vm or chosen.node or ""
+        text = escape_control(f"Go to {'VM' if chosen.vm else 'node'} {name}")
+        weight = _GO_TO if name.casefold().startswith(words[-1]) else _USUAL
+        inside = [word for word in words if word in name.casefold()]
+        yield _Command(
+            text, "Select it on the board", partial(screen.go_to, chosen), weight, inside
+        )
+    for node in nodes if len(vms) == 1 and cluster.history_position is None else ():
+        move = partial(screen.controller.move_action.dropped, tuple(vms), node)
+        text = escape_control(f"Move {vms[0]} to {node}")
+        yield _Command(text, "Shows the plan first", move, _USUAL, SPECS["pick_up"].other_words)
+    named += (Selection(resource=n) for n in _named([r.id for r in cluster.resources], words))
+    listed: set[str] = set()
+    for chosen in (*named, here, *map(Selection, all_nodes if words and not nodes else ())):
+        for command in _actions(screen, chosen, _HERE if chosen is here and not named else _USUAL):
+            if command.text not in listed:
+                listed.add(command.text)
+                yield command
+    if here.vm is not None:
+        mark = partial(screen.board.toggle, here.vm)
+        yield _Command(f"Mark: {escape_control(here.vm)}", "Marked VMs move together", mark)
+
+
+def _actions(screen: MainScreen, chosen: Selection, weight: float) -> Iterator[_Command]:
+    """An impossible action is listed last. Choosing it says why it is not possible."""
+    for spec in SPECS.values():
+        name, action = spec.about.of(chosen), screen.controller.actions[spec.name]
+        if name is None:
+            continue
+        label, run = (
+            spec.named(screen.cluster, chosen),
+            partial(screen.select_and_start, spec.name, chosen),
+        )
+        others = (*spec.other_words, *words_for_label(label))
+        if not action.suits(screen.cluster, chosen):
+            yield _Command(
+                escape_control(f"{label} (not now) {name}"), spec.tooltip, run, _BARRED, others
+            )
+        elif not name:
+            yield _Command(label, spec.tooltip, run, weight, (*others, "all", "cluster", "nodes"))
+        else:
+            yield _Command(escape_control(f"{label}: {name}"), spec.tooltip, run, weight, others)

@@ -25,3 +25,21 @@ OTHER_WORDS = {
 def words_for(command: str) -> tuple[str, ...]:
     """The command and the other words for it."""
     return (command, *(word for word, meant in OTHER_WORDS.items() if meant == command))
+
+
+_COMMANDS = {
+    "Shut down": ("stop",),
+    "Start": ("start",),
+    "Restart": ("restart",),
+    "Clean up": ("cleanup",),
+    "Probe again": ("refresh",),
+    "Confirm fencing": ("confirm-fencing", "fence", "stonith"),
+    "Resources": ("fence", "stonith"),
+    "Events": ("since",),
+    "VMs": ("status",),
+}
+
+
+def words_for_label(label: str) -> tuple[str, ...]:
+    """The words for a view, or for an action whose command depends on what is selected."""
+    return tuple(word for command in _COMMANDS.get(label, ()) for word in words_for(command))

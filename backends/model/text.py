@@ -69,7 +69,7 @@ def duration_text(seconds: float | None) -> str:
     whole = max(0, round(seconds))
     minutes, second = divmod(whole, 60)
     hours, minute = divmod(minutes, 60)
-    if hours >= 48:
+    if hours >= 24:
         return f"{hours // 24}d {hours % 24}h"
     return f"{hours}:{minute:02}:{second:02}" if hours else f"{minute}:{second:02}"
 

@@ -16,7 +16,7 @@ OPEN_LOGS = ActionSpec(
     "open_logs",
     "Logs",
     "What the nodes logged around the selected event or failure, or about a VM or node",
-    Scope.CLUSTER,
+    Scope.ANY,
     key="L",
     changes=False,
 )

@@ -2,22 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import ClassVar
 
-from rich.cells import cell_len
 from textual import on
 from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
-from textual.containers import Vertical, VerticalScroll
+from textual.containers import Horizontal, Vertical, VerticalScroll
 from textual.content import Content
-from textual.events import Key
+from textual.events import DescendantFocus, Key
 from textual.geometry import Offset
-from textual.widgets import OptionList
+from textual.widgets import OptionList, Static
 from textual.widgets.option_list import Option
 
 from backends.model.cluster import Cluster
-from tui.action import Action, ActionSpec, Scope
+from tui.action import Action, ActionSpec
 from tui.actions.registry import SPECS
 from tui.dialogs.modal import Modal
 from widgets.base.content import styled
@@ -25,13 +24,8 @@ from widgets.base.marks import Tone
 from widgets.base.selection import Selection
 from widgets.base.text import escape_control
 
-_NARROW_FIRST = (Scope.VM, Scope.RESOURCE, Scope.NODE, Scope.EITHER, Scope.CLUSTER)
-
-
-def _rank(told: tuple[ActionSpec, str | None]) -> tuple[bool, int]:
-    """Sort key: possible actions first, and those with the narrowest scope before others."""
-    spec, objection = told
-    return objection is not None, _NARROW_FIRST.index(spec.about)
+_FRAME_LINES = 5
+"""The border, and the explanation with its rule."""
 
 
 class ActionMenu(Modal[str]):
@@ -39,6 +33,8 @@ class ActionMenu(Modal[str]):
 
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("escape,full_stop", "dismiss", "Close", id="menu.close", tooltip="Do nothing"),
+        Binding("left", "app.focus_previous", "Left", id="menu.left", priority=True),
+        Binding("right", "app.focus_next", "Right", id="menu.right", priority=True),
     ]
 
     def __init__(
@@ -58,8 +54,12 @@ class ActionMenu(Modal[str]):
         with Vertical(id="dialog") as dialog:
             what = self._chosen.vm or self._chosen.resource or self._chosen.node or "the cluster"
             dialog.border_title = Content(escape_control(what))
-            with VerticalScroll(can_focus=False):
-                yield OptionList(*self._options())
+            with VerticalScroll(can_focus=False), Horizontal():
+                for subject, specs in self._groups().items():
+                    options = OptionList(*self._options(specs))
+                    options.border_title = Content(escape_control(subject))
+                    yield options
+            yield Static(id="about")
 
     def on_mount(self) -> None:
         super().on_mount()
@@ -76,39 +76,45 @@ class ActionMenu(Modal[str]):
         below = y + 1 + height <= screen.height or y < screen.height // 2
         height = min(height, screen.height - y - 1 if below else y)
         dialog.styles.max_height = height
+        for options in self.query(OptionList):
+            options.styles.max_height = height - _FRAME_LINES
         dialog.styles.offset = (
             max(0, min(x, screen.width - width)),
             y + 1 if below else max(0, y - height),
         )
 
-    def _options(self) -> Iterator[Option]:
-        """The actions for what is selected, possible ones first."""
-        offered = [spec for spec in SPECS.values() if spec.about.of(self._chosen) is not None]
-        told = [(spec, self._actions[spec.name].objection(self._chosen)) for spec in offered]
-        labels = {spec.name: self._label(spec) for spec in offered}
-        wide = max(map(cell_len, labels.values()), default=0)
-        for spec, objection in sorted(told, key=_rank):
-            # In 16 colours, the accent is the background of the selected line.
-            key = styled(f"{spec.key or spec.view_key:<3}", Tone.STRONG)
-            tone = Tone.MUTED if objection else Tone.STRONG
-            label = labels[spec.name]
-            gap = " " * (wide - cell_len(label) + 2)
-            why = styled(f"{gap}{objection or spec.tooltip}", Tone.MUTED)
-            line = Content.assemble(key, styled(label, tone), why)
-            yield Option(line, id=spec.name, disabled=objection is not None)
+    def _groups(self) -> dict[str, list[ActionSpec]]:
+        """The actions by what they act on: the VM, its node, the cluster."""
+        chosen = self._chosen
+        subjects = (chosen.vm, chosen.resource, chosen.node, "")
+        return {
+            subject or "cluster": [s for s in SPECS.values() if s.about.of(chosen) == subject]
+            for subject in subjects
+            if subject is not None
+        }
 
-    def _label(self, spec: ActionSpec) -> str:
-        """An action on the node is named with it where the menu is about one of its VMs."""
-        if spec.about is Scope.NODE and self._chosen.vm is not None:
-            if spec.by_state is not None:
-                return escape_control(
-                    f"{spec.named(self._cluster, self._chosen)}: {self._chosen.node}"
-                )
-            return (spec.listed or spec.label).format(escape_control(self._chosen.node or ""))
-        return spec.named(self._cluster, self._chosen)
+    def _options(self, specs: Sequence[ActionSpec]) -> Iterator[Option]:
+        """Possible actions first, and of those the daily ones, which have keys."""
+        barred = {spec.name for spec in specs if self._actions[spec.name].objection(self._chosen)}
+        for spec in sorted(specs, key=lambda s: (s.name in barred, not s.view_key, not s.key)):
+            text = f"{spec.key or spec.view_key:<2}{spec.named(self._cluster, self._chosen)}"
+            line = styled(text, Tone.MUTED).stylize("italic")
+            yield Option(line if spec.name in barred else styled(text, Tone.STRONG), id=spec.name)
+
+    @on(DescendantFocus)
+    @on(OptionList.OptionHighlighted)
+    def _explain(self) -> None:
+        """Say what the highlighted action does, or why it is not possible."""
+        if isinstance(self.focused, OptionList) and (option := self.focused.highlighted_option):
+            spec = SPECS[option.id or ""]
+            objection = self._actions[spec.name].objection(self._chosen)
+            text = styled(f"Not now: {objection}", Tone.WARN) if objection else styled(spec.tooltip)
+            self.query_one("#about", Static).update(text)
 
     def on_key(self, event: Key) -> None:
         """The keys that the menu shows work in it, too."""
+        if event.key in ("j", "k"):
+            self.app.simulate_key("down" if event.key == "j" else "up")
         for spec in SPECS.values():
             named = bool(event.character) and event.character in (spec.key, spec.view_key)
             if named and spec.about.of(self._chosen) is not None:
@@ -118,4 +124,5 @@ class ActionMenu(Modal[str]):
 
     @on(OptionList.OptionSelected)
     def _chosen_option(self, event: OptionList.OptionSelected) -> None:
-        self.dismiss(event.option_id)
+        if self._actions[event.option_id or ""].objection(self._chosen) is None:
+            self.dismiss(event.option_id)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import cache, lru_cache, partial
+from itertools import zip_longest
 
 from msgspec import Struct
 from textual.content import Content
@@ -15,9 +16,10 @@ from textual.widget import Widget
 
 from widgets.base.content import styled
 from widgets.base.marks import Tone
-from widgets.base.text import escape_control, fit, wrap
+from widgets.base.text import escape_control, fit, widest, wrap
 
 KEY_COLUMN = 14
+_COLUMN = 22
 _MOST_LINES = 9
 
 
@@ -67,6 +69,22 @@ def lines(chapters: Sequence[Chapter], width: int) -> Iterator[Content]:
             yield from (Content(f"{'':{KEY_COLUMN + 2}}{more}") for more in words[1:])
 
 
+def one_page(columns: Sequence[Sequence[Chapter]]) -> Iterator[Content]:
+    """Columns of short entries side by side."""
+
+    def cells(chapters: Sequence[Chapter]) -> Iterator[Content]:
+        for chapter in chapters:
+            key_cells = widest(entry.key for entry in chapter.entries) + 1
+            yield Content.styled(chapter.title, "bold")
+            for entry in chapter.entries:
+                yield styled(fit(entry.key, key_cells), entry.tone) + entry.words
+            yield Content("")
+
+    rows = list(zip_longest(*map(cells, columns), fillvalue=Content("")))
+    for *first, last in rows[:-1]:
+        yield Content.assemble(*(cell.truncate(_COLUMN, pad=True) for cell in first), last)
+
+
 @lru_cache(maxsize=8)
 def _laid_out(chapters: tuple[Chapter, ...], search: str, width: int) -> tuple[Content, ...]:
     shown = tuple(lines(matching_chapters(chapters, search), width))
@@ -82,13 +100,14 @@ class HelpText(Widget):
 
     search: reactive[str] = reactive("", layout=True)
 
-    def __init__(self, chapters: Sequence[Chapter]) -> None:
+    def __init__(self, page: Sequence[Content], chapters: Sequence[Chapter]) -> None:
         super().__init__()
+        self._page = tuple(page)
         self.auto_links = False  # there are none, and Textual would style them for each line
         self._laid_out = cache(partial(_laid_out, tuple(chapters)))  # hashes the chapters once
 
     def _lines(self, width: int) -> tuple[Content, ...]:
-        return self._laid_out(self.search, width)
+        return self._laid_out(self.search, width) if self.search else self._page
 
     def get_content_height(self, container: Size, viewport: Size, width: int) -> int:
         return len(self._lines(width))

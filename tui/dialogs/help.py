@@ -1,30 +1,39 @@
-"""The help: every key, read from the bindings, and the meaning of the glyphs."""
+"""The help: one page, and a search through all keys and symbols."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Sequence
 from typing import ClassVar
 
 from textual import events
 from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
 from textual.containers import Vertical, VerticalScroll
+from textual.content import Content
 from textual.dom import DOMNode
+from textual.keys import format_key
 from textual.reactive import reactive
 
 from backends.analysis.moves.forecast import ForecastKind
-from tui.dialogs.chapters import Chapter, Entry, HelpText
+from backends.model.cluster import VMState
+from tui.dialogs.chapters import Chapter, Entry, HelpText, one_page
 from tui.dialogs.modal import Modal
+from widgets.base.content import marked
 from widgets.base.marks import (
     BADGES,
     BEST,
+    DOWN,
     FORECAST_MARKS,
     GUARDED,
     MARKS,
     NODE_MARKS,
+    QUEUED,
+    REBOOTED,
+    REBOOTING,
     STALE_GLYPH,
     VERDICT_MARKS,
     VM_MARKS,
+    Mark,
     Tone,
 )
 from widgets.doctor.rows import MEANINGS, WAITS
@@ -35,9 +44,13 @@ def _signs(marks: Iterable[tuple[str, str, Tone]]) -> tuple[Entry, ...]:
 
 
 _LEGEND = (
-    Chapter("Nodes", _signs(NODE_MARKS.values())),
+    Chapter("Nodes", _signs((*NODE_MARKS.values(), REBOOTING))),
     Chapter(
-        "VMs", (*_signs(VM_MARKS.values()), Entry(STALE_GLYPH, "the last known state", Tone.MUTED))
+        "VMs",
+        (
+            *_signs((*VM_MARKS.values(), DOWN)),
+            Entry(STALE_GLYPH, "the last known state", Tone.MUTED),
+        ),
     ),
     Chapter("Badges", _signs(badge[:3] for badge in BADGES)),
     Chapter(
@@ -83,44 +96,27 @@ _LEGEND = (
 
 
 class HelpScreen(Modal[None]):
-    """Lists the bindings of the given classes, so that every listed key exists.
-
-    Typing searches the text, and the other words for a binding, by the name of its action.
-    """
+    """`page`: the chapters of each column. `keys`: what the search finds besides symbols."""
 
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("escape", "leave", "Close", id="help.close", tooltip="End the search; close"),
         Binding("question_mark", "dismiss", "Close", id="help.shut", tooltip="Close the help"),
     ]
 
-    HINT = "type to search  ·  Esc closes"
+    HINT = "type to search, such as keys or symbols  ·  Esc closes"
 
     search: reactive[str] = reactive("")
 
-    def __init__(
-        self, sections: Mapping[str, type[DOMNode]], other_words: Mapping[str, tuple[str, ...]]
-    ) -> None:
+    def __init__(self, page: Sequence[Sequence[Chapter]], keys: Sequence[Chapter]) -> None:
         super().__init__()
-        self._sections = sections
-        self._other_words = other_words
+        symbols = (Chapter(f"Symbols: {each.title}", each.entries) for each in _LEGEND)
+        self._text = HelpText([*one_page(page), Content(""), *_common_symbols()], [*keys, *symbols])
 
     def compose(self) -> ComposeResult:
         with Vertical(id="dialog") as dialog:
             dialog.border_title = "Help"
             with VerticalScroll(can_focus=False):
-                yield HelpText([*self._keys(), *_LEGEND])
-
-    def _keys(self) -> Iterator[Chapter]:
-        for title, owner in self._sections.items():
-            yield Chapter(title, tuple(map(self._entry, own_bindings(owner))))
-
-    def _entry(self, binding: Binding) -> Entry:
-        keys = " ".join(
-            dict.fromkeys(map(self.app.get_key_display, Binding.make_bindings([binding])))
-        )
-        name = (binding.id or "").rpartition(".")[2]
-        others = self._other_words.get(name, ())
-        return Entry(keys, binding.tooltip or binding.description, other_words=others)
+                yield self._text
 
     def on_key(self, event: events.Key) -> None:
         if event.key == "backspace":
@@ -140,6 +136,29 @@ class HelpScreen(Modal[None]):
             self.search = ""
         else:
             self.dismiss()
+
+
+def _common_symbols() -> Iterator[Content]:
+    states = (VMState.RUNNING, VMState.MIGRATING, VMState.STOPPED, VMState.BLOCKED)
+    badges = [Mark(badge.glyph, badge.word, badge.tone) for badge in BADGES if badge.word]
+    others = [
+        Mark(QUEUED.glyph, "queued", QUEUED.tone),
+        Mark(STALE_GLYPH, "last known", Tone.MUTED),
+    ]
+    rebooted = Mark(REBOOTED.glyph, "rebooted", REBOOTED.tone)
+    for marks in (
+        [*map(VM_MARKS.__getitem__, states), DOWN, rebooted],
+        badges[:4],
+        badges[4:] + others,
+    ):
+        yield Content("  ").join(map(marked, marks))
+
+
+def key_text(binding: Binding) -> str:
+    """Its first key, as it is printed."""
+    key = binding.key.partition(",")[0]
+    names = {"enter": "Enter", "escape": "Esc", "tab": "Tab", "delete": "Del"}
+    return binding.key_display or names.get(key) or format_key(key)
 
 
 def own_bindings(owner: type[DOMNode]) -> Iterator[Binding]:

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from textual.binding import Binding
-from textual.screen import Screen
 
 from backends.model.cluster import Cluster
+from tui.action import Scope
 from tui.actions.registry import ACTIONS, SPECS
+from tui.dialogs.chapters import Chapter, Entry
+from tui.dialogs.help import HelpScreen, key_text, own_bindings
 from tui.screens.controller import Controller
-from tui.views.base import Tab
+from tui.views.base import AnyView, Tab
 from tui.views.registry import VIEWS
 from widgets.bars.keys import Key
-from widgets.base.selection import Selection
+from widgets.board.targets import why_unmovable
 
 
 def _binding(tab: Tab) -> Binding:
@@ -61,7 +65,7 @@ KEYS: tuple[Binding, ...] = (
     Binding("right_curly_bracket", "app.incident(1)", "Later incident", key_display="}",
             id="past.incident.later", show=False,
             tooltip="Forward again: the board at the next incident"),
-    Binding("escape", "unfilter", "All", id="unfilter", show=False,
+    Binding("escape", "unfilter", "Back", id="unfilter", show=False,
             tooltip="Close a notice, remove the filter, close the details, return from the past"),
     Binding("p", "pause", "Pause", id="pause", show=False,
             tooltip="Pause the display, or resume it"),
@@ -70,33 +74,92 @@ KEYS: tuple[Binding, ...] = (
 )  # fmt: skip
 
 
-_TO_MOVE = frozenset({"mark", "pick_up"})
-"""Keys of views that begin a move."""
+_USUAL = ("why", "open_logs", "console", "power", "evacuate", "shell", "filter")
+_ALWAYS = ("menu", "palette", "help", "quit")
 
 
-def offered(
-    screen: Screen[None], controller: Controller, cluster: Cluster, chosen: Selection
-) -> tuple[Key, ...]:
-    """The keys that do something with the selection. The others work too, and say why they do
-    nothing."""
+def offered(view: AnyView, controller: Controller, cluster: Cluster) -> Iterator[Key]:
+    """The keys that do something with the selection, the most useful first. The others work too,
+    and say why they do nothing."""
+    chosen, past = view.highlighted(), cluster.history_position is not None
+    vm, monitor = cluster.vm(chosen.vm or ""), controller.health_monitor
+    own = [each for owner in (view.widget, view) for each in own_bindings(type(owner)) if each.show]
+    bindings = {each.id: each for each in (*KEYS, *own_bindings(type(view.app)), *own)}
+    names = [
+        *(["page.next"] if sum(each.TAB is view.TAB for each in VIEWS) > 1 else ()),
+        *(name for name, spec in SPECS.items() if spec.urgent and spec.show),
+        *(["why", "power"] if vm is not None and vm.node is None else ()),
+        *(["cleanup"] if any(each.resource == chosen.vm for each in cluster.failures) else ()),
+        *(["evacuate"] if vm is None and view.TAB in (Tab.BOARD, Tab.LIST) else ()),
+        *(each.id or "" for each in own if each.action != "mark"),
+        *(["problem.next"] if monitor.assessment.health.urgent or monitor.unread else ()),
+        *_USUAL,
+        *(each.id or "" for each in own),
+        *_ALWAYS,
+    ]
+    can_move = vm is not None and not past and why_unmovable(cluster, vm) is None
+    for name in dict.fromkeys(filter(bindings.__contains__, names)):
+        binding = bindings[name]
+        label: str | None = binding.description
+        if (spec := SPECS.get(name)) is not None:
+            fits = spec.about.of(controller.target(name, cluster, chosen)) is not None
+            fits &= not (past and spec.changes)
+            label = controller.label(name, cluster, chosen) if fits else None
+        elif binding.action in ("mark", "pick_up") and not (can_move or chosen.marked):
+            label = None
+        if label is not None:
+            yield Key(binding.key.partition(",")[0], key_text(binding), label)
 
-    past = cluster.history_position is not None
 
-    def label(binding: Binding) -> str | None:
-        name = (binding.id or "").rpartition(".")[2]
-        if past and (name in _TO_MOVE or (name in SPECS and SPECS[name].changes)):
-            return None
-        if binding.id not in SPECS:
-            return binding.description
-        return controller.label(binding.id, cluster, chosen)
+_EVERYWHERE = (
+    Entry("1…5", "Tabs"),
+    Entry("Tab", "Next page"),
+    Entry(".", "Menu: all actions"),
+    Entry(":", "Find, or stop web2"),
+    Entry("/", "Filter"),
+    Entry("i", "Details (J K scroll)"),
+    Entry("n N", "Next problem"),
+    Entry("A", "Mark events read"),
+    Entry("[ ]", "The past: changes"),
+    Entry("{ }", "The past: incidents"),
+    Entry("Esc", "Back"),
+    Entry("t", "Queue"),
+    Entry("z Z", "Stop, pause queue"),
+    Entry("p r", "Freeze, refresh"),
+    Entry("T M", "Theme, free mouse"),
+    Entry("q", "Quit"),
+)
+_NAVIGATION = ("step", "page", "end", "to_end", "cursor_", "put_back", "targets", "pick_up")
 
-    shown: dict[str, Binding] = {}
-    for active in screen.active_bindings.values():
-        if active.binding.show:
-            shown.setdefault(active.binding.action, active.binding)
-    named = [(binding, label(binding)) for binding in shown.values()]
-    return tuple(
-        Key(binding.key, screen.app.get_key_display(binding), name)
-        for binding, name in named
-        if name is not None
+
+def help_screen(view: AnyView, controller: Controller) -> HelpScreen:
+    """One page for this view; its search knows all."""
+
+    def actions(title: str, *scopes: Scope) -> Chapter:
+        specs = sorted(SPECS.values(), key=lambda spec: (not spec.view_key, spec.urgent))
+        entries = (Entry(s.key or s.view_key, s.label) for s in specs if s.about in scopes)
+        return Chapter(title, tuple(entry for entry in entries if entry.key))
+
+    def keys_of(each: AnyView) -> list[Binding]:
+        return [*own_bindings(type(each.widget)), *own_bindings(type(each))]
+
+    def explain(binding: Binding) -> Entry:
+        spec = SPECS.get((binding.id or "").rpartition(".")[2])
+        keys = " ".join(dict.fromkeys(map(key_text, Binding.make_bindings([binding]))))
+        words = (binding.description, *(spec.other_words if spec else ()))
+        return Entry(keys, binding.tooltip, other_words=words)
+
+    here = (each for each in keys_of(view) if not each.action.startswith(_NAVIGATION))
+    page = (
+        [actions("VM", Scope.VM, Scope.RESOURCE, Scope.EITHER)],
+        [
+            actions("Node and cluster", Scope.NODE, Scope.CLUSTER, Scope.ANY),
+            Chapter(view.TITLE, tuple(Entry(key_text(each), each.description) for each in here)),
+        ],
+        [Chapter("Everywhere", _EVERYWHERE)],
     )
+    bound = {
+        "Keys everywhere": [*KEYS, *own_bindings(type(view.app))],
+        **{f"Keys in {each.TITLE}": keys_of(each) for each in (view, *controller.views.values())},
+    }
+    return HelpScreen(page, [Chapter(t, tuple(map(explain, keys))) for t, keys in bound.items()])

@@ -1,4 +1,4 @@
-"""The screen of a connected cluster: views, details, events and keys."""
+"""The screen of a connected cluster: views, details, tasks and keys."""
 
 from __future__ import annotations
 
@@ -11,27 +11,29 @@ from textual import on
 from textual.app import ComposeResult
 from textual.binding import BindingType
 from textual.containers import Container, VerticalScroll
+from textual.content import Content
 from textual.geometry import Offset
 from textual.reactive import var
 from textual.screen import Screen
+from textual.timer import Timer
 from textual.worker import Worker, WorkerState
 
 from backends.analysis.health.problems import Problem, ProblemKind
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.cluster import Cluster
-from backends.model.text import moment_text
+from backends.model.text import duration_text, moment_text
 from tui import messages
 from tui.actions.menu import ActionMenu
 from tui.actions.move import PICK_UP
 from tui.actions.registry import SPECS
 from tui.dialogs.errors import report_worker_error
-from tui.dialogs.help import HelpScreen, own_bindings
 from tui.screens.controller import Controller
-from tui.screens.keys import KEYS, offered
+from tui.screens.keys import KEYS, help_screen, offered
 from tui.screens.switcher import ViewSwitcher
 from tui.session import doctor
 from tui.session.logs import LogSubject
+from tui.session.tasks import TaskList
 from tui.ui import ScreenInterface
 from tui.views.base import SelectionChanged
 from tui.views.board import BoardView
@@ -40,18 +42,26 @@ from tui.views.doctor import FindingsView
 from tui.views.logs import LogsView
 from tui.views.queue import NO_QUEUE
 from widgets.bars.clock import Clock
-from widgets.bars.events import EventStrip
 from widgets.bars.filter import FilterLine
 from widgets.bars.keys import KeyBar
 from widgets.bars.status import StatusLine
 from widgets.bars.tabs import TabBar
+from widgets.bars.tasks import MessageLine, TaskPanel
 from widgets.bars.too_small import HEIGHTS, WIDTHS, TooSmall, size_classes
+from widgets.base.content import styled
+from widgets.base.event_line import event_line
+from widgets.base.marks import GRADE_MARKS, Tone
 from widgets.base.selection import Selection
 from widgets.board import Board
+from widgets.board.layout import WIDE_LANE
 from widgets.details.pane import Details
 
 _NOT_YET = "No problem found so far. vmferry is still checking."
 _ONLY_MARKS = "Nothing is wrong now. Press A to remove the marks of rebooted guests."
+_ANSWER_S = 15.0
+_DETAILS_CELLS = 46
+_FEW_VMS = 12
+"""On a node."""
 ERRORS = "Toast.-error"
 """Notices that stay long, and may cover cards."""
 
@@ -98,6 +108,9 @@ class MainScreen(Screen[None]):
         )
         self.switcher = ViewSwitcher(self.controller.views)
         self._title_text = title
+        self._task_list = TaskList(self.controller.runner)
+        self._wants_details: bool | None = None
+        self._answer_timer: Timer | None = None
         self._shown: Cluster | None = None
 
     @property
@@ -118,7 +131,8 @@ class MainScreen(Screen[None]):
         with Middle(id="middle"):
             yield self.switcher
             yield Details()
-        yield EventStrip()
+        yield TaskPanel()
+        yield MessageLine()
         yield FilterLine()
         yield KeyBar()
         yield TooSmall()
@@ -164,15 +178,43 @@ class MainScreen(Screen[None]):
         if not only_numbers:
             self.query_one(StatusLine).cluster = newest
         self._draw_situation(keys=not only_numbers)
-        self.query_one(EventStrip).if_empty = self.controller.session_history.why_no_events
-        self.query_one(EventStrip).show(self.controller.session_events.recent, newest.taken_at)
+        self._draw_tasks(newest)
+        self._fit_details()
         self.switcher.view.draw(newest)
+        self.query_one(Details).follow(newest)
         self._draw_details()
+
+    def _draw_tasks(self, cluster: Cluster) -> None:
+        controller = self.controller
+        assessment, events = controller.health_monitor.assessment, controller.session_events.recent
+        tasks = self._task_list.current(cluster, assessment, controller.queue.state)
+        self.query_one(TaskPanel).show(tasks)
+        self.query_one(MessageLine).news = (
+            event_line(events[-1], cluster.taken_at)
+            if events
+            else styled(controller.session_history.why_no_events, Tone.MUTED)
+        )
+
+    def _fit_details(self) -> None:
+        """Until the operator opens or closes them, details are open where the board has room to
+        spare."""
+        room = self.app.size.width - _DETAILS_CELLS
+        has_room = room >= max(2, len(self.cluster.nodes)) * WIDE_LANE
+        is_small = len(self.cluster.vms) <= _FEW_VMS * len(self.cluster.nodes)
+        by_itself = has_room and is_small and self.switcher.current_name == BoardView.NAME
+        self.details_open = by_itself if self._wants_details is None else self._wants_details
+
+    def on_resize(self) -> None:
+        self._draw()
 
     def _draw_situation(self, *, keys: bool = True) -> None:
         """Update what is visible in every view."""
         status = self.query_one(StatusLine)
         status.health = self.controller.health_monitor.assessment.health
+        status.rebooting = self.controller.health_monitor.assessment.rebooting
+        worst = status.health.worst
+        since = self.controller.session_events.down_since(worst.vm) if worst and worst.vm else None
+        status.down_for = "" if since is None else duration_text(self.cluster.taken_at - since)
         status.unread = len(self.controller.health_monitor.unread)
         status.audit = self.controller.audits.audit
         status.is_auditing = self.controller.audits.is_checking
@@ -188,17 +230,17 @@ class MainScreen(Screen[None]):
     def _draw_keys(self) -> None:
         if self.is_current:
             self.query_one(KeyBar).show(
-                offered(self, self.controller, self.cluster, self.selection)
+                tuple(offered(self.switcher.view, self.controller, self.cluster))
             )
 
     @on(SelectionChanged)
     def _selection_changed(self) -> None:
         self.refresh_bindings()  # draws the keys
         self._draw_situation(keys=False)
-        self._draw_details()
+        self.call_after_refresh(self._draw_details)  # the cursor moves first
 
     def _draw_details(self) -> None:
-        if self.details_open:
+        if self.details_open and self.is_current:
             chosen = self.selection
             self.query_one(Details).show(
                 self.cluster,
@@ -218,9 +260,20 @@ class MainScreen(Screen[None]):
 
     def select_and_start(self, name: str, chosen: Selection) -> None:
         """Select something, and start an action on it as its key does."""
-        if chosen != Selection():
+        if chosen.anything and chosen != self.selection:
             self.go_to(chosen)
-        self.controller.begin(name, chosen)
+        self._begin(chosen, name)
+
+    def action_go_to_vm(self, vm: str) -> None:
+        self.go_to(Selection(vm=vm))
+
+    def _answer(self, text: Content | None) -> None:
+        """Show the answer to a key for a while, in a line that covers nothing."""
+        self.query_one(MessageLine).answer = text
+        if self._answer_timer is not None:
+            self._answer_timer.stop()
+        if text is not None:
+            self._answer_timer = self.set_timer(_ANSWER_S, partial(self._answer, None))
 
     def _show_checklist(self, vm: str) -> None:
         def select() -> None:
@@ -275,6 +328,7 @@ class MainScreen(Screen[None]):
 
     def action_unfilter(self) -> None:
         view = self.switcher.view
+        self._answer(None)
         if self.query(ERRORS):
             self.app.clear_notifications()
         elif view.came_from is not None and not view.filter_text:
@@ -284,7 +338,7 @@ class MainScreen(Screen[None]):
         elif self.switcher.view.filters:
             self.switcher.view.show_all()
             self._draw()
-        elif self.details_open:
+        elif self._wants_details:
             self.action_details()
         else:
             self.app.clear_notifications()
@@ -296,20 +350,20 @@ class MainScreen(Screen[None]):
         if found is None:
             said = _NOT_YET if self.controller.is_checking else "Nothing is wrong."
             marked = self.controller.session_events.marked_restarts
-            self.controller.runner.ui.notify(_ONLY_MARKS if marked else said, timeout_s=3)
+            self._answer(styled(_ONLY_MARKS if marked else said))
             self._draw()  # what was read last is no longer marked
             return
-        told, title = found
+        stop, title = found
         self.app.clear_notifications()
-        if told.vm is not None or told.node is not None:
-            self.go_to(Selection(vm=told.vm, node=told.node))
-        elif isinstance(told, Problem) and told.kind is ProblemKind.DOCTOR:
+        if stop.vm is not None or stop.node is not None:
+            self.go_to(Selection(vm=stop.vm, node=stop.node))
+        elif isinstance(stop, Problem) and stop.kind is ProblemKind.DOCTOR:
             await self.action_view(FindingsView.NAME)
-        if isinstance(told, Problem):
-            self.controller.runner.ui.notify(told.text, title, severity="warning")
+        if isinstance(stop, Problem):
+            text = styled(stop.text, GRADE_MARKS[stop.grade].tone)
         else:
-            when = moment_text(told.at, self.clock())
-            self.controller.runner.ui.notify(f"{when} {told.text}", title)
+            text = styled(f"{moment_text(stop.at, self.clock())} {stop.text}")
+        self._answer(styled(f"{title}  ", Tone.STRONG) + text)
         self._draw()
 
     def action_acknowledge(self) -> None:
@@ -350,7 +404,7 @@ class MainScreen(Screen[None]):
 
     def action_details(self) -> None:
         self.board.hold(not self.details_open)
-        self.details_open = not self.details_open
+        self._wants_details = self.details_open = not self.details_open
         self._draw_details()
 
     def action_filter(self) -> None:
@@ -362,7 +416,6 @@ class MainScreen(Screen[None]):
         self._draw()  # another row may be under the cursor
 
     @on(FilterLine.Left)
-    @on(Details.Left)
     def _filtered(self) -> None:
         self.switcher.view.enter()
 
@@ -376,12 +429,7 @@ class MainScreen(Screen[None]):
         self.controller.runner.refresh()
 
     def action_help(self) -> None:
-        views = dict.fromkeys((self.switcher.view, *self.controller.views.values()))
-        current, *other_views = ((view.TITLE, type(view.widget)) for view in views)
-        owners = [current, ("Everywhere", type(self)), *other_views, ("vmferry", type(self.app))]
-        shown = {title: owner for title, owner in owners if any(own_bindings(owner))}
-        others = {name: spec.other_words for name, spec in SPECS.items()}
-        self.app.push_screen(HelpScreen(shown, others))
+        self.app.push_screen(help_screen(self.switcher.view, self.controller))
 
     @on(Worker.StateChanged)
     def _worker_changed(self, event: Worker.StateChanged) -> None:

@@ -87,6 +87,7 @@ class SessionEvents:
         """Called with the time at which a guest ran again, if its downtime is only estimated."""
         self._incidents = IncidentWatch()
         self._restarts = RestartWatch()
+        self.down_since = self._restarts.down_since
         self._ours: set[str] = set()
         """VMs that our actions move: the actions themselves report their arrival."""
         self._arrived: dict[str, Event] = {}

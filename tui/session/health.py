@@ -10,6 +10,7 @@ from backends.analysis.health.incidents import Incident
 from backends.analysis.health.problems import Assessment, HealthInputs, Problem
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.moves.queue import ItemState, QueueState
+from backends.analysis.states import is_rebooting
 from backends.doctor.mobility import assess_mobility, best_mobility
 from backends.model.cluster import Cluster, VMState
 from backends.model.errors import VmferryError
@@ -59,12 +60,14 @@ class HealthMonitor:
         the last one."""
         silent = cluster.stale_pacemaker() is not None
         rescues = (vm for each in self._runner.under_way if each.is_rescue for vm in each.vms)
+        is_waiting = any(each.whole_node and not each.node for each in self._runner.under_way)
         known = HealthInputs(
             self._doctor.report,
             {} if silent else self._mobilities,
             self._copies.forecasts,
             self._queue.state,
             frozenset(vm.id for vm in map(cluster.vm, rescues) if vm and vm.maintenance),
+            frozenset(node.name for node in cluster.nodes if is_waiting and is_rebooting(node)),
         )
         health = self._judge.judge(cluster, known, only_numbers=only_numbers)
         restarted = self._session_events.marked_restarts
@@ -77,6 +80,7 @@ class HealthMonitor:
             _queued_moves(known.queue),
             frozenset(action.node for action in self._runner.under_way if action.node is not None),
             {**self._session_events.read_restarts, **restarted},
+            known.rebooting,
         )
         if assessment != self.assessment:  # the same to views, too: they draw what is another
             self.assessment = assessment

@@ -69,6 +69,8 @@ class ActionRunner:
         self.journal = journal
         self.under_way: list[RunningAction] = []
         """Confirmed actions that have not ended."""
+        self.steps: dict[RunningAction, Progress] = {}
+        """What each of them has reported last."""
         self._superseded: set[RunningAction] = set()
         self._joined: dict[RunningAction, list[RunningAction]] = {}
 
@@ -144,6 +146,7 @@ class ActionRunner:
             nonlocal result
             if progress.stage is Stage.DONE and (not progress.vm or action.vms == (progress.vm,)):
                 result = progress
+            self.steps[action] = progress
             self._session_events.reported(progress)
             self.ui.redraw()
 
@@ -163,6 +166,7 @@ class ActionRunner:
         """Remove an action that has ended, and show its result, or why it failed."""
         self._session_events.ended(action.vms, error, wanted=self.is_superseded(action))
         self._on_ended()
+        self.steps.pop(action, None)
         joined = self._joined.pop(action, [])
         for each in (action, *joined):
             self.under_way.remove(each)

@@ -13,7 +13,8 @@ from textual.widget import Widget
 from widgets.base.content import styled
 from widgets.base.marks import Tone
 
-_ALWAYS = 2
+_GAP = 2
+_ALWAYS = 4
 """The number of keys at the end that always have room."""
 
 
@@ -48,25 +49,24 @@ class KeyBar(Widget):
         self.keys = tuple(keys)
 
     def render(self) -> Content:
-        keys, gap = self._fitting()
-        return Content(" " * gap).join(key.content for key in keys)
+        keys = self._fitting()
+        return Content(" " * _GAP).join(key.content for key in keys)
 
-    def _fitting(self) -> tuple[Sequence[Key], int]:
-        """The keys that fit, and the gap between them; help and quit always do."""
+    def _fitting(self) -> Sequence[Key]:
+        """The keys that fit; menu, palette, help and quit always do."""
         keys = list(self.keys)
         while True:
-            for gap in (2, 1):
-                width = sum(key.content.cell_length + gap for key in keys) - gap
-                if width <= self.content_size.width or len(keys) <= _ALWAYS:
-                    return keys, gap
+            width = sum(key.content.cell_length + _GAP for key in keys) - _GAP
+            if width <= self.content_size.width or len(keys) <= _ALWAYS:
+                return keys
             del keys[-_ALWAYS - 1]
 
     def on_click(self, event: Click) -> None:
         x = event.x - 1
-        keys, gap = self._fitting()
+        keys = self._fitting()
         for key in keys:
             width = key.content.cell_length
             if 0 <= x < width:
                 self.app.simulate_key(key.key)
                 return
-            x -= width + gap
+            x -= width + _GAP

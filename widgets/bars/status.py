@@ -12,7 +12,8 @@ from textual.style import Style
 from textual.timer import Timer
 from textual.widget import Widget
 
-from backends.analysis.health.problems import Grade, Health, Problem
+from backends.analysis.health.problems import Health, Problem, ProblemKind
+from backends.analysis.health.restarts import UP
 from backends.audit.text import summary
 from backends.model.audit import Audit
 from backends.model.cluster import LOST, Cluster, NodeState, StaleSource, VMState
@@ -24,16 +25,10 @@ from widgets.base.marks import GRADE_MARKS, NODE_MARKS, VM_MARKS
 from widgets.base.text import cut, escape_control
 
 MIGRATING = VM_MARKS[VMState.MIGRATING]
+_SHORTEST = 16
+"""Cells that the worst problem has in any case."""
 _MOST_STALE = 3
 _LONGEST_FILTER = 24
-_WIDE = (*((n, n) for n in range(92, 44, -8)), *((44, n) for n in range(44, 23, -4)))
-"""Cells for the worst problem, and for whether any node can be lost, beside all other facts."""
-_NARROW = ((44, 24), *((n, 18) for n in range(44, 23, -2)), (24, 0))
-"""The same where other facts have to be left out."""
-_URGENT = ((44, 24), (44, 18), *((n, 0) for n in range(44, 23, -2)))
-"""The same for an error: it gets the room, and only a mark is left of the audit."""
-_ALWAYS = 2
-"""The name of the cluster and its quorum."""
 _DATES_EVERY_S = 60.0
 """Times are shown with their date once the day is over."""
 
@@ -57,6 +52,10 @@ class StatusLine(Widget):
     read_only: reactive[bool] = reactive(False)
     mouse_released: reactive[bool] = reactive(False)
     health: reactive[Health] = reactive(Health())
+    down_for: reactive[str] = reactive("")
+    """For how long the VM of the worst problem has been down, if that is known."""
+    rebooting: reactive[frozenset[str]] = reactive(frozenset())
+    """Nodes that are expected to be gone."""
     audit: reactive[Audit | None] = reactive(None)
     """What the failure of each node would do, if that is known."""
     is_auditing: reactive[bool] = reactive(False)
@@ -102,46 +101,43 @@ class StatusLine(Widget):
         right = [*self._marks(), Content(" " * CLOCK_CELLS)]
         tail = Content("  ").join(right)
         room = self.content_size.width - tail.cell_length - 1
-        left = [*self._fitted(room), *self._lesser_facts()]
-        while len(left) > 1 and _width(left) > room:
-            left.pop()
+        left = self._fitted(room)
         head = Content("  ").join(left)
         gap = self.content_size.width - head.cell_length - tail.cell_length
         return Content.assemble(head, " " * max(1, gap), tail)
 
     def _fitted(self, room: int) -> list[Content]:
-        """The facts, with texts as long as possible. The worst problem gives way last."""
-        for rooms in _WIDE:
-            if _width(facts := list(self._facts(*rooms))) <= room:
-                return facts
-        worst = self.health.worst
-        for rooms in _URGENT if worst and worst.grade is Grade.ERROR else _NARROW:
-            facts = list(self._facts(*rooms))
-            if _width(facts[: _ALWAYS + 1 + (self.health.worst is not None)]) <= room:
-                break
-        return facts
-
-    def _facts(self, longest: int, longest_loss: int) -> Iterator[Content]:
-        """The most important first: the last ones are left out where there is no room."""
+        """The facts, the most important first. The worst problem is whole wherever possible: for
+        it, failover shrinks to a mark, and the other facts are left out."""
         cluster = self.cluster
         name = escape_control((cluster.name if cluster else None) or self._title)
-        past = cluster is not None and cluster.history_position is not None
-        if past:
-            yield Content.styled("◀ THE PAST", "bold $warning")
-        yield Content.styled(name, "bold $primary")
+        facts = [Content.styled(name, "bold $primary")]
         if cluster is None:
-            return
-        yield _quorum(cluster)
-        yield from self._worst(longest)
-        if self.is_auditing and not past:
+            return facts
+        past = cluster.history_position is not None
+        if past:
+            facts.insert(0, Content.styled("◀ THE PAST", "bold $warning"))
+        facts.append(_quorum(cluster))
+        facts += self._worst(max(_SHORTEST, room - _width(facts) - 2))
+        others = [] if past else list(self._failover(room - _width(facts) - 4))
+        for fact in (*others, *self._facts(cluster), *self._lesser_facts(cluster)):
+            if _width([*facts, fact]) > room:
+                break
+            facts.append(fact)
+        return facts
+
+    def _failover(self, room: int) -> Iterator[Content]:
+        if self.is_auditing:
             yield Content.styled("… checking failover", MUTED)
-        elif self.audit is not None and not past:
-            yield self._may_fail(self.audit, longest_loss)
-        elif self.audit_failure is not None and not past:
+        elif self.audit is not None:
+            yield self._may_fail(self.audit, room)
+        elif self.audit_failure is not None:
             yield Content.styled("? failover unknown", MUTED)
+
+    def _facts(self, cluster: Cluster) -> Iterator[Content]:
         if self.unread:
             yield Content.styled(f"• {_count(self.unread, 'unread event')}", "bold $primary")
-        yield from _lost(cluster, self.health.worst)
+        yield from _lost(cluster, self.health.worst, self.rebooting)
         if cluster.maintenance:
             yield Content.styled("‖ maintenance", "$warning")
         if cluster.migrations:
@@ -150,17 +146,16 @@ class StatusLine(Widget):
         if cluster.fencing_enabled is False:
             yield Content.styled("⚠ fencing is off", "$warning")
 
-    def _lesser_facts(self) -> Iterator[Content]:
-        if (cluster := self.cluster) is None:
-            return
+    def _lesser_facts(self, cluster: Cluster) -> Iterator[Content]:
         old = "?" if cluster.stale_pacemaker() else ""
+        up = sum(vm.state in UP for vm in cluster.vms)
+        yield Content(f"{up} of {_count(len(cluster.vms), 'VM')} up{old}")
+        yield Content.styled(_count(len(cluster.nodes), "node"), MUTED)
         yield Content.styled(
             f"DC {escape_control(cluster.dc) if cluster.dc else 'none'}{old}", MUTED
         )
         if cluster.queried_node:
             yield Content.styled(f"via {escape_control(cluster.queried_node)}", MUTED)
-        counts = (_count(len(cluster.nodes), "node"), _count(len(cluster.vms), "VM"))
-        yield Content.styled("  ".join(counts), MUTED)
 
     def _worst(self, longest: int) -> Iterator[Content]:
         """The worst problem in words, and how many more there are; `n` goes there."""
@@ -168,7 +163,12 @@ class StatusLine(Widget):
         if worst is not None:
             mark = GRADE_MARKS[worst.grade]
             more = f"  +{urgent - 1}" if urgent > 1 else ""
-            text = styled(f"{mark.glyph} {cut(worst.text, longest)}{more}", mark.tone)
+            words = worst.text
+            if worst.kind is ProblemKind.DOWN and self.down_for:
+                words = words.replace(" is DOWN", f" is DOWN for {self.down_for}", 1)
+            text = styled(f"{mark.glyph} {cut(words, longest - len(more) - 2)}{more}", mark.tone)
+            if worst.kind is ProblemKind.DOWN:
+                text = text.stylize("bold reverse")
             yield text.stylize(Style.from_meta({"problem": True}))
 
     async def on_click(self, event: Click) -> None:
@@ -181,7 +181,10 @@ class StatusLine(Widget):
         if audit.is_survived and audit.nodes_without_libvirt and len(text) > longest:
             # Cut off, the summary would say the opposite.
             text = f"failover at risk: libvirt is down on {all_of(audit.nodes_without_libvirt)}"
-        text = cut(escape_control(text), longest) if longest else "failover"
+        if self.health.worst is not None:
+            text = text.partition(":")[0]  # one message at a time
+            text = text if len(text) <= longest else "failover"
+        text = cut(escape_control(text), longest)
         well = audit.is_survived and not audit.nodes_without_libvirt
         if well and not audit.is_memory_known:
             return Content.styled(f"? {text}", MUTED)
@@ -211,6 +214,7 @@ class StatusLine(Widget):
         if self.cluster and self.cluster.history_position:
             yield _where_in_the_past(self.cluster.history_position)
         stale = self.cluster.stale if self.cluster else ()
+        stale = tuple(each for each in stale if each.node not in self.rebooting)
         for each in stale[:_MOST_STALE]:
             yield self._stale_line(each)
         if (more := len(stale) - _MOST_STALE) > 0:
@@ -247,9 +251,10 @@ def _where_in_the_past(then: HistoryPosition) -> Content:
     )
 
 
-def _lost(cluster: Cluster, worst: Problem | None) -> Iterator[Content]:
+def _lost(cluster: Cluster, worst: Problem | None, rebooting: frozenset[str]) -> Iterator[Content]:
     """Lost nodes, unless the worst problem names the only one; their columns may be hidden."""
     gone = [n for n in cluster.nodes if n.state in LOST and n.state is not NodeState.PENDING]
+    gone = [node for node in gone if node.name not in rebooting]
     if len(gone) > 1:
         yield Content.styled(f"✖ {len(gone)} nodes lost", "bold $error")
     elif gone and (worst is None or worst.node != gone[0].name):

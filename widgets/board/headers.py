@@ -103,7 +103,7 @@ class Header(Struct, frozen=True):
 
     @property
     def mark(self) -> Mark:
-        mark = REBOOTING if is_rebooting(self.node) else NODE_MARKS[self.node.state]
+        mark = REBOOTING if self.column.rebooting else NODE_MARKS[self.node.state]
         return Mark(mark.glyph, f"{mark.word}?", Tone.MUTED) if self.column.stale else mark
 
     @property

@@ -218,10 +218,11 @@ class Column(Struct, frozen=True):
     """The most serious problem of the node or of a VM on it."""
     emptied: bool = False
     """Whether vmferry is evacuating it."""
+    rebooting: bool = False
 
     @property
     def lost(self) -> bool:
-        return self.node is not None and self.node.state in SILENT and not is_rebooting(self.node)
+        return self.node is not None and self.node.state in SILENT and not self.rebooting
 
     @property
     def name(self) -> str | None:
@@ -301,6 +302,7 @@ def make_scene(
                 grade,
                 min(grade, column_cards.worst, key=lambda each: each.rank),
                 node.name in board_cards.assessment.emptied,
+                node.name in board_cards.assessment.rebooting,
             )
         )
     if nowhere := board_cards.totals[None]:

@@ -1,8 +1,9 @@
-"""The CPU load over time, with a scale. Pure."""
+"""A load, or the memory that a migration has left, over time, with a scale. Pure."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import pairwise
 
 from msgspec import Struct
 from textual.content import Content
@@ -15,12 +16,11 @@ SAMPLE_S = 1.0
 KEPT = 600
 """Samples: ten minutes."""
 _LINES = 4
-_SCALE = ("100%", "", "50%", "")
 _EIGHTHS = " ▁▂▃▄▅▆▇█"
 
 
-class LoadSamples(Struct, frozen=True):
-    """The load of one VM or node, about one sample a second."""
+class Samples(Struct, frozen=True):
+    """Percentages of one VM or node, about one sample a second."""
 
     subject: str = ""
     percents: tuple[float | None, ...] = ()
@@ -32,28 +32,29 @@ class LoadSamples(Struct, frozen=True):
         """From the first sample to the last."""
         return self.times[-1] - self.times[0] if self.times else 0.0
 
-    def after(self, subject: str, percent: float | None, at: float) -> LoadSamples:
-        """With the load at this time, epoch seconds. Another subject begins anew."""
+    def after(self, subject: str, percent: float | None, at: float) -> Samples:
+        """With the value at this time, epoch seconds. Another subject begins anew."""
         if subject != self.subject:
-            return LoadSamples(subject, (percent,), (at,))
+            return Samples(subject, (percent,), (at,))
         if at - self.times[-1] < SAMPLE_S:
             return self
         percents, times = self.percents[1 - KEPT :], self.times[1 - KEPT :]
-        return LoadSamples(subject, (*percents, percent), (*times, at))
+        return Samples(subject, (*percents, percent), (*times, at))
 
 
-def chart(samples: LoadSamples, width: int) -> Iterator[Content]:
-    """The samples as columns, `width` cells with the scale; gaps where nothing is known."""
+def chart(samples: Samples, width: int, top: str = "100%") -> Iterator[Content]:
+    """The samples as columns, `width` cells with the scale; gaps where nothing is known.
+    `top`: what 100 % stands for. A few samples are stretched."""
     percents = samples.percents
     room = max(1, width - 5)
-    each = max(1, -(-len(percents) // room))
-    columns = [_mean(percents[at : at + each]) for at in range(0, len(percents), each)]
+    edges = [column * len(percents) // room for column in range(room + 1)]
+    columns = [_mean(percents[start : max(end, start + 1)]) for start, end in pairwise(edges)]
     for line in range(_LINES):
         bars = "".join(_cell(percent, _LINES - 1 - line) for percent in columns)
-        scale = styled(f"{_SCALE[line]:>4} ", Tone.MUTED)
-        yield Content.assemble(scale, styled(bars.rjust(room), Tone.ACCENT))
+        scale = styled(f"{'' if line else top:>4}{'│' if line else '┤'}", Tone.MUTED)
+        yield Content.assemble(scale, styled(bars, Tone.ACCENT))
     began = f"{duration_text(samples.span_s)} ago"
-    yield styled(f"  0% {began:<{max(0, room - 3)}}now", Tone.MUTED)
+    yield styled(f"   0 {began:<{max(0, room - 3)}}now", Tone.MUTED)
 
 
 def _mean(percents: Sequence[float | None]) -> float | None:

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
 
 from textual.app import ComposeResult
 from textual.containers import VerticalScroll
 from textual.content import Content
-from textual.message import Message
 from textual.reactive import reactive
 from textual.widgets import Static
 
@@ -17,14 +15,22 @@ from backends.analysis.moves.forecast import Forecast, reboots_in_s
 from backends.analysis.moves.mobility import Mobility
 from backends.analysis.op_history import in_words_where
 from backends.analysis.preconditions import Unmet, unprotected
-from backends.analysis.states import is_stale, silent_nodes
+from backends.analysis.states import is_down, is_stale, silent_nodes
 from backends.model.cluster import VM, Cluster, Migration, Operation, Phase, VMState
 from backends.model.findings import Report
-from backends.model.text import bytes_text, duration_text, moment_text, percent_text, rate_text
+from backends.model.text import (
+    bytes_short,
+    bytes_text,
+    duration_text,
+    moment_text,
+    percent_text,
+    rate_text,
+)
 from widgets.base.content import heading, marked, styled
 from widgets.base.facts import constraint_text, failures_of, field, keyed, problems_of
 from widgets.base.marks import (
     CONSTRAINT_LEFT,
+    DOWN,
     FORECAST_MARKS,
     GUARDED,
     MOBILITY_BADGES,
@@ -34,7 +40,7 @@ from widgets.base.marks import (
     last_known,
 )
 from widgets.base.text import gauge_parts
-from widgets.details.chart import LoadSamples, chart
+from widgets.details.chart import Samples, chart
 from widgets.details.node import node_lines
 
 HALF_A_DAY_S = 43200.0
@@ -43,7 +49,7 @@ HISTORY = 12
 """The number of operations that are listed, the newest first."""
 
 
-class Details(VerticalScroll):
+class Details(VerticalScroll, can_focus=False):
     """Text only; equal text is not drawn again."""
 
     DEFAULT_CSS = """
@@ -58,22 +64,32 @@ class Details(VerticalScroll):
 
     def __init__(self) -> None:
         super().__init__()
-        self._loads = LoadSamples()
+        self._loads = Samples()
+        self._copies: dict[str, Samples] = {}
 
-    @dataclass
-    class Left(Message):
-        """The panel was hidden while it had the focus."""
+    def follow(self, cluster: Cluster) -> None:
+        """Note how much memory each migration has left, also while it is not selected."""
+        self._copies = {
+            each.vm: self._copies.get(each.vm, Samples()).after(
+                each.vm, 100 * each.remaining_bytes / each.total_bytes, cluster.taken_at
+            )
+            for each in cluster.migrations
+            if each.total_bytes and each.remaining_bytes is not None
+        }
 
-    def on_hide(self) -> None:
-        if self.has_focus:
-            self.post_message(self.Left())
+    def _copy_chart(self, migration: Migration | None) -> Iterator[Content]:
+        if migration is not None and migration.vm in self._copies:
+            yield Content.styled("Memory left to copy", "bold $primary")
+            top = bytes_short(migration.total_bytes)
+            yield from chart(self._copies[migration.vm], CHART_WIDTH, top)
 
     def compose(self) -> ComposeResult:
         yield Static()
 
     def _chart(self) -> Iterator[Content]:
-        yield from heading("CPU")
-        yield from chart(self._loads, CHART_WIDTH)
+        if len(self._loads.percents) > 1:
+            yield from heading("CPU over time")
+            yield from chart(self._loads, CHART_WIDTH)
 
     def watch_content(self, content: Content) -> None:
         self.query_one(Static).update(content)
@@ -96,6 +112,7 @@ class Details(VerticalScroll):
         if vm is not None and (known := cluster.vm(vm)) is not None:
             self._loads = self._loads.after(vm, known.cpu_percent, cluster.taken_at)
             lines = [*vm_lines(cluster, known, judged, since or {}, self._chart())]
+            lines[2:2] = self._copy_chart(cluster.migration(vm))  # below name and state
         elif node is not None and (host := cluster.node(node)) is not None:
             self._loads = self._loads.after(node, host.cpu_percent, cluster.taken_at)
             lines = [*node_lines(cluster, host, judged, self._chart())]
@@ -112,7 +129,8 @@ def vm_lines(
     chart: Iterable[Content] = (),
 ) -> Iterator[Content]:
     yield styled(vm.id, Tone.STRONG)
-    mark, silent = VM_MARKS[vm.state], cluster.stale_pacemaker() is not None
+    mark = DOWN if is_down(vm) else VM_MARKS[vm.state]
+    silent = cluster.stale_pacemaker() is not None
     stale = is_stale(vm, node_silent=vm.node in silent_nodes(cluster), pacemaker_silent=silent)
     yield Content.assemble(marked(last_known(mark) if stale else mark), _place(vm))
     if (migration := cluster.migration(vm.id)) is not None:

@@ -61,7 +61,7 @@ class DoctorView(Vertical):
                 tooltip="The checklist of one VM, or all findings"),
         Binding("enter", "open", "Open", show=False, id="doctor.open",
                 tooltip="Open or close a group; for a VM's finding, open its checklist"),
-        Binding("r", "examine", "Examine", show=False, id="doctor.examine",
+        Binding("r", "examine", "Refresh", show=False, id="doctor.examine",
                 tooltip="Examine the cluster again; this changes nothing"),
         Binding("delete", "call_off", "Cancel", show=False, id="doctor.call_off",
                 tooltip="Cancel the fix that is waiting for its VM to stop"),

@@ -39,7 +39,6 @@ class Listing(PaintedList):
                 tooltip="A screenful down"),
         Binding("home", "end(0)", "First", show=False, id="list.first", tooltip="The first line"),
         Binding("end", "end(-1)", "Last", show=False, id="list.last", tooltip="The last line"),
-        Binding("s", "sort", "Sort", id="list.sort", tooltip="Sort by the next column"),
         Binding("R", "reverse", "Reverse", show=False, id="list.reverse",
                 tooltip="Reverse the order"),
         Binding("y", "copy", "Copy", show=False, id="list.copy",
@@ -52,10 +51,11 @@ class Listing(PaintedList):
                 id="list.marked", tooltip="Only marked VMs"),
         Binding("x,shift+space", "mark", "Mark", id="list.mark",
                 tooltip="Mark the VM: marked VMs move together"),
-        Binding("m,space", "pick_up", "Pick up", id="list.pick_up",
-                tooltip="Pick it up, to drop it on another node"),
-        Binding("enter", "open", "Details", show=False, id="list.details",
+        Binding("m,space", "pick_up", "Move", id="list.pick_up",
+                tooltip="Move it to another node"),
+        Binding("enter", "open", "Details", id="list.details",
                 tooltip="Open or close its details"),
+        Binding("s", "sort", "Sort", id="list.sort", tooltip="Sort by the next column"),
     ]  # fmt: skip
 
     @dataclass

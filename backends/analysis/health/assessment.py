@@ -20,7 +20,7 @@ from backends.analysis.moves.forecast import Forecast, ForecastKind, reboots_in_
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.moves.queue import QueueState
 from backends.analysis.op_history import places
-from backends.analysis.states import state_text
+from backends.analysis.states import is_down, state_text
 from backends.model.cluster import (
     LOST,
     VM,
@@ -105,7 +105,8 @@ class HealthAssessor:
     ) -> Iterator[_Problems]:
         yield tuple(_of_cluster(cluster))
         for node in cluster.nodes:
-            yield tuple(_of_node(node, cluster.stale))
+            if node.name not in known.rebooting:
+                yield tuple(_of_node(node, cluster.stale))
         problems = self._of_resources[1]
         yield (
             tuple(_while_rescued(each, known.rescued) for each in problems)
@@ -123,7 +124,8 @@ class HealthAssessor:
 
 def _while_rescued(problem: Problem, rescued: Collection[str]) -> Problem:
     """An abort makes the migration fail on purpose, and clears that failure itself."""
-    expected = problem.vm in rescued and problem.kind in (ProblemKind.STATE, ProblemKind.FAILURE)
+    kinds = (ProblemKind.DOWN, ProblemKind.STATE, ProblemKind.FAILURE)
+    expected = problem.vm in rescued and problem.kind in kinds
     return replace(problem, grade=Grade.NOTE) if expected else problem
 
 
@@ -216,9 +218,12 @@ def _of_vm(known: _Judged) -> Iterator[Problem]:
     vm, failures = known.vm, [_failed(failure) for failure in known.failures]
     grade = _VM_PROBLEMS.get(vm.state)
     if vm.state is VMState.STOPPED:
-        meant = (vm.target_role or "").casefold() == "stopped"
-        grade = Grade.NOTE if meant else Grade.ERROR
-    if grade is not None:
+        grade = Grade.NOTE
+    if is_down(vm):
+        reasons = failures[-1:] or dict.fromkeys(each.reason for each in vm.obstacles)
+        text = f"{vm.id} is DOWN: {'; '.join(reasons)}".removesuffix(": ")
+        yield Problem(Grade.ERROR, ProblemKind.DOWN, text, vm.id, fault=f"VM {vm.id}")
+    elif grade is not None:
         where = f" on {vm.node}" if vm.node else ""
         why = f": {failures[-1]}" if failures else ""
         text = f"{vm.id} {state_text(vm)}{where}{why}"

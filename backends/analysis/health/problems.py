@@ -39,6 +39,8 @@ _GRADES = tuple(Grade)
 class ProblemKind(StrEnum):
     """What a problem is about, the most urgent first."""
 
+    DOWN = "down"
+    """A VM that should run, and runs nowhere."""
     NODE = "node"
     STATE = "state"
     COPY = "copy"
@@ -87,6 +89,8 @@ class HealthInputs(Struct, frozen=True):
     queue: QueueState | None = None
     rescued: frozenset[str] = frozenset()
     """The VMs that vmferry has in maintenance mode now, to abort, guard or recover them."""
+    rebooting: frozenset[str] = frozenset()
+    """The nodes that vmferry has rebooted, and is waiting for."""
 
 
 class Health(Struct, frozen=True):
@@ -152,6 +156,8 @@ class Assessment(Struct, frozen=True):
     """Nodes that vmferry is evacuating."""
     last_restarts: Mapping[str, float] = field(default_factory=dict)
     """Like `restarted`, but with those that the operator has seen."""
+    rebooting: frozenset[str] = frozenset()
+    """The nodes that vmferry has rebooted, and is waiting for."""
 
     def mobility_of(self, vm: VM) -> Mobility:
         """How the VM can leave its node: the verdict if there is one, else what its configuration

@@ -58,6 +58,11 @@ class RestartWatch:
         self._seen: dict[str, _Seen] = {}
         self._unrecorded = ResetAndPauseWatch()
 
+    def down_since(self, vm: str) -> float | None:
+        """When its guest was seen to go down, epoch seconds; `None` if that was not seen."""
+        seen = self._seen.get(vm)
+        return seen.down_since if seen is not None and not seen.meant else None
+
     def take(self, before: Cluster | None, cluster: Cluster) -> Iterator[Event]:
         """Take the next state; returns an event for each guest that was restarted or paused."""
         for vm in cluster.vms:

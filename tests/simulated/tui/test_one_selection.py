@@ -19,7 +19,7 @@ from widgets.details.pane import Details
 from widgets.doctor.view import DoctorView
 
 KEYED = sorted(
-    (offer for offer, _ in ACTIONS if offer.key and offer.about is not Scope.CLUSTER),
+    (offer for offer, _ in ACTIONS if offer.key and offer.about not in (Scope.CLUSTER, Scope.ANY)),
     key=lambda offer: offer.about is Scope.NODE,  # so that the cursor moves but once
 )
 VM, NODE = "legacy-erp", "charlie"

@@ -1,0 +1,132 @@
+"""What is running, with its step and what it waits for."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from backends.analysis.health.problems import Assessment
+from backends.analysis.moves.forecast import Forecast, reboots_in_s
+from backends.analysis.moves.queue import ItemState, QueueState
+from backends.model.cluster import VM, Cluster, Migration, Phase
+from backends.model.replace import replace
+from backends.model.text import duration_text, percent_text, rate_text, some_of
+from backends.operations.reboot.boot_id import BOOTS_WITHIN_S
+from tui.session.runner import ActionRunner, RunningAction
+from widgets.bars.tasks import Task
+from widgets.base.lines import Span
+from widgets.base.marks import FORECAST_MARKS, GUARDED, Tone
+
+
+class TaskList:
+    """Migrations and rolling reboots are read from the cluster, so those of others are listed,
+    too."""
+
+    def __init__(self, runner: ActionRunner) -> None:
+        self._runner = runner
+        self._to_reboot: dict[str, None] = {}
+        """The nodes of the rolling reboot, with those that have had their turn."""
+        self._gone_since: dict[str, float] = {}
+
+    def current(
+        self, cluster: Cluster, assessment: Assessment, queue: QueueState | None
+    ) -> list[Task]:
+        """The larger tasks first, then their migrations, those in trouble first."""
+        actions = self._runner.under_way
+        queue = queue if queue is not None and not queue.finished else None
+        due = [node.name for node in cluster.nodes if node.rolling_reboot]
+        self._to_reboot = {**self._to_reboot, **dict.fromkeys(due)} if due else {}
+        self._gone_since = {
+            node: self._gone_since.get(node, cluster.taken_at) for node in assessment.rebooting
+        }
+        reboot = next((each for each in actions if due and each.whole_node and not each.node), None)
+        tasks = list(self._rolling_reboot(cluster, due, reboot, queue)) if due else []
+        moving = {migration.vm for migration in cluster.migrations}
+        shows_queue = queue is not None and bool(queue.items[1:] or queue.having(ItemState.QUEUED))
+        listed = moving.union(item.vm for item in queue.items) if queue and shows_queue else moving
+        for action in actions:
+            if action is not reboot and (
+                action.whole_node or action.is_rescue or listed.isdisjoint(action.vms)
+            ):
+                step = "moving its VMs" if action.node and shows_queue else self._step(action)
+                title = f"◔ {action.what[:1].upper()}{action.what[1:]}"
+                tasks.append(Task((title, Tone.BUSY), ((step, Tone.TEXT),)))
+        if queue is not None and shows_queue:
+            tasks.append(_queue(queue, sorted(moving)))
+        migrations = (
+            _migration(vm, migration, assessment.forecasts.get(vm.id))
+            for migration in cluster.migrations
+            if (vm := cluster.vm(migration.vm)) is not None
+        )
+        tasks += sorted(migrations, key=lambda task: task.title[1] is Tone.BUSY)
+        return [replace(task, keys=()) for task in tasks] if self._runner.read_only else tasks
+
+    def _step(self, action: RunningAction) -> str:
+        progress = self._runner.steps.get(action)
+        return progress.text if progress is not None else "checking"
+
+    def _rolling_reboot(
+        self,
+        cluster: Cluster,
+        due: list[str],
+        action: RunningAction | None,
+        queue: QueueState | None,
+    ) -> Iterator[Task]:
+        done = [node for node in self._to_reboot if node not in due]
+        facts: list[Span] = [(f"{len(done)} of {len(self._to_reboot)} nodes done", Tone.TEXT)]
+        facts += [(f"✔ {some_of(done)}", Tone.OK)] if done else []
+        facts.append((f"to do: {some_of(due)}", Tone.MUTED))
+        if action is None:
+            yield Task(("‖ Rolling reboot", Tone.WARN), tuple(facts), ((".", "Menu"),))
+            mark = next(node.rolling_reboot for node in cluster.nodes if node.rolling_reboot)
+            step = f"paused, stopped, or running in another vmferry; begun by {mark}"
+        else:
+            yield Task(("◔ Rolling reboot", Tone.BUSY), tuple(facts))
+            step = _direction(queue) if queue is not None else self._step(action)
+            for node, since in self._gone_since.items():
+                waited, limit = map(duration_text, (cluster.taken_at - since, BOOTS_WITHIN_S))
+                step = f"{node}: rebooting for {waited}; giving up at {limit}"
+        yield Task(("", Tone.TEXT), ((step, Tone.TEXT),))
+
+
+def _direction(queue: QueueState) -> str:
+    sources = sorted({item.source or "?" for item in queue.items})
+    targets = sorted({item.move.node for item in queue.items})
+    return f"moving VMs from {some_of(sources)} to {some_of(targets)}"
+
+
+def _queue(queue: QueueState, migrating: list[str]) -> Task:
+    facts = [(f"{len(queue.having(ItemState.DONE))} of {len(queue.items)} done", Tone.TEXT)]
+    running, waiting = queue.having(ItemState.RUNNING), queue.having(ItemState.QUEUED)
+    if queue.stopped is not None or queue.paused:
+        facts.append((queue.stopped or "paused", Tone.WARN))
+    elif migrating and not running:
+        facts.append((f"waits for {some_of(migrating)}", Tone.TEXT))
+    elif queue.eta_s:
+        facts.append((f"about {duration_text(queue.eta_s)} left", Tone.TEXT))
+    if running and not migrating:
+        facts.append((f"{running[0].vm}: {running[0].text or 'checking'}", Tone.MUTED))
+    elif waiting:
+        facts.append((f"next: {waiting[0].vm}", Tone.MUTED))
+    keys = (("t", "Edit"), ("Z", "Resume" if queue.paused else "Pause"), ("z", "Stop"))
+    return Task(("◷ Queue", Tone.BUSY), tuple(facts), keys)
+
+
+def _migration(vm: VM, migration: Migration, forecast: Forecast | None) -> Task:
+    tone, keys = Tone.BUSY, [("a", "Abort")]
+    facts: list[Span] = [(percent_text(migration.percent), Tone.STRONG)]
+    if migration.phase is not Phase.COPYING:
+        facts = [(migration.phase.value, Tone.TEXT)]
+    elif forecast is not None and forecast.bad:
+        _, word, tone = FORECAST_MARKS[forecast.kind]
+        if (left_s := reboots_in_s(vm, migration)) is not None:
+            word, tone = f"{word}, REBOOT in {duration_text(left_s)}", Tone.BAD
+        facts.append((word, tone))
+        keys.insert(0, ("D", "Finish"))
+    else:
+        facts.append((rate_text(migration.rate_bytes_per_s), Tone.MUTED))
+        if forecast is not None and forecast.eta_s is not None:
+            facts.append((f"{duration_text(forecast.eta_s)} left", Tone.TEXT))
+    if vm.maintenance:
+        facts.append((GUARDED.word, GUARDED.tone))
+    title = (f"➜ {vm.id} → {migration.target or '?'}", tone)
+    return Task(title, tuple(facts), tuple(keys), migration.percent or 0.0, vm.id)
