@@ -31,7 +31,7 @@ _COMMANDS = {
     "Shut down": ("stop",),
     "Start": ("start",),
     "Restart": ("restart",),
-    "Clean up": ("cleanup",),
+    "Clean up failures": ("cleanup",),
     "Probe again": ("refresh",),
     "Confirm fencing": ("confirm-fencing", "fence", "stonith"),
     "Resources": ("fence", "stonith"),

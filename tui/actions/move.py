@@ -188,8 +188,8 @@ _PROTECT = "set on-fail=block on migrate_to and migrate_from of {0}; this does n
 
 PICK_UP = ActionSpec(
     "pick_up",
-    "Pick up",
-    "Pick the VM up, to drop it on another node",
+    "Move",
+    "Move the VM to another node; you choose which next",
     Scope.VM,
     view_key="m",
     listed="Pick up VM {0}",

@@ -19,6 +19,7 @@ from tui.session.audit import AuditService
 from tui.session.doctor import DoctorService
 from tui.session.events import SessionEvents
 from tui.session.forecasts import MigrationWarnings
+from tui.session.guests import GuestService
 from tui.session.health import HealthMonitor
 from tui.session.history import SessionHistory
 from tui.session.logs import LogService, LogSubject
@@ -53,6 +54,7 @@ class Controller:
         self.migration_warnings = MigrationWarnings(runner)
         self.doctor = doctor = DoctorService(runner, clock, self._examined)
         self.audits = AuditService(runner)
+        self.guests = GuestService(runner)
         self.logs = LogService(runner, clock)
         self.queue = queue = QueueService(runner, doctor.adjust)
         self.health_monitor = HealthMonitor(

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import re
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import ClassVar
 
@@ -33,7 +34,7 @@ from tui.screens.keys import KEYS, help_screen, offered
 from tui.screens.switcher import ViewSwitcher
 from tui.session import doctor
 from tui.session.logs import LogSubject
-from tui.session.tasks import TaskList
+from tui.session.tasks import TaskList, memory_chart
 from tui.ui import ScreenInterface
 from tui.views.base import SelectionChanged
 from tui.views.board import BoardView
@@ -58,6 +59,7 @@ from widgets.details.pane import Details
 
 _NOT_YET = "No problem found so far. vmferry is still checking."
 _ONLY_MARKS = "Nothing is wrong now. Press A to remove the marks of rebooted guests."
+_ADDRESS = re.compile(r"\d\.|\.\d|[0-9a-f]:")
 _ANSWER_S = 15.0
 _DETAILS_CELLS = 46
 _FEW_VMS = 12
@@ -173,21 +175,32 @@ class MainScreen(Screen[None]):
         is_judged = only_numbers or newest is self._shown
         self._shown = newest
         self.set_class(newest.history_position is not None, "-past")
-        self.controller.health_monitor.judge(newest, only_numbers=is_judged)
+        self.controller.health_monitor.judge(newest, self._addresses(), only_numbers=is_judged)
         self.query_one(Clock).update()
         if not only_numbers:
             self.query_one(StatusLine).cluster = newest
         self._draw_situation(keys=not only_numbers)
-        self._draw_tasks(newest)
         self._fit_details()
         self.switcher.view.draw(newest)
         self.query_one(Details).follow(newest)
+        self._draw_tasks(newest)
         self._draw_details()
+
+    def _addresses(self) -> Mapping[str, tuple[str, ...]]:
+        """libvirt is asked only for those that are looked at, or looked for."""
+        if _ADDRESS.search(self.switcher.view.filter_text):
+            return self.controller.guests.addresses(self.cluster.vms)
+        vm = self.cluster.vm(self.selection.vm or "") if self.details_open else None
+        return self.controller.guests.addresses([vm] if vm else [])
 
     def _draw_tasks(self, cluster: Cluster) -> None:
         controller = self.controller
         assessment, events = controller.health_monitor.assessment, controller.session_events.recent
         tasks = self._task_list.current(cluster, assessment, controller.queue.state)
+        vm = self.selection.vm
+        if not self.details_open and (samples := self.query_one(Details).memory_left(vm)):
+            below = next((place for place, task in enumerate(tasks, 1) if task.vm == vm), 0)
+            tasks.insert(below, memory_chart(samples, self.size.width // 3))
         self.query_one(TaskPanel).show(tasks)
         self.query_one(MessageLine).news = (
             event_line(events[-1], cluster.taken_at)
@@ -242,12 +255,14 @@ class MainScreen(Screen[None]):
     def _draw_details(self) -> None:
         if self.details_open and self.is_current:
             chosen = self.selection
+            vm = self.cluster.vm(chosen.vm or "")
             self.query_one(Details).show(
                 self.cluster,
                 chosen.vm,
                 chosen.node,
                 assessment=self.controller.health_monitor.assessment,
                 since=self.controller.session_events.constraints_since,
+                traffic=self.controller.guests.traffic(vm) if vm else None,
             )
 
     def go_to(self, chosen: Selection) -> None:

@@ -55,7 +55,13 @@ class HealthMonitor:
         self._shown: Problem | Incident | None = None
         """What `step` has returned last."""
 
-    def judge(self, cluster: Cluster, *, only_numbers: bool = False) -> None:
+    def judge(
+        self,
+        cluster: Cluster,
+        addresses: Mapping[str, tuple[str, ...]],
+        *,
+        only_numbers: bool = False,
+    ) -> None:
         """Assess this state with everything known now. `only_numbers`: nothing else differs from
         the last one."""
         silent = cluster.stale_pacemaker() is not None
@@ -81,6 +87,7 @@ class HealthMonitor:
             frozenset(action.node for action in self._runner.under_way if action.node is not None),
             {**self._session_events.read_restarts, **restarted},
             known.rebooting,
+            addresses,
         )
         if assessment != self.assessment:  # the same to views, too: they draw what is another
             self.assessment = assessment

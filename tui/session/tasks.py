@@ -15,6 +15,8 @@ from tui.session.runner import ActionRunner, RunningAction
 from widgets.bars.tasks import Task
 from widgets.base.lines import Span
 from widgets.base.marks import FORECAST_MARKS, GUARDED, Tone
+from widgets.base.text import sparkline
+from widgets.details.chart import Samples
 
 
 class TaskList:
@@ -130,3 +132,13 @@ def _migration(vm: VM, migration: Migration, forecast: Forecast | None) -> Task:
         facts.append((GUARDED.word, GUARDED.tone))
     title = (f"➜ {vm.id} → {migration.target or '?'}", tone)
     return Task(title, tuple(facts), tuple(keys), migration.percent or 0.0, vm.id)
+
+
+def memory_chart(samples: Samples, width: int) -> Task:
+    """A line below the selected migration."""
+    chart = (sparkline(samples.columns(width), width), Tone.BUSY)
+    return Task(
+        ("  memory left", Tone.MUTED),
+        (chart, (f"in the last {duration_text(samples.span_s)}", Tone.MUTED)),
+        (("i", "Details"),),
+    )

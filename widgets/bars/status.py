@@ -82,7 +82,12 @@ class StatusLine(Widget):
 
     def watch_cluster(self, before: Cluster | None, now: Cluster | None) -> None:
         """Lay the screen out again only if the number of lines may change."""
-        if before is None or now is None or before.stale != now.stale or now.history_position:
+        if (
+            before is None
+            or now is None
+            or _unexplained(before) != _unexplained(now)
+            or now.history_position
+        ):
             self.refresh(layout=True)
         self._count_ages(now is not None and bool(now.stale))
 
@@ -184,6 +189,8 @@ class StatusLine(Widget):
         if self.health.worst is not None:
             text = text.partition(":")[0]  # one message at a time
             text = text if len(text) <= longest else "failover"
+        elif len(text) > longest:
+            text = text.partition(" (")[0]
         text = cut(escape_control(text), longest)
         well = audit.is_survived and not audit.nodes_without_libvirt
         if well and not audit.is_memory_known:
@@ -213,8 +220,7 @@ class StatusLine(Widget):
             yield Content.styled(text, "$warning")
         if self.cluster and self.cluster.history_position:
             yield _where_in_the_past(self.cluster.history_position)
-        stale = self.cluster.stale if self.cluster else ()
-        stale = tuple(each for each in stale if each.node not in self.rebooting)
+        stale = _unexplained(self.cluster) if self.cluster else ()
         for each in stale[:_MOST_STALE]:
             yield self._stale_line(each)
         if (more := len(stale) - _MOST_STALE) > 0:
@@ -233,6 +239,12 @@ class StatusLine(Widget):
                 MUTED,
             ),
         )
+
+
+def _unexplained(cluster: Cluster) -> tuple[StaleSource, ...]:
+    """The sources that do not answer, without libvirt on nodes that are known to be offline."""
+    offline = {node.name for node in cluster.nodes if node.state is NodeState.OFFLINE}
+    return tuple(s for s in cluster.stale if s.source != "libvirt" or s.node not in offline)
 
 
 def _width(parts: Sequence[Content]) -> int:

@@ -94,7 +94,7 @@ def build_cards(
         vm = vms[place]
         home = vm.node if vm.node in cards_on else None
         totals[home] += 1
-        if parts and not _matches(vm, parts, rebooted=vm.id in assessment.last_restarts):
+        if parts and not _matches(vm, parts, assessment):
             continue
         cards_on[home].append(vm)
         migration = migrations.get(vm.id) if migrations else None
@@ -190,9 +190,10 @@ def _card(
     return Card(vm, migration, arriving, stale, forecast, mobility, grade, restarted_at, queued_for)
 
 
-def _matches(vm: VM, parts: Iterable[str], *, rebooted: bool) -> bool:
+def _matches(vm: VM, parts: Iterable[str], assessment: Assessment) -> bool:
     text = f"{vm.id}\n{vm.domain or ''}\n{vm.node or ''}\n{vm.state.value}".casefold()
-    text += "\nrebooted restarted" if rebooted else ""
+    text += "\nrebooted restarted" if vm.id in assessment.last_restarts else ""
+    text = "\n".join((text, *assessment.addresses.get(vm.id, ())))
     return all(part in text for part in parts)
 
 

@@ -32,6 +32,11 @@ class Samples(Struct, frozen=True):
         """From the first sample to the last."""
         return self.times[-1] - self.times[0] if self.times else 0.0
 
+    def columns(self, count: int) -> list[float | None]:
+        """All samples, stretched or averaged to so many values."""
+        edges = [column * len(self.percents) // count for column in range(count + 1)]
+        return [_mean(self.percents[start : max(end, start + 1)]) for start, end in pairwise(edges)]
+
     def after(self, subject: str, percent: float | None, at: float) -> Samples:
         """With the value at this time, epoch seconds. Another subject begins anew."""
         if subject != self.subject:
@@ -44,11 +49,9 @@ class Samples(Struct, frozen=True):
 
 def chart(samples: Samples, width: int, top: str = "100%") -> Iterator[Content]:
     """The samples as columns, `width` cells with the scale; gaps where nothing is known.
-    `top`: what 100 % stands for. A few samples are stretched."""
-    percents = samples.percents
+    `top`: what 100 % stands for."""
     room = max(1, width - 5)
-    edges = [column * len(percents) // room for column in range(room + 1)]
-    columns = [_mean(percents[start : max(end, start + 1)]) for start, end in pairwise(edges)]
+    columns = samples.columns(room)
     for line in range(_LINES):
         bars = "".join(_cell(percent, _LINES - 1 - line) for percent in columns)
         scale = styled(f"{'' if line else top:>4}{'│' if line else '┤'}", Tone.MUTED)

@@ -18,6 +18,7 @@ from backends.analysis.preconditions import Unmet, unprotected
 from backends.analysis.states import is_down, is_stale, silent_nodes
 from backends.model.cluster import VM, Cluster, Migration, Operation, Phase, VMState
 from backends.model.findings import Report
+from backends.model.guest import Traffic
 from backends.model.text import (
     bytes_short,
     bytes_text,
@@ -77,6 +78,10 @@ class Details(VerticalScroll, can_focus=False):
             if each.total_bytes and each.remaining_bytes is not None
         }
 
+    def memory_left(self, vm: str | None) -> Samples | None:
+        """What the migration of this VM had left over time."""
+        return self._copies.get(vm or "")
+
     def _copy_chart(self, migration: Migration | None) -> Iterator[Content]:
         if migration is not None and migration.vm in self._copies:
             yield Content.styled("Memory left to copy", "bold $primary")
@@ -102,6 +107,7 @@ class Details(VerticalScroll, can_focus=False):
         *,
         assessment: Assessment | None = None,
         since: Mapping[str, float] | None = None,
+        traffic: Traffic | None = None,
     ) -> None:
         """Draw the VM, or without one the node, with its load since it was first drawn.
 
@@ -111,7 +117,7 @@ class Details(VerticalScroll, can_focus=False):
         judged = assessment or Assessment()
         if vm is not None and (known := cluster.vm(vm)) is not None:
             self._loads = self._loads.after(vm, known.cpu_percent, cluster.taken_at)
-            lines = [*vm_lines(cluster, known, judged, since or {}, self._chart())]
+            lines = [*vm_lines(cluster, known, judged, since or {}, self._chart(), traffic)]
             lines[2:2] = self._copy_chart(cluster.migration(vm))  # below name and state
         elif node is not None and (host := cluster.node(node)) is not None:
             self._loads = self._loads.after(node, host.cpu_percent, cluster.taken_at)
@@ -127,6 +133,7 @@ def vm_lines(
     assessment: Assessment,
     since: Mapping[str, float],
     chart: Iterable[Content] = (),
+    traffic: Traffic | None = None,
 ) -> Iterator[Content]:
     yield styled(vm.id, Tone.STRONG)
     mark = DOWN if is_down(vm) else VM_MARKS[vm.state]
@@ -148,9 +155,14 @@ def vm_lines(
     yield from failures_of(cluster, vm.id, None)
     yield Content("")
     yield field("domain", vm.domain)
+    for number, address in enumerate(assessment.addresses.get(vm.id) or (None,)):
+        yield field("" if number else "address", address)
     yield field("vCPUs", vm.vcpus)
     yield field("CPU", percent_text(vm.cpu_percent).strip())
     yield field("memory", bytes_text(vm.memory_bytes))
+    rates = traffic or Traffic()
+    yield field("disk r/w", _rates(rates.read_bytes_per_s, rates.written_bytes_per_s))
+    yield field("net in/out", _rates(rates.received_bytes_per_s, rates.sent_bytes_per_s))
     yield field("uptime", _running_since(vm, cluster.taken_at) or "not known")
     yield field("group", vm.group or "none")
     yield field("agent", vm.agent)
@@ -174,6 +186,10 @@ _TOLD_BELOW = frozenset(
     {ProblemKind.FAILURE, ProblemKind.CONSTRAINT, ProblemKind.MOVE, ProblemKind.COPY}
 )
 """Kinds of problems with a part of their own in the details."""
+
+
+def _rates(*rates_bytes_per_s: float | None) -> str:
+    return "  ".join(map(rate_text, rates_bytes_per_s))
 
 
 def _running_since(vm: VM, now: float) -> str | None:
@@ -258,7 +274,7 @@ def _forecast(
             return
         if not guarded:
             yield keyed("g", "guard it: no restart at the timeout")
-        yield keyed("a", "abort it: the guest keeps running where it is")
+        yield keyed("a", "abort it: the guest stays where it is")
 
 
 def _downtime(migration: Migration) -> str | None:

@@ -8,12 +8,14 @@ from msgspec import Struct
 
 from backends.analysis.health.problems import Grade, Problem
 from backends.analysis.moves.mobility import UNKNOWN, Mobility
+from backends.analysis.states import is_down
 from backends.model.cluster import VM, HypervisorState, Migration, Node
 from backends.model.replace import replace
 from backends.model.text import UNKNOWN as NO_NUMBER
 from backends.model.text import bytes_text, percent_of, percent_text
 from widgets.base.lines import Span
 from widgets.base.marks import (
+    DOWN,
     GRADE_MARKS,
     MOBILITY_MARKS,
     NODE_MARKS,
@@ -43,6 +45,7 @@ class Entry(Struct, frozen=True):
     rebooted: str = ""
     """When its guest was last rebooted, as text."""
     reboot_unread: bool = False
+    addresses: tuple[str, ...] = ()
 
     @property
     def key(self) -> str:
@@ -55,7 +58,7 @@ class Entry(Struct, frozen=True):
     @property
     def words(self) -> str:
         """The text that a filter searches."""
-        parts = [self.key, *(problem.text for problem in self.problems)]
+        parts = [self.key, *self.addresses, *(problem.text for problem in self.problems)]
         if self.vm is not None:
             parts += [self.vm.domain or "", self.vm.node or "", self.vm.state.value]
             parts += ["rebooted restarted"] if self.rebooted else []
@@ -107,7 +110,7 @@ def _state(entry: Entry) -> Span:
     if entry.node is not None and entry.stale:
         return _marked(last_known(NODE_MARKS[entry.node.state]))
     if entry.vm is not None:
-        return _marked(VM_MARKS[entry.vm.state])
+        return _marked(DOWN if is_down(entry.vm) else VM_MARKS[entry.vm.state])
     return _marked(NODE_MARKS[entry.node.state]) if entry.node else ("", Tone.TEXT)
 
 

@@ -72,6 +72,7 @@ def entries(cluster: Cluster, assessment: Assessment, *, nodes: bool) -> Iterato
             stale=stale,
             rebooted="" if at is None else moment_text(at, cluster.taken_at),
             reboot_unread=vm.id in assessment.restarted,
+            addresses=assessment.addresses.get(vm.id, ()),
         )
 
 

@@ -158,6 +158,8 @@ class Assessment(Struct, frozen=True):
     """Like `restarted`, but with those that the operator has seen."""
     rebooting: frozenset[str] = frozenset()
     """The nodes that vmferry has rebooted, and is waiting for."""
+    addresses: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """The IP addresses of the guests, as far as they were asked for."""
 
     def mobility_of(self, vm: VM) -> Mobility:
         """How the VM can leave its node: the verdict if there is one, else what its configuration

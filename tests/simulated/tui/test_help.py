@@ -1,10 +1,11 @@
-"""The help: chapters, the current view first, with a search."""
+"""The help: one page with a search."""
 
 from __future__ import annotations
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from support.app_operator import Operator, at_the_app
+from tui.actions.registry import SPECS
 from tui.dialogs.chapters import Chapter, Entry, lines, matching_chapters
 from tui.dialogs.help import HelpScreen
 
@@ -15,13 +16,16 @@ async def open_help(operator: Operator) -> None:
     await operator.pilot.pause()
 
 
-async def test_it_begins_with_the_view_in_sight(
-    backend: SimulatedBackend, journal: Journal
-) -> None:
-    async with at_the_app(backend, journal) as operator:
-        await operator.press("t")
-        await open_help(operator)
-        assert operator.at("│  Queue")[1] < operator.at("│  Everywhere")[1]
+async def test_it_is_one_page_with_the_keys_of_the_view_in_sight(backend, journal) -> None:
+    async with at_the_app(backend, journal, size=(80, 24)) as operator:
+        for view, key in (("board", "Mark"), ("list", "Sort"), ("queue", "Sooner")):
+            await operator.open(view)
+            await open_help(operator)
+            assert operator.sees(key) and operator.sees("⊘ move reboots")
+            assert operator.app.screen.query_one("VerticalScroll").max_scroll_y == 0
+            for spec in SPECS.values():
+                assert not spec.key or operator.sees(f"{spec.key} {spec.label}"), spec
+            await operator.press("escape")
 
 
 async def test_typing_searches_and_escape_first_ends_the_search(

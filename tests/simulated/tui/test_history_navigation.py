@@ -54,7 +54,7 @@ async def test_two_keys_step_through_the_changes_and_a_line_says_where_one_is(
     assert operator.sees("THE PAST")
     assert operator.sees("┏━━━"), "a frame sets it apart from the present"
     assert operator.sees("read-only")
-    assert not any(operator.sees(key) for key in ("e Evacuate", "m Pick up", "x Mark"))
+    assert not any(operator.sees(key) for key in ("e Evacuate", "m Move", "x Mark"))
     second = await back(operator)
     assert second < first
     await operator.until_sees(f"change {count - 1} of {count}")

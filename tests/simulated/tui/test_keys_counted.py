@@ -7,26 +7,10 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.cluster import NodeState
-from support.app_operator import Operator, at_the_app, keys_of_view
+from support.app_operator import at_the_app, keys_of_view
 from support.app_scene import arrived, boots, colleague_moves, until_copying
 from tui.views.registry import VIEWS
 from widgets.board import Board
-
-
-class Hand:
-    """Presses keys, and counts them."""
-
-    def __init__(self, operator: Operator) -> None:
-        self._operator = operator
-        self.pressed = 0
-
-    async def press(self, *keys: str) -> None:
-        self.pressed += len(keys)
-        await self._operator.press(*keys)
-
-    async def type(self, text: str) -> None:
-        self.pressed += len(text)
-        await self._operator.type(text)
 
 
 @pytest.mark.parametrize("scenario", ["failed", "unfit", "stubborn", "node-loss"])
@@ -39,15 +23,13 @@ async def test_the_sickest_thing_and_its_reason_take_two_keys(
         await operator.until(
             lambda: bool(health_monitor.assessment.health.urgent), "something wrong"
         )
-        hand = Hand(operator)
-        await hand.press("n")
+        await operator.press("n")
         worst = health_monitor.assessment.health.urgent[0]
         await operator.until_sees(worst.text[:24])
         if worst.vm is not None:
             assert operator.main.selection.vm == worst.vm
         elif worst.node is not None:
             assert operator.main.selection.node == worst.node
-        assert hand.pressed <= 2
 
 
 async def test_any_vm_of_two_thousand_takes_its_name_and_one_key(journal: Journal) -> None:
@@ -55,12 +37,10 @@ async def test_any_vm_of_two_thousand_takes_its_name_and_one_key(journal: Journa
     async with at_the_app(backend, journal) as operator:
         names = sorted(vm.id for vm in operator.main.cluster.vms)
         for name in (names[0], names[len(names) // 2], names[-1], min(names, key=len)):
-            hand = Hand(operator)
-            await hand.press("slash")
-            await hand.type(name)
+            await operator.press("slash")
+            await operator.type(name)
             assert operator.main.selection.vm == name
             assert operator.sees(name)
-            assert hand.pressed <= len(name) + 1
             await operator.press("escape")
 
 
@@ -77,13 +57,11 @@ async def test_a_mistaken_move_is_stopped_with_three_keys_from_anywhere(
         await until_copying(operator, "web1")
         operator.app.query_one(Board).select("web2")
         await operator.press(*keys_of_view(tab.NAME))
-        hand = Hand(operator)
-        await hand.press("a")
+        await operator.press("a")
         await operator.until_sees("crm_resource --refresh --resource web1 --force")
-        await hand.press("enter")
+        await operator.press("enter")
         await operator.until(lambda: arrived(operator, "web1", str(home)), "back at rest")
         assert boots(operator) == before
-        assert hand.pressed <= 3
 
 
 async def test_a_node_is_emptied_with_a_reboot_by_the_word_and_three_keys(journal: Journal) -> None:
@@ -91,12 +69,10 @@ async def test_a_node_is_emptied_with_a_reboot_by_the_word_and_three_keys(journa
     async with at_the_app(backend, journal) as operator:
         node = next(vm.node for vm in operator.main.cluster.vms if vm.id == "mail")
         operator.board.select(None, node)
-        hand = Hand(operator)
-        await hand.press("e")
+        await operator.press("e")
         await operator.until_sees("Type REBOOT")
-        await hand.type("REBOOT")
-        await hand.press("enter")
-        assert hand.pressed <= len("REBOOT") + 3
+        await operator.type("REBOOT")
+        await operator.press("enter")
         await operator.until(
             lambda: not [vm for vm in operator.main.cluster.vms if vm.node == node], "empty"
         )

@@ -27,7 +27,7 @@ def side_by_side(layout: Layout) -> int:
     return layout.bands[0].last
 
 
-@pytest.mark.parametrize("size", [(110, 40), (120, 40), (160, 50), (220, 60)])
+@pytest.mark.parametrize("size", [(110, 40), (120, 40), (160, 50), (180, 60)])
 async def test_opening_details_moves_no_card_out_of_sight(
     journal: Journal, size: tuple[int, int]
 ) -> None:

@@ -34,18 +34,18 @@ async def test_a_mass_act_is_found_by_its_words(
 ) -> None:
     async with at_the_app(backend, journal) as operator:
         await look_for(operator, "evac charlie")
-        await operator.until_sees("Evacuate node charlie")
+        await operator.until_sees("Evacuate: charlie")
 
 
 @pytest.mark.parametrize(
     ("typed", "found"),
     [
-        ("drain bravo", "Evacuate node bravo"),
+        ("drain bravo", "Evacuate: bravo"),
         ("maintenance", "Evacuate: alpha"),
         ("cordon", "Evacuate: alpha"),
-        ("failover web1", "Pick up VM web1"),
-        ("unstandby", "End the standby of node charlie"),
-        ("uncordon", "End the standby of node charlie"),
+        ("failover web1", "Move: web1"),
+        ("unstandby", "End standby: charlie"),
+        ("uncordon", "End standby: charlie"),
     ],
 )
 async def test_the_words_of_other_tools_find_the_act(
@@ -66,3 +66,43 @@ async def test_a_description_is_searched_word_by_word(
         await look_for(operator, "together marked")
         await operator.press("enter")
         await operator.until(lambda: operator.board.marked == {"web1"}, "marked")
+
+
+@pytest.mark.parametrize(
+    ("typed", "title"),
+    [("stop web2", "Shut web2 down"), ("start staging", "Start staging"), ("why web2", "Why web2"),
+     ("migrate web2 charlie", "Move web2"), ("standby bravo", "Evacuate bravo")],
+)  # fmt: skip
+async def test_the_words_of_the_command_line_act_on_what_they_name(journal, typed, title) -> None:
+    async with at_the_app(SimulatedBackend(4, 24, 1, 0, "calm"), journal) as operator:
+        operator.board.select("web1")
+        await choose_first(operator, typed)
+        await operator.until(lambda: bool(operator.app.screen.query("#dialog")), "a dialog")
+        shown = str(operator.app.screen.query_one("#dialog").border_title)
+        assert all(word in shown for word in title.split())
+
+
+async def choose_first(operator: Operator, typed: str) -> None:
+    await operator.press("colon")
+    palette = operator.app.screen
+    palette.query_one("Input").value = typed
+    await operator.pilot.pause()
+    await operator.until(lambda: all(w.node is not palette for w in operator.app.workers), "found")
+    await operator.press("enter")
+
+
+@pytest.mark.parametrize("name", ["web1", "bravo"])
+async def test_a_bare_name_goes_there(backend, journal, name) -> None:
+    async with at_the_app(backend, journal) as operator:
+        operator.board.select("web1")
+        await choose_first(operator, name)
+        await operator.until(lambda: operator.app.screen is operator.main, "closed")
+        await operator.pilot.pause()
+        chosen = operator.main.selection
+        assert (chosen.vm or chosen.node) == name and not operator.board.dragging
+
+
+async def test_start_finds_nothing_that_stops_a_running_guest(backend, journal) -> None:
+    async with at_the_app(backend, journal) as operator:
+        await look_for(operator, "start web1")
+        await operator.until_sees("No matches")

@@ -115,7 +115,7 @@ async def test_the_timeline_tells_what_happened_while_another_view_was_open(
     async with at_the_app(backend, journal) as operator:
         await operator.open("commands")
         backend.world.execute(("crm_resource", "--move", "--resource", "web1", "--node", "bravo"))
-        await operator.until_sees("web1 is migrating")
+        await operator.until_sees("web1 → bravo")
         await operator.press("4")
         await operator.until_sees("constraint cli-prefer-web1 was set (by root")
 
@@ -161,10 +161,10 @@ async def test_the_filter_hides_other_vms_and_escape_brings_them_back(
 async def test_help_lists_every_key_that_is_bound(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    async with at_the_app(backend, journal, size=(120, 180)) as operator:
+    async with at_the_app(backend, journal, size=(120, 240)) as operator:
         await operator.press("question_mark")
         await operator.until(lambda: isinstance(operator.app.screen, HelpScreen), "help")
-        await operator.pilot.pause()
+        await operator.type("keys")
         bound = [
             binding
             for owner in (Board, DoctorView, MainScreen, type(operator.app))
@@ -176,7 +176,7 @@ async def test_help_lists_every_key_that_is_bound(
             assert binding.tooltip, f"{binding} does not tell what it does"
             start = binding.tooltip.split(";")[0][:30]
             assert operator.sees(start), binding
-        await operator.press("escape")
+        await operator.press("escape", "escape")
         assert operator.app.screen is operator.main
 
 
@@ -237,8 +237,8 @@ async def test_every_theme_draws_every_view(
 async def test_strange_names_are_shown_literally_in_every_view(journal: Journal) -> None:
     backend = SimulatedBackend(3, 16, 1, 0, "names")
     async with at_the_app(backend, journal, size=(180, 60)) as operator:
-        await operator.until_sees("is migrating")
-        operator.main.details_open = True
+        await operator.until_sees("1 migrating")
+        assert operator.main.details_open, "there is room for them"
         for vm in [vm.id for vm in backend.cluster.vms]:
             operator.board.select(vm)
             await operator.pilot.pause()

@@ -72,7 +72,7 @@ async def test_sources_that_have_no_line_of_their_own_are_counted() -> None:
 
 
 async def test_one_is_no_plural() -> None:
-    assert "3 nodes  1 VM " in await shown(make_cluster(vm()))
+    assert "1 of 1 VM up  3 nodes" in await shown(make_cluster(vm()))
 
 
 async def test_who_is_on_the_way_and_who_takes_no_vm_is_counted() -> None:

@@ -1,0 +1,74 @@
+"""What runs, and what is down, can be seen without a key."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from backends.clusters.simulated import SimulatedBackend
+from support.app_operator import at_the_app
+from support.app_scene import colleague_moves, until_copying
+
+
+def matches(operator, pattern):
+    return any(re.search(pattern, line) for line in operator.lines())
+
+
+async def test_a_migration_has_a_wide_bar_its_figures_and_its_key_in_every_tab(backend, journal):
+    async with at_the_app(backend, journal, size=(80, 24)) as operator:
+        colleague_moves(operator, "web1", "bravo")
+        line = r"➜ web1 → bravo [━╸─]{20,} +\d+% .*iB/s  0:\d\d left +a Abort"
+        await operator.until(lambda: matches(operator, line), "its line")
+        for key in "2345":
+            await operator.press(key)
+            assert matches(operator, line), key
+        await operator.pilot.click(offset=operator.at("a Abort"))
+        await operator.until(lambda: operator.app.screen is not operator.main, "asked", step_s=0)
+        assert operator.board.selected_vm == "web1"
+
+
+async def test_a_selected_migration_shows_how_its_memory_has_shrunk(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        colleague_moves(operator, "web1", "bravo")
+        await until_copying(operator, "web1")
+        assert not operator.sees("memory left")
+        operator.board.select("web1")
+        await operator.until(lambda: matches(operator, "memory left  [█▇].*[▅▄▃]"), "a chart")
+        await operator.press("i")
+        await operator.until_sees("Memory left to copy", step_s=0)
+        assert operator.sees("8G┤")
+
+
+async def test_a_vm_that_is_down_comes_before_the_node_that_took_it_down(journal):
+    async with at_the_app(SimulatedBackend(2, 6, 1, 0, "node-loss"), journal) as operator:
+        header = r"quorum  ✖ db-replica is DOWN for \d:\d\d: .*apart from db-primary"
+        await operator.until(lambda: matches(operator, header), "the header", step_s=3)
+        assert operator.sees("✖ db-replica DOWN") and operator.sees("last fenced")
+        assert not operator.sees("unreachable")
+
+
+async def test_the_header_has_one_whole_message_and_n_covers_nothing(journal):
+    async with at_the_app(SimulatedBackend(4, 24, 1, 0, "night"), journal) as operator:
+        await operator.until_sees("History(")
+        await operator.until_sees("it is banned from alpha, charlie, delta  ⚠ cannot lose bravo")
+        await operator.press("n")
+        assert operator.lines()[-2].startswith(" Problem 1 of 1  web1 can run only on bravo")
+        assert not operator.app._notifications
+
+
+async def test_a_small_cluster_has_open_details_with_address_and_rates(journal):
+    async with at_the_app(SimulatedBackend(2, 6, 1, 0, "calm"), journal) as operator:
+        operator.board.select("web1")
+        await operator.until_sees("10.0.0.21")
+        await operator.until(lambda: matches(operator, r"net in/out +\d.*B/s"), "its rates")
+        await operator.press("i")
+        await operator.until(lambda: not operator.sees("10.0.0.21"), "closed")
+
+
+@pytest.mark.parametrize("tab", "12")
+async def test_the_filter_finds_a_guest_by_its_address(backend, journal, tab):
+    async with at_the_app(backend, journal) as operator:
+        await operator.press(tab, "slash", *"0.0.21")
+        await operator.until(lambda: operator.main.selection.vm == "web1", "found")
+        assert not operator.sees("mail")
