@@ -115,7 +115,7 @@ class SessionEvents:
 
     def note(self, events: Iterable[Event]) -> None:
         """Add events; bad ones are unread until they are looked at."""
-        events = tuple(events)
+        events = tuple(map(self._calm_if_planned, events))
         self.log.add(events)
         if restarts := [event.at for event in events if is_estimated(event)]:
             self.on_restart(min(restarts))
@@ -123,6 +123,12 @@ class SessionEvents:
             self.unread = with_event(self.unread, event)
         if begun := self._incidents.new(events, self._is_planned):
             self.on_incidents(begun)
+
+    def _calm_if_planned(self, event: Event) -> Event:
+        """A node that is rebooted on purpose has not crashed."""
+        if event.kind == "node" and is_alarm(event) and self._is_planned(event):
+            return replace(event, severity=Severity.NEUTRAL, text=f"{event.text}, as planned")
+        return event
 
     def _is_planned(self, event: Event) -> bool:
         return self.newest is not None and is_planned(event, self.newest, self._journal)
@@ -192,7 +198,8 @@ class SessionEvents:
             self._ours.add(report.vm)
         if report.stage is Stage.ABORTING:
             self._aborted.add(report.vm)
-        if report.stage not in _VISIBLE_IN_STATE:
+        is_for_node = report.is_command and report.stage is Stage.MOVING and not report.vm
+        if report.stage not in _VISIBLE_IN_STATE or is_for_node:
             done = report.stage is Stage.DONE
             severity = Severity.GOOD if done else Severity.NEUTRAL
             severity = Severity.WARNING if report.partial else severity

@@ -92,7 +92,7 @@ class Details(VerticalScroll, can_focus=False):
         yield Static()
 
     def _chart(self) -> Iterator[Content]:
-        if len(self._loads.percents) > 1:
+        if any(percent is not None for percent in self._loads.percents):
             yield from heading("CPU over time")
             yield from chart(self._loads, CHART_WIDTH)
 

@@ -60,14 +60,14 @@ TEXTS: Mapping[ChangeKind, Texts] = {
         ),
     ),
     ChangeKind.MAINTENANCE: Texts(
-        "Put into maintenance mode",
+        "Maintenance",
         "Put {0} into maintenance mode",
         "putting {0} into maintenance mode",
         "{0} is in maintenance mode",
         warning=_NOBODY_WATCHES,
     ),
     ChangeKind.END_MAINTENANCE: Texts(
-        "End maintenance mode",
+        "End maintenance",
         "Take {0} out of maintenance mode",
         "taking {0} out of maintenance mode",
         "{0} is out of maintenance mode",
@@ -89,7 +89,7 @@ TEXTS: Mapping[ChangeKind, Texts] = {
         "Pacemaker manages {0}",
     ),
     ChangeKind.NODE_MAINTENANCE: Texts(
-        "Put into maintenance mode",
+        "Maintenance",
         "Put node {0} into maintenance mode",
         "putting {0} into maintenance mode",
         "{0} is in maintenance mode",
@@ -99,13 +99,13 @@ TEXTS: Mapping[ChangeKind, Texts] = {
         ),
     ),
     ChangeKind.END_NODE_MAINTENANCE: Texts(
-        "End maintenance mode",
+        "End maintenance",
         "Take node {0} out of maintenance mode",
         "taking {0} out of maintenance mode",
         "{0} is out of maintenance mode",
     ),
     ChangeKind.CLUSTER_MAINTENANCE: Texts(
-        "Put the cluster into maintenance mode",
+        "Maintenance",
         "Put the whole cluster into maintenance mode",
         "putting the cluster into maintenance mode",
         "the cluster is in maintenance mode",

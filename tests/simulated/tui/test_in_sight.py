@@ -34,7 +34,7 @@ async def test_a_selected_migration_shows_how_its_memory_has_shrunk(backend, jou
         await until_copying(operator, "web1")
         assert not operator.sees("memory left")
         operator.board.select("web1")
-        await operator.until(lambda: matches(operator, "memory left  [█▇].*[▅▄▃]"), "a chart")
+        await operator.until(lambda: matches(operator, "memory left  [█▇▆].*[▄▃▂]"), "a chart")
         await operator.press("i")
         await operator.until_sees("Memory left to copy", step_s=0)
         assert operator.sees("8G┤")

@@ -34,7 +34,7 @@ async def test_opening_details_moves_no_card_out_of_sight(
     backend = SimulatedBackend(nodes=4, vms=20, seed=1, speed=0, scenario="calm")
     async with at_the_app(backend, journal, size=size) as operator:
         before, seen = operator.board.viewport.layout, cards_seen(operator)
-        assert len(seen) == len(operator.backend.cluster.vms)
+        assert seen == {vm.id for vm in operator.backend.cluster.vms if vm.node}
         await operator.press("i")
         await operator.until_sees("vCPU")
         opened = operator.board.viewport

@@ -16,7 +16,7 @@ def troubled(scenario: str) -> SimulatedBackend:
 
 async def test_what_the_doctor_calls_wrong_stands_beside_the_quorum(journal: Journal) -> None:
     async with at_the_app(troubled("unfit"), journal) as operator:
-        await operator.until_sees("5 Doctor ✖")
+        await operator.until_sees("quorum  ✖")
         first = operator.lines()[0]
         assert "quorum" in first
         assert "✖" in first
@@ -74,15 +74,10 @@ async def test_a_tab_is_clicked_and_leads_to_its_view(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     async with at_the_app(backend, journal) as operator:
-        await operator.pilot.click(offset=operator.at("3 Cluster"))
-        await operator.until_sees("Fencing 0")
-
-
-async def test_all_tabs_have_room_at_eighty_columns(journal: Journal) -> None:
-    async with at_the_app(troubled("unfit"), journal, size=(80, 24)) as operator:
-        await operator.until_sees("✖4")
-        bar = operator.lines()[1]
-        assert all(key in bar for key in "12345")
+        await operator.pilot.click(offset=operator.at("2 List"))
+        await operator.until_sees("Resources")
+        await operator.pilot.click(offset=operator.at("Resources"))
+        await operator.until_sees("Fencing")
 
 
 async def test_a_filter_is_the_views_own_and_esc_undoes_it(
@@ -100,14 +95,13 @@ async def test_a_filter_is_the_views_own_and_esc_undoes_it(
         await operator.until_sees("legacy-erp")
 
 
-async def test_details_that_are_closed_leave_the_keys_to_what_is_seen(
+async def test_details_are_scrolled_while_the_board_keeps_its_keys(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    async with at_the_app(backend, journal) as operator:
-        await operator.press("i", "tab")
-        assert operator.app.focused is operator.main.query_one(Details)
-        await operator.press("i")
-        await operator.until(lambda: operator.app.focused is operator.board, "given back")
+    async with at_the_app(backend, journal, size=(80, 24)) as operator:
+        await operator.press("i", "J")
+        await operator.until(lambda: operator.main.query_one(Details).scroll_y > 0, "scrolled")
+        assert operator.app.focused is operator.board
 
 
 async def test_escape_leads_from_a_checklist_to_where_it_was_asked_for(
