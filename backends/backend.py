@@ -29,7 +29,9 @@ from backends.model.plan import (
     FailedOperation,
     Plan,
     Prediction,
+    Transition,
     Verdict,
+    drop_pending,
 )
 from backends.model.replace import replace
 from backends.pacemaker.agents import KNOWN, Agents
@@ -156,6 +158,15 @@ class Backend(ABC):
 
         Raises what `predict` raises.
         """
+
+    async def simulate_states(self, steps: Sequence[Sequence[Command]]) -> tuple[Transition, ...]:
+        """The transitions in every state that these steps lead through, without the actions that
+        the cluster takes anyway. The cluster comes to rest after each step.
+
+        A backend that shows the past knows only the end state. Raises what `predict` raises.
+        """
+        actions = await self.simulate([command for step in steps for command in step])
+        return (drop_pending(actions, await self.simulate(())),)
 
     @abstractmethod
     async def simulate_failures(

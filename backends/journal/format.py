@@ -11,7 +11,7 @@ from __future__ import annotations
 import msgspec
 
 from backends.journal.fingerprint import Fingerprint, Recorded
-from backends.model.change import Step
+from backends.model.change import Hold, Step
 from backends.model.cluster import Constraint
 from backends.model.plan import Command
 from backends.model.reboot import RollingReboot
@@ -109,6 +109,8 @@ class Note(msgspec.Struct, frozen=True, tag="note"):
     """The VMs that a change has moved, stopped or started."""
     fingerprint: Fingerprint | None = None
     """Replaces that of the intent, whose operations are deleted by the reboots of the nodes."""
+    holds: tuple[Hold, ...] = ()
+    """The resources that a rescue puts into maintenance besides its VM."""
 
 
 class Closed(msgspec.Struct, frozen=True, tag="closed"):

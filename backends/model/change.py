@@ -6,6 +6,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
+from backends.model import commands
 from backends.model.plan import Command
 
 
@@ -63,6 +64,28 @@ class Step(Struct, frozen=True):
     """An `Outcome`. It is a plain string, so that a journal of a later version can be read."""
     node: str = ""
     """The node that `until` is about, if it is not that of the change."""
+    bystander: str | None = None
+    """The resource that `until` is about, if it is not that of the change; empty for the whole
+    cluster."""
+
+
+class Hold(Struct, frozen=True):
+    """A resource that is in maintenance while another one is probed, so that it keeps running."""
+
+    resource: str
+    before: str | None = None
+    """Its own maintenance attribute."""
+    migration: tuple[str, str | None] | None = None
+    """Source and target, if it is a VM that is migrating."""
+
+    @property
+    def begin(self) -> Command:
+        command = commands.set_maintenance(self.resource)
+        return Command(command.argv, f"{command.purpose}, so that the probe does not disturb it")
+
+    @property
+    def end(self) -> Command:
+        return commands.restore_maintenance(self.resource, self.before)
 
 
 class Change(Struct, frozen=True):
@@ -87,3 +110,7 @@ class Change(Struct, frozen=True):
     def name(self) -> str:
         """The name of what it is about; empty for the cluster."""
         return self.vm or self.node
+
+    @property
+    def commands(self) -> tuple[Command, ...]:
+        return tuple(step.command for step in self.steps)

@@ -174,6 +174,15 @@ def cleanup(resource: str, node: str) -> Command:
     )
 
 
+def probed_by(commands: Sequence[Command]) -> list[tuple[str, str | None]]:
+    """The resources whose history these commands delete, each with its node; `None` for all."""
+    return [
+        (argv[3], argv[5] if "--node" in argv else None)
+        for argv in (command.argv for command in commands)
+        if argv[:2] in (("crm_resource", "--refresh"), ("crm_resource", "--cleanup"))
+    ]
+
+
 def set_meta(vm: str, name: str, value: str) -> Command:
     words = ("--meta", "--set-parameter", name, "--parameter-value", value)
     return Command(("crm_resource", "--resource", vm, *words), f"set {name}={value} on {vm}")
@@ -193,6 +202,10 @@ def set_maintenance(vm: str) -> Command:
     """Put the VM into maintenance: Pacemaker no longer starts, stops or moves it."""
     command = set_meta(vm, MAINTENANCE, "true")
     return Command(command.argv, f"put {vm} into maintenance mode")
+
+
+def begins_maintenance(command: Command) -> bool:
+    return command.argv[3:] == set_maintenance("").argv[3:]
 
 
 def restore_maintenance(vm: str, before: str | None) -> Command:

@@ -101,6 +101,11 @@ class Action(Struct, frozen=True):
         return f"{self._what} ({self.reason})" if self.is_blocked else self._what
 
     @property
+    def primitive(self) -> str:
+        """The id of the resource, without the number of a clone's instance."""
+        return self.resource.partition(":")[0]
+
+    @property
     def is_blocked(self) -> bool:
         """Whether the scheduler wants this action but cannot carry it out."""
         return self.reason is not None and self.reason.startswith(BLOCKED)
@@ -122,6 +127,10 @@ class Action(Struct, frozen=True):
     def what(self) -> Action:
         """The action without its reason, whose wording may differ each time."""
         return replace(self, reason=None)
+
+
+Transition = tuple[Action, ...]
+"""What the scheduler decides in one state."""
 
 
 def drop_pending(actions: Iterable[Action], pending: Iterable[Action]) -> tuple[Action, ...]:

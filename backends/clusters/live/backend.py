@@ -21,7 +21,7 @@ from backends.clusters.live.writer import LiveWriter
 from backends.clusters.ssh import HostPool, Login
 from backends.model.cluster import Cluster, Migration, NodeKind, Phase, StaleSource
 from backends.model.errors import Refused, Unreachable, VmferryError
-from backends.model.plan import Action, Command, FailedOperation, Prediction
+from backends.model.plan import Action, Command, FailedOperation, Prediction, Transition
 from backends.model.replace import replace
 from backends.pacemaker import domains
 from backends.pacemaker.agents import KNOWN, Agents
@@ -171,6 +171,10 @@ class LiveBackend(Backend):
     def _require_supported(self) -> None:
         if (reason := why_unsupported(self.cluster)) is not None:
             raise Refused(reason, fix="update Pacemaker on the nodes")
+
+    async def simulate_states(self, steps: Sequence[Sequence[Command]]) -> tuple[Transition, ...]:
+        self._require_supported()
+        return await self._questions.simulate_states(steps)
 
     async def simulate_failures(
         self, commands: Sequence[Command], failures: Sequence[FailedOperation]

@@ -12,13 +12,14 @@ from typing import TypeVar
 from backends.aio.race import cancel
 from backends.aio.threads import run_in_thread
 from backends.backend import CommandResult
+from backends.clusters.live.transitions import simulate_states
 from backends.clusters.live.watcher import PacemakerWatcher
 from backends.clusters.ssh import Host, HostPool
 from backends.doctor import script as doctor_round
 from backends.model.audit import Loss, PlannedMoves
 from backends.model.errors import BadAnswer, CommandFailed, TimedOut, VmferryError
 from backends.model.findings import Facts, Probe, ProbeResult
-from backends.model.plan import Action, Command, FailedOperation, Prediction
+from backends.model.plan import Action, Command, FailedOperation, Prediction, Transition
 from backends.pacemaker.scheduler import failures as simulate_failed_migration
 from backends.pacemaker.scheduler import losses as simulate_losses
 from backends.pacemaker.scheduler import moves
@@ -148,6 +149,11 @@ class Queries:
         return await run_in_thread(
             moves.parse_single, answer.stdout, answer.stderr, answer.exit_status
         )
+
+    async def simulate_states(self, steps: Sequence[Sequence[Command]]) -> tuple[Transition, ...]:
+        host = await self._pacemaker_watcher.active_host()
+        run = partial(_ask_scheduler, host)
+        return await simulate_states(self._pacemaker_watcher.reading.cib_text, steps, run)
 
     async def simulate_failures(
         self, commands: Sequence[Command], failures: Sequence[FailedOperation]

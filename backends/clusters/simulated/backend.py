@@ -24,6 +24,7 @@ from backends.clusters.simulated import probes as probe_output
 from backends.clusters.simulated.console import SimulatedConsole
 from backends.clusters.simulated.excerpt import SettledVMs
 from backends.clusters.simulated.node_logs import REMARKS, printed
+from backends.clusters.simulated.transitions import simulate_states
 from backends.clusters.simulated.world import TICK_S, World
 from backends.command_log import CommandLog
 from backends.doctor import script as doctor_round
@@ -31,7 +32,7 @@ from backends.model.audit import NO_LOSS, Loss, PlannedMoves
 from backends.model.errors import BadConfiguration, CommandFailed, Unreachable
 from backends.model.findings import Facts, Probe
 from backends.model.logs import LogRequest
-from backends.model.plan import Action, Command, FailedOperation, Prediction
+from backends.model.plan import Action, Command, FailedOperation, Prediction, Transition
 from backends.model.replace import replace
 
 if TYPE_CHECKING:
@@ -136,6 +137,13 @@ class SimulatedBackend(Backend):
             actions = self.world.simulate([command.argv for command in commands])
             recorder.exit_status = 0
         return actions
+
+    async def simulate_states(self, steps: Sequence[Sequence[Command]]) -> tuple[Transition, ...]:
+        with self.commands.record(self.queried_node(), "crm_simulate --run --xml-pipe") as recorder:
+            await self.pause(_SIMULATE_S)
+            transitions = tuple(filter(None, simulate_states(self.world.state, steps)))
+            recorder.exit_status = 0
+        return transitions
 
     async def simulate_failures(
         self, commands: Sequence[Command], failures: Sequence[FailedOperation]

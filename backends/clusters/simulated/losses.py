@@ -8,6 +8,7 @@ from backends.clusters.simulated import commands, node_faults, operations, sched
 from backends.clusters.simulated.excerpt import SettledVMs
 from backends.clusters.simulated.scheduler import Placement
 from backends.clusters.simulated.state import State
+from backends.clusters.simulated.transitions import complete_actions
 from backends.model.audit import Loss, PlannedMoves
 from backends.model.plan import Action
 
@@ -33,21 +34,13 @@ def responses(state: State, losses: Iterable[Loss]) -> Iterator[tuple[Loss, tupl
 def carry_out(state: State, planned: PlannedMoves) -> tuple[Action, ...]:
     """Change this copy of the state as the plan would, at once, and return the actions."""
     done = scheduler.under_way(state, scheduler.present(state))
-    _arrive(state, done)
+    complete_actions(state, done)
     for command in planned.commands:
         commands.execute(state, command.argv)
         operations.end_probes(state)
     for moves in ([commands.prefer(*move) for move in planned.places.items()], []):
         now = scheduler.present(state)
         actions = scheduler.decide(state, Placement(now.places, [*now.constraints, *moves]))
-        _arrive(state, actions)
+        complete_actions(state, actions)
         done += actions
     return tuple(done)
-
-
-def _arrive(state: State, actions: list[Action]) -> None:
-    for action in actions:
-        if (guest := state.guests.get(action.resource)) is not None:
-            state.engage(guest, None)
-            guest.host = action.target
-            guest.failed, guest.started_with = False, guest.parameters

@@ -11,17 +11,26 @@ from backends.analysis.hosts import why_no_libvirt, why_start_fails
 from backends.analysis.moves.risks import warnings
 from backends.analysis.stops import INTERRUPTING, stopped_guests, why_migration_fails
 from backends.backend import Backend
-from backends.model.change import Change, Outcome
+from backends.model import commands
+from backends.model.change import Change, Hold, Outcome, Step
 from backends.model.cluster import VM, Cluster
 from backends.model.plan import Action, ActionKind
+from backends.model.replace import replace
 from backends.model.text import span_text
 from backends.operations.change.kinds import STOPPING
 from backends.operations.change.proofs import with_members
+from backends.operations.core.bystanders import find_bystanders
+from backends.operations.core.simulation import predict_side_effects
+
+MOST_HOLDS = 8
+"""With more bystanders, the whole cluster is in maintenance during a probe."""
 
 
 class PredictedChange(Struct, frozen=True):
     """What the scheduler would do because of a change."""
 
+    change: Change
+    """With the steps that keep bystanders running. This is the one to show and to make."""
     actions: tuple[Action, ...]
     stopped: tuple[str, ...]
     """The VMs whose guests are stopped, that of the change included."""
@@ -36,25 +45,19 @@ class PredictedChange(Struct, frozen=True):
 
 
 async def predict_change(backend: Backend, change: Change) -> PredictedChange:
-    """Ask the scheduler what it would do after each command, without what it would do anyway.
-
-    Of several probes in a row, only the last is asked about. Raises what `Backend.simulate` raises.
-    """
-    steps = [step for step in change.steps if step.command.node is None]
-    sent = [step.command for step in steps]
-    probes = [n for n, step in enumerate(steps) if step.until == Outcome.PROBED]
-    anyway, *predicted = await asyncio.gather(
-        backend.simulate(()),
-        *(backend.simulate(sent[: n + 1]) for n in range(len(sent)) if n not in probes[:-1]),
+    """Ask the scheduler what it would do in every state of the change, without what it would do
+    anyway. Raises what `Backend.simulate` raises."""
+    (change, actions), pending = await asyncio.gather(
+        _protect_bystanders(backend, change), backend.simulate(())
     )
-    known = {action.what for action in anyway}
-    actions = tuple({a.what: a for each in predicted for a in each if a.what not in known}.values())
     cluster = backend.cluster
     stopped = stopped_guests(cluster, actions)
     targets = {a.resource: a.target for a in actions if a.kind is ActionKind.MIGRATE}
     migrating = [vm for vm in cluster.vms if vm.id in targets]
     objection = (
-        _why_no_effect(cluster, change, actions if change.kind in STOPPING else predicted[-1])
+        _why_no_effect(
+            cluster, change, actions if change.kind in STOPPING else (*actions, *pending)
+        )
         or _why_too_short(change, migrating)
         or (_why_fenced(cluster, stopped) if change.kind in STOPPING else None)
     )
@@ -65,20 +68,48 @@ async def predict_change(backend: Backend, change: Change) -> PredictedChange:
         if (why := why_migration_fails(cluster, action)) is not None
     )
     starts = filter(None, (why_start_fails(cluster, action) for action in actions))
-    return PredictedChange(actions, stopped, objection, (*starts, *failing, *risks))
+    return PredictedChange(change, actions, stopped, objection, (*starts, *failing, *risks))
+
+
+async def _protect_bystanders(
+    backend: Backend, change: Change
+) -> tuple[Change, tuple[Action, ...]]:
+    """The change with the holds that its probes need, and its actions."""
+    if any(step.until == Outcome.PROBED for step in change.steps):
+        bystanders = await find_bystanders(
+            backend, change.vm, lambda holds: _with_holds(change, holds).commands, most=MOST_HOLDS
+        )
+        if not bystanders.disturbed:
+            return _with_holds(change, bystanders.holds), bystanders.actions
+        change = _in_cluster_maintenance(change)
+    return change, await predict_side_effects(backend, change.commands)
+
+
+def _with_holds(change: Change, holds: Sequence[Hold]) -> Change:
+    """They end last: if the probe finds the resource stopped, it is started beside them."""
+    begin = (Step(hold.begin, Outcome.IN_MAINTENANCE, bystander=hold.resource) for hold in holds)
+    end = (Step(hold.end, Outcome.OUT_OF_MAINTENANCE, bystander=hold.resource) for hold in holds)
+    return replace(change, steps=(*begin, *change.steps, *end))
+
+
+def _in_cluster_maintenance(change: Change) -> Change:
+    begin = Step(commands.set_option("maintenance-mode", "true"), Outcome.IN_MAINTENANCE, "", "")
+    end = Step(commands.delete_option("maintenance-mode"), Outcome.OUT_OF_MAINTENANCE, "", "")
+    probes = (step for step in change.steps if step.until == Outcome.PROBED)
+    return replace(change, steps=(begin, *probes, end))
 
 
 def _why_no_effect(cluster: Cluster, change: Change, actions: Sequence[Action]) -> str | None:
     name, last, ids = change.vm, change.steps[-1], with_members(cluster, change.vm)
-    own = [action for action in actions if action.resource.partition(":")[0] in ids]
-    if change.kind in STOPPING:
-        stops = any(action.kind in INTERRUPTING for action in own)
-        return None if stops else f"Pacemaker would not stop {name}"
+    own = [action for action in actions if action.primitive in ids]
+    if change.kind in STOPPING and not any(action.kind in INTERRUPTING for action in own):
+        return f"Pacemaker would not stop {name}"
     if last.until == Outcome.RUNNING:
         starts = [action for action in own if action.kind in (ActionKind.START, ActionKind.PROMOTE)]
         if all(action.is_blocked for action in starts):
             why = f": {starts[0].reason}" if starts else " on any node"
-            return f"Pacemaker would not start {name}{why}"
+            again = " again" if change.kind in STOPPING else ""
+            return f"Pacemaker would not start {name}{again}{why}"
     vm = cluster.vm(name)
     elsewhere = vm is not None and vm.node not in (None, last.node)
     arrives = any(action.target == last.node and not action.is_blocked for action in own)

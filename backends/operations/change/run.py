@@ -15,6 +15,7 @@ from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import Cluster, VMState
 from backends.model.errors import CommandFailed, NotPermitted, Refused, WorkflowFailed
 from backends.model.plan import Action
+from backends.model.resources import Resource
 from backends.operations.change.kinds import TEXTS
 from backends.operations.change.plan import PredictedChange, predict_change
 from backends.operations.change.proofs import is_reached
@@ -35,6 +36,7 @@ __all__ = ["PredictedChange", "finish_change", "make_change", "predict_change"]
 
 IDLE_S = 30.0
 """If the cluster does nothing at all for this long, a change will not have its effect any more."""
+PROBE_BEGINS_WITHIN_S = 10.0
 REJECTED = "refused by the cluster"
 """The outcome in the journal if the last command had no effect."""
 _RUNNING = (VMState.RUNNING, VMState.PAUSED)
@@ -113,6 +115,7 @@ async def _carry_out(
     sent, concerned = _sent(entry), {intent.vm} - {""}
     places = {vm.id: vm.node for vm in backend.cluster.vms}
     guard = partial(MigrationGuard(backend, Journal(entry.path.parent), report).check, concerned)
+    resource = backend.cluster.resource(intent.vm)
     for number, step in enumerate(intent.steps):
         if str(step.command) in sent and step is not intent.steps[-1]:
             continue
@@ -120,6 +123,8 @@ async def _carry_out(
             concerned |= await _send(backend, entry, step, report, confirmed, first=number == 0)
         report(Progress(intent.vm, Stage.FOLLOWING, _waiting(intent, step)))
         await _prove(backend, entry, step, guard)
+        if step.until == Outcome.PROBED and resource is not None:
+            await _wait_until_found(backend, resource)
     await settled(backend, concerned, guard)
     moved = [
         vm for vm in backend.cluster.vms if vm.id in concerned and vm.node != places.get(vm.id)
@@ -152,7 +157,8 @@ _UNTIL = {
 
 
 def _waiting(intent: Intent, step: Step) -> str:
-    name = intent.vm or intent.source or "the cluster"
+    own = intent.vm or intent.source
+    name = (own if step.bystander is None else step.bystander) or "the cluster"
     words = next((text for known, text in _UNTIL.items() if known == step.until), None)
     return f"waiting until {name} {words or f'is {step.until}'}"
 
@@ -221,7 +227,25 @@ async def _prove(
     raise _unfinished(backend.cluster, intent, rest, why)
 
 
+async def _wait_until_found(backend: Backend, before: Resource) -> None:
+    """Wait for the probe of a resource that runs no VM, whose history the state does not have. If
+    it was not active after all, that shows only in that nothing happens any more."""
+    await backend.refresh()
+    busy_at = time.monotonic()
+    async with aclosing(ticking(backend)) as states:
+        async for cluster in states:
+            resource = cluster.resource(before.id)
+            if is_busy(cluster) or cluster.stale_pacemaker() is not None:
+                busy_at = time.monotonic()
+            elif resource is None or dict(before.roles).keys() <= dict(resource.roles).keys():
+                return
+            if time.monotonic() > busy_at + PROBE_BEGINS_WITHIN_S:
+                return
+
+
 def _is_reached(cluster: Cluster, intent: Intent, step: Step) -> bool:
+    if step.bystander is not None:
+        return is_reached(cluster, step.until, step.bystander, "")
     return is_reached(
         cluster, step.until, intent.vm, step.node or intent.source or "", intent.calls
     )

@@ -17,6 +17,7 @@ from backends.model.commands import moves
 from backends.model.errors import Refused, VmferryError
 from backends.model.plan import Action, ActionKind, Command, Plan
 from backends.operations.core.protection import protections
+from backends.operations.core.simulation import predict_side_effects as predict_side_effects
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
@@ -29,18 +30,6 @@ from backends.operations.core.steps import (
     sending,
     wait_for,
 )
-
-
-async def predict_side_effects(backend: Backend, commands: Sequence[Command]) -> tuple[Action, ...]:
-    """What these commands would make the cluster do, without what it would do anyway.
-
-    Raises what `Backend.simulate` raises.
-    """
-    predicted = await backend.simulate(commands)
-    if not predicted:
-        return ()
-    anyway = {action.what for action in await backend.simulate(())}
-    return tuple(action for action in predicted if action.what not in anyway)
 
 
 async def can_run_together(backend: Backend, plans: Sequence[Plan]) -> bool:

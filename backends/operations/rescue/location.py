@@ -10,7 +10,7 @@ from functools import partial
 from backends.analysis.op_history import calls, operation_key
 from backends.analysis.preconditions import unprotected
 from backends.backend import Backend
-from backends.journal.store import JournalEntry
+from backends.journal.store import Intent, JournalEntry
 from backends.model import commands
 from backends.model.cluster import LOST, VM, Cluster, Fencing, NodeState
 from backends.model.errors import WorkflowFailed
@@ -51,12 +51,13 @@ async def require_maintenance(backend: Backend, vm: str) -> None:
 async def locate_guest(
     backend: Backend,
     entry: JournalEntry,
+    intent: Intent,
     fenced_before: Collection[Fencing],
     report: ProgressCallback,
     *,
     ends: bool,
 ) -> None:
-    """Have Pacemaker probe where the guest runs, because its record of that may be wrong.
+    """Have Pacemaker probe where the guest of `intent` runs, because its record may be wrong.
 
     After a failed `migrate_to`, Pacemaker considers the VM active on both nodes. After one that
     succeeded in maintenance, it considers the VM stopped if the VM was on the target before
@@ -67,7 +68,6 @@ async def locate_guest(
     A guest that is found nowhere may be started only if no node is in doubt. `fenced_before`: the
     fencing events before the rescue began. Raises `WorkflowFailed` and `MaintenanceEnded`.
     """
-    intent = entry.intent
     vm = intent.vm
     began = time.monotonic()
     places: tuple[str, ...] | None = None
@@ -85,7 +85,7 @@ async def locate_guest(
         if reason := unprotected(backend.cluster, require_vm(backend.cluster, vm)):
             raise WorkflowFailed(f"{vm} stays in maintenance mode: {reason.reason}", fix=reason.fix)
         report(sending(vm, Stage.PROBING, commands.reprobe(vm)))
-        found = await _look_anew(backend, entry)
+        found = await _look_anew(backend, entry, intent)
         # For a node where Pacemaker does not probe, the history shows the past, not the present.
         seen = {node.name for node in backend.cluster.nodes if can_be_probed(node)}
         if any(op.node in seen and op.task in MIGRATION_TASKS for op in found.history):
@@ -151,15 +151,15 @@ def probe_commands(cluster: Cluster, vm: VM, nodes: Collection[str] = ()) -> tup
     return tuple(commands.reprobe(vm.id, node) for node in asked)
 
 
-async def _look_anew(backend: Backend, entry: JournalEntry) -> VM:
+async def _look_anew(backend: Backend, entry: JournalEntry, intent: Intent) -> VM:
     """Probe the VM on every node that knows it, and return it when all have answered.
 
     The nodes are also taken from the intent, since the history may be empty when a rescue is
     resumed.
     """
-    known = require_vm(backend.cluster, entry.intent.vm)
+    known = require_vm(backend.cluster, intent.vm)
     old = set(calls(known))
-    nodes = {node for node, *_ in (*old, *entry.intent.calls)}
+    nodes = {node for node, *_ in (*old, *intent.calls)}
     for look in probe_commands(backend.cluster, known, nodes):
         await send(backend, entry, Stage.PROBING, look)
 

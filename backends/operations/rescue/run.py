@@ -10,10 +10,11 @@ requirements of these steps are checked before the first one
 
 from __future__ import annotations
 
-import asyncio
 import time
 from collections.abc import Collection, Sequence
-from typing import NamedTuple
+from functools import partial
+
+from msgspec import Struct
 
 from backends.analysis.constraints import clear_command
 from backends.analysis.op_history import calls, failed_migration
@@ -23,9 +24,11 @@ from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.journal.store import Intent, Journal, JournalEntry
 from backends.model import commands
+from backends.model.change import Hold
 from backends.model.cluster import VM, Cluster, Migration, NodeState, Phase, VMState
 from backends.model.errors import Refused, VmferryError
 from backends.model.plan import Action, Command
+from backends.operations.core.bystanders import find_bystanders
 from backends.operations.core.preflight import require_permission
 from backends.operations.core.steps import (
     Progress,
@@ -37,6 +40,7 @@ from backends.operations.core.steps import (
     sending,
     wait_for,
 )
+from backends.operations.rescue.holds import record_holds, with_holds
 from backends.operations.rescue.jobs import end_copy, require_job_control
 from backends.operations.rescue.location import PROBED_WITHIN_S, probe_commands
 from backends.operations.rescue.steps import RELEASED_WITHIN_S, RescueMode, finish_rescue, rests
@@ -89,7 +93,9 @@ def effective_mode(journal: Journal, cluster: Cluster, vm: VM, way: RescueMode) 
     return RescueMode.CUT if way is RescueMode.ABORT and is_guarded(journal, cluster, vm) else way
 
 
-def steps(cluster: Cluster, vm: VM, way: RescueMode) -> tuple[Command, ...]:
+def steps(
+    cluster: Cluster, vm: VM, way: RescueMode, holds: Sequence[Hold] = ()
+) -> tuple[Command, ...]:
     """The commands that will be sent, in order, to be shown to the operator."""
     migration = cluster.migration(vm.id)
     source, target = _source_and_target(vm, migration)
@@ -100,9 +106,9 @@ def steps(cluster: Cluster, vm: VM, way: RescueMode) -> tuple[Command, ...]:
     )
     return (
         commands.set_maintenance(vm.id),
-        *abort,
-        clear_command(vm, target),
-        *probe_commands(cluster, vm),
+        *with_holds(
+            cluster, (*abort, clear_command(vm, target), *probe_commands(cluster, vm)), holds
+        ),
         *((commands.clear(vm.group),) if vm.group and vm.group_constraints else ()),
         commands.restore_maintenance(vm.id, vm.own_maintenance),
     )
@@ -114,27 +120,35 @@ async def also_stopped(backend: Backend, vm: VM, way: RescueMode) -> tuple[str, 
     Some depend on where this VM runs, and had to make room for its migration, for instance. Raises
     what `Backend.simulate` raises.
     """
-    return (await _predict(backend, vm, way)).others
+    return (await plan_rescue(backend, vm, way)).stopped
 
 
-class _Predicted(NamedTuple):
-    own: tuple[Action, ...]
-    """What Pacemaker would do with the VM right after the rescue."""
-    others: tuple[str, ...]
-    """The other VMs whose guests it would stop meanwhile or afterwards."""
+class RescuePlan(Struct, frozen=True):
+    commands: tuple[Command, ...]
+    actions: tuple[Action, ...] = ()
+    """What Pacemaker would do to other resources, meanwhile or afterwards."""
+    stopped: tuple[str, ...] = ()
+    """The other VMs whose guests it would stop, such as those that had made room for this one."""
+    held: tuple[Hold, ...] = ()
+    objection: str | None = None
 
 
-async def _predict(backend: Backend, vm: VM, way: RescueMode) -> _Predicted:
-    """Simulate the first step and all steps, at the same time: the migration may soon time out."""
-    sent = steps(backend.cluster, vm, way)
-    first, whole = await asyncio.gather(backend.simulate(sent[:1]), backend.simulate(sent))
-    own = tuple(action for action in whole if action.resource == vm.id)
-    stopped = dict.fromkeys(stopped_guests(backend.cluster, (*first, *whole)))
-    others = [name for name in stopped if name != vm.id]
-    if others:
-        anyway = stopped_guests(backend.cluster, await backend.simulate(()))
-        others = [name for name in others if name not in anyway]
-    return _Predicted(own, tuple(others))
+async def plan_rescue(backend: Backend, vm: VM, way: RescueMode) -> RescuePlan:
+    """The commands of a rescue, with those that keep bystanders running, and what they cause.
+
+    Raises what `Backend.simulate` raises.
+    """
+    cluster = backend.cluster
+    commands_with = partial(steps, cluster, vm, way)
+    if way is RescueMode.CUT:
+        return RescuePlan(commands_with())
+    bystanders = await find_bystanders(backend, vm.id, commands_with)
+    sent = commands_with(bystanders.holds)
+    others = tuple(action for action in bystanders.actions if action.resource != vm.id)
+    stopped = tuple(name for name in stopped_guests(cluster, others) if name != vm.id)
+    own = [action for action in bystanders.actions if action.resource == vm.id]
+    reason = _begins_again(vm, own) if own and way is RescueMode.ABORT else None
+    return RescuePlan(sent, others, stopped, bystanders.holds, reason)
 
 
 async def rescue(
@@ -169,15 +183,15 @@ async def rescue(
         raise Refused(
             f"{vm_id} is already guarded: it stays in maintenance mode until its copy has ended"
         )
-    predicted = await _predict(backend, vm, way)
-    if way is RescueMode.ABORT and predicted.own:
-        raise Refused(_begins_again(vm, predicted.own))
-    if unconfirmed := [name for name in predicted.others if name not in confirmed]:
+    plan = await plan_rescue(backend, vm, way)
+    if plan.objection is not None:
+        raise Refused(plan.objection)
+    if unconfirmed := [name for name in plan.stopped if name not in confirmed]:
         raise Refused(
             f"Pacemaker would stop {', '.join(unconfirmed)} because of it, which was not confirmed",
             fix="review the new plan; nothing was changed",
         )
-    await require_permission(backend, vm_id, steps(backend.cluster, vm, way), report)
+    await require_permission(backend, vm_id, plan.commands, report)
     entry = journal.create_entry(
         Intent(
             kind=way.value,
@@ -187,7 +201,7 @@ async def rescue(
             target=target,
             reboot=False,
             at=time.time(),
-            confirmed=predicted.others,
+            confirmed=plan.stopped,
             keep=keep,
             calls=calls(vm),
             maintenance=vm.own_maintenance,
@@ -195,6 +209,7 @@ async def rescue(
         backend.cluster,
     )
     try:
+        record_holds(entry, plan.held)
         await finish_rescue(backend, entry, report)
     finally:
         entry.release()

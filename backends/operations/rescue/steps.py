@@ -13,6 +13,7 @@ from collections.abc import Collection
 from contextlib import suppress
 from enum import StrEnum
 from functools import partial
+from weakref import WeakKeyDictionary
 
 from backends.analysis.op_history import calls, was_started
 from backends.analysis.preconditions import unprotected
@@ -23,6 +24,7 @@ from backends.model import commands
 from backends.model.cluster import VM, Cluster, ConstraintKind, Fencing, VMState
 from backends.model.errors import ClusterStopped, TimedOut, Unreachable, WorkflowFailed
 from backends.model.plan import ActionKind, Command
+from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
     CLEARED_WITHIN_S,
     Progress,
@@ -36,6 +38,14 @@ from backends.operations.core.steps import (
     wait_for,
 )
 from backends.operations.rescue.absence import fenced_nodes
+from backends.operations.rescue.holds import (
+    begin_holds,
+    end_holds,
+    hold_bystanders,
+    locate_bystanders,
+    recorded_holds,
+    require_no_holds,
+)
 from backends.operations.rescue.jobs import end_copy
 from backends.operations.rescue.location import (
     ENDED_WITHIN_S,
@@ -79,6 +89,9 @@ SILENT_FOR_S = 60.0
 """If the queried node dies, another one has replaced it by then."""
 GIVEN_BACK_WITHIN_S = 60.0
 """Whoever put the VM into maintenance has ended that by then, or is gone."""
+
+_PROBING: WeakKeyDictionary[Backend, asyncio.Lock] = WeakKeyDictionary()
+"""No rescue may end a maintenance on which the probe of another one relies."""
 
 
 class RescueMode(StrEnum):
@@ -136,6 +149,10 @@ async def _carry_out(
         vm = await wait_for(
             backend, vm_id, lambda vm: vm.maintenance, "maintenance", within_s=NOTICED_WITHIN_S
         )
+    if recorded_holds(entry):
+        await begin_holds(backend, entry, report)
+    elif intent.kind != RescueMode.ABORT:  # an abort has just found that it needs none
+        await hold_bystanders(backend, entry, report)
     ends = intent.kind == RescueMode.ABORT or _target_leaves(backend.cluster, vm_id)
     if ends:
         abort = partial(send, backend, entry, Stage.ABORTING)
@@ -167,14 +184,14 @@ async def _carry_out(
         keeps = intent.kind == RescueMode.GUARD and intent.keep
         if not keeps and not _wanted_elsewhere(require_vm(backend.cluster, vm_id), intent.target):
             await clear_constraints(backend, entry, report)
-        await locate_guest(
-            backend,
-            entry,
-            fenced_before,
-            report,
-            ends=intent.kind in (RescueMode.ABORT, RescueMode.RECOVER),
-        )
-        await _release(backend, entry, report)
+        async with _PROBING.setdefault(backend, asyncio.Lock()):
+            await hold_bystanders(backend, entry, report)
+            ends = intent.kind in (RescueMode.ABORT, RescueMode.RECOVER)
+            await locate_guest(backend, entry, intent, fenced_before, report, ends=ends)
+            await locate_bystanders(backend, entry, fenced_before, report)
+            # What must run with the VM follows it first: while held, it would attract the VM.
+            await end_holds(backend, entry, report)
+            await _release(backend, entry, report)
     except MaintenanceEnded:
         await _report_ended_maintenance(backend, entry, report)
 
@@ -191,6 +208,8 @@ async def _report_ended_maintenance(
     now = await wait_for(
         backend, vm, rests, "it to settle", within_s=RELEASED_WITHIN_S, queued=True
     )
+    await end_holds(backend, entry, report)
+    require_no_holds(backend.cluster, entry)
     entry.close("taken out of maintenance by somebody else")
     text = f"somebody else took {vm} out of maintenance mode: it is {now.state.value} on {now.node}"
     if was_started(entry.intent.calls, now):
@@ -224,6 +243,7 @@ async def _release(backend: Backend, entry: JournalEntry, report: ProgressCallba
     # If the guest runs nowhere, a start is just what is wanted.
     if planned and place is not None and not wished:
         entry.note(Stage.RELEASING, "; ".join(map(str, planned)))
+        require_no_holds(backend.cluster, entry, f"{vm} stays in maintenance mode")
         entry.close("left in maintenance")
         raise WorkflowFailed(
             (
@@ -232,11 +252,10 @@ async def _release(backend: Backend, entry: JournalEntry, report: ProgressCallba
             ),
             fix=f"fix the cause, then run: {command}",
         )
-    others = {*stopped_guests(backend.cluster, predicted)} - {vm, *intent.confirmed}
-    if others:
-        others -= {*stopped_guests(backend.cluster, await backend.simulate(()))}
-    if others:
+    effects = await predict_side_effects(backend, [command]) if predicted else ()
+    if others := {*stopped_guests(backend.cluster, effects)} - {vm, *intent.confirmed}:
         names = ", ".join(sorted(others))
+        require_no_holds(backend.cluster, entry, f"{vm} stays in maintenance mode")
         entry.close("left in maintenance")
         raise WorkflowFailed(
             f"{vm} runs on {place or 'no node'} and stays in maintenance mode, because Pacemaker "
@@ -263,6 +282,8 @@ async def _release(backend: Backend, entry: JournalEntry, report: ProgressCallba
         within_s=ENDED_WITHIN_S if planned else RELEASED_WITHIN_S,
         queued=True,
     )
+    await end_holds(backend, entry, report)
+    require_no_holds(backend.cluster, entry)
     restarted = any(isinstance(line, Note) and line.text == RESTARTED for line in entry.lines)
     if restarted or was_started(known, now) or now.node is None:
         entry.close("restarted")

@@ -17,6 +17,9 @@ from backends.pacemaker.cib.locations import is_cli_constraint, node_of
 from backends.pacemaker.config.node_attributes import names_of_nodes
 from backends.pacemaker.xml import number, parse
 
+_ACTIVE = ("0", "8")
+"""The exit codes of an agent for success, and for a resource that runs promoted."""
+
 
 def apply_commands(cib: etree._Element, commands: Iterable[Command]) -> None:
     """Apply the commands to this copy of a CIB. Raises `ValueError` for an unknown command."""
@@ -150,28 +153,49 @@ def _set_constraints(cib: etree._Element, text: str) -> None:
         constraints.append(wanted)
 
 
-def _forget(cib: etree._Element, vm: str, name: str) -> None:
+def erase_history(cib: etree._Element, resource: str, node: str | None) -> bool:
+    """The moment before the probe on this node; `None`: on all. Returns whether there was any."""
+    histories = _histories(cib, resource, node)
+    for history in histories:
+        _remove(history)
+    return bool(histories)
+
+
+def _histories(cib: etree._Element, resource: str, node: str | None) -> list[etree._Element]:
+    return [
+        history
+        for state in _node_states(cib, node)
+        for history in state.iterfind("lrm/lrm_resources/lrm_resource")
+        if history.get("id", "").partition(":")[0] == resource
+    ]
+
+
+def _node_states(cib: etree._Element, node: str | None) -> list[etree._Element]:
+    return [each for each in cib.iterfind("status/node_state") if node in (None, each.get("uname"))]
+
+
+def _remove(element: etree._Element) -> None:
+    if (parent := element.getparent()) is not None:
+        parent.remove(element)
+
+
+def _forget(cib: etree._Element, resource: str, node: str) -> None:
     """The history and the fail counts of the resource on the node, as the next probe there would
     leave them."""
-    for state in cib.iterfind("status/node_state"):
-        if state.get("uname") != name:
-            continue
-        for resource in state.findall("lrm/lrm_resources/lrm_resource"):
-            if resource.get("id") != vm:
-                continue
-            runs = _runs_there(resource)
-            for operation in resource.findall("lrm_rsc_op"):
-                if not runs or operation.get("rc-code") != "0":
-                    resource.remove(operation)
-            if not runs and (history := resource.getparent()) is not None:
-                history.remove(resource)
-        for each in state.iterfind("transient_attributes/instance_attributes"):
-            for pair in each.findall("nvpair"):
-                if pair.get("name", "").partition("#")[0] in (
-                    f"fail-count-{vm}",
-                    f"last-failure-{vm}",
-                ):
-                    each.remove(pair)
+    for history in _histories(cib, resource, node):
+        if _runs_there(history):
+            history[:] = [each for each in history if each.get("rc-code") in _ACTIVE]
+        else:
+            _remove(history)
+    _clear_fail_counts(cib, resource, node)
+
+
+def _clear_fail_counts(cib: etree._Element, resource: str, node: str | None) -> None:
+    names = (f"fail-count-{resource}", f"last-failure-{resource}")
+    for state in _node_states(cib, node):
+        for pair in state.findall("transient_attributes/instance_attributes/nvpair"):
+            if pair.get("name", "").partition("#")[0] in names:
+                _remove(pair)
 
 
 def _runs_there(history: etree._Element) -> bool:
@@ -188,22 +212,19 @@ def _probe_again(cib: etree._Element, vm: str) -> None:
 
     Only the latest entries of a migration are removed. The entry that started the VM stays.
     """
-    for resource in cib.findall("status/node_state/lrm/lrm_resources/lrm_resource"):
-        if resource.get("id") != vm:
-            continue
-        for operation in resource.findall("lrm_rsc_op"):
+    for history in _histories(cib, vm, None):
+        for operation in history.findall("lrm_rsc_op"):
             pending = operation.get("op-status") == "-1"
             if pending or operation.get("operation") == "migrate_to":
-                resource.remove(operation)
-        if not any(_shows_it_running(operation) for operation in resource):
-            parent = resource.getparent()
-            if parent is not None:
-                parent.remove(resource)
+                history.remove(operation)
+        if not any(map(_shows_it_running, history)):
+            _remove(history)
+    _clear_fail_counts(cib, vm, None)
 
 
 def _shows_it_running(operation: etree._Element) -> bool:
-    started = operation.get("operation") in ("start", "migrate_from", "monitor")
-    return started and operation.get("rc-code") == "0"
+    leaves = operation.get("operation") in ("stop", "migrate_to")
+    return not leaves and operation.get("rc-code") in _ACTIVE
 
 
 def _primitive(cib: etree._Element, vm: str) -> etree._Element:

@@ -12,8 +12,9 @@ from pathlib import Path
 from backends.analysis.constraints import ids_kept_by_moves
 from backends.backend import Backend, CommandResult
 from backends.clusters.live.state import parse_state
+from backends.clusters.live.transitions import simulate_states
 from backends.model.findings import Facts, Probe
-from backends.model.plan import Action, Command, FailedOperation, Prediction
+from backends.model.plan import Action, Command, FailedOperation, Prediction, Transition
 from backends.pacemaker.scheduler import failures as simulate_failed_migration
 from backends.pacemaker.scheduler import moves
 
@@ -103,6 +104,12 @@ class RecordedCluster(Backend):
         argv, stdin = moves.commands_request(self._cib, commands)
         answer = self._tools.ask(argv, stdin)
         return moves.parse_single(answer.stdout, answer.stderr, answer.exit_status)
+
+    async def simulate_states(self, steps: Sequence[Sequence[Command]]) -> tuple[Transition, ...]:
+        async def run(argv: Sequence[str], stdin: bytes) -> CommandResult:
+            return self._tools.ask(argv, stdin)
+
+        return await simulate_states(self._cib, steps, run)
 
     async def simulate_failures(
         self, commands: Sequence[Command], failures: Sequence[FailedOperation]

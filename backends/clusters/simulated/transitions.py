@@ -1,0 +1,51 @@
+"""What the simulated scheduler would do in every state that commands lead through."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from backends.clusters.simulated import commands, operations, resources, scheduler
+from backends.clusters.simulated.state import State
+from backends.model.commands import probed_by
+from backends.model.plan import Action, Command, Transition, drop_pending
+from backends.model.replace import replace
+
+
+def simulate_states(original: State, steps: Sequence[Sequence[Command]]) -> Iterator[Transition]:
+    """See `Backend.simulate_states`."""
+    pending, state = _decide(original), original.kept()
+    for guest in state.guests.values():
+        guest.job = None  # aborts are sent only after other jobs have ended
+    for step in steps:
+        before = replace(state, meta=dict(state.meta))
+        for command in step:
+            commands.execute(state, command.argv)
+            operations.end_probes(state)
+        yield drop_pending(_decide_without_history(state, step), pending)
+        actions = (*_decide(state), *resources.starts_and_stops(before, state))
+        actions = drop_pending(actions, pending)
+        yield actions
+        complete_actions(state, actions)
+
+
+def _decide(state: State) -> list[Action]:
+    return scheduler.decide(state, scheduler.present(state))
+
+
+def _decide_without_history(state: State, step: Sequence[Command]) -> list[Action]:
+    """Until it is probed, a VM in maintenance counts as stopped, and is assigned to no node."""
+    forgotten = {
+        name: replace(guest, host=None, activity=None, target_role="Stopped")
+        for name, node in probed_by(step)
+        if (guest := state.guests.get(name)) and guest.maintenance and node in (None, guest.host)
+    }
+    return _decide(replace(state, guests=state.guests | forgotten)) if forgotten else []
+
+
+def complete_actions(state: State, actions: Iterable[Action]) -> None:
+    """Change this copy of the state as if the actions had succeeded."""
+    for action in actions:
+        if (guest := state.guests.get(action.resource)) is not None:
+            state.engage(guest, None)
+            guest.host = action.target
+            guest.failed, guest.started_with = False, guest.parameters

@@ -1,0 +1,39 @@
+"""Everything that Pacemaker and its agents would do because of some commands."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import groupby
+
+from backends.backend import Backend
+from backends.model.cluster import Cluster
+from backends.model.commands import SET_OPERATION, begins_maintenance, probed_by
+from backends.model.plan import Action, Command
+from backends.operations.core.unmounts import add_killed_guests
+
+_ABORT = ("virsh", "domjobabort")
+
+
+async def predict_side_effects(backend: Backend, commands: Sequence[Command]) -> tuple[Action, ...]:
+    """The actions in every state that these commands lead through, in order, without those that
+    the cluster takes anyway. Raises what `Backend.simulate` raises."""
+    transitions = await backend.simulate_states(_group_steps(backend.cluster, commands))
+    actions = await add_killed_guests(backend, transitions)
+    return tuple({action.what: action for action in actions}.values())
+
+
+def _group_steps(cluster: Cluster, commands: Sequence[Command]) -> list[list[Command]]:
+    """One step for each command, except where the states in between show nothing more."""
+
+    def step_of(numbered: tuple[int, Command]) -> int | str:
+        position, command = numbered
+        if probed_by([command]):
+            return "probes"
+        if command.argv[:-1] == SET_OPERATION:
+            return "options of operations"
+        if cluster.migrations and (begins_maintenance(command) or command.node is not None):
+            return "during the copy"  # Pacemaker begins no transition before that has ended
+        return position
+
+    noticed = [each for each in commands if each.node is None or each.argv[:2] == _ABORT]
+    return [[command for _, command in step] for _, step in groupby(enumerate(noticed), step_of)]
