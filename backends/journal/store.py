@@ -37,6 +37,7 @@ from backends.journal.format import (
     read,
 )
 from backends.journal.last_viewed import LastViewed
+from backends.journal.results import MigrationResults
 from backends.model.cluster import Cluster, ConstraintKind
 from backends.model.errors import BadConfiguration
 
@@ -143,6 +144,7 @@ class Journal:
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         self.last_viewed = LastViewed(directory)
+        self.results = MigrationResults(directory)
 
     @classmethod
     def default(cls) -> Self:

@@ -275,21 +275,30 @@ class Migration(msgspec.Struct, frozen=True):
     rate_bytes_per_s: int | None = None
     dirty_rate_bytes_per_s: int | None = None
     iteration: int | None = None
+    """The pass over the guest's memory, from 1."""
     downtime_ms: int | None = None
     """The expected downtime while memory is copied, the real one after the switch-over."""
     elapsed_s: float | None = None
     eta_s: float | None = None
     deadline_s: float | None = None
-    """Time left until migrate_to times out. Pacemaker then reboots the guest."""
+    """Time left until migrate_to times out. Without `on-fail=block`, the guest is then rebooted."""
+    pass_bytes: tuple[int, ...] = ()
+    """What each of the last passes has left for the next, the newest last."""
+    throttle_percent: int | None = None
+    """The share of CPU time that auto-converge takes from the guest."""
+    stalled: bool = False
+    """Whether the passes no longer shrink."""
 
     @property
     def percent(self) -> float | None:
-        """How much memory is copied, 0–100. It can fall while the guest changes memory."""
+        """How much memory has been sent once, 0–100. It rests at 99 during further passes."""
         if self.phase in (Phase.SWITCHING, Phase.STOPPING):
             return 100.0
         if not self.total_bytes or self.remaining_bytes is None:
             return None
-        return 100.0 * max(0.0, min(1.0, 1 - self.remaining_bytes / self.total_bytes))
+        if self.pass_bytes:
+            return 99.0
+        return 100.0 * max(0.0, min(0.99, 1 - self.remaining_bytes / self.total_bytes))
 
 
 class Failure(msgspec.Struct, frozen=True):

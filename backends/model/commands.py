@@ -288,6 +288,35 @@ def block_failed_migrations(vm: str, operations: Sequence[Options]) -> Command:
     )
 
 
+def override_migration(
+    vm: str,
+    migrate_to: Options | None,
+    migrate_from: Options | None,
+    *,
+    block: bool,
+    timeout_s: int | None,
+    parameters: Mapping[str, str],
+) -> Command:
+    """Protect and tune the next migration. An operation that is `None` stays as it is.
+
+    Parameters on `migrate_to` override those of the resource, and change without a restart (2.1.5
+    and 3.0.0).
+    """
+    on_fail = (("on-fail", "block"),) if block else ()
+    timeout = (("timeout", f"{timeout_s}s"),) if timeout_s else ()
+    name = escaped(f"vmferry-{vm}-tuning")
+    pairs = "".join(
+        f'<nvpair id="{name}-{key}" name="{key}" value="{escaped(value)}"/>'
+        for key, value in parameters.items()
+    )
+    tuning = f'<instance_attributes id="{name}">{pairs}</instance_attributes>' if pairs else ""
+    changed = _operation((*migrate_to, *on_fail, *timeout), tuning) if migrate_to else ""
+    changed += _operation((*migrate_from, *on_fail)) if migrate_from else ""
+    text = f'<primitive id="{escaped(vm)}"><operations>{changed}</operations></primitive>'
+    values = ", ".join(map("=".join, (*on_fail, *timeout, *parameters.items())))
+    return Command((*SET_OPERATION, text), f"set {values} for this migration of {vm}")
+
+
 def replace_operation(vm: str, operation: str) -> Command:
     """Give an operation exactly these options, because `--modify` cannot remove one. `operation`:
     its whole element.
@@ -310,13 +339,13 @@ def delete_operations(vm: str) -> Command:
     return Command(("cibadmin", "--delete", "--xpath", path), _RESTORE.format(vm))
 
 
-_RESTORE = "undo on-fail=block for {0}"
+_RESTORE = "restore the migration settings of {0}"
 
 
-def _operation(options: Options) -> str:
+def _operation(options: Options, content: str = "") -> str:
     """An `op` element. If an option is given twice, the last value counts."""
     words = " ".join(f'{key}="{escaped(value)}"' for key, value in dict(options).items())
-    return f"<op {words}/>"
+    return f"<op {words}>{content}</op>" if content else f"<op {words}/>"
 
 
 def abort_job(domain: str, source: str) -> Command:

@@ -9,7 +9,7 @@ Options = tuple[tuple[str, str], ...]
 
 
 class BlockedOperation(Struct, frozen=True):
-    """An operation of a VM on which a workflow sets `on-fail=block` for a while."""
+    """An operation of a VM on which a workflow sets `on-fail=block` or tuning for a while."""
 
     vm: str
     id: str
@@ -17,6 +17,10 @@ class BlockedOperation(Struct, frozen=True):
     """Its own `on-fail` before; `None` if it had none."""
     created: Options = ()
     """The attributes that it is created with; empty if the VM already had it."""
+    timeouts: tuple[str | None, str] | None = None
+    """Its own timeout before, and the one that is set."""
+    parameters: str | None = None
+    """The id of the set of parameters that is added to it."""
 
 
 class VMSettings(Struct, frozen=True):
@@ -29,3 +33,7 @@ class VMSettings(Struct, frozen=True):
     options: the `id` if the VM has such an operation, otherwise everything that it inherits from
     its template. `None` if it cannot have its own."""
     migrate_from: Options | None = None
+    migration_downtime_ms: int | None = None
+    migrate_options: str | None = None
+    """Its options for `virsh migrate`; `None` if parameters on `migrate_to` cannot reliably
+    override them."""

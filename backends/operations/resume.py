@@ -22,10 +22,12 @@ from backends.operations.fixes.rules import in_short
 from backends.operations.move.run import complete_migration, finish_clear
 from backends.operations.reboot.progress import GO_ON, is_marked
 from backends.operations.reboot.progress import KIND as ROLLING_REBOOT
+from backends.operations.rescue.recovery import SUPERVISION
 from backends.operations.rescue.steps import RescueMode, finish_rescue, rests
+from backends.operations.rescue.supervision import finish_supervision
 
 _OF_NODES = frozenset({evacuation.KIND, unstandby.KIND, fence_test.KIND})
-_RESUMED_UNSENT = _OF_NODES | {run.KIND, *ChangeKind}
+_RESUMED_UNSENT = _OF_NODES | {run.KIND, SUPERVISION, *ChangeKind}
 """Workflows that continue even if nothing was sent yet: they check what is left to do."""
 _FINISH: Mapping[str, Callable[[Backend, JournalEntry, ProgressCallback], Awaitable[None]]] = {
     evacuation.KIND: evacuation.finish_evacuation,
@@ -34,6 +36,7 @@ _FINISH: Mapping[str, Callable[[Backend, JournalEntry, ProgressCallback], Awaita
     run.KIND: run.finish_fix,
     "move": complete_migration,
     "clear": finish_clear,
+    SUPERVISION: finish_supervision,
     **dict.fromkeys(RescueMode, finish_rescue),
     **dict.fromkeys(ChangeKind, finish_change),
 }
@@ -126,6 +129,8 @@ def _left_a_trace(cluster: Cluster, intent: Intent) -> bool:
 
 def _rank(entry: JournalEntry) -> int:
     kind = entry.intent.kind
+    if kind == SUPERVISION:
+        return 3  # what the others still migrate stays protected
     return 2 if kind in _OF_NODES else int(kind == "move")
 
 
@@ -149,6 +154,9 @@ def describe(intent: Intent) -> str:
             return f"testing the fence device of {intent.source}"
         case _ if intent.rolling_reboot is not None:
             return f"rebooting {', '.join(intent.rolling_reboot.nodes)} one after the other"
+        case _ if intent.kind == SUPERVISION:
+            names = ", ".join(each.vm for each in intent.evacuees)
+            return f"taking back the migration settings{f' of {names}' if names else ''}"
         case RescueMode.ABORT:
             return f"aborting the migration of {intent.vm} to {intent.target}"
         case RescueMode.GUARD:

@@ -32,6 +32,7 @@ from backends.operations.change.rules import plan_change
 from backends.operations.change.run import REJECTED
 from backends.operations.core.steps import Stage
 from backends.operations.evacuation import run
+from backends.operations.rescue.recovery import SUPERVISION
 from backends.operations.resume import describe
 
 MOST = 10
@@ -107,7 +108,7 @@ def past_actions(journal: Journal, cluster: Cluster) -> tuple[PastAction, ...]:
 def _done(intent: Intent, lines: Sequence[Entry]) -> _Done | None:
     notes, end = [line for line in lines if isinstance(line, Note)], lines[-1]
     sent = [note for note in notes if note.command and note.stage != Stage.PREPARING]
-    if not sent or not isinstance(end, Closed):
+    if not sent or not isinstance(end, Closed) or intent.kind == SUPERVISION:
         return None
     if end.outcome == REJECTED and len(sent) == 1:
         return None

@@ -5,9 +5,10 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
+from dataclasses import asdict
 from typing import TYPE_CHECKING
 
-from lab.cib import VMS
+from lab.cib import VM, VMS, domain_xml
 from lab.system import LabError
 
 if TYPE_CHECKING:
@@ -72,6 +73,27 @@ def hurried(lab: Lab) -> Iterator[None]:
     """Copies on whose way nothing is done go as fast as they can."""
     with _again_and_again(lambda: hurry(lab)):
         yield
+
+
+@contextmanager
+def dirtying(lab: Lab, name: str, mib_per_s: float, buffer_mib: int) -> Iterator[None]:
+    """The VM has another guest meanwhile, which writes a buffer of this size at this rate."""
+    usual = next(vm for vm in VMS if vm.name == name)
+    _restart_as(lab, VM(**asdict(usual) | {"dirty_mib_per_s": mib_per_s, "buffer_mib": buffer_mib}))
+    try:
+        yield
+    finally:
+        _restart_as(lab, usual)
+
+
+def _restart_as(lab: Lab, vm: VM) -> None:
+    boots = lab.guest(vm.name).boots
+    (lab.base / "shared/vm" / f"{vm.name}.xml").write_text(domain_xml(vm))
+    for role in ("Stopped", "Started"):
+        lab.cluster.ask("crm_resource", "-r", vm.name, "--meta", "-p", "target-role", "-v", role)
+        lab.wait(lab.cluster.is_idle, 90, f"{vm.name} {role}")
+    lab.cluster.ask("crm_resource", "-r", vm.name, "--meta", "-d", "target-role")
+    lab.wait_guest(vm.name, boots=boots + 1, after_ticks=2)
 
 
 @contextmanager

@@ -10,7 +10,7 @@ from textual.message import Message
 from textual.pilot import Pilot
 
 from backends.analysis.health.problems import Assessment
-from backends.analysis.moves.forecast import CopyTrend, Forecast
+from backends.analysis.moves.forecast import Forecast, forecast_copy
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.model.cluster import Cluster
 from widgets.board import Board
@@ -101,7 +101,7 @@ class Hands:
 
 def forecasts(cluster: Cluster) -> dict[str, Forecast]:
     """What is to be expected of the copies, by this picture alone."""
-    return {each.vm: CopyTrend().after(each).forecast for each in cluster.migrations}
+    return {each.vm: forecast_copy(each) for each in cluster.migrations}
 
 
 @asynccontextmanager

@@ -11,9 +11,14 @@ from backends.backend import Backend
 from backends.journal.store import Journal, JournalEntry
 from backends.model.cluster import VM, Phase
 from backends.model.errors import VmferryError, WorkflowFailed
-from backends.operations.core.steps import Progress, Stage
+from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
+from backends.model.plan import Plan
+from backends.operations.core.safeguards import plan_safeguards
+from backends.operations.core.steps import Progress, ProgressCallback, Stage
+from backends.operations.move.run import migrate
 from backends.operations.reboot.progress import unfinished_reboot
 from backends.operations.reboot.run import continue_rolling_reboot
+from backends.operations.rescue.supervision import supervise
 from backends.operations.resume import find_interrupted, resume
 
 Workflow = Callable[..., Awaitable[None]]
@@ -24,6 +29,19 @@ async def carry_out(workflow: Workflow, *args: Any, **options: Any) -> list[Prog
     reports: list[Progress] = []
     await workflow(*args, report=reports.append, **options)
     return reports
+
+
+async def migrate_supervised(
+    backend: Backend,
+    plan: Plan,
+    journal: Journal,
+    report: ProgressCallback,
+    policy: MigrationPolicy = DEFAULT_POLICY,
+) -> None:
+    """A move with the safeguards that every front end gives it."""
+    safeguards = await plan_safeguards(backend, journal, plan.verdict.actions, policy)
+    async with supervise(backend, journal, safeguards, report):
+        await migrate(backend, plan, journal, report)
 
 
 async def failure_of(run: Awaitable[object]) -> VmferryError:

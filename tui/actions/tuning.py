@@ -7,13 +7,14 @@ from functools import partial
 
 from backends.analysis.moves.forecast import (
     LONGEST_DOWNTIME_MS,
-    CopyTrend,
+    forecast_copy,
     needed_downtime_ms,
     needed_rate_bytes_per_s,
-    suggestions,
+    suggest_speed,
 )
 from backends.model import commands
 from backends.model.cluster import VM, Cluster, Migration, Phase
+from backends.model.migration import pause_text
 from backends.model.plan import Command
 from backends.model.text import rate_text
 from backends.operations.rescue.jobs import tune_migration
@@ -52,9 +53,7 @@ SPEED = ActionSpec(
     urgent=True,
 )
 
-MakeTuningDialog = Callable[
-    [VM, Migration | None, CopyTrend, int, Callable[[Command], None]], Confirmation
-]
+MakeTuningDialog = Callable[[VM, Migration | None, int, Callable[[Command], None]], Confirmation]
 """Makes the proposal in the given variant, from what is known about the migration."""
 
 
@@ -87,8 +86,8 @@ class TuneAction:
         async def make(variant: int) -> Confirmation:
             cluster = self._runner.backend.cluster
             vm = cluster.vm(known.id) or known
-            migration, course = cluster.migration(vm.id), self._copies.trend(vm.id)
-            dialog = self._offer(vm, migration, course, variant, lambda c: self._help(vm.id, c))
+            migration = cluster.migration(vm.id)
+            dialog = self._offer(vm, migration, variant, lambda c: self._help(vm.id, c))
             return following_migration(dialog, self._runner, vm.id)
 
         self._runner.propose(self._title.format(known.id), make)
@@ -112,38 +111,39 @@ def downtimes_ms(needed_ms: int) -> tuple[int, ...]:
     return (needed_ms, *(step for step in _STEPS_MS if step < needed_ms))
 
 
-def downtime_dialog(
-    vm: VM, migration: Migration | None, course: CopyTrend, variant: int, then: Then
-) -> Confirmation:
+def downtime_dialog(vm: VM, migration: Migration | None, variant: int, then: Then) -> Confirmation:
     """Let the guest pause for longer at the end of its migration. `variant` selects how long."""
-    needed_ms = needed_downtime_ms(migration, course) if migration is not None else None
-    if migration is None or migration.phase is not Phase.COPYING or needed_ms is None:
-        return refused(_no_downtime(vm, migration, course))
+    needed_ms = needed_downtime_ms(migration) if migration is not None else None
+    if (
+        migration is None
+        or migration.phase is not Phase.COPYING
+        or needed_ms is None
+        or needed_ms > LONGEST_DOWNTIME_MS
+    ):
+        return refused(_no_downtime(vm, migration))
     steps = downtimes_ms(needed_ms)
     shown = variant % len(steps)
     chosen_ms = steps[shown]
     command = commands.set_downtime(vm.domain or vm.id, migration.source, chosen_ms)
     long = chosen_ms > LIVE_MS
     lines = [
-        plain(f"{vm.id} may pause for up to {_seconds(chosen_ms)} during switch-over."),
+        plain(f"{vm.id} may pause for up to {pause_text(chosen_ms)} during switch-over."),
         plain(""),
-        _forecast(course),
+        _forecast(migration),
     ]
     if long:
         lines.append(
             warning_line(
-                f"the guest does not respond for {_seconds(chosen_ms)}: connections may drop, and "
-                "monitoring may report it as down"
+                f"the guest does not respond for {pause_text(chosen_ms)}: connections may drop, "
+                "and monitoring may report it as down"
             )
         )
     if chosen_ms < needed_ms:
-        text = (
-            f"at the current rate it needs {_seconds(needed_ms)}: with less it may still not arrive"
-        )
+        text = f"at the current rate it needs {pause_text(needed_ms)}: with less it may not arrive"
         lines.append(point(text, Tone.WARN, "⚠"))
     return Confirmation(
         lines=(*lines, *_choice(steps, shown), *commands_lines([command])),
-        enter=Answer(f"Allow {_seconds(chosen_ms)}", lambda: then(command)),
+        enter=Answer(f"Allow {pause_text(chosen_ms)}", lambda: then(command)),
         option="another limit" if len(steps) > 1 else None,
         variants=len(steps),
         bad=long,
@@ -159,19 +159,16 @@ def _choice(steps_ms: Sequence[int], chosen: int) -> Iterator[Line]:
     for number, step_ms in enumerate(steps_ms):
         tone, mark = (Tone.STRONG, "▸") if number == chosen else (Tone.MUTED, " ")
         needed = ", enough at the current rate" if number == 0 else ""
-        yield point(f"{_seconds(step_ms)}{needed}", tone, mark)
+        yield point(f"{pause_text(step_ms)}{needed}", tone, mark)
 
 
-def speed_dialog(
-    vm: VM, migration: Migration | None, course: CopyTrend, _variant: int, then: Then
-) -> Confirmation:
+def speed_dialog(vm: VM, migration: Migration | None, _variant: int, then: Then) -> Confirmation:
     """Let the migration run faster, if that is known to help."""
     if migration is None:
         return refused(f"{vm.id} is not being migrated")
     if migration.phase is not Phase.COPYING:
         return refused(_not_copying(vm, migration))
-    offered = suggestions(vm, migration, course)
-    command = next((each for each in offered if "migrate-setspeed" in each.argv), None)
+    command = suggest_speed(vm, migration)
     known = (heading("What is known"), *_speeds(vm, migration))
     if command is None:
         return refused(_no_speed(vm, migration), *known)
@@ -179,7 +176,7 @@ def speed_dialog(
         lines=(
             plain(f"{command.purpose[:1].upper()}{command.purpose[1:]}."),
             plain(""),
-            _forecast(course),
+            _forecast(migration),
             *known,
             *commands_lines([command]),
         ),
@@ -206,18 +203,18 @@ def _speeds(vm: VM, migration: Migration) -> Iterator[Line]:
     yield point(f"not known: {unknown}, and what the network can carry", Tone.MUTED, "?")
 
 
-def _forecast(course: CopyTrend) -> Line:
-    forecast = course.forecast
+def _forecast(migration: Migration) -> Line:
+    forecast = forecast_copy(migration)
     tone = Tone.WARN if forecast.bad else Tone.MUTED
     return point(forecast.text, tone, "⚠" if forecast.bad else "•")
 
 
-def _no_downtime(vm: VM, migration: Migration | None, course: CopyTrend) -> str:
+def _no_downtime(vm: VM, migration: Migration | None) -> str:
     if migration is None:
         return f"{vm.id} is not being migrated"
     if migration.phase is not Phase.COPYING:
         return _not_copying(vm, migration)
-    if needed_downtime_ms(migration, course) is None and (migration.iteration or 1) <= 1:
+    if needed_downtime_ms(migration) is None and (migration.iteration or 1) <= 1:
         return (
             f"the first pass over the memory of {vm.id} is still running, so the pause that it "
             "needs is not known yet. Try again in a moment"
@@ -244,7 +241,3 @@ def _no_speed(vm: VM, migration: Migration) -> str:
 
 def _not_copying(vm: VM, migration: Migration) -> str:
     return f"the memory of {vm.id} is not being copied now ({migration.phase.value})"
-
-
-def _seconds(milliseconds: int) -> str:
-    return f"{milliseconds / 1000:g} s" if milliseconds >= LIVE_MS else f"{milliseconds} ms"

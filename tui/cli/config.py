@@ -7,6 +7,8 @@ The file is TOML. It is `vmferry/config.toml` in the user's configuration direct
     read_only = false           # this and the next two apply to every cluster
     log = "~/vmferry.log"
     theme = "vmferry-light"     # or another theme from the palette of the board
+    protect = true              # on-fail=block during each move; also allowed for one cluster
+    max_pause = "500ms"         # of a migrating guest; also allowed for one cluster
 
     [[hooks]]                   # run when something has gone wrong, with the event on stdin
     command = ["/usr/local/bin/page", "vm-team"]
@@ -43,6 +45,7 @@ import platformdirs
 from msgspec import Struct
 
 from backends.model.errors import BadConfiguration
+from backends.model.migration import DEFAULT_POLICY, MigrationPolicy, parse_pause_ms
 from backends.model.replace import replace
 from backends.pacemaker.agents import Agent
 
@@ -84,6 +87,8 @@ class ClusterEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     ssh_config: str | None = None
     known_hosts: str | None = None
     read_only: bool = False
+    protect: bool | None = None
+    max_pause: str | int | None = None
     agents: tuple[AgentEntry | AgentName, ...] = ()
 
 
@@ -100,6 +105,8 @@ class Configuration(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     read_only: bool = False
     log: str | None = None
     theme: str | None = None
+    protect: bool = True
+    max_pause: str | int | None = None
     agents: tuple[AgentEntry | AgentName, ...] = ()
     clusters: dict[str, dict[str, object]] = {}
     hooks: tuple[HookEntry, ...] = ()
@@ -123,6 +130,7 @@ class Target(msgspec.Struct, frozen=True):
     """Agents that run VMs, in addition to those that vmferry knows."""
     hooks: tuple[tuple[str, ...], ...] = ()
     """Commands that are run when something has gone wrong."""
+    policy: MigrationPolicy = DEFAULT_POLICY
 
     @property
     def title(self) -> str | None:
@@ -180,7 +188,21 @@ def resolve(options: Options) -> Target:
         theme=configuration.theme,
         agents=tuple(map(_agent, (*configuration.agents, *(entry.agents if entry else ())))),
         hooks=tuple(map(_hook, configuration.hooks)),
+        policy=_resolve_policy(options, configuration, entry, path),
     )
+
+
+def _resolve_policy(
+    options: Options, configuration: Configuration, entry: ClusterEntry | None, path: Path
+) -> MigrationPolicy:
+    protect = configuration.protect if entry is None or entry.protect is None else entry.protect
+    pause = configuration.max_pause if entry is None or entry.max_pause is None else entry.max_pause
+    try:
+        pause_ms = None if pause is None else parse_pause_ms(str(pause))
+    except ValueError as error:
+        fix = f"write it like {_EXAMPLES['max_pause']}"
+        raise BadConfiguration(f"max_pause: {error}", where=str(path), fix=fix) from error
+    return MigrationPolicy(protect and not options.no_protect, options.max_pause_ms or pause_ms)
 
 
 def _hook(written: HookEntry) -> tuple[str, ...]:
@@ -281,6 +303,8 @@ _TYPES = {
 _EXAMPLES = {
     "hosts": 'hosts = ["alpha", "bravo"]',
     "read_only": "read_only = true",
+    "protect": "protect = false",
+    "max_pause": 'max_pause = "800ms"',
     "sudo": "sudo = true",
     "clusters": "[clusters.prod]",
     "agents": 'agents = ["ocf:site:Domain"]',
@@ -316,6 +340,8 @@ class Options(Struct, frozen=True):
     user: str | None = None
     sudo: bool = False
     log: Path | None = None
+    no_protect: bool = False
+    max_pause_ms: int | None = None
 
     def after(self, earlier: Options) -> Options:
         """Combine them with options given earlier. These win; hosts are added to the

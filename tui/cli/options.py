@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 
 import click
 
+from backends.model.migration import parse_pause_ms
 from tui.cli.completion import cluster_names, host_names
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -96,6 +97,20 @@ _EVERYWHERE = (
     _option("--sudo", is_flag=True, help="Run commands on the nodes with `sudo -n`."),
     _option(
         "--read-only", is_flag=True, section=COMMON, help="Do not change anything on the cluster."
+    ),
+    _option(
+        "--no-protect",
+        is_flag=True,
+        section=COMMON,
+        help="Do not set on-fail=block for a move: a failed migration may reboot its guest.",
+    ),
+    _option(
+        *("--max-pause", "max_pause_ms"),
+        type=parse_pause_ms,
+        metavar="TIME",
+        section=COMMON,
+        help="The longest pause that a migrating guest is allowed, such as 2s. Default: 500ms, or "
+        "its migration_downtime if that is more.",
     ),
     _file("--config", "Use FILE instead of ~/.config/vmferry/config.toml.", COMMON),
     _file("--log", "Write a log to FILE.", COMMON),

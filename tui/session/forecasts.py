@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from backends.analysis.health.events import Event
-from backends.analysis.moves.forecast import CopyTrend, Forecast, ForecastKind, reboots_in_s
+from backends.analysis.moves.forecast import Forecast, ForecastKind, forecast_copy, reboots_in_s
 from backends.analysis.preconditions import unprotected
 from backends.model.cluster import Cluster
 from backends.model.text import clock_text
@@ -17,25 +17,13 @@ from widgets.base.text import escape_control
 class MigrationWarnings:
     def __init__(self, runner: ActionRunner) -> None:
         self._runner = runner
-        self._courses: dict[str, CopyTrend] = {}
+        self.forecasts: dict[str, Forecast] = {}
         self._told: frozenset[str] = frozenset()
-
-    @property
-    def forecasts(self) -> dict[str, Forecast]:
-        return {vm: course.forecast for vm, course in self._courses.items()}
-
-    def trend(self, vm: str) -> CopyTrend:
-        """The measurements of a VM's migration; empty if there is none."""
-        return self._courses.get(vm, CopyTrend())
 
     def follow(self, cluster: Cluster) -> Iterator[Event]:
         """Take a new state; returns a warning once for each migration."""
-        known = self._courses
-        self._courses = {
-            migration.vm: known.get(migration.vm, CopyTrend()).after(migration)
-            for migration in cluster.migrations
-        }
-        self._told &= self._courses.keys()
+        self.forecasts = {each.vm: forecast_copy(each) for each in cluster.migrations}
+        self._told &= self.forecasts.keys()
         for vm, forecast in self.forecasts.items():
             if forecast.bad and vm not in self._told:
                 self._told |= {vm}

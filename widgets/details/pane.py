@@ -241,7 +241,11 @@ def _migration(
     yield field("left", f"{left} of {total}")
     yield field("rate", rate_text(migration.rate_bytes_per_s))
     yield field("dirty rate", rate_text(migration.dirty_rate_bytes_per_s))
-    yield field("iteration", migration.iteration)
+    yield field("pass", migration.iteration)
+    if migration.pass_bytes:
+        yield field("each left", " → ".join(map(bytes_text, migration.pass_bytes)))
+    if migration.throttle_percent:
+        yield field("throttled", f"{migration.throttle_percent} % of its CPU time")
     yield field("downtime", _downtime(migration))
     yield field("elapsed", duration_text(migration.elapsed_s))
     eta = duration_text(forecast.eta_s if forecast is not None else None)

@@ -5,8 +5,15 @@ from __future__ import annotations
 from collections.abc import Collection
 from enum import StrEnum
 
+from msgspec import Struct
+
 from backends.analysis.op_history import Call, operation_key, ran_on_before
+from backends.analysis.preconditions import unprotected
 from backends.model.cluster import VM, Cluster, ConstraintKind, Phase, VMState
+
+SETTLED_S = 5.0
+"""A VM that is at rest for this long is left where it is, even if nothing proves how it came there:
+somebody deleted its history, or cancelled the move."""
 
 
 class MoveOutcome(StrEnum):
@@ -88,3 +95,35 @@ def outcome_so_far(
         )
     failed = any(op.task in ("migrate_to", "migrate_from") and not op.succeeded for op in new)
     return MoveOutcome.FAILED if failed else MoveOutcome.UNDERWAY
+
+
+class Observation(Struct, frozen=True):
+    """What only several cluster states, or the scheduler, can tell of a move."""
+
+    quiet_s: float = 0.0
+    """For how long neither the VM nor the cluster has done anything."""
+    is_untracked: bool = False
+    is_endangered: bool = False
+
+
+def judge_move(
+    cluster: Cluster, vm: VM, target: str, before: Collection[Call], observation: Observation
+) -> MoveOutcome:
+    """Whether the move has ended, needs a rescue, or is still under way. `before`: the VM's history
+    when it was requested."""
+    migration, is_settled = cluster.migration(vm.id), observation.quiet_s >= SETTLED_S
+    outcome = outcome_so_far(before, vm, target, in_flight=migration is not None or vm.maintenance)
+    if outcome is MoveOutcome.UNPROVEN and not is_settled:
+        return MoveOutcome.UNDERWAY
+    if outcome is not MoveOutcome.UNDERWAY:
+        return outcome
+    # If the requirements of a rescue are not met, the copy is left alone, as the plan has said.
+    if unprotected(cluster, vm) is None:
+        is_copied = migration and (migration.phase, migration.target) == (Phase.COPYING, target)
+        if is_copied and not is_preferred_on(vm, target) and not vm.maintenance:
+            return MoveOutcome.DISTURBED
+        if observation.is_untracked:
+            return MoveOutcome.FORGOTTEN
+        if is_copied and observation.is_endangered:
+            return MoveOutcome.ENDANGERED
+    return MoveOutcome.CALLED_OFF if is_settled and called_off(vm, target) else outcome

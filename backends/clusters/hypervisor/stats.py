@@ -92,6 +92,7 @@ class Job(Struct, frozen=True):
     dirty_rate_bytes_per_s: int | None = None
     iteration: int | None = None
     downtime_ms: int | None = None
+    throttle_percent: int | None = None
 
 
 def domain(name: str, stats: Mapping[str, object], known: Domain | None) -> Domain:
@@ -213,10 +214,11 @@ def job(stats: Mapping[str, object]) -> Job | None:
         elapsed_s=elapsed / 1000 if elapsed is not None else None,
         total_bytes=total,
         remaining_bytes=_integer(stats.get("data_remaining")),
-        rate_bytes_per_s=_integer(stats.get("memory_bps")),
+        rate_bytes_per_s=_integer(stats.get("memory_bps")) or None,
         dirty_rate_bytes_per_s=dirty_pages * page if dirty_pages is not None else None,
         iteration=_integer(stats.get("memory_iteration")),
         downtime_ms=_integer(stats.get("downtime")),
+        throttle_percent=_integer(stats.get("auto_converge_throttle")),
     )
 
 

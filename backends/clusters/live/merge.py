@@ -9,6 +9,7 @@ from typing import TypeVar
 
 from msgspec import Struct
 
+from backends.analysis.moves.progress import track_passes
 from backends.clusters.hypervisor.stats import Domain, DomainState, Job, NodeSample, Sample
 from backends.model.cluster import (
     LOST,
@@ -121,7 +122,10 @@ def merge(
         ),
         vms=tuple([halves.whole for halves in joined.halves.values()]),
         migrations=tuple(
-            _migration(m, joined.halves[m.vm].whole, samples, progress.get(m.vm))
+            track_passes(
+                before.migration(m.vm),
+                _migration(m, joined.halves[m.vm].whole, samples, progress.get(m.vm)),
+            )
             for m in pacemaker.migrations
         ),
         stale=((silence,) if silence is not None else ()) + stale,
@@ -272,24 +276,13 @@ def _migration(
         iteration=job.iteration,
         downtime_ms=job.downtime_ms,
         elapsed_s=round(elapsed, 1),
-        eta_s=eta_s(job),
+        throttle_percent=job.throttle_percent,
         deadline_s=(
             float(round(max(0.0, timeout_s - elapsed)))
             if copying and timeout_s is not None
             else None
         ),
     )
-
-
-def eta_s(job: Job) -> float | None:
-    """Seconds until the memory copy ends: what remains, at the transfer rate less the dirty rate.
-
-    `None` if a value is unknown, or if the copy never ends.
-    """
-    if job.remaining_bytes is None or not job.rate_bytes_per_s:
-        return None
-    rate = job.rate_bytes_per_s - (job.dirty_rate_bytes_per_s or 0)
-    return float(round(job.remaining_bytes / rate)) if rate > 0 else None
 
 
 def affected_nodes(before: Cluster | None, after: Cluster) -> frozenset[str]:

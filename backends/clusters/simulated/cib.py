@@ -175,13 +175,15 @@ def _vm(resources: etree._Element, guest: Guest, state: State) -> None:
         ("migrate_to", guest.migrate_to_timeout_s, guest.on_fail),
         ("migrate_from", guest.migrate_from_timeout_s, guest.migrate_from_on_fail),
     ):
-        if timeout_s is not None or on_fail is not None:
+        tuning = guest.tuning if name == "migrate_to" else {}
+        if timeout_s is not None or on_fail is not None or tuning:
             words = {"id": guest.operation_id(name), "name": name, "interval": "0s"}
             op = etree.SubElement(operations, "op", words)
             if timeout_s is not None:
                 op.set("timeout", f"{timeout_s:g}s")
             if on_fail is not None:
                 op.set("on-fail", on_fail)
+            _pairs(op, "instance_attributes", f"vmferry-{guest.id}-tuning", tuning)
 
 
 def _location(constraints: etree._Element, location: Location) -> None:

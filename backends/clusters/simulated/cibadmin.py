@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from datetime import datetime
 from xml.etree.ElementTree import Element
 
@@ -27,19 +28,45 @@ def modify(state: State, element: Element) -> list[Guest] | None:
 
 
 def replace(state: State, element: Element) -> list[Guest] | None:
-    """Like `modify`, but an operation without `on-fail` has none any more. Only for operations."""
-    changed = _operation(state, element) if element.tag == "op" else None
-    for guest in changed or ():
-        if element.get("name") == "migrate_from":
-            guest.migrate_from_on_fail = element.get("on-fail")
-        elif element.get("name") == "migrate_to":
-            guest.on_fail = element.get("on-fail")
-        guest.blocked = guest.stays_failed
-    return changed
+    """Like `modify`, but what the element lacks is removed. Only for operations."""
+    for guest, name in _find_operation(state, element):
+        _remove(guest, name)
+        _set(guest, name, element)
+        return [guest]
+    return None
+
+
+def delete_operations(state: State, xpath: str) -> list[Guest]:
+    """Delete all operations of a VM. No other XPath is supported here."""
+    guests = [g for g in state.guests.values() if xpath == f'//primitive[@id="{g.id}"]/operations']
+    for guest in guests:
+        for name in _OPERATIONS:
+            _remove(guest, name)
+    return guests
+
+
+def _remove(guest: Guest, name: str) -> None:
+    if name == "migrate_from":
+        guest.migrate_from_timeout_s = guest.migrate_from_on_fail = None
+    elif name == "stop":
+        guest.stop_timeout_s = None
+    else:
+        guest.migrate_to_timeout_s, guest.on_fail, guest.tuning = None, None, {}
+    guest.blocked = guest.stays_failed
+
+
+def _find_operation(state: State, element: Element) -> Iterator[tuple[Guest, str]]:
+    for guest in state.guests.values():
+        for name in _OPERATIONS:
+            if (element.tag, element.get("id")) == ("op", guest.operation_id(name)):
+                yield guest, name
 
 
 def delete(state: State, element: Element) -> list[Guest]:
-    """Delete a constraint, and return its VMs. No other element is supported here."""
+    """Delete a constraint or an operation, and return its VMs. Nothing else is supported here."""
+    for guest, name in _find_operation(state, element):
+        _remove(guest, name)
+        return [guest]
     gone = [c for c in state.constraints if (element.tag, c.id) == (_LOCATION, element.get("id"))]
     state.constraints = [each for each in state.constraints if each not in gone]
     return [state.guests[each.vm] for each in gone if each.vm in state.guests]
@@ -47,10 +74,8 @@ def delete(state: State, element: Element) -> list[Guest]:
 
 def _operation(state: State, operation: Element) -> list[Guest] | None:
     """Change one operation, found by its id alone."""
-    for guest in state.guests.values():
-        for name in _OPERATIONS:
-            if guest.operation_id(name) == operation.get("id"):
-                return _set(guest, name, operation)
+    for guest, name in _find_operation(state, operation):
+        return _set(guest, name, operation)
     return None
 
 
@@ -80,6 +105,8 @@ def _set(guest: Guest, name: str, options: Element) -> list[Guest]:
     else:
         guest.migrate_to_timeout_s = timeout_s or guest.migrate_to_timeout_s
         guest.on_fail = options.get("on-fail", guest.on_fail)
+        pairs = {each.get("name", ""): each.get("value", "") for each in options.iter("nvpair")}
+        guest.tuning = guest.tuning | pairs
     # Pacemaker reads on-fail when it decides, so that it also applies to an earlier failure.
     guest.blocked |= guest.stays_failed
     return [guest]

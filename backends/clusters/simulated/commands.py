@@ -48,9 +48,9 @@ _ATTRIBUTE_OPTIONS = (
 _CIBADMIN_OPTIONS = (
     {
         "M": "modify", "R": "replace", "D": "delete", "c": "allow-create", "o": "scope",
-        "X": "xml-text",
+        "X": "xml-text", "A": "xpath",
     },
-    ("scope", "xml-text"),
+    ("scope", "xml-text", "xpath"),
 )  # fmt: skip
 
 
@@ -319,6 +319,10 @@ def _true(_state: State, _words: list[str], _node: str | None) -> CommandResult:
 def _cibadmin(state: State, words: list[str], _node: str | None) -> CommandResult:
     options = _options(words, _CIBADMIN_OPTIONS)
     acts = options.keys() & {"modify", "replace", "delete"}
+    if acts == {"delete"} and "xpath" in options:
+        for guest in cibadmin.delete_operations(state, options["xpath"]):
+            _configured(state, guest)
+        return CommandResult(OK)
     if len(acts) != 1 or "xml-text" not in options:
         return _no(USAGE, "cibadmin: --modify, --replace or --delete, and --xml-text are needed")
     try:

@@ -6,10 +6,11 @@ from collections import Counter
 
 from backends.analysis.moves.verdict import DEFAULT_TIMEOUT_S
 from backends.clusters.simulated import node_faults, op_history, scheduler
-from backends.clusters.simulated.precopy import PreCopy
+from backends.clusters.simulated.precopy import DEFAULT_DOWNTIME_S, PreCopy
 from backends.clusters.simulated.state import Activity, Guest, Stage, State
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
+from backends.pacemaker.xml import number
 
 REQUEST_S = 0.5
 SETUP_S = 1.0
@@ -18,6 +19,7 @@ LOCK_WAIT_S = 30.0
 """How long a migration waits in libvirt for another job of its domain before it fails."""
 _MIGRATE_FROM_S = 0.5
 _STOP_SOURCE_S = 0.5
+_DEVICES_MS = 20
 _PROBE_S = 3.0
 _TIMED_OUT = 2
 _FAILED = 4
@@ -132,11 +134,16 @@ def _queue(state: State, guest: Guest, activity: Activity) -> None:
         if limit is not None and any(links[node] >= limit for node in ends if node):
             state.touch(guest)
             return
+        parameters = guest.parameters | guest.tuning
+        if downtime_ms := number(parameters.get("migration_downtime")):
+            guest.downtime_limit_s = downtime_ms / 1000
+        throttles = "--auto-converge" in parameters.get("migrate_options", "")
         activity.copy = PreCopy(
             guest.memory_bytes,
             0.0 if guest.paused else guest.dirty_rate_bytes_per_s,
             guest.working_set_bytes,
             guest.downtime_limit_s,
+            throttle_percent=0 if throttles else None,
         )
         if activity.source is not None:
             op_history.cancel_monitor(guest, activity.source)
@@ -181,6 +188,13 @@ def _copy(
         halted = copy.halted
         copy.advance(seconds, activity.rate_bytes_per_s)
         if copy.done:
+            guest.downtime_limit_s = DEFAULT_DOWNTIME_S
+            guest.completed_job = {
+                "time_elapsed": round(1000 * (state.now - activity.since)),
+                "downtime": _DEVICES_MS + round(1000 * copy.downtime_s),
+                "data_processed": round(copy.sent_bytes),
+                "memory_iteration": copy.iteration,
+            }
             _arrive(state, guest, activity)
         elif copy.halted is not halted:
             state.touch(guest)
@@ -225,6 +239,7 @@ def fail_migration(state: State, guest: Guest, rc: int, status: int, why: str) -
     """End the running migrate_to with a failure. The guest stays on the source until Pacemaker
     recovers it."""
     if guest.activity is not None and guest.activity.stage is Stage.MIGRATE_TO:
+        guest.downtime_limit_s = DEFAULT_DOWNTIME_S
         _fail(state, guest, "migrate_to", rc, status, why)
 
 

@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from backends.model.replace import replace
+from backends.analysis.moves.progress import KEPT_PASSES
+from backends.model.migration import QEMU_PAUSE_MS
 
-DEFAULT_DOWNTIME_S = 0.3
-"""QEMU's default `downtime-limit`."""
-
-_LONGEST_COPY_S = 3600.0
+DEFAULT_DOWNTIME_S = QEMU_PAUSE_MS / 1000
 
 
 @dataclass(slots=True)
@@ -29,6 +27,14 @@ class PreCopy:
     done: bool = False
     downtime_s: float = 0.0
     """An estimate while the guest runs, the real value once it is halted."""
+    pass_bytes: tuple[int, ...] = ()
+    sent_bytes: float = 0.0
+    throttle_percent: int | None = None
+    """`None` without auto-converge."""
+
+    @property
+    def throttled_bytes_per_s(self) -> float:
+        return self.dirty_rate_bytes_per_s * (1 - (self.throttle_percent or 0) / 100)
 
     def __post_init__(self) -> None:
         if self.remaining_bytes < 0:
@@ -47,8 +53,9 @@ class PreCopy:
 
     def _send(self, seconds: float, bandwidth: float) -> None:
         self.remaining_bytes = max(0.0, self.remaining_bytes - seconds * bandwidth)
+        self.sent_bytes += seconds * bandwidth
         if not self.halted:
-            dirtied = self.dirtied_bytes + seconds * self.dirty_rate_bytes_per_s
+            dirtied = self.dirtied_bytes + seconds * self.throttled_bytes_per_s
             self.dirtied_bytes = min(dirtied, self.working_set_bytes, self.total_bytes)
 
     def _next(self, bandwidth: float) -> None:
@@ -57,20 +64,9 @@ class PreCopy:
             return
         self.remaining_bytes, self.dirtied_bytes = self.dirtied_bytes, 0.0
         self.iteration += 1
+        self.pass_bytes = (*self.pass_bytes, round(self.remaining_bytes))[-KEPT_PASSES:]
+        if self.throttle_percent is not None and self.throttled_bytes_per_s > bandwidth / 2:
+            self.throttle_percent = min(99, max(20, self.throttle_percent + 10))  # QEMU's steps
         self.downtime_s = self.remaining_bytes / bandwidth
         self.halted = self.downtime_s <= self.downtime_limit_s
         self.done = self.halted and self.remaining_bytes <= 0.5
-
-    def eta_s(self, bandwidth_bytes_per_s: float) -> float | None:
-        """Seconds until the copy is done at this bandwidth; `None` if more than an hour."""
-        if bandwidth_bytes_per_s <= 0:
-            return None
-        ahead, eta_s, whole = replace(self), 0.0, float("inf")
-        while not ahead.done and eta_s <= _LONGEST_COPY_S:
-            step = ahead.remaining_bytes / bandwidth_bytes_per_s
-            eta_s += step
-            ahead.advance(step, bandwidth_bytes_per_s)
-            if ahead.remaining_bytes >= whole and not ahead.halted:
-                return None
-            whole = ahead.remaining_bytes
-        return eta_s if ahead.done and eta_s <= _LONGEST_COPY_S else None

@@ -188,6 +188,31 @@ def _job_of(state: State, host: Host, probe: Probe) -> str:
     return "".join(_job(guest) for guest in state.on(host.name) if guest.domain == domain)
 
 
+def _completed_job(state: State, host: Host, probe: Probe) -> str:
+    domain = probe.name.removeprefix("completed ")
+    jobs = (guest.completed_job for guest in state.on(host.name) if guest.domain == domain)
+    return _lines(f"{name}={value}" for job in jobs for name, value in job.items())
+
+
+def _allowed_pause(state: State, host: Host, probe: Probe) -> str:
+    domain = probe.name.removeprefix("pause ")
+    guests = (guest for guest in state.on(host.name) if guest.domain == domain)
+    return _lines(str(round(1000 * guest.downtime_limit_s)) for guest in guests)
+
+
+def _guest_sample(state: State, host: Host, probe: Probe) -> str:
+    lines = []
+    for guest in state.on(host.name):
+        lines += [f"Domain: '{guest.domain}'", f"  balloon.rss={guest.memory_bytes >> 10}"]
+        if "domdirtyrate-calc" in probe.script:
+            dirty = (
+                0 if guest.paused else min(guest.dirty_rate_bytes_per_s, guest.working_set_bytes)
+            )
+            lines.append("  dirtyrate.calc_status=2")
+            lines.append(f"  dirtyrate.megabytes_per_second={int(dirty) >> 20}")
+    return _lines(lines)
+
+
 def _running_guests(state: State, host: Host, _probe: Probe) -> str:
     emulator = "/usr/bin/qemu-system-x86_64 -name guest={},debug-threads=on -S"
     names = (guest.domain for guest in state.on(host.name))
@@ -294,7 +319,17 @@ def _lines(lines: Iterable[str]) -> str:
 
 
 _FROM_LIBVIRT = frozenset(
-    {_job_of, _capabilities, _domains, _snapshots_and_jobs, _version, _compared}
+    {
+        _job_of,
+        _completed_job,
+        _allowed_pause,
+        _guest_sample,
+        _capabilities,
+        _domains,
+        _snapshots_and_jobs,
+        _version,
+        _compared,
+    }
     | {_one_domain, print_addresses, print_traffic}
 )
 
@@ -342,6 +377,9 @@ _ANSWERS: Mapping[str, Answer] = {
     "defined domains": _none_defined,
     "snapshots and jobs": _snapshots_and_jobs,
     "job": _job_of,
+    "completed": _completed_job,
+    "pause": _allowed_pause,
+    "guest sample": _guest_sample,
     "running guests": _running_guests,
     "link speeds": _link_speeds,
     "memory": _memory,

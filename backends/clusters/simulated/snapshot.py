@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Iterator
 from functools import cache
 
+from backends.analysis.moves.progress import judge_passes
 from backends.analysis.moves.verdict import DEFAULT_TIMEOUT_S
 from backends.clusters.simulated import resources
 from backends.clusters.simulated.operations import SETUP_S
@@ -39,8 +40,9 @@ from backends.model.commands import ROLLING_REBOOT
 from backends.model.plan import ActionKind
 from backends.model.replace import replace
 from backends.model.resources import FailCount
-from backends.model.vm_settings import VMSettings
+from backends.model.vm_settings import Options, VMSettings
 from backends.pacemaker.config.options import shutdown_limit_s
+from backends.pacemaker.xml import number
 
 _OVERHEAD_BYTES = 3 * GiB
 _OVERHEAD_PERCENT = 2
@@ -229,7 +231,14 @@ def vm_of(state: State, guest: Guest) -> VM:
             guest.parameters,
         ),
         migration_speed_bytes_per_s=guest.migration_speed_bytes_per_s,
-        settings=_settings(guest.operation_id("migrate_to"), guest.operation_id("migrate_from")),
+        settings=_settings(
+            _operation(guest, "migrate_to", guest.migrate_to_timeout_s or guest.on_fail),
+            _operation(
+                guest, "migrate_from", guest.migrate_from_timeout_s or guest.migrate_from_on_fail
+            ),
+            guest.parameters.get("migration_downtime"),
+            None if guest.tuning else guest.parameters.get("migrate_options", ""),
+        ),
         history=tuple(guest.history.values()),
         obstacles=tuple(_obstacles(state, guest)),
     )
@@ -239,9 +248,21 @@ def _with_load(vm: VM, percent: int) -> VM:
     return vm if vm.cpu_percent is None else replace(vm, cpu_percent=float(percent))
 
 
+def _operation(guest: Guest, name: str, is_configured: object) -> Options:
+    identity = (("id", guest.operation_id(name)),)
+    return identity if is_configured else (*identity, ("name", name), ("interval", "0s"))
+
+
 @cache
-def _settings(migrate_to: str, migrate_from: str) -> VMSettings:
-    return VMSettings(migrate_to=(("id", migrate_to),), migrate_from=(("id", migrate_from),))
+def _settings(
+    migrate_to: Options, migrate_from: Options, downtime: str | None, options: str | None
+) -> VMSettings:
+    return VMSettings(
+        migrate_to=migrate_to,
+        migrate_from=migrate_from,
+        migration_downtime_ms=number(downtime) or None,
+        migrate_options=options,
+    )
 
 
 def _obstacles(state: State, guest: Guest) -> Iterator[Obstacle]:
@@ -314,8 +335,7 @@ def migration_of(state: State, guest: Guest) -> Migration | None:
     if copy is None or not seen or elapsed_s is None or (copying and elapsed_s <= SETUP_S):
         return bare
     rate = activity.rate_bytes_per_s
-    eta_s = copy.eta_s(rate) if copying else 0.0
-    return Migration(
+    migration = Migration(
         guest.id,
         activity.source,
         activity.target,
@@ -323,10 +343,12 @@ def migration_of(state: State, guest: Guest) -> Migration | None:
         remaining_bytes=round(copy.remaining_bytes),
         total_bytes=round(copy.total_bytes),
         rate_bytes_per_s=round(rate),
-        dirty_rate_bytes_per_s=round(copy.dirty_rate_bytes_per_s),
+        dirty_rate_bytes_per_s=round(copy.throttled_bytes_per_s),
         iteration=copy.iteration,
         downtime_ms=round(1000 * copy.downtime_s),
         elapsed_s=elapsed_s,
-        eta_s=None if eta_s is None else round(eta_s, 1),
         deadline_s=deadline_s,
+        pass_bytes=copy.pass_bytes,
+        throttle_percent=copy.throttle_percent,
     )
+    return judge_passes(migration)

@@ -163,7 +163,11 @@ class Guest(Struct):
     """Parameters of the resource agent that were set after the cluster was created."""
     started_with: dict[str, str] = field(default_factory=dict)
     """`parameters` as they were when the VM started."""
+    tuning: dict[str, str] = field(default_factory=dict)
+    """Parameters on its migrate_to, which override those of the resource."""
     downtime_limit_s: float = DEFAULT_DOWNTIME_S
+    completed_job: dict[str, int] = field(default_factory=dict)
+    """libvirt's statistics of the migration that has brought it to its node."""
     managed: bool = True
     maintenance: bool = False
     inherited: frozenset[str] = frozenset()

@@ -15,6 +15,7 @@ from backends.backend import Backend, Writer, ticking
 from backends.journal.store import JournalEntry
 from backends.model.cluster import VM, Cluster, Migration, Node, VMState
 from backends.model.errors import Refused, Unknown, VmferryError, WorkflowFailed
+from backends.model.migration import MigrationResult
 from backends.model.plan import Command
 
 CLEARED_WITHIN_S = 15.0
@@ -52,6 +53,8 @@ class Progress(Struct, frozen=True):
     """Whether it has ended as confirmed, but has left work undone."""
     is_command: bool = False
     """Whether the text is the purpose of a command, which is in the imperative."""
+    result: MigrationResult | None = None
+    """What the migration of the VM took, once it has arrived."""
 
 
 def sending(vm: str, stage: Stage, command: Command) -> Progress:

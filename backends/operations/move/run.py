@@ -11,17 +11,23 @@ from collections.abc import Collection, Sequence
 from contextlib import aclosing
 
 from backends.analysis.constraints import clear_command, clearing_all, removed_by_move
-from backends.analysis.moves.outcome import MoveOutcome, called_off, is_preferred_on, outcome_so_far
+from backends.analysis.moves.outcome import (
+    MoveOutcome,
+    Observation,
+    is_preferred_on,
+    judge_move,
+)
+from backends.analysis.moves.progress import progress_text
 from backends.analysis.op_history import calls
-from backends.analysis.preconditions import unprotected
 from backends.analysis.states import standing_text
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend, ticking
 from backends.journal.store import Intent, Journal, JournalEntry, Note
 from backends.model import commands
-from backends.model.cluster import VM, Migration, Phase
+from backends.model.cluster import VM, Cluster
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Action, ActionKind, Plan
+from backends.operations.core.measurements import record_result
 from backends.operations.core.preflight import predict_side_effects, wait_until_safe
 from backends.operations.core.steps import (
     CLEARED_WITHIN_S,
@@ -38,13 +44,11 @@ from backends.operations.core.steps import (
 from backends.operations.move.failure import failed_move
 from backends.operations.move.start import open_entries, send_moves
 from backends.operations.rescue.hazards import EndangeredCopies, UntrackedCopies
+from backends.operations.rescue.recovery import blocking_migration, is_protected, recover
 from backends.operations.rescue.steps import finish_rescue
 
 IDLE_S = 60.0
 """If the cluster does nothing at all about a move for this long, it will not do it."""
-SETTLED_S = 5.0
-"""A VM that is at rest for this long is left where it is, even if nothing proves how it came there:
-somebody deleted its history, or cancelled the move."""
 
 
 async def migrate(
@@ -80,45 +84,55 @@ async def complete_migration(
     `confirmed`: the VMs whose guests the removal may stop. A later run stops none, since whoever
     confirmed it may be gone. Raises `WorkflowFailed` with the state of the VM.
     """
-    vm, target = entry.intent.vm, entry.intent.target or ""
-    before = backend.cluster
+    intent, target = entry.intent, entry.intent.target or ""
+    before, journal = backend.cluster, Journal(entry.path.parent)
     if any(isinstance(line, Note) and line.stage == Stage.GUARDING for line in entry.lines):
-        end = MoveOutcome.DISTURBED
+        outcome = MoveOutcome.DISTURBED
     else:
-        end = await _monitor(backend, entry, report)
-    if end in (MoveOutcome.DISTURBED, MoveOutcome.FORGOTTEN, MoveOutcome.ENDANGERED):
+        outcome = await _follow_move(backend, entry, report)
+    if outcome in (MoveOutcome.DISTURBED, MoveOutcome.FORGOTTEN, MoveOutcome.ENDANGERED):
         # When the memory copy ends, Pacemaker would plan again, stop the guest on both nodes, and
         # start it where it should run now. If it finds the guest at rest, it migrates it there
         # live.
         await finish_rescue(backend, entry, report)
-        if require_vm(backend.cluster, vm).node != target:
-            raise failed_move(before, backend.cluster, entry.intent, end)
+        if require_vm(backend.cluster, intent.vm).node != target:
+            raise failed_move(before, backend.cluster, intent, outcome)
         return
-    entry.note(Stage.PROVING, end.value)
-    expected = MoveOutcome.REBOOTED if entry.intent.reboot else MoveOutcome.MOVED
-    known = require_vm(backend.cluster, vm)
-    place, now = known.node, standing_text(known)
-    report(Progress(vm, Stage.PROVING, f"{now}: {end.value}"))
-    if end is MoveOutcome.BLOCKED:
+    entry.note(Stage.PROVING, outcome.value)
+    vm = require_vm(backend.cluster, intent.vm)
+    report(Progress(vm.id, Stage.PROVING, f"{standing_text(vm)}: {outcome.value}"))
+    if outcome is MoveOutcome.BLOCKED:
         # The entry stays open until the VM is recovered. Its constraint is removed then, not
         # before.
-        raise failed_move(before, backend.cluster, entry.intent, end)
-    if not entry.intent.keep:
+        failed = blocking_migration(vm)
+        if failed is None or not is_protected(journal, backend.cluster, vm.id):
+            raise failed_move(before, backend.cluster, intent, outcome)
+        failure = await recover(backend, entry, vm, failed, report)
+        if blocking_migration(require_vm(backend.cluster, vm.id)) is None:
+            entry.close(MoveOutcome.FAILED.value)
+        raise failure
+    result = None
+    if outcome is MoveOutcome.MOVED:
+        result = await record_result(backend, journal, vm, intent.source or "", target)
+    expected = MoveOutcome.REBOOTED if intent.reboot else MoveOutcome.MOVED
+    if not intent.keep:
         try:
-            if end is not expected:
-                await _check_stays(backend, vm, target)
+            if outcome is not expected:
+                await _check_stays(backend, vm.id, target)
             await _clear(backend, entry, confirmed, report)
         except Refused as error:
-            entry.close(f"{end.value}; its constraint stays")
+            entry.close(f"{outcome.value}; its constraint stays")
             raise WorkflowFailed(
-                (f"{now} after the move ({end.value}), and its constraint remains: {error.what}"),
-                fix=f"vmferry clear {vm} shows what would happen without it",
+                f"{standing_text(vm)} after the move ({outcome.value}), and its constraint "
+                f"remains: {error.what}",
+                fix=f"vmferry clear {vm.id} shows what would happen without it",
             ) from error
-    entry.close(end.value)
-    if end is not expected or place != target:
-        raise failed_move(before, backend.cluster, entry.intent, end)
-    how = "restarted, as confirmed" if entry.intent.reboot else "live, nothing was restarted"
-    report(Progress(vm, Stage.DONE, f"{vm} is on {target} ({how})"))
+    entry.close(outcome.value)
+    if outcome is not expected or vm.node != target:
+        raise failed_move(before, backend.cluster, intent, outcome)
+    how = "restarted, as confirmed" if intent.reboot else "live, nothing was restarted"
+    text = str(result) if result else f"{vm.id} is on {target} ({how})"
+    report(Progress(vm.id, Stage.DONE, text, result=result))
 
 
 async def _check_stays(backend: Backend, vm: str, target: str) -> None:
@@ -247,58 +261,41 @@ async def _still_predicted(backend: Backend, vm: str, shown: Sequence[Action]) -
         )
 
 
-async def _monitor(backend: Backend, entry: JournalEntry, report: ProgressCallback) -> MoveOutcome:
+async def _follow_move(
+    backend: Backend, entry: JournalEntry, report: ProgressCallback
+) -> MoveOutcome:
     """Follow the VM until the move has ended in one way or another. Raises `WorkflowFailed`."""
-    vm_id, target = entry.intent.vm, entry.intent.target or ""
-    said: Progress | None = None
-    seen: object = None
-    copies, arrivals = UntrackedCopies(), EndangeredCopies(backend)
+    intent, target = entry.intent, entry.intent.target or ""
+    untracked, endangered = UntrackedCopies(), EndangeredCopies(backend)
+    last_progress: Progress | None = None
+    last_status: object = None
     quiet_since = time.monotonic()
     async with aclosing(ticking(backend)) as states:
         async for cluster in states:
-            vm, migration = cluster.vm(vm_id), cluster.migration(vm_id)
+            vm = cluster.vm(intent.vm)
             if vm is None:
-                raise WorkflowFailed(f"{vm_id} is no longer in the configuration")
-            held = migration is not None or vm.maintenance
-            now = outcome_so_far(entry.intent.calls, vm, target, in_flight=held)
-            silent = cluster.stale_pacemaker()
-            busy = silent or is_busy(cluster)
-            if seen != (seen := (vm.state, vm.nodes, vm.history)) or busy:
-                quiet_since = time.monotonic()
-            quiet_s = time.monotonic() - quiet_since
-            text = f"no node answers: {silent.reason}" if silent else _words(vm, migration, target)
-            progress = Progress(vm_id, Stage.FOLLOWING, text, migration)
-            if progress != said:
-                said = progress
-                report(progress)
-            if silent or (now is MoveOutcome.UNPROVEN and quiet_s < SETTLED_S):
+                raise WorkflowFailed(f"{intent.vm} is no longer in the configuration")
+            if (progress := _describe_move(cluster, vm, target)) != last_progress:
+                report(last_progress := progress)
+            status, is_silent = (vm.state, vm.nodes, vm.history), cluster.stale_pacemaker()
+            if status != last_status or is_silent or is_busy(cluster):
+                last_status, quiet_since = status, time.monotonic()
+            if is_silent:
                 continue
-            if (
-                _copying(migration, target)
-                and not is_preferred_on(vm, target)
-                and not vm.maintenance
-            ):
-                now = MoveOutcome.DISTURBED
-            # If the requirements of a rescue are not met, the migration is left alone, as the plan
-            # has said.
-            can_be_saved = unprotected(cluster, vm) is None
-            if now is MoveOutcome.DISTURBED and not can_be_saved:
-                now = MoveOutcome.UNDERWAY
-            if copies.is_untracked(cluster, vm) and now is MoveOutcome.UNDERWAY and can_be_saved:
-                now = MoveOutcome.FORGOTTEN
-            copying = _copying(migration, target) and not entry.intent.reboot and can_be_saved
-            if now is MoveOutcome.UNDERWAY and copying and await arrivals.find([vm_id]):
-                now = MoveOutcome.ENDANGERED
-            if now is MoveOutcome.UNDERWAY and quiet_s > SETTLED_S and called_off(vm, target):
-                now = MoveOutcome.CALLED_OFF
-            if now is not MoveOutcome.UNDERWAY:
+            observation = Observation(
+                quiet_s=time.monotonic() - quiet_since,
+                is_untracked=untracked.is_untracked(cluster, vm),
+                is_endangered=not intent.reboot and bool(await endangered.find([vm.id])),
+            )
+            outcome = judge_move(cluster, vm, target, intent.calls, observation)
+            if outcome is not MoveOutcome.UNDERWAY:
                 break
-            if quiet_s > IDLE_S:
+            if observation.quiet_s > IDLE_S:
                 raise WorkflowFailed(
                     f"Pacemaker did nothing for {IDLE_S:.0f} s: {standing_text(vm)}",
                     fix=_why_idle(vm, target),
                 )
-    return now
+    return outcome
 
 
 def _why_idle(vm: VM, target: str) -> str | None:
@@ -309,12 +306,13 @@ def _why_idle(vm: VM, target: str) -> str | None:
     return None
 
 
-def _copying(migration: Migration | None, target: str) -> bool:
-    return migration is not None and migration.phase is Phase.COPYING and migration.target == target
-
-
-def _words(vm: VM, migration: Migration | None, target: str) -> str:
-    if migration is None:
-        return standing_text(vm)
-    percent = f" {migration.percent:.0f} %" if migration.percent is not None else ""
-    return f"{vm.id} {migration.source} → {migration.target or target}: {migration.phase}{percent}"
+def _describe_move(cluster: Cluster, vm: VM, target: str) -> Progress:
+    migration = cluster.migration(vm.id)
+    if silence := cluster.stale_pacemaker():
+        text = f"no node answers: {silence.reason}"
+    elif migration is None:
+        text = standing_text(vm)
+    else:
+        trip = f"{migration.source} → {migration.target or target}"
+        text = f"{vm.id} {trip}: {progress_text(migration)}"
+    return Progress(vm.id, Stage.FOLLOWING, text, migration)

@@ -19,7 +19,7 @@ from backends.operations.core.steps import (
     wait_until_no_migration,
 )
 from backends.operations.reboot.progress import Mark, notes
-from backends.pacemaker.cib.on_fail import blocked_by, restoring
+from backends.pacemaker.cib.overrides import overridden_by, restoring
 
 
 async def note_protections(
@@ -27,7 +27,7 @@ async def note_protections(
 ) -> None:
     """Note which operations these commands are about to change, and what they are like now."""
     if protections:
-        blocked = blocked_by(await backend.configuration(), protections)
+        blocked = overridden_by(await backend.configuration(), protections)
         entry.write(Note(time.time(), Mark.PROTECTED, Mark.PROTECTED.value, blocked=blocked))
 
 
@@ -41,7 +41,7 @@ async def unprotecting(
     if not (blocked or protections):
         return ()
     cib = await backend.configuration()
-    return restoring(cib, (*blocked, *blocked_by(cib, protections)), protections)
+    return restoring(cib, (*blocked, *overridden_by(cib, protections)), protections)
 
 
 async def unprotect(backend: Backend, entry: JournalEntry, report: ProgressCallback) -> None:

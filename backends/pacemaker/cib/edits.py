@@ -272,6 +272,7 @@ def _set_operation(cib: etree._Element, text: str) -> None:
         known = next((each for each in operations if each.get("id") == op.get("id")), None)
         if known is not None:
             known.attrib.update(op.attrib)
+            known.extend(op)
         elif cib.find(f"configuration//*[@id={_quoted(op.get('id', ''))}]") is not None:
             raise ValueError(f"something else in the CIB has the id {op.get('id')}")
         else:

@@ -7,7 +7,9 @@ from itertools import count
 from lxml import etree
 
 from backends.model.vm_settings import Options, VMSettings
+from backends.pacemaker.config.nvpairs import Values
 from backends.pacemaker.config.resolver import Primitive
+from backends.pacemaker.xml import number
 
 MAINTENANCE = "maintenance"
 _ATTRIBUTES = frozenset({"timeout", "on-fail", "enabled", "record-pending", "role", "start-delay"})
@@ -15,12 +17,21 @@ _ATTRIBUTES = frozenset({"timeout", "on-fail", "enabled", "record-pending", "rol
 interval."""
 
 
-def settings(primitive: Primitive) -> VMSettings:
-    """All settings except `unprobed_nodes`, which comes from the constraints."""
+def settings(primitive: Primitive, parameters: Values) -> VMSettings:
+    """All settings except `unprobed_nodes`, which comes from the constraints. `parameters`: of
+    the resource, under VirtualDomain's names."""
+    entry = primitive.entry("migrate_to")
+    is_tunable = (
+        primitive.agent.endswith(":VirtualDomain")
+        and "migrate_options" not in parameters.unsure
+        and (entry is None or entry.find("instance_attributes") is None)
+    )
     return VMSettings(
         maintenance_in_the_way=_maintenance_in_the_way(primitive.own),
         migrate_to=own_operation(primitive, "migrate_to"),
         migrate_from=own_operation(primitive, "migrate_from"),
+        migration_downtime_ms=max(0, number(parameters.get("migration_downtime")) or 0) or None,
+        migrate_options=parameters.get("migrate_options", "") if is_tunable else None,
     )
 
 

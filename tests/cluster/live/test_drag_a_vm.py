@@ -111,7 +111,7 @@ async def test_a_vm_is_dragged_to_another_node_with_the_mouse(
     assert_rose(drawn)
     moved = [m for cluster in states if (m := cluster.migration("web1"))]
     assert {(m.source, m.target) for m in moved} == {("alpha", "bravo")}
-    assert any(m.remaining_bytes and m.rate_bytes_per_s and m.eta_s is not None for m in moved)
+    assert any(m.remaining_bytes and m.rate_bytes_per_s and m.iteration for m in moved)
     assert_same_guest(settled_lab, "web1", before.boot_id, before.ticks)
     assert "cli-" not in settled_lab.run("alpha", "cibadmin", "-Q", "-o", "constraints")
 

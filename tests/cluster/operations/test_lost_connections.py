@@ -200,7 +200,7 @@ def expect(aftermath: Aftermath, told: str, cause: Cause) -> None:
     if "guest was restarted" in told:
         aftermath.expect_reboot("web2", cause)
     else:
-        assert "live, nothing was restarted" in told or "was not restarted" in told, told
+        assert any(text in told for text in (", paused ", "(live,", "was not restarted")), told
 
 
 def fenced(backend: Backend, name: str) -> bool:

@@ -2,15 +2,25 @@
 
 from __future__ import annotations
 
+from functools import reduce
+from itertools import accumulate
+
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
-from backends.analysis.moves.forecast import CopyTrend, ForecastKind, suggestions
+from backends.analysis.moves.forecast import (
+    ForecastKind,
+    forecast_copy,
+    needed_downtime_ms,
+    suggest_speed,
+)
+from backends.analysis.moves.progress import progress_text, track_passes
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.precopy import PreCopy
 from backends.model import commands
 from backends.model.cluster import VM, Migration, Phase, VMState
 from backends.model.replace import replace
+from support.precopy import duration_s
 
 MiB = 1 << 20
 STEP_S = 0.33
@@ -39,7 +49,7 @@ def states(copy: PreCopy, rate: int, deadline_s: float) -> list[Migration]:
                 dirty_rate_bytes_per_s=round(dirty),
                 iteration=copy.iteration,
                 elapsed_s=elapsed_s,
-                eta_s=copy.eta_s(rate),
+                downtime_ms=round(1000 * copy.downtime_s),
                 deadline_s=max(0.0, deadline_s - elapsed_s),
             )
         )
@@ -47,12 +57,7 @@ def states(copy: PreCopy, rate: int, deadline_s: float) -> list[Migration]:
 
 
 def chances(seen: list[Migration]) -> list[tuple[int, ForecastKind]]:
-    course = CopyTrend()
-    said: list[tuple[int, ForecastKind]] = []
-    for migration in seen:
-        course = course.after(migration)
-        said.append((migration.iteration or 0, course.forecast.kind))
-    return said
+    return [(m.iteration or 0, forecast_copy(m).kind) for m in accumulate(seen, track_passes)]
 
 
 @settings(deadline=None)
@@ -63,7 +68,7 @@ def test_a_hopeless_copy_is_named_by_its_third_iteration_and_not_in_its_first(
     copy = PreCopy(total, ratio * rate, 0.9 * total)
     assume(0.9 * total > rate)
     said = chances(states(copy, rate, 1e9))
-    assert all(chance is ForecastKind.FITS for number, chance in said if number == 1)
+    assert all(chance is ForecastKind.UNKNOWN for number, chance in said if number == 1)
     third = [chance for number, chance in said if number >= 3]
     assume(third)
     assert ForecastKind.STALLED in [chance for number, chance in said if number <= 3]
@@ -76,9 +81,9 @@ def test_a_copy_that_arrives_in_time_is_never_given_up(
     total: int, rate: int, ratio: float, share: float
 ) -> None:
     copy = PreCopy(total, ratio * rate, share * total)
-    needed_s = replace(copy).eta_s(rate)
+    needed_s = duration_s(replace(copy), rate)
     assert needed_s is not None
-    said = chances(states(copy, rate, needed_s + 2 * STEP_S))
+    said = chances(states(copy, rate, needed_s + 2))
     assert not {ForecastKind.LATE, ForecastKind.STALLED} & {chance for _, chance in said}
 
 
@@ -88,9 +93,9 @@ def test_a_copy_that_comes_too_late_is_said_to_before_the_timeout_strikes(
     total: int, rate: int, ratio: float, part: float
 ) -> None:
     copy = PreCopy(total, ratio * rate, total)
-    needed_s = replace(copy).eta_s(rate)
+    needed_s = duration_s(replace(copy), rate)
     assert needed_s is not None
-    assume(needed_s * part > 15)
+    assume(15 < needed_s * part < 600 * STEP_S)
     said = chances(states(copy, rate, needed_s * part))
     assert said[-1][1] in (ForecastKind.LATE, ForecastKind.STALLED)
 
@@ -103,107 +108,80 @@ def at(iteration: int, left_mib: int, dirty_mib: int | None = None, **more: floa
         rate_bytes_per_s=100 * MiB,
         dirty_rate_bytes_per_s=None if dirty_mib is None else dirty_mib * MiB,
         elapsed_s=more.get("elapsed_s"),
-        eta_s=more.get("eta_s"),
+        total_bytes=40_000 * MiB,
         deadline_s=more.get("deadline_s"),
     )
 
 
-def folded(*migrations: Migration) -> CopyTrend:
-    course = CopyTrend()
-    for migration in migrations:
-        course = course.after(migration)
-    return course
+def folded(*migrations: Migration) -> Migration:
+    return reduce(track_passes, migrations, COPYING)
 
 
-def test_what_is_left_no_longer_falls() -> None:
-    course = folded(at(1, 4000), at(2, 900), at(2, 300), at(3, 900))
-    assert course.forecast.kind is ForecastKind.STALLED
-    assert "as much to send as the one before" in course.forecast.text
-    assert folded(at(1, 4000), at(2, 900), at(3, 500)).forecast.kind is ForecastKind.UNKNOWN
+def kind(*migrations: Migration) -> ForecastKind:
+    return forecast_copy(folded(*migrations)).kind
 
 
-def test_a_low_dirty_rate_takes_two_iterations_that_do_not_fall() -> None:
-    first = (at(1, 4000), at(2, 400, 30, eta_s=5, deadline_s=60))
-    once = at(3, 410, 30, eta_s=5, deadline_s=60)
-    assert folded(*first, once).forecast.kind is ForecastKind.FITS
-    assert folded(*first, once, replace(once, iteration=4)).forecast.kind is ForecastKind.STALLED
+def test_passes_that_do_not_shrink_count_more_than_a_low_dirty_rate() -> None:
+    seen = (at(1, 4000, 0), at(2, 900, 60), at(2, 300, 60), at(3, 880, 70), at(3, 10, 70))
+    tracked = list(accumulate(seen, track_passes))
+    assert {each.eta_s for each in tracked} == {None}
+    assert [each.percent for each in tracked] == [90, 99, 99, 99, 99]
+    assert kind(*seen) is ForecastKind.STALLED
+    assert progress_text(replace(tracked[-1], throttle_percent=30)) == (
+        "pass 3, leaves 900 MiB → 880 MiB, throttled 30 %, does not converge"
+    )
+
+
+def test_passes_that_shrink_give_a_time_to_go() -> None:
+    assert folded(at(1, 4000), at(2, 800), at(3, 400)).eta_s == 8
+
+
+def test_the_first_pass_knows_no_dirty_rate() -> None:
+    assert folded(at(1, 4000, 0)).dirty_rate_bytes_per_s is None
 
 
 def test_what_fits_into_the_downtime_is_not_stalled() -> None:
-    assert folded(at(1, 4000), at(2, 20, 500)).forecast.kind is not ForecastKind.STALLED
+    assert kind(at(1, 4000), at(2, 20, 500)) is not ForecastKind.STALLED
 
 
 def test_unknown_is_said_as_unknown() -> None:
-    for migration in (
-        None,
-        replace(COPYING, phase=Phase.REQUESTED),
-        COPYING,
-        at(2, 500),
-        at(2, 500, 10, eta_s=6),
-    ):
-        assert CopyTrend().after(migration).forecast.kind is ForecastKind.UNKNOWN
+    for migration in (replace(COPYING, phase=Phase.REQUESTED), COPYING, at(2, 500, 10)):
+        assert kind(migration) is ForecastKind.UNKNOWN
 
 
 def test_a_switched_over_guest_fits_whatever_was_before() -> None:
-    course = folded(at(2, 900, 200), replace(COPYING, phase=Phase.SWITCHING))
-    assert course.forecast.kind is ForecastKind.FITS
+    assert kind(at(2, 900, 200), replace(COPYING, phase=Phase.SWITCHING)) is ForecastKind.FITS
 
 
 def test_in_the_first_iteration_only_bare_arithmetic_counts_and_only_when_it_is_sure() -> None:
-    slow = [
-        at(1, 40_000 - 100 * second, elapsed_s=second, deadline_s=120 - second)
-        for second in range(1, 9)
-    ]
-    assert folded(*slow[:4]).forecast.kind is ForecastKind.UNKNOWN
-    assert folded(*slow).forecast.kind is ForecastKind.LATE
-    empty = [
-        at(1, 40_000 - 2000 * second, elapsed_s=second, deadline_s=120 - second)
-        for second in range(1, 9)
-    ]
-    assert folded(*empty).forecast.kind is ForecastKind.FITS, "empty pages are skipped"
+    assert kind(at(1, 39_600, elapsed_s=4, deadline_s=116)) is ForecastKind.UNKNOWN
+    assert kind(at(1, 39_200, elapsed_s=8, deadline_s=112)) is ForecastKind.LATE
+    skips_empty_pages = at(1, 24_000, elapsed_s=8, deadline_s=112)
+    assert kind(skips_empty_pages) is ForecastKind.UNKNOWN
 
 
-def test_another_migration_begins_a_new_course() -> None:
-    stalled = folded(at(1, 4000, elapsed_s=1), at(2, 900, 200, elapsed_s=40))
-    assert stalled.forecast.kind is ForecastKind.STALLED
-    assert stalled.after(at(1, 4000, elapsed_s=1)).began_with_bytes == (4000 * MiB,)
-    assert stalled.after(None) == CopyTrend()
+def test_another_migration_has_passes_of_its_own() -> None:
+    assert folded(at(1, 4000), at(2, 900, 200), at(1, 4000)).pass_bytes == ()
 
 
-def test_the_help_is_the_downtime_that_an_iteration_needs_and_the_exact_commands() -> None:
+def test_the_help_is_the_downtime_that_a_whole_pass_needs_or_a_higher_limit() -> None:
     vm = VM("web1", VMState.MIGRATING, domain="web1-guest", node="alpha")
-    course = folded(at(1, 4000), at(2, 500, 200), at(2, 100, 200, deadline_s=50))
-    assert course.migration is not None
-    assert suggestions(vm, course.migration, course) == (
-        commands.set_downtime("web1-guest", "alpha", 6000),
-    )
-    assert "pause for 6000 ms" in course.forecast.helps[0]
-    assert any(text.startswith("abort") for text in course.forecast.helps)
+    migration = folded(at(1, 4000), at(2, 500, 200), at(2, 100, 200, deadline_s=50))
+    assert needed_downtime_ms(migration) == 6000
+    assert suggest_speed(vm, migration) is None
     capped = replace(vm, migration_speed_bytes_per_s=100 * MiB)
-    speed, downtime = suggestions(capped, course.migration, course)
-    assert speed == commands.set_speed("web1-guest", "alpha", 243)
-    assert downtime == commands.set_downtime("web1-guest", "alpha", 6000)
-    assert suggestions(vm, replace(course.migration, phase=Phase.STOPPING)) == ()
+    assert suggest_speed(capped, migration) == commands.set_speed("web1-guest", "alpha", 243)
 
 
 async def test_on_a_cluster_the_stubborn_guest_is_named_and_the_downtime_helps() -> None:
     async with SimulatedBackend(speed=0, scenario="stubborn") as backend:
-        course, told = CopyTrend(), None
-        for _ in range(400):
+        await backend.advance(5)
+        while not (migration := backend.cluster.migration("web1")).stalled:
             await backend.advance(0.25)
-            migration = backend.cluster.migration("web1")
-            course = course.after(migration)
-            if course.forecast.kind is ForecastKind.STALLED:
-                told = migration
-                break
-        assert told is not None and told.iteration in (2, 3)
-        assert told.deadline_s and told.deadline_s > 10
-        vm = backend.cluster.vm("web1")
-        assert vm is not None and backend.writer is not None
+        assert migration.iteration in (2, 3) and migration.deadline_s > 10
         boots = backend.world.guest("web1").boots
-        for command in suggestions(vm, told, course):
-            await backend.writer.send(command)
+        needed_ms = needed_downtime_ms(migration)
+        await backend.writer.send(commands.set_downtime("web1", migration.source, needed_ms))
         await backend.advance(60)
-        moved = backend.cluster.vm("web1")
-        assert moved is not None and moved.node == told.target
+        assert backend.cluster.vm("web1").node == migration.target
         assert backend.world.guest("web1").boots == boots

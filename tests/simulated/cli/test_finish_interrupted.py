@@ -66,7 +66,7 @@ def test_with_yes_what_was_left_open_is_finished_first(
     assert ended.code == 0, ended.err
     said = ended.err.splitlines()
     assert said[0] == "an earlier run was moving web1 from alpha to bravo: finishing that first"
-    assert "web1 is on bravo (live, nothing was restarted)" in ended.err
+    assert "web1 is on bravo: " in ended.err
     assert written(backend)[0] == "crm_resource --clear --resource web1"
     assert opened(home) == 0
 

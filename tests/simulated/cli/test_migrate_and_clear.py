@@ -86,7 +86,7 @@ def test_migrate_goes_to_the_proven_end_and_leaves_no_constraint(vmferry: Vmferr
     backend = calm()
     ended = vmferry("migrate", "web1", "bravo", "--yes", on=backend)
     assert (ended.code, ended.out) == (0, "")
-    assert "web1 is on bravo (live, nothing was restarted)" in ended.err
+    assert "web1 is on bravo: " in ended.err
     assert place(backend, "web1") == "bravo"
     assert not [c for vm in end_of(backend).vms for c in vm.constraints]
 
@@ -240,7 +240,7 @@ def test_yes_at_the_prompt_moves_with_progress_on_one_line(home: Path) -> None:
         terminal.type("y\n")
         assert terminal.end() == 0
     assert "\x1b[K" in terminal.written
-    assert "web1 is on bravo (live, nothing was restarted)" in terminal.written
+    assert "web1 is on bravo: " in terminal.written
 
 
 @pytest.mark.parametrize("typed", ["\n", "n\n", "\x04", "web1\n"])

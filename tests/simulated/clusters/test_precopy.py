@@ -7,18 +7,12 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from backends.clusters.simulated.precopy import PreCopy
+from support.precopy import LONGEST_S, duration_s
 
 MiB = 1 << 20
 rates = st.integers(1, 4000).map(lambda n: n * MiB)
 sizes = st.integers(16, 65536).map(lambda n: n * MiB)
 shares = st.floats(0.0, 1.0)
-
-LONG_S = 7200.0
-
-
-def duration_s(copy: PreCopy, bandwidth: float) -> float | None:
-    left = copy.advance(LONG_S, bandwidth)
-    return LONG_S - left if copy.done else None
 
 
 @given(total=sizes, dirty=rates, bandwidth=rates)
@@ -28,7 +22,6 @@ def test_a_guest_that_dirties_faster_than_the_link_carries_never_converges(
     assume(dirty >= bandwidth and total > bandwidth)
     copy = PreCopy(total, dirty, working_set_bytes=total)
     assert duration_s(copy, bandwidth) is None
-    assert PreCopy(total, dirty, working_set_bytes=total).eta_s(bandwidth) is None
 
 
 @given(total=sizes, dirty=rates, share=shares, bandwidth=rates, more=rates)
@@ -40,16 +33,6 @@ def test_a_faster_link_never_takes_longer(
     if slow is not None:
         assert fast is not None
         assert fast <= slow * 1.000001
-
-
-@given(total=sizes, dirty=rates, share=shares, bandwidth=rates)
-def test_the_expected_end_is_when_it_ends(
-    total: int, dirty: int, share: float, bandwidth: int
-) -> None:
-    expected = PreCopy(total, dirty, share * total).eta_s(bandwidth)
-    real = duration_s(PreCopy(total, dirty, share * total), bandwidth)
-    if expected is not None:
-        assert real == pytest.approx(expected, rel=0.01, abs=0.1)
 
 
 @given(
@@ -77,7 +60,7 @@ def test_the_guest_is_halted_no_longer_than_allowed(
     total: int, dirty: int, share: float, bandwidth: int, limit: float
 ) -> None:
     copy = PreCopy(total, dirty, share * total, downtime_limit_s=limit)
-    copy.advance(LONG_S, bandwidth)
+    copy.advance(LONGEST_S, bandwidth)
     if copy.done:
         assert copy.downtime_s <= limit
 

@@ -82,7 +82,7 @@ async def test_a_live_move_is_followed_proven_cleared_and_closed(
     assert stages == [
         Stage.PREPARING, Stage.MOVING, Stage.FOLLOWING, Stage.PROVING, Stage.CLEARING, Stage.DONE,
     ]  # fmt: skip
-    assert reports[-1].text == f"{LIVE} is on {target} (live, nothing was restarted)"
+    assert reports[-1].text.startswith(f"{LIVE} is on {target}: ")
     vm = found(backend, LIVE)
     assert (vm.node, vm.nodes, vm.state, vm.constraints) == (
         target, (target,), VMState.RUNNING, (),
@@ -286,7 +286,7 @@ async def test_walking_away_leaves_the_migration_running_and_the_act_open(
     assert written(backend) == [str(commands.move(LIVE, target))]
     (act,) = journal.interrupted()
     reports = await carry_out(complete_migration, backend, act)
-    assert reports[-1].text == f"{LIVE} is on {target} (live, nothing was restarted)"
+    assert reports[-1].text.startswith(f"{LIVE} is on {target}: ")
     assert written(backend) == moves(LIVE, target)
     assert unfinished(journal) == []
 

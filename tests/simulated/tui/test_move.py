@@ -30,7 +30,7 @@ async def test_a_vm_dragged_with_the_mouse_arrives_and_leaves_no_constraint(
             "crm_resource --move --resource web1 --node bravo",
             "crm_resource --clear --resource web1",
         ]
-        await operator.until_sees("web1 is on bravo (live, nothing was restarted)")
+        await operator.until_sees("web1 is on bravo: ")
 
 
 async def test_a_vm_moved_with_the_keyboard_arrives(

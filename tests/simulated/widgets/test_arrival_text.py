@@ -35,7 +35,7 @@ async def told_of(copy: Migration) -> str:
 
 
 async def test_a_copy_that_never_ends_does_not_arrive_either() -> None:
-    told = await told_of(replace(COPY, dirty_rate_bytes_per_s=200 << 20, eta_s=77.0))
+    told = await told_of(replace(COPY, stalled=True, eta_s=77.0))
     assert "stalled" in told
     assert "web01's migration does not converge" in told
     assert "stalled, REBOOT in 1:40" in told
@@ -51,10 +51,7 @@ async def test_a_copy_that_comes_late_is_told_with_one_number() -> None:
     assert "arrives in   2:30, timeout in 1:40" in told
 
 
-async def test_in_its_first_iteration_the_shortest_time_is_told() -> None:
-    """Empty pages cost next to nothing: what is left can fall faster than bytes are sent."""
-    gib = 1 << 30
-    told = await told_of(replace(COPY, iteration=1, eta_s=99.0, remaining_bytes=gib))
-    assert "0:09 of 1:40" in told
-    assert "arrives in   0:09, timeout in 1:40" in told
-    assert "1:39" not in told
+async def test_in_the_first_pass_there_is_no_time_to_go() -> None:
+    told = await told_of(replace(COPY, iteration=1, eta_s=None, remaining_bytes=1 << 30))
+    assert "– of 1:40" in told
+    assert "arrives in   –, timeout in 1:40" in told

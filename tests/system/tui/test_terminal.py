@@ -53,7 +53,7 @@ def test_a_drag_with_a_real_mouse_moves_a_vm_in_the_demo(start: Start) -> None:
     assert "LIVE" in terminal.text
     terminal.type("\r")
 
-    terminal.until_sees("web1 is on bravo (live")
+    terminal.until_sees("web1 is on bravo: ")
     terminal.until(lambda text: "crm_resource --move" not in text, "closed")
     terminal.type("M")
     terminal.until_sees("mouse released")

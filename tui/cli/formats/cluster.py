@@ -22,6 +22,7 @@ from backends.model.cluster import (
     StaleSource,
     VMState,
 )
+from backends.model.migration import Estimate, MigrationResult
 from backends.model.plan import Action, Command, Plan, VerdictKind
 
 if TYPE_CHECKING:
@@ -177,6 +178,33 @@ def migration_document(migration: Migration) -> Document:
         "downtime_ms": migration.downtime_ms,
         "eta_s": _number(migration.eta_s),
         "deadline_s": _number(migration.deadline_s),
+        "pass_bytes": list(migration.pass_bytes),
+        "throttle_percent": migration.throttle_percent,
+        "stalled": migration.stalled,
+    }
+
+
+def forecast_document(forecast: Estimate) -> Document:
+    return {
+        "vm": forecast.vm,
+        "source": forecast.source,
+        "target": forecast.target,
+        "finishes": forecast.finishes,
+        "duration_s": forecast.duration_s and list(forecast.duration_s),
+        "pause_ms": forecast.pause_ms and list(forecast.pause_ms),
+        "dirty_rate_bytes_per_s": forecast.dirty_rate_bytes_per_s,
+    }
+
+
+def result_document(result: MigrationResult) -> Document:
+    return {
+        "vm": result.vm,
+        "source": result.source,
+        "target": result.target,
+        "duration_s": result.duration_s,
+        "sent_bytes": result.sent_bytes,
+        "pause_ms": result.pause_ms,
+        "passes": result.passes,
     }
 
 

@@ -10,9 +10,10 @@ from typing import TYPE_CHECKING
 
 import click
 
+from backends.analysis.moves.progress import progress_text
 from backends.model.cluster import Migration
-from backends.model.text import bytes_text, percent_text, rate_text, span_text
-from tui.cli.formats.cluster import SCHEMA, migration_document
+from backends.model.text import rate_text, span_text
+from tui.cli.formats.cluster import SCHEMA, migration_document, result_document
 from tui.cli.output import STDERR, STDOUT, discard_output, emit, literal, say
 
 if TYPE_CHECKING:
@@ -20,21 +21,13 @@ if TYPE_CHECKING:
 
 
 def progress_words(migration: Migration) -> str:
-    """The progress of a migration: `copying 41 %, 3.1 of 8.0 GiB left, …`, without
-    unknown values."""
-    words = [migration.phase.value]
-    if migration.percent is not None:
-        words[0] += f" {percent_text(migration.percent).strip()}"
-    if migration.remaining_bytes is not None and migration.total_bytes:
-        words.append(
-            f"{bytes_text(migration.remaining_bytes)} of {bytes_text(migration.total_bytes)} left"
-        )
+    """Such as `copying pass 1, 41 % of 8 GiB, 118 MiB/s, …`, without unknown values."""
+    text = progress_text(migration)
+    if text == migration.phase:
+        return text
+    words = [f"{migration.phase} {text}"]
     if migration.rate_bytes_per_s is not None:
         words.append(rate_text(migration.rate_bytes_per_s))
-    if migration.dirty_rate_bytes_per_s is not None:
-        words.append(f"dirty {rate_text(migration.dirty_rate_bytes_per_s)}")
-    if migration.eta_s is not None:
-        words.append(f"{span_text(migration.eta_s)} to go")
     if migration.deadline_s is not None:
         words.append(f"timeout in {span_text(migration.deadline_s)}")
     return ", ".join(words)
@@ -91,6 +84,7 @@ class ProgressPrinter:
                 "stage": report.stage.value,
                 "text": report.text,
                 "migration": migration_document(migration) if migration else None,
+                "result": result_document(report.result) if report.result else None,
             },
         )
         line = f"{report.vm}: {progress_words(migration)}" if migration else report.text
@@ -102,7 +96,12 @@ class ProgressPrinter:
         elif not self._as_json:
             percent = migration.percent if migration else None
             step = None if percent is None else int(percent // _STEP_PERCENT)
-            mark = (report.stage, migration.phase if migration else report.text, step)
+            mark = (
+                report.stage,
+                migration.phase if migration else report.text,
+                step,
+                migration and migration.iteration,
+            )
             if mark != self._marks.get(report.vm):
                 self._marks[report.vm] = mark
                 _try(lambda: say(line, err=True), STDERR)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cache, partial
 
 from backends.analysis.moves.verdict import DEFAULT_TIMEOUT_S
@@ -36,7 +36,12 @@ def probes(context: CheckContext, node: str) -> Iterator[Probe]:
         target_name(route, other) for other in context.others(node) for route, _ in routes(context)
     }
     if names:
-        yield Probe("link speeds", _LINKS.format(names=shlex.join(sorted(names))))
+        yield link_probe(names)
+
+
+def link_probe(names: Iterable[str]) -> Probe:
+    """Asks for the speed of the links to these hosts."""
+    return Probe("link speeds", _LINKS.format(names=shlex.join(sorted(names))))
 
 
 _LINKS = r"""

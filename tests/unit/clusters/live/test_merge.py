@@ -7,7 +7,7 @@ from collections.abc import Mapping
 import pytest
 
 from backends.clusters.hypervisor.stats import Domain, DomainState, Job, NodeSample, Sample
-from backends.clusters.live.merge import Progress, eta_s, merge
+from backends.clusters.live.merge import Progress, merge
 from backends.model.cluster import (
     VM,
     Cluster,
@@ -253,10 +253,10 @@ def followed(
 
 def test_a_job_fills_the_migration() -> None:
     found = followed(JOB)
-    assert (found.percent, found.remaining_bytes, found.total_bytes) == (75.0, 25 << 20, 100 << 20)
+    assert (found.percent, found.remaining_bytes, found.total_bytes) == (99.0, 25 << 20, 100 << 20)
     assert (found.rate_bytes_per_s, found.dirty_rate_bytes_per_s) == (10 << 20, 5 << 20)
     assert (found.iteration, found.downtime_ms, found.elapsed_s) == (3, 300, 30.0)
-    assert (found.eta_s, found.deadline_s) == (5.0, 90.0)
+    assert (found.pass_bytes, found.eta_s, found.deadline_s) == ((25 << 20,), None, 90.0)
 
 
 def test_before_the_first_statistics_only_time_is_known() -> None:
@@ -283,27 +283,6 @@ def test_the_guest_running_on_the_target_has_switched_over() -> None:
     assert followed(JOB, Phase.COPYING, 30.0, domain()).phase is Phase.SWITCHING
     incoming = domain(state=DomainState.PAUSED)
     assert followed(JOB, Phase.COPYING, 30.0, incoming).phase is Phase.COPYING
-
-
-@pytest.mark.parametrize(
-    ("remaining", "rate", "dirty", "eta"),
-    [
-        (100, 10, 0, 10.0),
-        (100, 10, None, 10.0),
-        (100, 10, 5, 20.0),
-        (100, 10, 10, None),
-        (100, 10, 11, None),
-        (100, 0, 0, None),
-        (100, None, None, None),
-        (None, 10, 0, None),
-        (0, 10, 0, 0.0),
-    ],
-)
-def test_an_end_is_foretold_only_where_there_is_one(
-    remaining: int | None, rate: int | None, dirty: int | None, eta: float | None
-) -> None:
-    job = Job(remaining_bytes=remaining, rate_bytes_per_s=rate, dirty_rate_bytes_per_s=dirty)
-    assert eta_s(job) == eta
 
 
 def test_a_page_more_or_less_is_no_new_state() -> None:

@@ -13,7 +13,7 @@ from lxml import etree
 from backends.model import commands as build_commands
 from backends.model.plan import Command
 from backends.pacemaker.cib.edits import apply_commands
-from backends.pacemaker.cib.on_fail import blocked_by, restoring
+from backends.pacemaker.cib.overrides import overridden_by, restoring
 from backends.pacemaker.cib.parser import parse_cib
 from support.pacemaker.cibs import cib, vm
 
@@ -63,7 +63,7 @@ def resources(text: bytes) -> str:
 def test_the_resources_are_as_before(tmp_path: Path, before: str) -> None:
     text, file = cib(before), tmp_path / "cib.xml"
     first = protection(text)
-    commands = (first, *restoring(text, blocked_by(text, [first]), [first]))
+    commands = (first, *restoring(text, overridden_by(text, [first]), [first]))
     file.write_bytes(text)
     for command in commands:
         environment = {**os.environ, "CIB_file": str(file)}
@@ -76,7 +76,7 @@ def test_the_resources_are_as_before(tmp_path: Path, before: str) -> None:
 def test_what_somebody_has_changed_meanwhile_stays(before: str) -> None:
     text = cib(before)
     first = protection(text)
-    blocked, protected = blocked_by(text, [first]), after(text, [first])
+    blocked, protected = overridden_by(text, [first]), after(text, [first])
     ours = blocked[0].id
     longer = build_commands.set_operation(
         "vm1", {"id": ours, "name": "migrate_to", "interval": "0s", "timeout": "900s"}

@@ -1,0 +1,79 @@
+"""How far a memory copy has come, judged by its passes. Pure.
+
+The first pass sends all memory, each further one what the guest has dirtied meanwhile. The dirty
+rate of libvirt's job misleads, because a page counts once per pass however often it is written.
+The reliable sign is whether each pass leaves less than the one before.
+"""
+
+from __future__ import annotations
+
+from backends.model.cluster import Migration, Phase
+from backends.model.migration import QEMU_PAUSE_MS
+from backends.model.replace import replace
+from backends.model.text import bytes_text, span_text
+
+KEPT_PASSES = 3
+_SHRINKS_BELOW = 0.9
+
+
+def track_passes(previous: Migration | None, migration: Migration) -> Migration:
+    """The migration with the passes that have been seen of it. `previous`: its last state."""
+    passes: tuple[int, ...] = ()
+    iteration, seen_iteration = migration.iteration or 1, 1
+    if previous is not None and previous.source == migration.source:
+        passes, seen_iteration = previous.pass_bytes, previous.iteration or 1
+    if iteration < seen_iteration:
+        passes = ()
+    elif iteration > seen_iteration and migration.remaining_bytes is not None:
+        passes = (*passes, max(migration.remaining_bytes, _bytes_at_last_sync(migration)))
+    return judge_passes(replace(migration, pass_bytes=passes))
+
+
+def _bytes_at_last_sync(migration: Migration) -> int:
+    """A pass is first seen some time after it began. Once QEMU knows a dirty rate, its expected
+    downtime is the time that the whole pass takes."""
+    if not migration.dirty_rate_bytes_per_s:
+        return 0
+    return (migration.downtime_ms or 0) * (migration.rate_bytes_per_s or 0) // 1000
+
+
+def judge_passes(migration: Migration) -> Migration:
+    """The migration with what follows from its `pass_bytes`: `stalled` and `eta_s`."""
+    passes, rate = migration.pass_bytes[-KEPT_PASSES:], migration.rate_bytes_per_s
+    dirty_rate = migration.dirty_rate_bytes_per_s if passes else None
+    stalled, eta_s = False, None
+    if passes and rate and migration.phase is Phase.COPYING:
+        ratio = passes[-1] / max(1, passes[-2]) if len(passes) > 1 else None
+        remaining_bytes = migration.remaining_bytes or 0
+        if passes[-1] <= rate * QEMU_PAUSE_MS / 1000:
+            eta_s = round(remaining_bytes / rate, 1)
+        elif (dirty_rate or 0) >= rate or (ratio or 0) >= _SHRINKS_BELOW:
+            stalled = True
+        elif ratio is not None:
+            eta_s = round((remaining_bytes + passes[-1] * ratio / (1 - ratio)) / rate, 1)
+    return replace(
+        migration,
+        pass_bytes=passes,
+        dirty_rate_bytes_per_s=dirty_rate,
+        stalled=stalled,
+        eta_s=eta_s,
+    )
+
+
+def progress_text(migration: Migration) -> str:
+    """Such as `pass 4, leaves 62 MiB → 60 MiB → 61 MiB, throttled 30 %, does not converge`. What
+    is not known is left out."""
+    if migration.phase is not Phase.COPYING or migration.percent is None:
+        return migration.phase.value
+    words = [f"pass {migration.iteration or 1}"]
+    if migration.pass_bytes:
+        words.append(f"leaves {' → '.join(map(bytes_text, migration.pass_bytes))}")
+    else:
+        words.append(f"{migration.percent:.0f} % of {bytes_text(migration.total_bytes)}")
+    if migration.throttle_percent:
+        words.append(f"throttled {migration.throttle_percent} %")
+    if migration.stalled:
+        words.append("does not converge")
+    elif migration.eta_s is not None:
+        words.append(f"{span_text(migration.eta_s)} to go")
+    return ", ".join(words)

@@ -1,0 +1,77 @@
+"""What the operator allows a live migration, what is expected of it, and what it took."""
+
+from __future__ import annotations
+
+import re
+
+from msgspec import Struct
+
+from backends.model.text import bytes_text, span_text
+
+QEMU_PAUSE_MS = 300
+"""QEMU's default `downtime-limit`: what can be sent in this time is sent with the guest paused."""
+DEFAULT_MAX_PAUSE_MS = 500
+LONGEST_PAUSE_MS = 2_000_000
+"""QEMU refuses a higher `downtime-limit`."""
+
+
+class MigrationPolicy(Struct, frozen=True):
+    """Holds for every migration that vmferry causes."""
+
+    protect: bool = True
+    """Whether `on-fail=block` is set for the move, and the VM is recovered after a failure."""
+    max_pause_ms: int | None = None
+    """`None`: `DEFAULT_MAX_PAUSE_MS`, or the VM's own `migration_downtime` if that is more."""
+
+
+DEFAULT_POLICY = MigrationPolicy()
+
+
+class Estimate(Struct, frozen=True):
+    """The forecast for a migration that has not begun. Ranges are the least and the most."""
+
+    vm: str
+    source: str
+    target: str
+    finishes: bool | None = None
+    """Whether the copy converges within the allowed pause, if the guest is not slowed down."""
+    duration_s: tuple[float, float] | None = None
+    pause_ms: tuple[int, int] | None = None
+    first_pass_s: float | None = None
+    """The longest that it takes to send all memory once."""
+    rate_bytes_per_s: tuple[int, int] | None = None
+    dirty_rate_bytes_per_s: int | None = None
+    link_bytes_per_s: int | None = None
+
+
+class MigrationResult(Struct, frozen=True):
+    """The statistics of libvirt's completed job. Stored on disk: fields keep their names."""
+
+    vm: str
+    source: str
+    target: str
+    duration_s: float
+    sent_bytes: int
+    pause_ms: int | None = None
+    passes: int | None = None
+    speed_limit_bytes_per_s: int | None = None
+
+    def __str__(self) -> str:
+        duration = f"{self.duration_s:.1f} s" if self.duration_s < 3 else span_text(self.duration_s)
+        pause = "" if self.pause_ms is None else f", paused {pause_text(self.pause_ms)}"
+        return f"{self.vm} is on {self.target}: {duration}, {bytes_text(self.sent_bytes)}{pause}"
+
+
+def pause_text(pause_ms: int) -> str:
+    """Such as `85 ms`, `2.5 s`."""
+    return f"{round(pause_ms / 1000, 2):g} s" if pause_ms >= 1000 else f"{pause_ms} ms"
+
+
+def parse_pause_ms(text: str) -> int:
+    """`800ms`, `2.5s`, or milliseconds without a unit, as in libvirt. Raises `ValueError`."""
+    match = re.fullmatch(r"([0-9]{1,9}(?:\.[0-9]+(?= ?s))?) ?(ms|s|)", text.strip())
+    pause_ms = round(float(match[1]) * (1000 if match[2] == "s" else 1)) if match else 0
+    if not 1 <= pause_ms <= LONGEST_PAUSE_MS:
+        longest = pause_text(LONGEST_PAUSE_MS)
+        raise ValueError(f"{text!r} is no pause between 1 ms and {longest}, such as 800ms or 2s")
+    return pause_ms

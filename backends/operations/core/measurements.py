@@ -1,0 +1,131 @@
+"""Measure a migration with virsh: the guest beforehand, and libvirt's completed job afterwards."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections import Counter
+from collections.abc import Mapping, Sequence
+
+from backends.analysis.moves.batches import at_once
+from backends.analysis.moves.convergence import pause_budget_ms
+from backends.analysis.moves.estimate import (
+    GuestSample,
+    estimate_migration,
+    speed_limit_bytes_per_s,
+)
+from backends.backend import Backend
+from backends.journal.store import Journal
+from backends.model.cluster import VM
+from backends.model.findings import NO_ANSWER, Probe
+from backends.model.migration import Estimate, MigrationPolicy, MigrationResult
+
+Trip = tuple[VM, str]
+"""A running VM and its target."""
+
+_GUESTS = "guest sample"
+_RESIDENT = 'for domain; do virsh domstats --nowait --balloon --domain "$domain"; done'
+# Only page-sampling: dirty-bitmap crashes QEMU 7.2. Before libvirt 8.1 it is the only mode.
+_DIRTY_RATE = r"""
+for domain; do
+  shift
+  virsh domjobinfo --domain "$domain" | grep -q '^Job type: *None' &&
+    { virsh domdirtyrate-calc --domain "$domain" --seconds 1 --mode page-sampling ||
+      virsh domdirtyrate-calc --domain "$domain" --seconds 1; } >/dev/null &&
+    set -- "$@" "$domain"
+done
+[ $# -gt 0 ] || exit 0
+for pause in 1.05 0.3 1; do
+  sleep $pause
+  stats=$(virsh domstats --nowait --dirtyrate --balloon -- "$@")
+  case $stats in *calc_status=1*) ;; *) break ;; esac
+done
+printf '%s\n' "$stats"
+"""
+_MEASURED = 2
+"""`VIR_DOMAIN_DIRTYRATE_MEASURED`"""
+
+
+async def estimate_migrations(
+    backend: Backend, journal: Journal, trips: Sequence[Trip], policy: MigrationPolicy
+) -> tuple[Estimate, ...]:
+    """The forecast for each trip. It takes a second to sample the dirty rates; a read-only backend
+    does without them."""
+    # Imported here, so that the board appears before the doctor is loaded.
+    from backends.doctor.checks.resource.timeouts import link_bytes_per_s, link_probe
+
+    cluster, vms = backend.cluster, {vm.id: vm for vm, _ in trips}
+    leaving = Counter(vm.node or "" for vm in vms.values())
+    links = link_probe({target for _, target in trips})
+    facts = await backend.examine(
+        {
+            node: (links, _guest_probe(backend, [vm for vm in vms.values() if vm.node == node]))
+            for node in leaving
+        }
+    )
+    earlier, estimates = journal.results.read(cluster), []
+    for vm, target in trips:
+        outputs = facts[vm.node or ""].outputs
+        stats = _parse_domstats(outputs.get(_GUESTS, NO_ANSWER).stdout, vm.domain or vm.id)
+        is_measured = stats.get("dirtyrate.calc_status") == _MEASURED
+        dirty_mib = stats.get("dirtyrate.megabytes_per_second") if is_measured else None
+        sample = GuestSample(
+            None if dirty_mib is None else dirty_mib << 20,
+            stats.get("balloon.rss", 0) << 10 or None,
+            link_bytes_per_s(outputs.get(links.name, NO_ANSWER).stdout).get(target),
+        )
+        sharing = min(leaving[vm.node or ""], max(1, at_once(cluster)))
+        budget_ms = pause_budget_ms(vm, policy)
+        estimates.append(estimate_migration(vm, target, sample, earlier, budget_ms, sharing))
+    return tuple(estimates)
+
+
+def _guest_probe(backend: Backend, vms: Sequence[VM]) -> Probe:
+    domains = [vm.domain or vm.id for vm in vms if backend.cluster.migration(vm.id) is None]
+    script = _RESIDENT if backend.writer is None else _DIRTY_RATE
+    return Probe(_GUESTS, f"set -- {shlex.join(domains)}\n{script}", limit_s=8 + len(domains) // 4)
+
+
+def _parse_domstats(text: str, domain: str) -> Mapping[str, int]:
+    return _parse_numbers(text.partition(f"Domain: '{domain}'\n")[2].partition("Domain: '")[0])
+
+
+def _parse_numbers(text: str) -> Mapping[str, int]:
+    pairs = re.findall(r"^ *([\w.]+)=(\d{1,20})$", text, re.MULTILINE)
+    return {name: int(value) for name, value in pairs}
+
+
+async def record_result(
+    backend: Backend, journal: Journal, vm: VM, source: str, target: str
+) -> MigrationResult | None:
+    """Read what the migration that has just ended took, and keep it for the next forecast. `None`
+    if libvirt does not say. Only the target still knows the domain."""
+    domain = vm.domain or vm.id
+    options = ("--completed", "--keep-completed", "--rawstats", "--domain", domain)
+    probe = Probe.of(f"completed {domain}", "virsh", "domjobinfo", *options)
+    facts = await backend.collect(target, [probe])
+    stats = _parse_numbers(facts.outputs.get(probe.name, NO_ANSWER).stdout)
+    # The gross times include the difference between the clocks of both nodes.
+    elapsed_ms = stats.get("time_elapsed_net", stats.get("time_elapsed"))
+    if elapsed_ms is None or "data_processed" not in stats:
+        return None
+    result = MigrationResult(
+        vm.id,
+        source,
+        target,
+        duration_s=elapsed_ms / 1000,
+        sent_bytes=stats["data_processed"],
+        pause_ms=stats.get("downtime", stats.get("downtime_net")),
+        passes=stats.get("memory_iteration"),
+        speed_limit_bytes_per_s=speed_limit_bytes_per_s(vm),
+    )
+    journal.results.add(backend.cluster, result)
+    return result
+
+
+async def read_pause_ms(backend: Backend, vm: VM, source: str) -> int | None:
+    """The pause that the running migration is allowed now, whoever has set it."""
+    domain = vm.domain or vm.id
+    probe = Probe.of(f"pause {domain}", "virsh", "migrate-getmaxdowntime", "--domain", domain)
+    answer = (await backend.collect(source, [probe])).outputs.get(probe.name, NO_ANSWER).stdout
+    return int(answer) if answer.strip().isdecimal() else None

@@ -1,0 +1,250 @@
+"""Plan what the live migrations of an operation get: protection, a forecast, and tuning to fit it.
+
+All of it is set on the VM's operations `migrate_to` and `migrate_from`. Unlike the parameters of
+the resource, these change without a restart. `rescue/supervision.py` carries the plan out.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+from msgspec import Struct
+
+from backends.aio.threads import run_in_thread
+from backends.analysis.moves.convergence import first_pause_ms, pause_budget_ms
+from backends.analysis.moves.estimate import (
+    AUTO_CONVERGE,
+    PARALLEL,
+    estimate_text,
+    fit_options,
+    fit_timeout_s,
+)
+from backends.analysis.preconditions import unprotected
+from backends.backend import Backend
+from backends.journal.store import Journal
+from backends.model import commands
+from backends.model.cluster import VM, Cluster
+from backends.model.errors import NotPermitted
+from backends.model.migration import DEFAULT_POLICY, Estimate, MigrationPolicy, pause_text
+from backends.model.plan import Action, ActionKind, Command
+from backends.model.replace import replace
+from backends.model.text import some_of
+from backends.operations.core.measurements import Trip, estimate_migrations
+from backends.operations.core.protection import BLOCK, protections
+
+_OPTION_TEXTS = {
+    AUTO_CONVERGE: "auto-converge, which slows the guest down until the copy catches up",
+    PARALLEL: "parallel streams",
+}
+
+
+class Safeguard(Struct, frozen=True):
+    """What one VM gets for the time of the operation."""
+
+    vm: str
+    target: str
+    max_pause_ms: int
+    protect: bool = False
+    timeout_s: int | None = None
+    options: tuple[str, ...] = ()
+    """Of `virsh migrate`, besides the VM's own."""
+    limits_downtime: bool = False
+    """Whether its own `migration_downtime` has to be lowered to `max_pause_ms`."""
+
+
+class Safeguards(Struct, frozen=True):
+    """`before` and `after`: the commands around those of the operation. `notes` and `warnings`:
+    sentences for its plan."""
+
+    vms: tuple[Safeguard, ...] = ()
+    permanent: tuple[str, ...] = ()
+    """The VMs that keep `on-fail=block`, as the operator has asked."""
+    before: tuple[Command, ...] = ()
+    after: tuple[Command, ...] = ()
+    forecasts: tuple[Estimate, ...] = ()
+    notes: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+    @property
+    def protected(self) -> tuple[str, ...]:
+        return tuple(each.vm for each in self.vms if each.protect)
+
+
+async def plan_safeguards(
+    backend: Backend,
+    journal: Journal,
+    actions: Iterable[Action],
+    policy: MigrationPolicy = DEFAULT_POLICY,
+    first: Sequence[Command] = (),
+) -> Safeguards:
+    """The safeguards for the live migrations among these actions. `first`: commands of the
+    operation that set `on-fail=block` for good."""
+    cluster = backend.cluster
+    trips = _find_trips(cluster, actions)
+    if not trips:
+        return Safeguards()
+    vms = [vm for vm, _ in trips]
+    forecasts, (denied, doubt) = await asyncio.gather(
+        estimate_migrations(backend, journal, trips, policy), _ask_permissions(backend, vms)
+    )
+    permanent = tuple(vm.id for vm in vms if any(each in first for each in protections([vm])))
+    obstacles = {vm.id: why for vm in vms if (why := denied.get(vm.id) or _obstacle(cluster, vm))}
+    planned, before = [], []
+    for vm, forecast in zip(vms, forecasts, strict=True):
+        protect = (policy.protect or vm.id in permanent) and vm.id not in obstacles
+        safeguard = Safeguard(vm.id, forecast.target, pause_budget_ms(vm, policy), protect)
+        if vm.id not in denied and vm.settings.migrate_to is not None:
+            safeguard = _fit(safeguard, vm, forecast)
+        planned.append(safeguard)
+        if command := override_command(_blocking(vm) if vm.id in permanent else vm, safeguard):
+            before.append(command)
+    exposed = [vm.id for vm in vms if not vm.blocks_on_failure and vm.id not in permanent]
+    at_risk = {vm: obstacles[vm] for vm in exposed if vm in obstacles and policy.protect}
+    doubtful = [each for each in forecasts if each.first_pass_s and each.duration_s is None]
+    return Safeguards(
+        vms=tuple(planned),
+        permanent=permanent,
+        before=tuple(before),
+        after=await _plan_restoring(backend, before, first),
+        forecasts=forecasts,
+        notes=(
+            *(estimate_text(each) for each in forecasts if each not in doubtful),
+            *_describe(planned, exposed),
+        ),
+        warnings=(
+            *map(estimate_text, doubtful),
+            *(
+                f"{names} cannot be protected, so a failed migration may restart the guest: {why}"
+                for why, names in _group(at_risk)
+            ),
+            *([f"{doubt}. {_IF_DENIED}"] if doubt and before else ()),
+        ),
+    )
+
+
+_IF_DENIED = "If they forbid on-fail=block, a failed migration may restart the guest"
+
+
+def _find_trips(cluster: Cluster, actions: Iterable[Action]) -> list[Trip]:
+    """The first live migration of each VM. One that returns afterwards is covered by the same."""
+    trips: dict[str, Trip] = {}
+    for action in actions:
+        vm = cluster.vm(action.resource)
+        if action.kind is ActionKind.MIGRATE and action.target and vm and vm.node:
+            trips.setdefault(vm.id, (vm, action.target))
+    return list(trips.values())
+
+
+async def _ask_permissions(
+    backend: Backend, vms: Sequence[VM]
+) -> tuple[dict[str, str], str | None]:
+    """Why this login may not protect and recover a VM, by VM; and why that is not known."""
+    if backend.writer is None:
+        return {}, None
+    recovery = (each(vm.id) for vm in vms for each in (commands.set_maintenance, commands.reprobe))
+    try:
+        return {}, await backend.writer.require_permission((*protections(vms), *recovery))
+    except NotPermitted as error:
+        if len(vms) == 1:
+            return {vms[0].id: error.what.partition(", which `")[0]}, None
+    denied: dict[str, str] = {}
+    for vm in vms:
+        denied |= (await _ask_permissions(backend, [vm]))[0]
+    return denied, None
+
+
+def _obstacle(cluster: Cluster, vm: VM) -> str | None:
+    """Why the VM cannot be blocked, or could not be recovered afterwards."""
+    if unmet := unprotected(cluster, vm):
+        return unmet.option
+    if not vm.blocks_on_failure and not protections([vm]):
+        return "the operations are shared with other resources, or set by rules"
+    return None
+
+
+def _fit(safeguard: Safeguard, vm: VM, forecast: Estimate) -> Safeguard:
+    pauses_too_long = first_pause_ms(vm) > safeguard.max_pause_ms
+    is_agents = vm.settings.migration_downtime_ms and vm.settings.migrate_options is not None
+    return replace(
+        safeguard,
+        timeout_s=fit_timeout_s(vm, forecast),
+        options=fit_options(vm, forecast),
+        limits_downtime=pauses_too_long and bool(is_agents),
+    )
+
+
+def _blocking(vm: VM) -> VM:
+    """The VM once it has operations of its own with `on-fail=block`."""
+    own_id = tuple(pair for pair in vm.settings.migrate_to or () if pair[0] == "id")
+    settings = vm.settings
+    if vm.migrate_to_on_fail != BLOCK:
+        settings = replace(settings, migrate_to=own_id)
+    return replace(vm, migrate_to_on_fail=BLOCK, migrate_from_on_fail=BLOCK, settings=settings)
+
+
+def override_command(vm: VM, safeguard: Safeguard) -> Command | None:
+    """The command that gives the VM this safeguard; `None` if it needs none."""
+    settings, parameters = vm.settings, {}
+    if safeguard.options and settings.migrate_options is not None:
+        options = (settings.migrate_options, *safeguard.options)
+        parameters["migrate_options"] = " ".join(options).strip()
+    if safeguard.limits_downtime:
+        parameters["migration_downtime"] = str(safeguard.max_pause_ms)
+    blocks_to = safeguard.protect and vm.migrate_to_on_fail != BLOCK
+    blocks_from = safeguard.protect and vm.migrate_from_on_fail != BLOCK
+    migrate_to = settings.migrate_to if blocks_to or safeguard.timeout_s or parameters else None
+    migrate_from = settings.migrate_from if blocks_from else None
+    if migrate_to is None and migrate_from is None:
+        return None
+    return commands.override_migration(
+        vm.id,
+        migrate_to,
+        migrate_from,
+        block=blocks_to or blocks_from,
+        timeout_s=safeguard.timeout_s,
+        parameters=parameters,
+    )
+
+
+async def _plan_restoring(
+    backend: Backend, overrides: Sequence[Command], first: Sequence[Command]
+) -> tuple[Command, ...]:
+    if not overrides:
+        return ()
+    from backends.pacemaker.cib.overrides import overridden_by, restoring
+
+    cib = await backend.configuration()
+    return await run_in_thread(
+        lambda: restoring(cib, overridden_by(cib, overrides, first), (*first, *overrides))
+    )
+
+
+def _describe(planned: Sequence[Safeguard], exposed: Sequence[str]) -> Iterator[str]:
+    for text, names in _group({each.vm: _tuning_text(each) for each in planned}):
+        if text:
+            yield f"{names}, for this move alone: {text}"
+    if protected := [each.vm for each in planned if each.protect]:
+        how_long = " for this move" if {*protected} & {*exposed} else ""
+        yield (
+            f"protected by on-fail=block{how_long}: if a copy fails, the guest runs on, and "
+            "vmferry recovers the VM and keeps it where it is"
+            + (f" ({some_of(protected)})" if len(protected) < len(planned) else "")
+        )
+    budgets = list(_group({each.vm: pause_text(each.max_pause_ms) for each in planned}))
+    limits = ", ".join(f"{text} ({names})" if budgets[1:] else text for text, names in budgets)
+    yield f"the allowed pause rises up to {limits}; a copy that cannot finish is aborted in time"
+
+
+def _tuning_text(safeguard: Safeguard) -> str:
+    timeout = [f"a timeout of {safeguard.timeout_s} s"] if safeguard.timeout_s else []
+    return "; ".join((*timeout, *(_OPTION_TEXTS[each] for each in safeguard.options)))
+
+
+def _group(texts: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    """Each text once, with the names of the VMs that have it."""
+    groups: dict[str, list[str]] = defaultdict(list)
+    for vm, text in texts.items():
+        groups[text].append(vm)
+    return ((text, some_of(vms)) for text, vms in groups.items())

@@ -1,0 +1,253 @@
+"""A migration finishes, or its guest stays where it is; afterwards nothing of it is left."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import time
+from contextlib import suppress
+
+import pytest
+from lxml import etree
+
+from backends.aio.race import cancel
+from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Intent
+from backends.model import commands
+from backends.model.cluster import VMState
+from backends.model.errors import NotPermitted, WorkflowFailed
+from backends.model.migration import MigrationPolicy
+from backends.operations.core.protection import protections
+from backends.operations.core.safeguards import plan_safeguards
+from backends.operations.move.run import migrate
+from backends.operations.rescue.supervision import supervise
+from backends.operations.resume import find_interrupted, resume
+from support.workflow_helpers import (
+    carry_out,
+    cut_short,
+    failure_of,
+    found,
+    is_copying,
+    migrate_supervised,
+    unfinished,
+    written,
+)
+
+MiB = 1 << 20
+VM, SOURCE, TARGET = "web1", "alpha", "bravo"
+
+
+@pytest.fixture
+async def backend():
+    """Simulated time passes in steps that leave room for an abort, also on a busy machine."""
+    async with SimulatedBackend(speed=0, scenario="calm") as simulated:
+        clock = asyncio.create_task(run_clock(simulated))
+        yield simulated
+        await cancel(clock)
+
+
+async def run_clock(backend):
+    while True:
+        await backend.advance(0.25)
+        await asyncio.sleep(0.002)
+
+
+class Scene:
+    def __init__(self, backend, journal):
+        self.backend, self.journal = backend, journal
+        self.guest = backend.world.guest(VM)
+
+    async def given(self, **properties):
+        usual = {
+            "memory_bytes": 1000 * MiB,
+            "migration_speed_bytes_per_s": 100 * MiB,
+            "dirty_rate_bytes_per_s": 5 * MiB,
+        }
+        for name, value in (usual | properties).items():
+            setattr(self.guest, name, value)
+        self.guest.started_with = self.guest.parameters
+        self.backend.world.state.touch(self.guest)
+        await self.backend.refresh()
+        self.before = await self.configuration()
+
+    async def configuration(self):
+        cib = etree.fromstring(await self.backend.configuration())
+        return etree.tostring(cib.find("configuration"), pretty_print=True).decode()
+
+    async def plan(self, first=(), **policy):
+        self.move = await self.backend.plan([VM], TARGET)
+        actions = self.move.verdict.actions
+        self.safeguards = await plan_safeguards(
+            self.backend, self.journal, actions, MigrationPolicy(**policy), first
+        )
+        return self.safeguards
+
+    async def run(self):
+        reports = []
+        async with supervise(self.backend, self.journal, self.safeguards, reports.append):
+            await migrate(self.backend, self.move, self.journal, reports.append)
+        return reports
+
+    def get_busy(self, working_set_mib):
+        self.guest.dirty_rate_bytes_per_s = 200 * MiB
+        self.guest.working_set_bytes = working_set_mib * MiB
+
+    def pauses_ms(self):
+        return [int(each.split()[-1]) for each in written(self.backend) if "setmaxdown" in each]
+
+    async def check(self, node):
+        vm = found(self.backend, VM)
+        assert (vm.state, vm.nodes, self.guest.boots) == (VMState.RUNNING, (node,), 1)
+        assert await self.configuration() == self.before
+        assert not unfinished(self.journal)
+
+
+@pytest.fixture
+def scene(backend, journal):
+    return Scene(backend, journal)
+
+
+async def test_a_move_sends_what_was_shown_and_its_result_sharpens_the_next_forecast(scene):
+    await scene.given()
+    shown = await scene.plan()
+    arrival = (await scene.run())[-1]
+    await scene.check(TARGET)
+    sent = [each for each in written(scene.backend) if "setmaxdowntime" not in each]
+    assert sent == [*map(str, (*shown.before, *scene.move.commands, *shown.after))]
+    assert re.match(r"web1 is on bravo: \d+ s, [\d.]+ [MG]iB, paused \d+ ms", arrival.text)
+    least_s, most_s = shown.forecasts[0].duration_s
+    assert least_s <= arrival.result.duration_s <= most_s
+    back = (await scene.backend.plan([VM], SOURCE)).verdict.actions
+    [forecast] = (await plan_safeguards(scene.backend, scene.journal, back)).forecasts
+    assert least_s < forecast.duration_s[0] <= arrival.result.duration_s
+
+
+@pytest.mark.parametrize(("task", "node"), [("migrate_to", SOURCE), ("migrate_from", TARGET)])
+async def test_after_a_failure_the_guest_runs_on_and_is_managed(scene, task, node):
+    await scene.given(fails_next=task)
+    await scene.plan()
+    assert f"keeps running on {node}" in str(await failure_of(scene.run()))
+    await scene.check(node)
+
+
+async def test_without_protection_a_failure_restarts_the_guest(scene):
+    await scene.given(fails_next="migrate_to")
+    assert not (await scene.plan(protect=False)).before
+    assert "restarted" in str(await failure_of(scene.run()))
+
+
+async def test_a_vm_without_operations_gets_the_time_that_it_needs(scene):
+    none = dict.fromkeys(("migrate_to_timeout_s", "migrate_from_timeout_s", "stop_timeout_s"))
+    await scene.given(memory_bytes=2500 * MiB, **none)
+    assert "a timeout of 120 s" in " ".join((await scene.plan()).notes)
+    assert (await scene.run())[-1].result.duration_s > 20
+    await scene.check(TARGET)
+
+
+async def test_permanent_protection_stays_and_the_tuning_goes(scene):
+    await scene.given(migrate_to_timeout_s=None)
+    await scene.plan(first=protections([found(scene.backend, VM)]))
+    await scene.run()
+    vm = found(scene.backend, VM)
+    assert vm.blocks_on_failure and vm.migrate_to_timeout_s == 20
+
+
+async def test_a_busy_guest_is_slowed_down_within_the_limit_of_the_site(scene):
+    await scene.given(parameters={"migrate_options": "--abort-on-error"})
+    scene.get_busy(300)
+    shown = await scene.plan()
+    assert "will not finish" in shown.warnings[0]
+    assert '"--abort-on-error --auto-converge"' in str(shown.before[0])
+    copies = [each.migration for each in await scene.run() if each.migration]
+    assert any(each.throttle_percent for each in copies)
+    assert max(each.rate_bytes_per_s or 0 for each in copies) == 100 * MiB
+    await scene.check(TARGET)
+
+
+@pytest.mark.parametrize("protect", [True, False])
+async def test_a_hopeless_copy_is_aborted_and_the_pause_that_is_named_does_it(scene, protect):
+    await scene.given(migrate_to_timeout_s=60)
+    await scene.plan(protect=protect)
+    idle = scene.guest.dirty_rate_bytes_per_s
+    scene.get_busy(200)
+    failure = await failure_of(scene.run())
+    assert scene.pauses_ms() == [360, 420, 500]
+    await scene.check(SOURCE)
+    needed_ms = int(re.search(r"--max-pause (\d+)ms", failure.fix)[1])
+    scene.guest.dirty_rate_bytes_per_s = idle
+    await scene.plan(max_pause_ms=needed_ms)
+    scene.get_busy(200)
+    assert 2000 <= (await scene.run())[-1].result.pause_ms <= max(scene.pauses_ms()) <= needed_ms
+    await scene.check(TARGET)
+
+
+@pytest.mark.parametrize("own", [{}, {"migration_downtime": "2000"}])
+async def test_a_small_budget_also_lowers_the_pause(scene, own):
+    await scene.given(parameters=own, dirty_rate_bytes_per_s=40 * MiB)
+    await scene.plan(max_pause_ms=50)
+    assert (await scene.run())[-1].result.pause_ms < 100
+    await scene.check(TARGET)
+
+
+STANDBY = commands.standby(SOURCE, on=True)
+
+
+@pytest.mark.parametrize(
+    ("cause", "is_ours"), [(commands.ban(VM, SOURCE), True), (STANDBY, True), (STANDBY, False)]
+)
+async def test_what_forces_a_failed_vm_away_is_taken_back_only_if_it_is_ours(scene, cause, is_ours):
+    backend, journal = scene.backend, scene.journal
+    await scene.given(snapshots=("refused every time",))
+    safeguards = await plan_safeguards(backend, journal, await backend.simulate([cause]))
+    with pytest.raises(WorkflowFailed, match="to keep it there" if is_ours else "stays blocked"):
+        async with supervise(backend, journal, safeguards, lambda _: None):
+            if is_ours:
+                intent = Intent("ban", backend.cluster.name, VM, SOURCE, None, False, time.time())
+                entry = journal.create_entry(intent)
+                entry.note("changing", cause.purpose, command=str(cause))
+                entry.close("done")
+            await backend.writer.send(cause)
+    if is_ours:
+        await scene.check(SOURCE)
+    else:
+        await backend.advance(20)
+        assert (found(backend, VM).state, scene.guest.boots) == (VMState.BLOCKED, 1)
+        assert unfinished(journal) == ["supervise"]
+
+
+async def test_the_next_start_recovers_what_has_timed_out_without_vmferry(scene):
+    backend, journal = scene.backend, scene.journal
+    await scene.given(migrate_to_timeout_s=60)
+    plan = await backend.plan([VM], TARGET)
+    await cut_short(is_copying, migrate_supervised, backend, plan, journal)
+    scene.get_busy(200)
+    await backend.advance(70)
+    assert found(backend, VM).state is VMState.BLOCKED
+    for entry in find_interrupted(backend, journal).entries:
+        with suppress(WorkflowFailed):
+            await carry_out(resume, backend, entry)
+    await scene.check(SOURCE)
+
+
+@pytest.mark.parametrize("obstacle", ["enable-startup-probes", "ACLs"])
+async def test_a_move_that_cannot_be_protected_says_so_and_works(scene, obstacle):
+    async def allow_only_constraints(needed):
+        if any("<primitive" in str(command) for command in needed):
+            raise NotPermitted("Pacemaker's ACLs do not allow it")
+
+    if obstacle == "ACLs":
+        scene.backend.writer.require_permission = allow_only_constraints
+    else:
+        await scene.backend.writer.send(commands.set_option(obstacle, "false"))
+    await scene.given()
+    [warning] = (await scene.plan()).warnings
+    assert obstacle in warning and "may restart the guest" in warning
+    await scene.run()
+    assert not any("on-fail" in each for each in written(scene.backend))
+    await scene.check(TARGET)
+
+
+async def test_a_read_only_vmferry_takes_no_sample(scene):
+    scene.backend.writer = None
+    [forecast] = (await scene.plan()).forecasts
+    assert forecast.duration_s and forecast.dirty_rate_bytes_per_s is None
