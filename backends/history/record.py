@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from abc import ABC, abstractmethod
 from collections import OrderedDict
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from itertools import accumulate
 from typing import Self
@@ -24,13 +24,18 @@ from backends.history.inputs.logged_times import LoggedTime
 from backends.history.inputs.pe_files import PeFile
 from backends.history.inputs.transition import TransitionInput, read_input
 from backends.history.timeline.grouping import FENCED
+from backends.logs.failures import find_errors
 from backends.model.cluster import Cluster
 from backends.model.errors import BadAnswer, Unknown, VmferryError
+from backends.model.failures import FailedOperation, OperationError
+from backends.model.logs import LogRequest
 from backends.model.plan import Action, Command, Prediction
+from backends.model.replace import replace
 from backends.model.text import span_text
 from backends.model.timeline import Entry
 from backends.pacemaker.agents import KNOWN, Agents
 from backends.pacemaker.cib.parser import VMResource
+from backends.pacemaker.secrets import masked, masker
 
 MOST_KEPT_BYTES = 48 << 20
 _AHEAD_BYTES = 24_000
@@ -58,6 +63,9 @@ class ClusterHistory(ABC):
         self.agents = agents
         self.files: tuple[PeFile, ...] = ()
         self.unreachable: dict[str, str] = {}
+        self.dc: str | None = None
+        """The present one; known after `present`."""
+        self._errors: dict[FailedOperation, OperationError] = {}
         self.damaged: dict[PeFile, str] = {}
         self.cut_off: set[PeFile] = set()
         self._kept: OrderedDict[PeFile, TransitionInput] = OrderedDict()
@@ -108,6 +116,33 @@ class ClusterHistory(ABC):
     @abstractmethod
     async def fencings(self) -> tuple[Entry, ...]:
         """The fencing history, from any node; empty if no node can be asked."""
+
+    @abstractmethod
+    async def domains(self, vms: Sequence[VMResource]) -> Mapping[str, str]:
+        """By VM, the name of its domain, as far as that is known."""
+
+    @abstractmethod
+    async def read_log(self, node: str, request: LogRequest) -> Sequence[str]:
+        """What `logs.script` prints on a node. Raises `VmferryError`."""
+
+    async def errors(
+        self, operations: Sequence[FailedOperation], vms: Mapping[str, VMResource]
+    ) -> Mapping[FailedOperation, OperationError]:
+        """The real error of each of these operations. One that was found is not read again."""
+        errors = self._errors
+        unknown = [each for each in operations if each not in errors or errors[each].missing]
+        if unknown:
+            failed = {each.resource: vms[each.resource] for each in unknown if each.resource in vms}
+            domains = {vm: vm for vm in failed} | dict(await self.domains([*failed.values()]))
+            named = [replace(each, domain=domains.get(each.resource)) for each in unknown]
+            looked_up = await find_errors(self.read_log, named, self.nodes, await self._mask())
+            errors.update(zip(unknown, looked_up, strict=True))
+        return errors
+
+    async def _mask(self) -> Callable[[str], str]:
+        with suppress(VmferryError):
+            return await run_in_thread(masker, (await self.current())[0])
+        return masked
 
     async def guest_ends(self, vms: Sequence[VMResource]) -> Ends:
         """By VM, when and how its guest ended; empty where that is not known."""
@@ -176,7 +211,9 @@ class ClusterHistory(ABC):
     async def present(self) -> TransitionInput:
         """The present CIB as an input. Raises what `current` raises, and `BadAnswer`."""
         text, now = await self.current()
-        return await self._parsed(text, None, now)
+        present = await self._parsed(text, None, now)
+        self.dc = present.dc
+        return present
 
     async def _parsed(self, text: bytes, file: PeFile | None, now: float) -> TransitionInput:
         """Parse in a thread. One input is parsed quickly, but hundreds would block the screen."""

@@ -20,8 +20,10 @@ from backends.history.inputs.pe_files import PeFile
 from backends.history.inputs.transition import TransitionInput
 from backends.history.record import ClusterHistory, Moment
 from backends.history.why import counterfactuals
+from backends.logs import script
 from backends.model.cluster import Cluster
 from backends.model.errors import BadAnswer, CommandFailed, Unknown, Unreachable, VmferryError
+from backends.model.logs import LogRequest
 from backends.model.plan import Action, Command, Prediction
 from backends.model.timeline import Entry
 from backends.pacemaker import domains
@@ -131,7 +133,7 @@ class NodeHistory(ClusterHistory):
         return fencings.parse_history(answer.stdout)
 
     async def guest_ends(self, vms: Sequence[VMResource]) -> Ends:
-        names = await self._domains(vms)
+        names = await self.domains(vms)
         if not names:
             return {}
         logged = await asyncio.gather(*map(self._ends_on, self.nodes))
@@ -142,7 +144,7 @@ class NodeHistory(ClusterHistory):
             for vm, domain in names.items()
         }
 
-    async def _domains(self, vms: Sequence[VMResource]) -> dict[str, str]:
+    async def domains(self, vms: Sequence[VMResource]) -> dict[str, str]:
         files = sorted({vm.config for vm in vms if vm.config is not None and vm.domain is None})
         answer = b""
         if files:
@@ -155,6 +157,12 @@ class NodeHistory(ClusterHistory):
             return guest_ends.parse(node, (await self.site.ask(node, guest_ends.ASK)).stdout)
         except VmferryError:
             return {}
+
+    async def read_log(self, node: str, request: LogRequest) -> Sequence[str]:
+        if node in self.unreachable:
+            raise Unreachable(self.unreachable[node], where=node)
+        answer = await self.site.ask(node, script.command(request))
+        return answer.stdout.decode(errors="replace").split("\n")
 
     async def logged_times(self, since: float) -> Sequence[LoggedTime]:
         found: list[LoggedTime] = []

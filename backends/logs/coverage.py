@@ -80,13 +80,17 @@ class Coverage:
             "choose a shorter time, or filter the lines",
         )
 
-    def gaps(self) -> Iterator[Gap]:
+    def unread(self) -> Iterator[Gap]:
+        """The gaps that came from permissions, damage or limits."""
         for origin, file in self._denied.items():
             if self._journal_begins(origin) > self._request.since:
                 group = _GROUPS.get(origin)
                 joining = f", or add your login there to the group {group}" if group else ""
                 yield self._gap(f"your login may not read {file}", _AS_ROOT + joining)
         yield from self._losses.values()
+
+    def gaps(self) -> Iterator[Gap]:
+        yield from self.unread()
         if self.has_past:
             yield from self._late_starts()
             yield from self._reboots()

@@ -79,7 +79,7 @@ async def read_logs(
     cancelled. `may_drop`: drop the oldest lines if they come faster than they can be parsed."""
     if not nodes:
         return
-    offsets, mask = await asyncio.gather(_offsets(backend, nodes), _mask(backend))
+    offsets, mask = await asyncio.gather(_offsets(backend, nodes), secret_mask(backend))
     readers = [
         _NodeReader(backend, node, request, offsets.get(node, 0.0), mask, may_drop=may_drop)
         for node in nodes
@@ -112,7 +112,7 @@ async def read_logs(
         await cancel(*tasks)
 
 
-async def _mask(backend: Backend) -> Callable[[str], str]:
+async def secret_mask(backend: Backend) -> Callable[[str], str]:
     """What removes secrets from a line: also those of the CIB, if that can be read."""
     with suppress(VmferryError):
         return await run_in_thread(masker, await backend.configuration())

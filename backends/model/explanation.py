@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from backends.model.failures import OperationError
 from backends.model.plan import Action
 from backends.model.timeline import Entry, Outage
 
@@ -53,6 +54,15 @@ class Explanation(Struct, frozen=True):
     others: tuple[Outage, ...] = ()
     """Other outages of the VM in the same span, the newest first."""
     remainders: tuple[Remainder, ...] = ()
+    casualties: tuple[Outage, ...] = ()
+    """The guests that went down in the event of a node, the longest outage first."""
+    failures: tuple[Entry, ...] = ()
+    """The last failed operation of the subject if it came after the event, then those that belong
+    to the event."""
+
+    @property
+    def errors(self) -> tuple[OperationError, ...]:
+        return tuple(each.error for each in self.failures if each.error is not None)
 
 
 INFINITY = 1_000_000

@@ -7,6 +7,8 @@ from enum import StrEnum
 
 from msgspec import Struct
 
+from backends.model.failures import OperationError
+
 
 class Severity(StrEnum):
     GOOD = "good"
@@ -78,6 +80,8 @@ class Entry(Struct, frozen=True):
     effects: tuple[Entry, ...] = ()
     outage: Outage | None = None
     """The outage that the event began, ended or was part of."""
+    error: OperationError | None = None
+    """Of a failed operation. `text` quotes it."""
 
     @property
     def worst(self) -> Severity:

@@ -12,7 +12,7 @@ from backends.analysis.health.problems import Problem, one_for_each_fault
 from backends.analysis.op_history import runs_on_after_failure
 from backends.analysis.placement import in_words
 from backends.history.timeline.grouping import FENCED
-from backends.history.why.text import author, outage_text
+from backends.history.why.text import CASUALTIES, author, fixes, further_failures, outage_text
 from backends.model.cluster import Cluster, VMState
 from backends.model.explanation import Explanation, Place, PlacementReasons
 from backends.model.text import moment_text
@@ -89,7 +89,9 @@ def _outcome(past: Explanation, at: float) -> Iterator[Content]:
     if past.outage is not None and not past.outage.wanted:
         glyph, tone = MARKS[Severity.BAD]
     when = f"{moment_text(past.event.at, at)} " if past.outage is None else ""
-    yield styled(f"{glyph} {when}{past.summary}", tone)
+    yield styled(f"{glyph} {when}{past.summary.partition(f'. {CASUALTIES}')[0]}", tone)
+    yield from (styled(f"  {text}", Tone.BAD) for text in further_failures(past, at))
+    yield from (styled(f"  Fix: {text}") for text in fixes(past))
     if past.event.vm is None and len(past.chain) > 1 and past.chain[-2].text not in past.summary:
         yield styled(f"  The cause: {past.chain[-2].text}", tone)
     for each in past.remainders:
@@ -99,8 +101,8 @@ def _outcome(past: Explanation, at: float) -> Iterator[Content]:
             yield keyed(each.key, f"{what} (shows a preview first)")
     title, others = "Other outages (their causes are in the Events view, key 4)", past.others
     if past.event.vm != past.subject:
-        title = "Guests that went down"
-        others = tuple(dict.fromkeys((*others, *outages([past.event]))))
+        title = CASUALTIES
+        others = past.casualties or tuple(dict.fromkeys((*others, *outages([past.event]))))
     if others:
         yield from heading(title)
         yield from (styled(f"  • {outage_text(each, at)}") for each in others)

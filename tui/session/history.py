@@ -13,7 +13,7 @@ from backends.analysis.health.events import Event
 from backends.analysis.health.restarts import SEEN_WITHIN_S
 from backends.history.protocol import HasHistory
 from backends.model.errors import VmferryError
-from backends.model.timeline import Entry, Severity
+from backends.model.timeline import Entry
 from tui.session.events import RECENT, SessionEvents
 from tui.session.runner import ActionRunner
 
@@ -52,6 +52,7 @@ class SessionHistory:
         # In Python 3.11 `isinstance` would read the property, and load the history's modules.
         self.is_reading = getattr_static(runner.backend, "record", None) is not None
         self._failure: str | None = None
+        self._expired = ""
         self._estimated_since = inf
         """The time of the first restart whose downtime has not been looked up."""
         self._all_are_shown = asyncio.Event()
@@ -65,7 +66,7 @@ class SessionHistory:
         return (
             f"earlier events are not known: {self._failure}"
             if self._failure
-            else "no recent events"
+            else f"no recent events{self._expired}"
         )
 
     @property
@@ -95,6 +96,7 @@ class SessionHistory:
 
     async def _query(self, record: ClusterHistory, began: float, then: OnRead | None) -> None:
         # Imported late: the board is shown before the history is loaded.
+        from backends.history.gaps import EXPIRED, missing_records
         from backends.history.why.attribution import explain_events, newest_or_serious
 
         try:
@@ -102,7 +104,9 @@ class SessionHistory:
         except VmferryError as error:
             self.is_reading, self._failure = False, error.what
             return
-        gaps = tuple(_missing_records(record, began))
+        missing = missing_records(record, began)
+        gaps = [each for each in missing if each.kind != EXPIRED]
+        self._expired = "".join(f"; {each.text}" for each in missing if each.kind == EXPIRED)
         last_viewed = self._session_events.last_viewed or began
         is_wanted = newest_or_serious(events.entries, RECENT, last_viewed)
         first = await explain_events(record, events, is_wanted)
@@ -158,15 +162,6 @@ async def _read(
 
 def _since(began: float, entries: Iterable[Entry]) -> tuple[Entry, ...]:
     return tuple(each for each in entries if each.at >= began)
-
-
-def _missing_records(record: ClusterHistory, began: float) -> Iterator[Entry]:
-    """The parts of the span for which there are no records."""
-    for node, why in sorted(record.unreachable.items()):
-        text = f"no records from {node}: decisions that it made as DC are missing ({why})"
-        yield Entry(began, "dark", Severity.WARNING, text, node=node)
-    for why in record.damaged.values():
-        yield Entry(began, "damaged", Severity.WARNING, f"not read: {why}")
 
 
 def as_events(entries: Iterable[Entry], depth: int = 0) -> Iterator[Event]:

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 
 from backends.aio.threads import run_in_thread
 from backends.clusters.simulated import cib
+from backends.clusters.simulated.node_logs import printed
 from backends.clusters.simulated.snapshot import SnapshotBuilder
 from backends.clusters.simulated.state import State
 from backends.clusters.simulated.world import World
@@ -15,9 +16,11 @@ from backends.history.inputs.pe_files import PeFile
 from backends.history.record import ClusterHistory, Moment
 from backends.model.cluster import Cluster, LibvirtStatus, Migration
 from backends.model.errors import BadAnswer, Unreachable, VmferryError
+from backends.model.logs import LogRequest
 from backends.model.plan import Action, Command, Prediction
 from backends.model.replace import replace
 from backends.model.timeline import Entry
+from backends.pacemaker.cib.parser import VMResource
 
 
 class SimulatedHistory(ClusterHistory):
@@ -65,6 +68,15 @@ class SimulatedHistory(ClusterHistory):
             fencings.entry(f.at, f.node, "reboot", f.by, "pacemaker-controld", f.by)
             for f in self._world.state.fenced
         )
+
+    async def domains(self, vms: Sequence[VMResource]) -> Mapping[str, str]:
+        guests = self._world.state.guests
+        return {vm.id: guests[vm.id].domain for vm in vms if vm.id in guests}
+
+    async def read_log(self, node: str, request: LogRequest) -> Sequence[str]:
+        self._reach(node)
+        own = (each for each in self._world.state.logs.after(0) if each.node == node)
+        return [line for each in own if (line := printed(each, 0.0, request))]
 
     async def cluster(self, moment: Moment) -> Cluster:
         return as_recorded(SnapshotBuilder().paint(self._then(moment).state))

@@ -44,11 +44,24 @@ def operation_ended(state: State, guest: Guest, operation: Operation) -> None:
     else:
         result = "Timed Out" if operation.status == _TIMED_OUT else "error"
         result += f" ({operation.exit_reason})" if operation.exit_reason else ""
-        if task == "migrate_to" and operation.status != _TIMED_OUT:
-            text = f"operation failed: migration of domain '{guest.domain}': Broken pipe"
-            state.logs.write(state.now, node, "libvirtd", text, Level.ERROR, Source.LIBVIRT)
     kind = "probe" if task == "monitor" else task
     _pacemaker(state, node, f"Result of {kind} operation for {guest.id} on {node}: {result}")
+    if operation.rc and operation.status != _TIMED_OUT and (error := _error(guest, task)):
+        state.logs.write(state.now, node, "libvirtd", error, Level.ERROR, Source.LIBVIRT)
+        _pacemaker(state, node, f"{guest.id}_{task}_0@{node} output [ error: {error}\\n ]")
+
+
+def _error(guest: Guest, task: str) -> str | None:
+    """What libvirt says when this operation fails."""
+    if task == "start":
+        return f"Cannot access storage file '/srv/images/{guest.domain}.qcow2': Stale file handle"
+    if task != "migrate_to":
+        return None
+    if guest.snapshots:
+        return "Requested operation is not valid: cannot migrate domain with snapshots"
+    if guest.job:
+        return "Timed out during operation: cannot acquire state change lock"
+    return f"operation failed: migration of domain '{guest.domain}': Broken pipe"
 
 
 def node_lost(state: State, host: Host) -> None:

@@ -68,13 +68,15 @@ def printed(logged: Logged, ahead_s: float, request: LogRequest) -> str | None:
     until = float("inf") if request.until is None else request.until
     if source not in request.sources or not request.since <= at <= until:
         return None
+    moment = f"{datetime.fromtimestamp(at, UTC):%Y-%m-%d %H:%M:%S.%f}"[:-3]
     if source is Source.QEMU:
-        moment = f"{datetime.fromtimestamp(at, UTC):%Y-%m-%d %H:%M:%S.%f}"[:-3]
         wanted = logged.program in request.domains
         return f"qemu:{logged.program}\t{moment}+0000: {logged.text}" if wanted else None
     if logged.level > max(request.level, Level.NOTICE):
         return None
-    word, moment = logged.level.word, f"{datetime.fromtimestamp(at, UTC):%b %d %H:%M:%S.%f}"[:-3]
+    word = logged.level.word
+    if source is Source.LIBVIRT:
+        return f"libvirt:{moment}+0000: 73: {word} : {logged.text}"
     if source is Source.COROSYNC:
         return f"corosync:{moment} [78] {logged.node} corosync {word:<7} {logged.text}"
     pid = _PIDS.get(logged.program, 105)

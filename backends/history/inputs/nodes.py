@@ -145,21 +145,33 @@ def _connections(configured: ResolvedConfig) -> Iterator[str]:
 def _remote_state(configured: ResolvedConfig, name: str, told: etree._Element | None) -> NodeState:
     """A remote node is online while its connection runs. If the connection has failed, the remote
     node is fenced."""
-    done = (
-        operation
-        for resource in configured.root.iterfind("status/node_state/lrm/lrm_resources/*")
-        if resource.get("id") == name
-        for operation in resource.iterfind("lrm_rsc_op")
-        if operation.get("op-status") != "-1" and not _found_nothing(operation)
-    )
-    newest = max(done, key=lambda each: number(each.get("last-rc-change")) or 0, default=None)
-    if newest is None:
-        return NodeState.OFFLINE
-    if newest.get("rc-code") == "0":
-        gone = newest.get("operation") == "stop"
-        return NodeState.OFFLINE if gone else _allowed(configured, name)
+    last_results = list(_last_results(configured, name))
+    newest = max(last_results, key=_in_order, default=None)
+    if newest is None or newest.get("rc-code") == "0":
+        # After the connection has moved, the newest operation is the stop on its former node.
+        runs = any(e.get("rc-code") == "0" and e.get("operation") != "stop" for e in last_results)
+        return _allowed(configured, name) if runs else NodeState.OFFLINE
     fenced = told is not None and _yes(told.get("node_fenced"))
     return NodeState.OFFLINE if fenced or configured.fences is False else NodeState.UNCLEAN
+
+
+def _last_results(configured: ResolvedConfig, name: str) -> Iterator[etree._Element]:
+    """The last operation of a connection on each cluster node."""
+    for resource in configured.root.iterfind("status/node_state/lrm/lrm_resources/*"):
+        if resource.get("id") == name:
+            ended = (e for e in resource.iterfind("lrm_rsc_op") if e.get("op-status") != "-1")
+            results = [each for each in ended if not _found_nothing(each)]
+            yield from sorted(results, key=_in_order_of_calls)[-1:]
+
+
+def _in_order(operation: etree._Element) -> tuple[int, bool]:
+    """Times have whole seconds, and a connection leaves and fails to arrive within one."""
+    return number(operation.get("last-rc-change")) or 0, operation.get("rc-code") != "0"
+
+
+def _in_order_of_calls(operation: etree._Element) -> tuple[int, int, bool]:
+    at, failed = _in_order(operation)
+    return at, number(operation.get("call-id")) or 0, failed
 
 
 def _found_nothing(operation: etree._Element) -> bool:

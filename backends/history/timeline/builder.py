@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
 from types import MappingProxyType
 
@@ -31,6 +31,7 @@ from backends.history.timeline.vm_events import (
     vms_down,
 )
 from backends.model.cluster import NodeState
+from backends.model.failures import FailedOperation, OperationError
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Outage, Severity, outages
 
@@ -47,6 +48,14 @@ class UngroupedEntry(Struct, frozen=True):
     entry: Entry
     number: int
     change: Change | None = None
+    failed: FailedOperation | None = None
+
+    def with_error(self, errors: Mapping[FailedOperation, OperationError]) -> UngroupedEntry:
+        if self.failed is None:
+            return self
+        error = errors[self.failed]
+        entry = replace(self.entry, text=error.added_to(self.entry.text), error=error)
+        return replace(self, entry=entry)
 
 
 class UngroupedTimeline(Struct, frozen=True):
@@ -157,7 +166,7 @@ def _dated(
     known = max(at, min(at + (entry.took_s or 0.0), decided[each.number]))
     parts = (history_of(entry.node or "", each.resource), attributes_of(entry.node or ""))
     entry = replace(entry, at=known)
-    return UngroupedEntry(entry, each.number, Change(entry, parts, quiet=quiet))
+    return UngroupedEntry(entry, each.number, Change(entry, parts, quiet=quiet), each.failed)
 
 
 def _failures_first(noted: list[UngroupedEntry]) -> list[UngroupedEntry]:

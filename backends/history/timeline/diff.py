@@ -219,8 +219,10 @@ def lost_text(name: str, before: TransitionInput, after: TransitionInput) -> str
         )
     if name in after.node_states.remote:
         failed = [each for each in after.cib.history.get(name, ()) if each.rc not in (0, 7)]
-        said = next((f" ({each.exit_reason})" for each in failed if each.exit_reason), "")
-        return f"{name} was lost: the connection to this remote node failed{said}; {then}"
+        failed.sort(key=lambda each: -(each.at or 0.0))
+        reason = next((f" ({each.exit_reason})" for each in failed if each.exit_reason), "")
+        moved = f" to move to {failed[0].target}" if failed and failed[0].target else ""
+        return f"{name} was lost: the connection to this remote node failed{moved}{reason}; {then}"
     return f"{name} was lost: {then}"
 
 

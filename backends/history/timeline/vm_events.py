@@ -12,6 +12,7 @@ from msgspec import Struct
 from backends.history.inputs.partitions import GONE
 from backends.history.inputs.transition import TransitionInput
 from backends.model.cluster import NodeState, Operation
+from backends.model.failures import FailedOperation
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
 from backends.pacemaker.cib.parser import VMResource
@@ -42,6 +43,7 @@ class VMEvent(Struct, frozen=True):
     entry: Entry
     number: int
     resource: str
+    failed: FailedOperation | None = None
 
 
 def operations(inputs: Sequence[TransitionInput]) -> Iterator[tuple[str, Operation, int]]:
@@ -87,7 +89,8 @@ def other_failures(inputs: Sequence[TransitionInput]) -> Iterator[VMEvent]:
     for resource, operation, number in operations(inputs):
         failed = not operation.succeeded and not _finds_nothing(operation)
         if failed and operation.at is not None and resource not in vms:
-            yield VMEvent(replace(_failed(resource, operation), vm=None), number, resource)
+            event = _failed(resource, operation, number)
+            yield replace(event, entry=replace(event.entry, vm=None))
 
 
 def _of_vm(vm: VMResource, done: Iterable[tuple[Operation, int]]) -> Iterator[VMEvent]:
@@ -112,7 +115,7 @@ def _of_vm(vm: VMResource, done: Iterable[tuple[Operation, int]]) -> Iterator[VM
         elif operation.task in ("start", "stop") and operation.succeeded:
             yield VMEvent(_started_or_stopped(vm, operation), number, vm.id)
         elif not operation.succeeded and not _finds_nothing(operation):
-            yield VMEvent(_failed(vm.id, operation), number, vm.id)
+            yield _failed(vm.id, operation, number)
 
 
 def _in_order(each: tuple[Operation, int]) -> tuple[float, bool, int]:
@@ -177,18 +180,22 @@ def _started_or_stopped(vm: VMResource, operation: Operation) -> Entry:
     )
 
 
-def _failed(vm: str, operation: Operation) -> Entry:
-    return Entry(
-        operation.at or 0.0,
+def _failed(vm: str, operation: Operation, number: int) -> VMEvent:
+    at, took_s, reason = operation.at or 0.0, operation.exec_ms / 1000, _failure_reason(operation)
+    entry = Entry(
+        at,
         f"{operation.task}-{'timed-out' if operation.status == TIMED_OUT else 'failed'}",
         Severity.BAD,
         failure_text(vm, operation),
         vm,
         operation.node,
         operation.target,
-        took_s=operation.exec_ms / 1000,
-        reason=_failure_reason(operation),
+        took_s=took_s,
+        reason=reason,
     )
+    peer = operation.source if operation.target == operation.node else operation.target
+    failed = FailedOperation(vm, operation.task, operation.node, at, at + took_s, reason, peer)
+    return VMEvent(entry, number, vm, failed)
 
 
 def failure_text(vm: str, operation: Operation) -> str:

@@ -18,6 +18,7 @@ from backends.history.timeline.builder import (
 )
 from backends.history.timeline.outages import NOTICED_S
 from backends.history.why.causes import Decisions
+from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity, outages
 
 EventFilter = Callable[[Entry], bool]
@@ -55,13 +56,15 @@ async def explain_timeline(
 async def read_events(
     record: ClusterHistory, inputs: Sequence[TransitionInput], fencings: Sequence[Entry]
 ) -> UngroupedTimeline:
-    """The events of these inputs, with exact times from the logs that can be read."""
+    """The events of these inputs, with exact times and real errors from the logs."""
     vms = {vm.id: vm for each in inputs for vm in each.cib.vms}
     since = inputs[0].at - NOTICED_S if inputs else time.time()
     ends, logged = await asyncio.gather(
         record.guest_ends(tuple(vms.values())), record.logged_times(since)
     )
-    return ungrouped_timeline(inputs, fencings, ends, logged)
+    events = ungrouped_timeline(inputs, fencings, ends, logged)
+    errors = await record.errors([each.failed for each in events.noted if each.failed], vms)
+    return replace(events, noted=tuple(each.with_error(errors) for each in events.noted))
 
 
 async def explain_events(

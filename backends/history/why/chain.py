@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from math import inf
 
 from msgspec import Struct
 
-from backends.history.timeline.grouping import LOST, VM_DOWN
+from backends.history.timeline.grouping import ENDED, LOST, VM_DOWN
 from backends.model.timeline import Entry, Outage, OutageKind, Severity, outages
 
 CausalChain = tuple[Entry, ...]
@@ -197,6 +198,34 @@ def _chains(entry: Entry) -> Iterator[CausalChain]:
     for effect in entry.effects:
         for way in _chains(effect):
             yield (entry, *way)
+
+
+def failures_of(chain: CausalChain, subject: str, entries: Sequence[Entry]) -> tuple[Entry, ...]:
+    """`Explanation.failures`. `entries`: those among which a later one is looked for."""
+    own = [each for each in (*chain[:-1], *chain[-1].all()) if each.error is not None]
+    last_at = max(each.at for each in (chain[-1], *own))
+    every = (each for top in entries for each in top.all() if subject in (each.vm, each.node))
+    later = [each for each in every if each.error is not None and each.at > last_at]
+    return (*sorted(later, key=lambda each: each.at)[-1:], *own)
+
+
+def casualties_of(chain: CausalChain, entries: Sequence[Entry]) -> tuple[Outage, ...]:
+    """The guests that went down in the event of a node, the longest outage first.
+
+    They are not all among its effects: one may have been started much later, for another reason.
+    And after a failed stop, Pacemaker fences the node and restarts that VM too.
+    """
+    if chain[-1].vm is not None:
+        return ()
+    causes = {each.vm for each in chain}
+    losses = {(each.node, each.at) for each in (*chain, *chain[-1].all()) if each.kind in ENDED}
+    down = {
+        *(each for each in outages(chain[:1]) if each.vm in causes),
+        *outages(chain[-1:]),
+        *(each for each in outages(entries) if (each.node, each.noticed) in losses),
+    }
+    unwanted = (each for each in down if not each.wanted)
+    return tuple(sorted(unwanted, key=lambda each: (each.began - (each.ended or inf), each.vm)))
 
 
 def other_outages(entries: Sequence[Entry], vm: str, told: Outage | None) -> tuple[Outage, ...]:

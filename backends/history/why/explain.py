@@ -11,7 +11,14 @@ from collections.abc import Iterator, Sequence
 from backends.history.inputs.transition import TransitionInput
 from backends.history.record import ClusterHistory, Moment
 from backends.history.why.attribution import ExplainedTimeline, explain_timeline
-from backends.history.why.chain import CausalChain, EventRef, chain_of, other_outages
+from backends.history.why.chain import (
+    CausalChain,
+    EventRef,
+    casualties_of,
+    chain_of,
+    failures_of,
+    other_outages,
+)
 from backends.history.why.counterfactuals import (
     ENDS_GUEST,
     TIMED_OUT,
@@ -69,18 +76,23 @@ async def explain_in(
         return Explanation(subject)
     event = chain[-1]
     vm = event.vm or next((each.vm for each in chain if each.vm), None)
+    casualties = casualties_of(chain, explained.entries)
+    of_now = meant is None and near is None and until is None
+    failures = failures_of(chain, subject, explained.entries if of_now else ())
+    explanation = Explanation(subject, event, chain, casualties=casualties, failures=failures)
     if vm is None:
-        return Explanation(subject, event, chain, summary=summary(chain))
+        return replace(explanation, summary=summary(chain, casualties=casualties))
     outage = outage_of(event)
     if outage is not None and _waited_for_its_node(outage, event):
         chain = (*await find_barriers(record, outage, explained.inputs, chain), *chain)
     if outage is not None and _waits_for_fencing(outage, explained):
-        said = waiting_text(outage)
+        text = waiting_text(outage)
     else:
-        said = summary(chain, _kept_down(vm, outage, explained))
-    told = Explanation(
-        *(subject, event, chain),
-        summary=said,
+        text = summary(chain, _kept_down(vm, outage, explained), casualties)
+    explanation = replace(
+        explanation,
+        chain=chain,
+        summary=text,
         outage=outage,
         others=other_outages(explained.entries, vm, outage),
         remainders=remainders(vm, chain, explained.inputs[-1]),
@@ -88,8 +100,8 @@ async def explain_in(
     case, doubts = await _decisive(record, vm, chain, explained)
     doubts += doubts_about(outage) if outage is not None else ()
     if case is None:
-        return replace(told, doubts=tuple(doubts))
-    return await _with_decision(record, told, case, doubts, explained)
+        return replace(explanation, doubts=tuple(doubts))
+    return await _with_decision(record, explanation, case, doubts, explained)
 
 
 def _waited_for_its_node(outage: Outage, event: Entry) -> bool:
@@ -115,13 +127,13 @@ def _kept_down(vm: str, outage: Outage | None, explained: ExplainedTimeline) -> 
 
 async def _with_decision(
     record: ClusterHistory,
-    told: Explanation,
+    explanation: Explanation,
     case: Case,
     doubts: list[str],
     explained: ExplainedTimeline,
 ) -> Explanation:
     """Add the scheduler's decision, and what would have prevented the outage."""
-    chain, inputs = told.chain, explained.inputs
+    chain, inputs = explanation.chain, explained.inputs
     savings: list[Alternative] = []
     if case.is_harmed:
         slowest_s = slowest_copy_s(case.vm, inputs)
@@ -139,7 +151,7 @@ async def _with_decision(
                 )
                 chain, doubts = (*older_origins, *chain), [*doubts, *unknown]
     return replace(
-        told,
+        explanation,
         chain=chain,
         decided_at=case.decisive.at,
         decision=_in_full(case, chain),
@@ -152,6 +164,9 @@ def _in_full(case: Case, chain: CausalChain) -> Action:
     """The decision with its reason."""
     changed = [each.text for each in chain[:-1]][-1:]
     reason = reason_of(case.decided, case.decision, case.decisive, "".join(changed))
+    for error in (each.error for each in chain if each.error and each.error.message):
+        if reason and reason.endswith(error.operation.reason):
+            reason = error.added_to(reason)
     return replace(case.decided, reason=reason)
 
 

@@ -5,11 +5,15 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator, Sequence
 
+from backends.analysis.remedies import fix_for
 from backends.history.timeline.grouping import COPIES, ENDED, FAILED_STOPS, FENCED
-from backends.model.explanation import Remainder
+from backends.model.explanation import Explanation, Remainder
 from backends.model.text import moment_text, span_text
-from backends.model.timeline import Entry, Outage, OutageKind, Severity, outages
+from backends.model.timeline import Entry, Outage, OutageKind, Severity
 
+CASUALTIES = "Guests that went down"
+_LEADS_TO_STOP_S = 900.0
+"""A guest may take this long to shut down after the failure for which it is recovered."""
 _WHAT = {
     OutageKind.REBOOTED: "was rebooted",
     OutageKind.STOPPED: "was shut down",
@@ -18,14 +22,14 @@ _WHAT = {
 }
 
 
-def summary(chain: Sequence[Entry], kept_down: str = "") -> str:
+def summary(chain: Sequence[Entry], kept_down: str = "", casualties: Sequence[Outage] = ()) -> str:
     """`chain`: the entries from the first cause to the event itself. `kept_down`: what kept the VM
     from the other nodes."""
     event = chain[-1]
     outage = outage_of(event)
     what = f"{event.text}{author(event)}" if outage is None else outage_text(outage)
-    if event.vm is None and (down := _guests_down(chain)):
-        return f"{what}. Guests that went down: {', '.join(down)}"
+    if casualties:
+        return f"{what}. {CASUALTIES}: {', '.join(dict.fromkeys(each.vm for each in casualties))}"
     if outage is not None and outage.kind is OutageKind.LOST:
         if (fenced_for := _fenced_for(chain, outage)) is not None:
             stays = f". No other node could run it ({kept_down})" if kept_down else ""
@@ -59,13 +63,19 @@ def _fenced_for(chain: Sequence[Entry], outage: Outage) -> str | None:
     return None
 
 
-def _guests_down(chain: Sequence[Entry]) -> tuple[str, ...]:
-    """The VMs that went down because of the last event, and those in its causes that went down as
-    well: after a failed stop, Pacemaker fences the node, and restarts that VM, too."""
-    causes = {each.vm for each in chain}
-    first = (each for each in outages(chain[:1]) if each.vm in causes)
-    found = (each for each in (*first, *outages(chain[-1:])) if not each.wanted)
-    return tuple(dict.fromkeys(each.vm for each in found))
+def further_failures(explanation: Explanation, now: float) -> Iterator[str]:
+    """The failures with an error that the summary does not quote, each error once."""
+    quoted = explanation.summary
+    for each in explanation.failures:
+        if ((each.error and each.error.message) or each.text) not in quoted:
+            quoted += each.text
+            yield f"{moment_text(each.at, now)} {each.text}"
+
+
+def fixes(explanation: Explanation) -> tuple[str, ...]:
+    """What to do about its errors; for one that came on several nodes, on the first."""
+    by_message = {error.message: fix_for(error) for error in reversed(explanation.errors)}
+    return tuple(dict.fromkeys(filter(None, reversed(by_message.values()))))
 
 
 def _ends_copies(cause: Entry) -> bool:
@@ -120,7 +130,7 @@ def outage_text(outage: Outage, now: float | None = None) -> str:
     began = moment_text(outage.began, now)
     if outage.ended is None:
         return f"{outage.vm} {what} at {began}, and was not started again"
-    ended = moment_text(outage.ended, outage.began)
+    ended = moment_text(outage.ended, now)
     span = f"it was down for {span_text(outage.printed_s)}, from {began} to {ended}"
     return f"{outage.vm} {what}{_AGAIN.get(outage.kind, '')}: {span}"
 
@@ -132,7 +142,7 @@ def doubts_about(outage: Outage) -> Iterator[str]:
     elif outage.began_by is not None:
         yield (
             f"whether {outage.node} was dead or only cut off: {outage.vm} may have run until the "
-            f"fencing at {moment_text(outage.began_by, outage.began)}"
+            f"fencing at {moment_text(outage.began_by, time.time())}"
         )
 
 
@@ -146,9 +156,19 @@ def _cause(chain: Sequence[Entry], outage: Outage | None) -> Entry | None:
     if outage is None:
         return chain[-2] if len(chain) > 1 else None
     if event.severity is Severity.BAD and event.kind != "vm-down":
-        return event
+        return _first_failure(chain, outage)
     told = [each for each in chain[:-1] if outage.kind is not OutageKind.LOST or each.who]
     return told[-1] if told else None
+
+
+def _first_failure(chain: Sequence[Entry], outage: Outage) -> Entry:
+    """A failed start only keeps a guest down that an earlier failure has taken down."""
+    event = chain[-1]
+    if not event.kind.startswith("start-"):
+        return event
+    own = (each for each in chain if each.vm == event.vm and each.severity is Severity.BAD)
+    recent = (each for each in own if each.at >= outage.noticed - _LEADS_TO_STOP_S)
+    return next((each for each in recent if each.outage in (None, outage)), event)
 
 
 def remainder_text(each: Remainder) -> str:

@@ -264,6 +264,16 @@ class ClearPlanLine(Strict, tag="plan", tag_field="event"):
 ClearLine = ClearPlanLine | ProgressLine | DoneLine | FailedLine | InterruptedLine
 
 
+class OperationErrorSchema(Strict):
+    resource: str
+    task: str
+    node: str
+    message: str | None
+    logged_on: str | None
+    missing: str | None
+    fix: str | None
+
+
 class OutageSchema(Strict):
     vm: str
     node: str | None
@@ -287,6 +297,7 @@ class EntrySchema(Strict):
     reason: str | None
     effects: list[EntrySchema]
     outage: OutageSchema | None
+    error: OperationErrorSchema | None
 
 
 class DarkSchema(Strict):
@@ -298,6 +309,8 @@ class _Recorded(Strict):
     schema: Literal[1]
     recorded: int | None
     oldest: float | None
+    complete: bool
+    missing: list[str]
     dark: list[DarkSchema]
     damaged: list[str]
 
@@ -342,5 +355,7 @@ class WhySchema(_Recorded):
     not_known: list[str]
     summary: str | None
     outage: OutageSchema | None
+    casualties: list[OutageSchema]
+    errors: list[OperationErrorSchema]
     other_outages: list[OutageSchema]
     still_in_the_way: list[RemainderSchema]

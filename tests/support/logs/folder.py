@@ -25,11 +25,16 @@ class LogFolder(SimulatedBackend):
     def __init__(self, root, awk="awk"):
         super().__init__(3, 12, 1, 0, "calm")
         self.root, self.zone = root, "UTC"
+        self._host = LocalHost("alpha", self.commands)
         self.write("journal", "")
         stand_in = Path(__file__).with_name("journalctl.py")
         program = f'#!/bin/sh\nexec {sys.executable} -IS {stand_in} {root}/journal "$@"\n'
         self.write("bin/journalctl", program).chmod(0o755)
         (root / "bin/awk").symlink_to(shutil.which(awk))
+
+    async def close(self):
+        await self._host.close()
+        await super().close()
 
     def write(self, name, content, changed="2021-06-30 12:00"):
         path = self.root / name
@@ -58,7 +63,7 @@ class LogFolder(SimulatedBackend):
         words = script.command(request)
         moved = [re.sub("/(var/log|etc|run)/", rf"{self.root}/\1/", word) for word in words]
         environment = f"TZ={self.zone}", f"PATH={self.root}/bin:{os.environ['PATH']}"
-        return LocalHost(node, self.commands).stream(("env", *environment, *moved))
+        return self._host.stream(("env", *environment, *moved))
 
     async def read(self, since, until=None, only=None, **options):
         """The lines, and the gaps as one text."""

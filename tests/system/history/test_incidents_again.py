@@ -21,6 +21,6 @@ SAMPLES = TESTS / "samples/incidents"
 def test_cause_object_and_who_are_right(sample: Path) -> None:
     kept = Kept.read(sample)
     chain = chain_of(build_timeline(kept.inputs, kept.fencings), kept.truth.subject)
-    answer = why_document(Explanation(kept.truth.subject, chain[-1], chain), None)
+    answer = why_document(Explanation(kept.truth.subject, chain[-1], chain), None, 0.0)
     assert not kept.truth.objections(answer)
     assert kept.truth.user is None or f"(by {kept.truth.user}" in summary(chain)

@@ -14,6 +14,7 @@ import click
 
 from backends.backend import Backend
 from backends.doctor.examine import examine
+from backends.history.gaps import missing_records
 from backends.history.protocol import HasHistory
 from backends.history.record import ClusterHistory
 from backends.history.timeline.builder import worst_first
@@ -26,7 +27,6 @@ from backends.model.explanation import Explanation
 from backends.model.findings import Report
 from backends.model.timeline import Entry, Severity
 from backends.pacemaker.secrets import masker
-from tui.cli.commands.since import missing_records
 from tui.cli.context import run, takes_hosts
 from tui.cli.formats.markdown import Material, Sent
 from tui.cli.formats.markdown import report as in_markdown
@@ -123,7 +123,7 @@ async def _past(
     return (
         entries,
         await _explanations(record, explained, entries),
-        tuple(missing_records(record, began)),
+        tuple(each.text for each in missing_records(record, began)),
     )
 
 

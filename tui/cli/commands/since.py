@@ -4,18 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Iterator
 
 import click
 
+from backends.history.gaps import is_out_of_reach, missing_records, no_events_text
 from backends.history.record import ClusterHistory
 from backends.history.timeline.builder import most_severe, unwanted_outages, worst_first
 from backends.history.why.attribution import explain_timeline
 from backends.history.why.text import author
 from backends.model.replace import replace
-from backends.model.text import clock_text
+from backends.model.text import moment_text
 from backends.model.timeline import Entry, Severity
 from tui.cli.context import run, takes_hosts
+from tui.cli.exits import ExitCode
 from tui.cli.formats.history import since_document
 from tui.cli.options import TimedCommand
 from tui.cli.output import Tone, emit, say
@@ -50,6 +51,7 @@ def since(session: Session, time_: str, as_json: bool, whole: bool) -> int:
     """List events since TIME from Pacemaker's own records, most serious first.
 
     TIME is written like 02:13, 'yesterday 21:40', -3h, or 2026-11-28T02:13. The default is -12h.
+    The exit code is 3 if no event was found and the records of the DC are out of reach.
     """
     if not looks_like_time(time_):
         hosts = (time_, *session.options.hosts)
@@ -59,20 +61,24 @@ def since(session: Session, time_: str, as_json: bool, whole: bool) -> int:
     entries = run(_query(record, began))
     if as_json:
         emit(since_document(began, record, entries))
-        return 0
-    print_missing_records(record, began)
+    else:
+        print_missing_records(record, began)
+        _print_entries(entries, whole=whole)
+        if not entries:
+            say(no_events_text(record, began))
+    return ExitCode.NOT_REACHABLE if not entries and is_out_of_reach(record) else ExitCode.DONE
+
+
+def _print_entries(entries: tuple[Entry, ...], *, whole: bool) -> None:
     if whole:
         for entry in entries:
             _print_entry(entry, whole=True)
-        return 0
+        return
     chosen = worst_first(entries)
     for entry in chosen[:DIGEST_LINES]:
         _print_entry(entry)
-    if not entries:
-        say("nothing happened")
     if len(chosen) > DIGEST_LINES:
         say(f"… and {len(chosen) - DIGEST_LINES} more: --all", Tone.QUIET)
-    return 0
 
 
 async def _query(record: ClusterHistory, began: float) -> tuple[Entry, ...]:
@@ -85,23 +91,16 @@ async def _query(record: ClusterHistory, began: float) -> tuple[Entry, ...]:
 def print_missing_records(record: ClusterHistory, began: float) -> None:
     """Print which records of the time since `began` are missing."""
     for each in missing_records(record, began):
-        say(f"! {each}", Tone.WARNING)
+        say(f"! {each.text}", Tone.WARNING)
 
 
-def missing_records(record: ClusterHistory, began: float) -> Iterator[str]:
-    """Which records of the time since `began` are missing, and why."""
-    for node, why in sorted(record.unreachable.items()):
-        yield f"no records from {node}: decisions that it made as DC are missing ({why})"
-    yield from record.damaged.values()
-    if record.files and record.files[0].at > began:
-        first = clock_text(record.files[0].at)
-        yield f"no records from before {first} are left"
-    if not record.files:
-        yield "Pacemaker has no records"
+def print_event(entry: Entry, depth: int) -> None:
+    moment = moment_text(entry.at, time.time())
+    say(f"{'  ' * depth}{moment}  {entry.text}{author(entry)}", TONE[entry.severity])
 
 
 def _print_entry(entry: Entry, depth: int = 0, *, whole: bool = False) -> None:
-    say(f"{'  ' * depth}{clock_text(entry.at)}  {entry.text}{author(entry)}", TONE[entry.severity])
+    print_event(entry, depth)
     effects = entry.effects if whole else most_severe(entry.effects, _EFFECTS)
     for effect in effects:
         _print_entry(effect, depth + 1, whole=whole)

@@ -3,27 +3,31 @@
 from __future__ import annotations
 
 import time
+from contextlib import suppress
 
 import click
 
 from backends.analysis import placement
 from backends.analysis.placement import in_words
+from backends.analysis.remedies import findings_for
 from backends.backend import Backend
+from backends.history.gaps import is_out_of_reach, no_events_text
 from backends.history.protocol import HasHistory
 from backends.history.record import ClusterHistory
 from backends.history.why.advice import advisable
 from backends.history.why.explain import explain, known_as
 from backends.history.why.placement import explain_placement
-from backends.history.why.text import author, outage_text, remainder_text
+from backends.history.why.text import fixes, further_failures, outage_text, remainder_text
 from backends.journal.store import Journal
-from backends.model.errors import Unknown
+from backends.model.errors import Unknown, VmferryError
 from backends.model.explanation import Explanation, PlacementReasons
-from backends.model.text import clock_text
+from backends.model.text import moment_text
 from backends.model.timeline import Entry
 from backends.operations.rescue.explanation import with_own_abort
-from tui.cli.commands.since import TONE, print_missing_records
+from tui.cli.commands.since import TONE, print_event, print_missing_records
 from tui.cli.completion import names_of
 from tui.cli.context import run, takes_hosts
+from tui.cli.exits import ExitCode
 from tui.cli.formats.history import why_document
 from tui.cli.options import TimedCommand
 from tui.cli.output import Tone, emit, say
@@ -56,64 +60,77 @@ def why(session: Session, subject: str, at: str | None, as_json: bool) -> int:
     """
     now = time.time()
     if at is None:
-        return _of_now(session, subject, now - LOOKS_BACK_S, as_json=as_json)
+        backend = session.connect(session.prepare())
+        run(_of_now(backend, subject, now - LOOKS_BACK_S, as_json=as_json))
+        return ExitCode.DONE
     then = parse_time(at, now)
     record = session.connect_past(session.prepare())
-    found = run(_explain(record, subject, then))
+    explanation = run(_explain(record, subject, then))
+    began = then - BEFORE_S
     if as_json:
-        emit(why_document(found, record))
-        return 0
-    print_missing_records(record, then - BEFORE_S)
-    if found.event is None:
-        say(f"nothing happened to {found.subject}, according to the records")
-        return 0
-    _tell_summary(found, found.event)
-    _tell_causes(found, found.event)
-    return 0
-
-
-def _of_now(session: Session, subject: str, began: float, *, as_json: bool) -> int:
-    """Explain the current state, and what happened since `began` if that was recorded. An outage
-    comes first."""
-    backend = session.connect(session.prepare())
-    now, found = run(_query(backend, subject, began))
-    record = backend.record if isinstance(backend, HasHistory) else None
-    if as_json:
-        emit(why_document(found, record, now))
-        return 0
-    if found.event is not None and found.outage is not None and found.outage.vm == subject:
-        _tell_summary(found, found.event)
-        _tell_now(now)
+        emit(why_document(explanation, record, began))
     else:
-        _tell_now(now)
-        if found.event is not None:
-            _tell_summary(found, found.event)
-    if record is not None:
-        print_missing_records(record, began)
-    if found.event is not None:
-        _tell_causes(found, found.event)
-    return 0
+        _tell_summary(explanation)
+        _tell_causes(explanation, record, began)
+        if explanation.event is None:
+            say(no_events_text(record, began, explanation.subject))
+    is_unknown = explanation.event is None and is_out_of_reach(record)
+    return ExitCode.NOT_REACHABLE if is_unknown else ExitCode.DONE
 
 
-async def _query(
-    backend: Backend, subject: str, began: float
-) -> tuple[PlacementReasons, Explanation]:
+async def _of_now(backend: Backend, subject: str, began: float, *, as_json: bool) -> None:
+    """Explain the current state, and what happened since `began` if that was recorded. An outage
+    or a failure comes first."""
     async with backend:
-        cluster = await backend.wait_for_answer()
-        vm, node = cluster.vm(subject), cluster.node(subject)
-        if vm is not None:
-            now = await explain_placement(backend, cluster, vm)
-        elif node is not None:
-            now = placement.of_node(cluster, node)
+        record = backend.record if isinstance(backend, HasHistory) else None
+        reasons = await _placement(backend, subject)
+        explanation = Explanation(reasons.subject)
+        if record is not None:
+            await record.ready()
+            explanation = await explain(record, reasons.subject, await record.span(began))
+            explanation = with_own_abort(explanation, Journal.default(), backend.cluster)
+            explanation = advisable(explanation, backend.cluster)
+        if as_json:
+            emit(why_document(explanation, record, began, reasons))
+            return
+        outage = explanation.outage
+        if explanation.failures or (outage is not None and outage.vm == reasons.subject):
+            _tell_summary(explanation)
+            _tell_now(reasons)
         else:
-            raise Unknown(f"no VM or node {subject!r} in this cluster")
-        if not isinstance(backend, HasHistory):
-            return now, Explanation(subject)
-        record = backend.record
-        await record.ready()
-        found = await explain(record, subject, await record.span(began))
-        found = with_own_abort(found, Journal.default(), backend.cluster)
-        return now, advisable(found, backend.cluster)
+            _tell_now(reasons)
+            _tell_summary(explanation)
+        if record is not None:
+            _tell_causes(explanation, record, began)
+        if fixes(explanation):
+            await _tell_findings(backend, explanation)
+
+
+async def _placement(backend: Backend, subject: str) -> PlacementReasons:
+    cluster = await backend.wait_for_answer()
+    vm, node = cluster.vm(subject), cluster.node(subject)
+    if vm is not None:
+        return await explain_placement(backend, cluster, vm)
+    if node is None:
+        raise Unknown(f"no VM or node {subject!r} in this cluster")
+    return placement.of_node(cluster, node)
+
+
+async def _tell_findings(backend: Backend, explanation: Explanation) -> None:
+    """What the doctor says about the errors. It takes a while, so it comes last."""
+    from backends.doctor.examine import examine
+    from backends.doctor.text import fix_lines
+
+    with suppress(VmferryError):
+        report = await examine(backend)
+        related = (
+            each for error in explanation.errors for each in findings_for(error, report.findings)
+        )
+        for finding in dict.fromkeys(related):
+            where = f" on {finding.node}" if finding.node else ""
+            say(f"the doctor finds{where}: {finding.seen}", Tone.BAD)
+            for line in fix_lines(report, [finding]):
+                say(f"  → {line}", Tone.QUIET)
 
 
 def _tell_now(now: PlacementReasons) -> None:
@@ -135,36 +152,41 @@ async def _explain(record: ClusterHistory, subject: str, at: float) -> Explanati
         return await explain(record, name or subject, inputs, until=ended, near=at)
 
 
-def _tell_summary(found: Explanation, event: Entry) -> None:
-    say(found.summary, TONE[event.severity])
-    for each in found.remainders:
+def _tell_summary(explanation: Explanation) -> None:
+    if explanation.event is None:
+        return
+    say(explanation.summary, TONE[explanation.event.severity])
+    for failure in further_failures(explanation, time.time()):
+        say(failure, Tone.BAD)
+    for fix in fixes(explanation):
+        say(f"fix: {fix}")
+    for each in explanation.remainders:
         say(f"still in the way: {remainder_text(each)}", Tone.WARNING)
 
 
-def _tell_causes(found: Explanation, event: Entry) -> None:
+def _tell_causes(explanation: Explanation, record: ClusterHistory, began: float) -> None:
+    print_missing_records(record, began)
+    if (event := explanation.event) is None:
+        return
     depth = 1
-    for number, entry in enumerate(found.chain):
-        depth += number > 0 and entry in found.chain[number - 1].effects
-        _tell_entry(entry, depth)
+    for number, entry in enumerate(explanation.chain):
+        depth += number > 0 and entry in explanation.chain[number - 1].effects
+        print_event(entry, depth)
     _tell_effects(event, depth + 1)
-    if found.decision is not None and found.decided_at is not None:
-        reason = f": {found.decision.reason}" if found.decision.reason else ""
-        say(f"decided {clock_text(found.decided_at)}: {found.decision}{reason}", Tone.STRONG)
-    for saving in found.savings:
+    if explanation.decision is not None and explanation.decided_at is not None:
+        reason = f": {explanation.decision.reason}" if explanation.decision.reason else ""
+        decided = moment_text(explanation.decided_at, time.time())
+        say(f"decided {decided}: {explanation.decision}{reason}", Tone.STRONG)
+    for saving in explanation.savings:
         then = "; ".join(map(str, saving.planned)) or "Pacemaker would have done nothing to it"
         say(f"it would not have happened {saving.what} ({then})", Tone.GOOD)
-    for outage in found.others:
+    for outage in explanation.others:
         say(f"also: {outage_text(outage)}", Tone.QUIET)
-    for doubt in found.doubts:
+    for doubt in explanation.doubts:
         say(f"! not known: {doubt}", Tone.WARNING)
 
 
 def _tell_effects(event: Entry, depth: int) -> None:
     for effect in event.effects:
-        _tell_entry(effect, depth)
+        print_event(effect, depth)
         _tell_effects(effect, depth + 1)
-
-
-def _tell_entry(entry: Entry, depth: int) -> None:
-    text = f"{'  ' * depth}{clock_text(entry.at)}  {entry.text}{author(entry)}"
-    say(text, TONE[entry.severity])

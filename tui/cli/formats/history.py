@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from backends.analysis.remedies import fix_for
+from backends.history.gaps import missing_records
 from backends.history.record import ClusterHistory
 from backends.model.explanation import Explanation, PlacementReasons
+from backends.model.failures import OperationError
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Outage
 from tui.cli.formats.cluster import SCHEMA, Document, action_document
@@ -16,14 +19,17 @@ def since_document(began: float, record: ClusterHistory, entries: Iterable[Entry
     return {
         "schema": SCHEMA,
         "since": began,
-        **record_document(record),
+        **record_document(record, began),
         "entries": [entry_document(entry) for entry in entries],
     }
 
 
-def record_document(record: ClusterHistory) -> Document:
+def record_document(record: ClusterHistory, began: float) -> Document:
     """How much is recorded, and which records are missing or damaged."""
+    missing = [each.text for each in missing_records(record, began)]
     return {
+        "complete": not missing,
+        "missing": missing,
         "recorded": len(record.files),
         "oldest": record.files[0].at if record.files else None,
         "dark": [{"node": node, "reason": why} for node, why in sorted(record.unreachable.items())],
@@ -46,6 +52,20 @@ def entry_document(entry: Entry) -> Document:
         "reason": entry.reason,
         "effects": [entry_document(effect) for effect in entry.effects],
         "outage": outage_document(entry.outage) if entry.outage else None,
+        "error": error_document(entry.error) if entry.error else None,
+    }
+
+
+def error_document(error: OperationError) -> Document:
+    """The real error of a failed operation, or why it is missing."""
+    return {
+        "resource": error.operation.resource,
+        "task": error.operation.task,
+        "node": error.operation.node,
+        "message": error.message,
+        "logged_on": error.node,
+        "missing": error.missing,
+        "fix": fix_for(error),
     }
 
 
@@ -63,7 +83,14 @@ def outage_document(outage: Outage) -> Document:
     }
 
 
-NOTHING_RECORDED: Document = {"recorded": None, "oldest": None, "dark": [], "damaged": []}
+NOTHING_RECORDED: Document = {
+    "complete": False,
+    "missing": ["this cluster has no records"],
+    "recorded": None,
+    "oldest": None,
+    "dark": [],
+    "damaged": [],
+}
 
 
 def placement_document(now: PlacementReasons) -> Document:
@@ -79,7 +106,10 @@ def placement_document(now: PlacementReasons) -> Document:
 
 
 def why_document(
-    why: Explanation, record: ClusterHistory | None, now: PlacementReasons | None = None
+    why: Explanation,
+    record: ClusterHistory | None,
+    began: float,
+    now: PlacementReasons | None = None,
 ) -> Document:
     """What `why --json` prints. `chain` begins with the first cause. `now` is `null` if a time in
     the past was given."""
@@ -88,7 +118,7 @@ def why_document(
         "schema": SCHEMA,
         "subject": why.subject,
         "now": placement_document(now) if now else None,
-        **(record_document(record) if record else NOTHING_RECORDED),
+        **(record_document(record, began) if record else NOTHING_RECORDED),
         "event": entry_document(why.event) if why.event else None,
         "cause": cause.kind if cause else None,
         "who": next((entry.who for entry in why.chain if entry.who), None),
@@ -103,6 +133,8 @@ def why_document(
         "summary": why.summary or None,
         "outage": outage_document(why.outage) if why.outage else None,
         "other_outages": [outage_document(each) for each in why.others],
+        "casualties": [outage_document(each) for each in why.casualties],
+        "errors": [error_document(each) for each in why.errors],
         "still_in_the_way": [
             {"text": each.text, "command": each.command} for each in why.remainders
         ],

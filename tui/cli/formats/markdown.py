@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec import Struct
 
 from backends.doctor.text import FixLine, by_what_was_seen, fix_lines, group_findings, total
-from backends.history.why.text import remainder_text
+from backends.history.why.text import fixes, remainder_text
 from backends.model.cluster import VM, Cluster
 from backends.model.explanation import Explanation
 from backends.model.findings import Report
@@ -52,7 +52,7 @@ def report(material: Material) -> str:
         _vms(cluster.vms),
         ["", f"## What happened since {moment(material.since)}", ""],
         [f"- Not known: {plain(each)}" for each in material.missing],
-        _timeline(material.entries) if material.entries else ["Nothing was recorded."],
+        _timeline(material.entries) if material.entries else ["No event was found."],
         *(_why(each) for each in material.explanations),
         _doctor(material.doctor),
         _sent(material.sent),
@@ -130,6 +130,8 @@ def _why(why: Explanation) -> Iterator[str]:
         reason = f": {why.decision.reason}" if why.decision.reason else ""
         decided = plain(f"{why.decision}{reason}")
         yield f"1. {moment(why.decided_at)} the scheduler decided: {decided}"
+    for fix in fixes(why):
+        yield f"- Fix: {plain(fix)}"
     for each in why.remainders:
         yield f"- Still in the way: {plain(remainder_text(each))}"
     for saving in why.savings:

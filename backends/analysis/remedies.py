@@ -1,0 +1,110 @@
+"""What to do about the common errors of libvirt and QEMU, and where the doctor has them. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+
+from msgspec import Struct
+
+from backends.model.failures import OperationError
+from backends.model.findings import Finding, State, Topic
+
+
+class Remedy(Struct, frozen=True):
+    """`fix` may name `{node}`, where the VM was to run. `topics`: those of the doctor's checks."""
+
+    pattern: str
+    fix: str
+    topics: tuple[Topic, ...]
+
+
+_REMEDIES = (
+    Remedy(
+        "secret not found|secret .* does not have a value",
+        "define the secret on {node} with the same UUID (virsh secret-define, secret-set-value)",
+        (Topic.STORAGE, Topic.DEVICES),
+    ),
+    Remedy(
+        r"host key verification|permission denied \(|authentication failed|certificate",
+        "repair the keys or certificates with which the other nodes log in to {node}",
+        (Topic.TRANSPORT,),
+    ),
+    Remedy(
+        "unable to resolve|could not resolve|resolved to localhost|to the same host",
+        "give {node} a name and a host UUID of its own, and have each node resolve that name",
+        (Topic.NAMES,),
+    ),
+    Remedy(
+        "unable to connect to server|connect to host|no route to host|failed to connect socket",
+        "have libvirt listen on {node}, and open its port and the migration ports (49152-49215)",
+        (Topic.TRANSPORT, Topic.LIBVIRT),
+    ),
+    Remedy(
+        "interface MTU|bridge.*no such device|network not found|network .* is not active",
+        "create or start that bridge or network on {node}",
+        (Topic.DEVICES,),
+    ),
+    Remedy(
+        'failed to get .*" lock|is locked|failed to acquire lock',
+        "find the process that has the disk open; do not break the lock while it runs",
+        (Topic.LOCKING,),
+    ),
+    Remedy(
+        "unsafe migration",
+        "put the disks on shared storage, with cache='none'",
+        (Topic.STORAGE,),
+    ),
+    Remedy(
+        "permission denied|read-only file system",
+        "check owner, mode, mount options and SELinux or AppArmor label of that file on {node}",
+        (Topic.STORAGE,),
+    ),
+    Remedy(
+        "cannot access (storage|backing) file|could not open|storage (pool|volume) not found",
+        "make that disk available on {node}, under the same path",
+        (Topic.STORAGE,),
+    ),
+    Remedy(
+        "machine type",
+        "install the same QEMU on {node}, or choose a machine type that all nodes have",
+        (Topic.CPU, Topic.DEVICES, Topic.LIBVIRT),
+    ),
+    Remedy(
+        r"\bCPU\b",
+        "choose a CPU model that all nodes have (virsh hypervisor-cpu-baseline)",
+        (Topic.CPU,),
+    ),
+    Remedy(
+        "cannot allocate memory|out of memory|hugetlbfs|huge ?pages",
+        "free memory or reserve huge pages on {node}",
+        (Topic.MEMORY,),
+    ),
+)
+
+
+def _remedy(error: OperationError) -> Remedy | None:
+    if error.message is None or error.operation.domain is None:
+        return None
+    matching = (each for each in _REMEDIES if re.search(each.pattern, error.message, re.IGNORECASE))
+    return next(matching, None)
+
+
+def fix_for(error: OperationError) -> str | None:
+    """What to do, in one sentence; `None` if the error is not a common one."""
+    operation = error.operation
+    if (remedy := _remedy(error)) is None:
+        return None
+    node = (operation.peer or "the target") if operation.task == "migrate_to" else operation.node
+    return f"{remedy.fix.format(node=node)}; see `vmferry doctor --vm {operation.resource}`"
+
+
+def findings_for(error: OperationError, findings: Iterable[Finding]) -> list[Finding]:
+    """What is still wrong in the matter of this error, on the nodes where it happened."""
+    operation, remedy = error.operation, _remedy(error)
+    return [
+        finding
+        for finding in findings
+        if remedy is not None and finding.topic in remedy.topics and finding.state is State.WRONG
+        if finding.may_affect(operation.resource) and finding.node in (None, *operation.nodes)
+    ]

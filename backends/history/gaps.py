@@ -1,0 +1,68 @@
+"""Which of Pacemaker's records are out of reach, so that "nothing happened" is not known."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Iterator
+
+from backends.history.record import ClusterHistory
+from backends.model.text import moment_text
+from backends.model.timeline import Entry, Severity
+
+EXPIRED = "expired"
+
+
+def missing_records(record: ClusterHistory, began: float) -> tuple[Entry, ...]:
+    """An entry for each part of the time since `began` whose records are missing."""
+    return tuple(
+        Entry(began, kind, Severity.WARNING, text, node=node)
+        for kind, node, text in _missing(record, began)
+    )
+
+
+def _missing(record: ClusterHistory, began: float) -> Iterator[tuple[str, str | None, str]]:
+    for node, why in sorted(record.unreachable.items()):
+        decisions = (
+            "its decisions as the DC" if node == record.dc else "decisions that it made as DC"
+        )
+        yield "dark", node, f"no records from {node}: {decisions} are missing ({why})"
+    for why in record.damaged.values():
+        yield "damaged", None, f"not read: {why}"
+    if not record.files and not record.unreachable:
+        yield EXPIRED, None, "Pacemaker has no records"
+    if record.files and (oldest := record.files[0].at) > began:
+        reach = "can be read" if record.unreachable else "are left"
+        yield EXPIRED, None, f"no records from before {moment_text(oldest, time.time())} {reach}"
+    for node, at in _overwritten(record):
+        if at > max(began, record.files[0].at):
+            first = moment_text(at, time.time())
+            yield EXPIRED, node, f"{node} has overwritten its records from before {first}"
+
+
+def _overwritten(record: ClusterHistory) -> Iterator[tuple[str, float]]:
+    """The nodes whose numbering has wrapped (`pe-input-series-max`), and their oldest input. Older
+    files of other nodes and series say nothing about the time until then."""
+    series: dict[str, list[tuple[float, int]]] = {}
+    for file in record.files:
+        if number := re.match(r"pe-input-(\d+)", file.name):
+            series.setdefault(file.node, []).append((file.at, int(number[1])))
+    for node, files in series.items():
+        (oldest_at, oldest), (_, newest) = min(files), max(files)
+        if oldest > newest:
+            yield node, oldest_at
+
+
+def is_out_of_reach(record: ClusterHistory) -> bool:
+    """Whether the records that matter most could not be asked for: the DC's, or all."""
+    return record.dc in record.unreachable or bool(record.unreachable and not record.files)
+
+
+def no_events_text(record: ClusterHistory, began: float, subject: str | None = None) -> str:
+    """What to say if the records have no event, or none of this VM or node."""
+    to = f" to {subject}" if subject else ""
+    if not missing_records(record, began):
+        return f"nothing happened{to}"
+    if record.dc in record.unreachable:
+        return f"it is not known what happened{to}: the records are on {record.dc}"
+    return f"it is not known whether anything happened{to}: the available records have no event"

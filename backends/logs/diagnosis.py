@@ -1,0 +1,115 @@
+"""Which of the logged lines is the real error of a failed operation. Pure.
+
+The agent's output is the best witness, since it certainly belongs to the operation, and virsh
+repeats there what libvirt and QEMU said on either node. libvirt's own lines rarely name a domain,
+so they come last, and are marked as being of the same time only.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+
+from backends.logs.sources import OUTPUT
+from backends.model.failures import FailedOperation, OperationError
+from backends.model.logs import Gap, Level, LogLine, Source
+from backends.model.text import all_of
+
+CANDIDATES = "output|stderr|_0:[0-9]|error|crit|PRIORITY.{3,5}[0-3]|^qemu:|Killed process"
+"""A pattern of `LogRequest` for all lines that are looked at here."""
+_SLACK_S = 2.5
+"""Operation histories have whole seconds, and the result is logged after the end."""
+_NOTICED_S = 120.0
+"""A monitor finds out only later that a guest has ended."""
+_SAME_OUTPUT_S = 0.5
+_LONGEST = 600
+
+_NOISE = re.compile(
+    r"ocf-exit-reason:|Failed to (create|define|start) domain (from )?\S+$|failed to get domain"
+    r"|Domain not found|Domain \S+ (has been undefined|defined from)|Migration: \[|setlocale"
+    r"|system bus|DBus|warning: |shutting down, reason="
+)
+_CONSEQUENCE = re.compile(
+    r"Broken pipe|Connection reset|unexpectedly failed|cause is unknown|domain is no(t| longer) run"
+    r"|End of file while reading|(closed the|connecting to) monitor[^:]*:?$|client socket is closed"
+)
+"""What one end sees when the other has failed."""
+_DECORATION = re.compile(r"^error: |^\w+:\d+ : |\d{4}-\d\d-\d\dT[\d:.]+Z |-\w+ \{.*\}: ")
+
+
+def period(operation: FailedOperation) -> tuple[float, float]:
+    """From when to when its error may have been logged."""
+    before_s = _NOTICED_S if operation.task == "monitor" else _SLACK_S
+    return operation.began - before_s, operation.ended + _SLACK_S
+
+
+def diagnose(
+    operation: FailedOperation, lines: Sequence[LogLine], gaps: Sequence[Gap]
+) -> OperationError:
+    since, until = period(operation)
+    during = sorted((line for line in lines if since <= line.at <= until), key=lambda line: line.at)
+    messages = [*_output(operation, during), *_errors(operation, during)]
+    if not messages:
+        missing = next((f"{g.node}: {g.reason}" for g in gaps if g.node in operation.nodes), None)
+        absent = f"it is not, or no longer, in the logs of {all_of(operation.nodes)}"
+        return OperationError(operation, missing=missing or absent)
+    node, message = min(messages, key=lambda each: _CONSEQUENCE.search(each[1]) is not None)
+    if len(message) > _LONGEST:
+        message = f"{message[: _LONGEST // 2]} … {message[-_LONGEST // 2 :]}"
+    return OperationError(operation, message, node)
+
+
+def _output(operation: FailedOperation, lines: Sequence[LogLine]) -> Iterator[tuple[str, str]]:
+    """That of a remote node is logged by the node that has its connection, and names it."""
+    node, resource = re.escape(operation.node), re.escape(operation.resource)
+    key = re.compile(rf"(?:{node}-)?{resource}(?=_{re.escape(operation.task)}_){OUTPUT}")
+    outputs = [
+        (line, line.text[head.end() :].removesuffix(" ]"))
+        for line in lines
+        if (head := key.match(line.text))
+        and (line.node == operation.node or re.search(f"^{node}-|@{node} ", head[0]))
+    ]
+    if not outputs:
+        return
+    nearest = min((line for line, _ in outputs), key=lambda line: abs(line.at - operation.ended))
+    parts = [
+        _plain(part)
+        for line, text in outputs
+        if line.program == nearest.program and abs(line.at - nearest.at) <= _SAME_OUTPUT_S
+        for part in re.split(r"\\n|\n", text)
+    ]
+    if useful := [part for part in dict.fromkeys(parts) if _is_useful(part, operation)]:
+        yield nearest.node, "; ".join(useful)
+
+
+def _errors(operation: FailedOperation, lines: Sequence[LogLine]) -> Iterator[tuple[str, str]]:
+    """The errors of both nodes that may belong to the operation, the most certain first."""
+    errors = [
+        (line, text)
+        for line in lines
+        if line.level is Level.ERROR and line.node in operation.nodes
+        if _is_useful(text := _plain(line.text), operation)
+    ]
+    for line, text in errors:
+        if line.source is Source.QEMU and operation.resource in line.vms:
+            yield line.node, text
+    for line, text in errors:
+        if line.source is Source.PACEMAKER and line.program.endswith(f"({operation.resource})"):
+            yield line.node, text
+    if operation.domain is None:
+        return
+    for line, text in sorted(errors, key=lambda each: operation.resource not in each[0].vms):
+        of_libvirt = line.source is Source.LIBVIRT
+        killed = line.source is Source.KERNEL and re.search(r"Killed process.*(qemu|kvm)", text)
+        if of_libvirt and operation.resource in line.vms:
+            yield line.node, text
+        elif killed or (of_libvirt and not line.vms and operation.lacks_reason):
+            yield line.node, f"{text} (logged by {line.program} on {line.node} at that time)"
+
+
+def _plain(text: str) -> str:
+    return " ".join(_DECORATION.sub("", text.strip()).split())
+
+
+def _is_useful(text: str, operation: FailedOperation) -> bool:
+    return text not in operation.reason and _NOISE.search(text) is None

@@ -1,0 +1,102 @@
+"""Looks up the real errors of failed operations in the logs of their nodes."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+
+from backends.aio.threads import run_in_thread
+from backends.backend import Backend
+from backends.logs.coverage import Coverage
+from backends.logs.diagnosis import CANDIDATES, diagnose, period
+from backends.logs.parser import LineParser
+from backends.logs.reader import secret_mask
+from backends.model.cluster import Cluster, Failure, NodeKind
+from backends.model.errors import VmferryError
+from backends.model.failures import FailedOperation, OperationError
+from backends.model.logs import Gap, Level, LogLine, LogRequest, Source
+from backends.model.replace import replace
+
+ReadLog = Callable[[str, LogRequest], Awaitable[Sequence[str]]]
+"""Returns what `script` prints on a node. Raises `VmferryError`."""
+
+PATIENCE_S = 10.0
+_SOURCES = (Source.PACEMAKER, Source.LIBVIRT, Source.QEMU, Source.KERNEL)
+
+
+async def explain_failures(
+    backend: Backend, failures: Iterable[Failure], cluster: Cluster | None = None
+) -> tuple[OperationError, ...]:
+    """The error of each failure. `cluster`: a state that has them, if they may have been cleaned
+    up since. Raises nothing."""
+    state = cluster or backend.cluster
+    operations = [_operation(failure, state) for failure in failures]
+    if not operations:
+        return ()
+
+    async def read(node: str, request: LogRequest) -> Sequence[str]:
+        async with backend.read_log(node, request) as lines:
+            return [line async for line in lines]
+
+    members = [node.name for node in state.nodes if node.kind is NodeKind.MEMBER]
+    return await find_errors(read, operations, members, await secret_mask(backend))
+
+
+def _operation(failure: Failure, cluster: Cluster) -> FailedOperation:
+    vm, now = cluster.vm(failure.resource), cluster.taken_at
+    began, ended, peer = failure.at or now, now, None
+    for each in vm.history if vm is not None else ():
+        if (each.task, each.node, each.rc) == (failure.task, failure.node, failure.rc) and each.at:
+            began, ended = each.at, each.at + each.exec_ms / 1000
+            peer = each.source if each.target == each.node else each.target
+    domain = None if vm is None else vm.domain or vm.id
+    return FailedOperation(
+        failure.resource, failure.task, failure.node, began, ended, failure.reason, peer, domain
+    )
+
+
+async def find_errors(
+    read: ReadLog,
+    operations: Sequence[FailedOperation],
+    members: Sequence[str],
+    mask: Callable[[str], str],
+) -> tuple[OperationError, ...]:
+    """The error of each operation, with one request for each node. `members`: the nodes that are
+    not remote. `mask` removes secrets."""
+    by_node: dict[str, list[FailedOperation]] = {}
+    for operation in operations:
+        for node in {*operation.nodes, *(() if operation.node in members else members)}:
+            by_node.setdefault(node, []).append(operation)
+    logs = await asyncio.gather(*(_read(read, *each) for each in sorted(by_node.items())))
+    lines = [replace(line, text=mask(line.text)) for some, _ in logs for line in some]
+    gaps = [gap for _, some in logs for gap in some]
+    return tuple(diagnose(operation, lines, gaps) for operation in operations)
+
+
+async def _read(
+    read: ReadLog, node: str, operations: Sequence[FailedOperation]
+) -> tuple[list[LogLine], list[Gap]]:
+    periods = [period(operation) for operation in operations]
+    domains = {each.domain: each.resource for each in operations if each.domain is not None}
+    request = LogRequest(
+        min(since for since, _ in periods),
+        max(until for _, until in periods),
+        level=Level.INFO,
+        sources=_SOURCES,
+        domains=tuple(domains),
+        patterns=(CANDIDATES,),
+    )
+    try:
+        async with asyncio.timeout(PATIENCE_S):
+            raw = await read(node, request)
+    except TimeoutError:
+        return [], [Gap(node, f"its logs were not read within {PATIENCE_S:.0f} s")]
+    except VmferryError as error:
+        return [], [Gap(node, f"its logs cannot be read: {error.what}")]
+    parser = LineParser(node, domains, near=request.since)
+    lines = await run_in_thread(lambda: list(filter(None, map(parser.parse, raw))))
+    coverage = Coverage(parser, request, now=0.0)
+    for remark in (text for text in raw if text.startswith("#:")):
+        coverage.note(remark)
+    during = [line for line in lines if any(since <= line.at <= until for since, until in periods)]
+    return during, list(coverage.unread())

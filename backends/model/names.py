@@ -1,0 +1,55 @@
+"""Finds the VM or node that somebody has typed. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from backends.model.cluster import VM, Cluster
+from backends.model.errors import Unknown
+from backends.model.text import any_of, some_of
+
+
+def resolve(
+    typed: str, names: Mapping[str, str | None], kind: str, place: str = "this cluster"
+) -> str:
+    """The one name that is meant: as it is typed, by its alias, or by either in other letter case.
+
+    `names`: each with its alias, such as the domain of a VM. Raises `Unknown`.
+    """
+    if typed in names:
+        return typed
+    spellings: dict[str, list[str]] = {}
+    for name, alias in names.items():
+        for spelling in {name.casefold(), (alias or name).casefold()}:
+            spellings.setdefault(spelling, []).append(name)
+    by_alias = [name for name, alias in names.items() if alias == typed]
+    matching = by_alias or spellings.get(typed.casefold(), [])
+    if len(matching) == 1:
+        return matching[0]
+    if matching:
+        raise Unknown(f"{typed!r} names more than one {kind}", fix=f"write {any_of(matching)}")
+    if nearest := _nearest(typed.casefold(), spellings):
+        fix = f"did you mean {any_of(nearest)}?"
+    else:
+        fix = f"the {kind.replace(' or', 's and')}s are: {some_of(sorted(names)) or 'none'}"
+    raise Unknown(f"no {kind} {typed!r} in {place}", fix=fix)
+
+
+def _nearest(typed: str, spellings: Mapping[str, list[str]]) -> list[str]:
+    from difflib import get_close_matches
+
+    containing = sorted(each for each in spellings if typed and typed in each)
+    similar = (*containing, *get_close_matches(typed, spellings))
+    return list(dict.fromkeys(name for each in similar for name in spellings[each]))[:3]
+
+
+def vm_names(cluster: Cluster) -> dict[str, str | None]:
+    return {vm.id: vm.domain for vm in cluster.vms}
+
+
+def find_vm(cluster: Cluster, typed: str) -> VM:
+    """Raises `Unknown`, also for the exact name of a resource that runs no VM."""
+    if cluster.vm(typed) is None and cluster.resource(typed) is not None:
+        raise Unknown(f"no VM {typed!r} in this cluster", fix="that is another kind of resource")
+    name = resolve(typed, vm_names(cluster), "VM")
+    return next(vm for vm in cluster.vms if vm.id == name)
