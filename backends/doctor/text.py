@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 
 from msgspec import Struct
@@ -19,9 +19,15 @@ class FixLine(Struct, frozen=True):
     text: str
     nodes: tuple[str, ...]
     fix: Fix
+    in_block: bool = False
+    """The lines of a longer fix stand bare below their place, so that they can be copied."""
+
+    @property
+    def bullet(self) -> str:
+        return "    " if self.in_block else "→ "
 
     def __str__(self) -> str:
-        return f"on {', '.join(self.nodes)}: {self.text}" if self.nodes else self.text
+        return f"on {', '.join(self.nodes)}: {self.text}".rstrip() if self.nodes else self.text
 
 
 def group_findings(findings: Iterable[Finding]) -> list[tuple[Finding, ...]]:
@@ -55,15 +61,35 @@ def by_what_was_seen(findings: Iterable[Finding]) -> dict[str, tuple[str, ...]]:
 
 
 def fix_lines(report: Report, findings: Iterable[Finding]) -> list[FixLine]:
-    """The fixes that suit the distributions of the nodes."""
-    lines: dict[str, tuple[Fix, list[str]]] = {}
+    """The fixes that suit the distributions of the nodes. Equal advice is given once, whole."""
+    return [line for advice in _advice(report, findings) for line in advice]
+
+
+def first_fix_lines(
+    report: Report, findings: Iterable[Finding], most: int
+) -> tuple[list[FixLine], int]:
+    """The same, for at most so many findings with different advice; and how many are left out."""
+    advice = list(_advice(report, findings))
+    return [line for lines in advice[:most] for line in lines], len(advice[most:])
+
+
+def _advice(report: Report, findings: Iterable[Finding]) -> Iterator[list[FixLine]]:
+    alike: dict[tuple[tuple[str, Fix], ...], list[str | None]] = {}
     for finding in findings:
-        for fix in report.fixes(finding):
-            for line in fix.lines:
-                text = _label(report, fix, finding) + line + _restart(fix)
-                _, nodes = lines.setdefault(text, (fix, []))
-                nodes.extend(filter(None, [fix.node or finding.node]))
-    return [FixLine(text, tuple(dict.fromkeys(nodes)), fix) for text, (fix, nodes) in lines.items()]
+        if steps := tuple((_label(report, fix, finding), fix) for fix in report.fixes(finding)):
+            alike.setdefault(steps, []).append(finding.node)
+    for steps, nodes in alike.items():
+        yield [line for label, fix in steps for line in _lines(label, fix, nodes)]
+
+
+def _lines(label: str, fix: Fix, of_findings: Sequence[str | None]) -> Iterator[FixLine]:
+    nodes = (fix.node,) if fix.node else tuple(dict.fromkeys(filter(None, of_findings)))
+    if len(fix.lines) == 1:
+        yield FixLine(label + fix.lines[0] + _restart(fix), nodes, fix)
+    else:
+        heading = label.rstrip() or ("" if nodes else "on one node:")
+        yield FixLine(heading + _restart(fix), nodes, fix)
+        yield from (FixLine(line, (), fix, in_block=True) for line in fix.lines)
 
 
 def _label(report: Report, fix: Fix, finding: Finding) -> str:
@@ -73,7 +99,7 @@ def _label(report: Report, fix: Fix, finding: Finding) -> str:
 
 
 def _restart(fix: Fix) -> str:
-    return "    (restarts the VM: best when it is stopped anyway)" if fix.restarts else ""
+    return "    # restarts the VM: best when it is stopped anyway" if fix.restarts else ""
 
 
 _FITNESS = {

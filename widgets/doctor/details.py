@@ -8,7 +8,7 @@ from itertools import islice
 
 from textual.content import Content
 
-from backends.doctor.text import TROUBLE, by_what_was_seen, fix_lines
+from backends.doctor.text import TROUBLE, by_what_was_seen, first_fix_lines
 from backends.model.findings import Finding, Report
 from backends.model.text import moment_text
 from widgets.base.content import heading, marked, styled
@@ -91,21 +91,21 @@ def _seen_lines(findings: Sequence[Finding], *, with_check: bool) -> Iterator[Co
 
 
 def _fixes(entry: Entry, report: Report, waits: frozenset[str]) -> Iterator[Content]:
-    lines = fix_lines(report, entry.findings)
+    lines, left_out = first_fix_lines(report, entry.findings, MOST_FIXES)
     if not lines:
         return
     yield from heading("What to do")
-    for line in lines[:MOST_FIXES]:
+    for line in lines:
         own = line.fix.command
         if own is None:
-            mark = styled("→ ", Tone.MUTED)
+            mark = styled(line.bullet, Tone.MUTED)
         elif str(own) in waits:
             mark = styled(f"{WAITS.glyph} ", WAITS.tone)
         else:
             mark = Content.styled("f ", "bold $primary")
         yield Content.assemble(mark, styled(str(line), Tone.TEXT if own is None else Tone.ACCENT))
-    if len(lines) > MOST_FIXES:
-        more = f"  and {len(lines) - MOST_FIXES} more like these: Enter opens the list"
+    if left_out:
+        more = f"  and {left_out} more like these: Enter opens the list"
         yield styled(more, Tone.MUTED)
     left = set(entry.commands(report)) - waits
     if left:

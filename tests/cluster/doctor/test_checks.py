@@ -251,7 +251,7 @@ async def test_a_transport_over_ssh_without_a_known_host_key(
         "qemu+ssh://bravo/system",
         "qemu+ssh://charlie/system",
     }
-    assert any("ssh-keyscan" in line for fix in found[0].fixes for line in fix.lines)
+    assert any("known_hosts" in line for fix in found[0].fixes for line in fix.lines)
     works = {each.node for each in report.findings if each.check == "ssh"} - {"alpha"}
     assert works == {"bravo", "charlie"}
 

@@ -131,7 +131,7 @@ async def test_the_selected_one_says_what_was_seen_where_why_and_the_fix_of_its_
         assert not any("apt-get" in line for line in reader.lines())
         await reader.press("down", "down")
         assert reader.line("web1, web2: not set")
-        assert "(restarts the VM" in reader.line(f"f {SET}")
+        assert "# restarts the VM" in reader.line(f"f {SET}")
         assert reader.line("vmferry can do this for all of them")
 
 

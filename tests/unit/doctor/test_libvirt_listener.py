@@ -168,6 +168,7 @@ def test_where_pacemaker_runs_libvirt_it_must_not_notice() -> None:
     context = make({"*": silent}, nodes=["alpha"], others=[runs])
     told = lines(only(judge, context, "tcp listener"))
     of_it = "crm_resource --resource libvirtd-clone --meta"
+    told = told[told.index('auth_tcp = "none"') + 1 :]
     assert told[0] == f"{of_it} --set-parameter maintenance --parameter-value true"
     assert told[-1] == f"{of_it} --delete-parameter maintenance"
     assert restart_of(context, "alpha").lines[1] == "systemctl restart libvirtd"

@@ -86,7 +86,7 @@ def test_all_reach_all() -> None:
             "error: unable to connect to server at 'bravo:16509': No route to host\n",
             "firewall-cmd --permanent --add-port=16509/tcp",
         ),
-        ("tcp", "error: authentication failed: authentication failed\n", "gssapi"),
+        ("tcp", "error: authentication failed: authentication failed\n", "auth_tcp"),
         ("tls", "error: authentication failed: authentication failed\n", "saslpasswd2"),
         (
             "ssh",

@@ -16,10 +16,11 @@ from cryptography import x509
 from cryptography.exceptions import InvalidSignature
 from msgspec import Struct
 
-from backends.doctor.checks.network.listener import daemon_of, used_transports
+from backends.doctor.checks.network.listener import CERTIFICATES, daemon_of, used_transports
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import unanswered
-from backends.doctor.uris import TLS, host_of, remote_uri, routes, transport_of
+from backends.doctor.uris import SSH, TLS, host_of, remote_uri, routes, transport_of
+from backends.model import commands
 from backends.model.findings import Finding, Fix, Probe, ProbeResult, State, Topic
 
 _FUNCTIONS = r"""
@@ -34,7 +35,7 @@ show() {
 }
 """
 PROBE = Probe(
-    "certificates",
+    CERTIFICATES,
     _FUNCTIONS
     + r"""
 files='/etc/libvirt/libvirtd.conf /etc/libvirt/virtproxyd.conf'
@@ -116,6 +117,12 @@ def _judge(context: CheckContext, probe: Probe, vms: tuple[str, ...]) -> Iterato
         node: context.output(node, probe.name) for node in context.nodes if context.answered(node)
     }
     stores = {node: store_of(output) for node, output in outputs.items() if output.ok}
+    unprepared = bool(stores) and not any(
+        any(_each(store)) or store.damaged for store in stores.values()
+    )
+    if probe is PROBE and unprepared and len(stores) == len(outputs):
+        yield _without_tls(context, vms)
+        return
     for node, output in outputs.items():
         if node not in stores:
             yield unanswered(Topic.LIBVIRT, _CHECK, node, "its certificates", output)
@@ -139,6 +146,25 @@ def _judge(context: CheckContext, probe: Probe, vms: tuple[str, ...]) -> Iterato
         if not found:
             seen = f"valid until {_end(stores[node]):%Y-%m-%d}"
             yield Finding(Topic.LIBVIRT, _CHECK, State.OK, seen, node=node, concerns=vms)
+
+
+def _without_tls(context: CheckContext, vms: tuple[str, ...]) -> Finding:
+    """As on a stock install: TLS is only the default, and SSH needs no authority."""
+    resources = context.configuration.resources
+    changes = (
+        commands.set_parameter(vm, "migration_transport", SSH)
+        for vm in vms
+        if not resources[vm].parameters.get("remoteuri")
+    )
+    return Finding(
+        Topic.LIBVIRT,
+        _CHECK,
+        State.WRONG,
+        "the certificates for TLS are missing on every node",
+        f"a migration over TLS fails at once: use SSH, or issue certificates ({_DOC})",
+        fixes=Fix.of(*changes, restarts=True),
+        concerns=vms,
+    )
 
 
 def store_of(output: ProbeResult) -> Store:
@@ -242,7 +268,7 @@ def _names_used(context: CheckContext, node: str) -> list[str]:
 
 
 _QEMU_FIXES = (
-    Fix(("issue new ones from the same CA; QEMU reads them at each migration", f"see {_DOC}")),
+    Fix(("# issue new ones from the same CA; QEMU reads them at each migration", f"# see {_DOC}")),
 )
 
 
@@ -256,7 +282,7 @@ def _fixes(daemon: str) -> tuple[Fix, ...]:
                 "--outfile /etc/pki/libvirt/servercert.pem",
                 f"virt-admin -c {daemon}:///system server-update-tls {daemon}"
                 "    # or restart the daemon",
-                f"see {_DOC}",
+                f"# see {_DOC}",
             )
         ),
     )

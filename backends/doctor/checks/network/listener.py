@@ -42,6 +42,8 @@ UNITS = (
     "virtproxyd-tls.socket",
     "virtqemud.socket",
 )
+CERTIFICATES = "certificates"
+"""The name of the probe for libvirt's certificates."""
 _SETTINGS = (
     "listen_tls|listen_tcp|listen_addr|tcp_port|tls_port|auth_tcp|auth_tls"
     "|tls_no_verify_certificate|tls_allowed_dn_list"
@@ -206,7 +208,7 @@ def _judge_authentication(
             f"anybody who reaches port {port} is root there: use TLS, or an isolated network",
             node,
             fixes=(
-                Fix((f"let only the other nodes reach port {port}: see the node's firewall",)),
+                Fix((f"# in the firewall, let only the other nodes reach port {port}",)),
                 Fix((_TO_TLS,)),
             ),
         )
@@ -215,7 +217,7 @@ def _judge_authentication(
 # Not auth_tcp = "sasl": over plain TCP, libvirt accepts only mechanisms that encrypt
 # (remoteSASLFinish). That leaves Kerberos, and without a ticket every migration fails.
 _TO_TLS = (
-    "or give every node certificates (https://libvirt.org/kbase/tlscerts.html), "
+    "# or give every node certificates (https://libvirt.org/kbase/tlscerts.html), "
     "and each VM migration_transport=tls"
 )
 
@@ -266,7 +268,9 @@ def daemon_of(context: CheckContext, node: str) -> Daemon:
         if ("virtproxyd" in path) is modular:
             options += f" {text.partition('=')[2]}"
     arguments = processes.get("virtproxyd" if modular else "libvirtd")
+    certificates = context.output(node, CERTIFICATES)
     return Daemon(
+        lacks_certificates=certificates.ok and "CERTIFICATE" not in certificates.stdout,
         modular=modular,
         systemd=bool(states),
         active=active,

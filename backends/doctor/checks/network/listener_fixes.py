@@ -35,6 +35,7 @@ class Daemon(Struct, frozen=True):
     """The file and the variable from which its unit takes its options, if known."""
     resource: str | None = None
     """The cluster resource that runs it, if there is one."""
+    lacks_certificates: bool = False
 
     @property
     def name(self) -> str:
@@ -93,7 +94,9 @@ class Daemon(Struct, frozen=True):
 
 def fixes_for_silence(daemon: Daemon, transport: str, used: Collection[str]) -> tuple[Fix, ...]:
     """How to make it listen, for this node's setup. `used` are the transports of all VMs."""
-    first = (Fix((_CERTIFICATES,)),) if transport == "tls" else ()
+    if transport == "tls" and daemon.lacks_certificates:
+        return (Fix((_CERTIFICATES,)),)
+    first = (Fix((_CERTIFICATES,)),) if transport == "tls" else without_authentication(daemon)
     if daemon.modular or daemon.activated:
         return (*first, _activation(daemon, (transport,)))
     fixes: list[Fix] = [*first]
@@ -112,7 +115,20 @@ def fixes_for_silence(daemon: Daemon, transport: str, used: Collection[str]) -> 
     return tuple(fixes)
 
 
-_CERTIFICATES = "first install its certificates, without which it does not start"
+def without_authentication(daemon: Daemon) -> tuple[Fix, ...]:
+    """The simplest way over tcp. Nothing, if the site has made a choice of its own."""
+    if "auth_tcp" in daemon.settings:
+        return ()
+    lines = (
+        "# auth_tcp defaults to sasl, which needs Kerberos. Without it, anybody who reaches",
+        f"# port {daemon.port('tcp')} is root here: only for an isolated network. Elsewhere give",
+        "# the VMs migration_transport=ssh or tls instead.",
+        'auth_tcp = "none"',
+    )
+    return (Fix(lines, daemon.file),)
+
+
+_CERTIFICATES = "# first install its certificates, without which it does not start"
 _MASK = (
     "systemctl mask libvirtd.socket libvirtd-ro.socket libvirtd-admin.socket "
     "libvirtd-tcp.socket libvirtd-tls.socket"

@@ -13,7 +13,15 @@ from itertools import chain
 from msgspec import Struct
 
 from backends.analysis.hosts import why_no_libvirt
-from backends.doctor.checks.network.listener import SETTINGS, migration_hosts, settings_of
+from backends.doctor.checks.network import ssh_keys
+from backends.doctor.checks.network.listener import (
+    SETTINGS,
+    daemon_of,
+    migration_hosts,
+    settings_of,
+    used_transports,
+)
+from backends.doctor.checks.network.listener_fixes import without_authentication
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import unanswered
 from backends.doctor.uris import (
@@ -28,7 +36,6 @@ from backends.doctor.uris import (
     routes,
     target_decides,
     transport_of,
-    user_of,
 )
 from backends.model.findings import (
     Effect,
@@ -52,6 +59,8 @@ would mistake the probe for its source."""
 
 def probes(context: CheckContext, node: str) -> Iterator[Probe]:
     yield from connection_probes(context, node)
+    if SSH in used_transports(context):
+        yield ssh_keys.PUBLIC_KEYS
     if not context.cluster.migrations:
         for host in _memory_hosts(context, node):
             yield _try_port(host, LAST_PORT)
@@ -200,7 +209,7 @@ def judge_connections(context: CheckContext, source: str) -> Iterator[Finding]:
                 f"{uri} cannot be reached: {_error(output)}",
                 f"a live migration from {source} to {target} over {transport} fails at once",
                 source,
-                fixes=_fixes(uri, target, output),
+                fixes=_fixes(context, source, target, uri, output),
                 concerns=vms,
                 effect=Effect.SENDING_FAILS,
                 paths=(MigrationPath(source, target),),
@@ -220,31 +229,15 @@ def _error(output: ProbeResult) -> str:
     return " ".join(specific) or output.said or f"virsh exited with {output.exit_status}"
 
 
-def _fixes(uri: str, target: str, output: ProbeResult) -> tuple[Fix, ...]:
-    said, host = output.stderr, host_of(uri)
+def _fixes(
+    context: CheckContext, source: str, target: str, uri: str, output: ProbeResult
+) -> tuple[Fix, ...]:
+    said = output.stderr
     if transport_of(uri) == SSH:
         if "Host key verification failed" in said:
-            return (
-                Fix((f"ssh-keyscan -t ed25519 {host} >> /root/.ssh/known_hosts",)),
-                Fix(("ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub",), node=target),
-                Fix((f"compare the two: ssh-keygen -lF {host} -f /root/.ssh/known_hosts",)),
-            )
+            return tuple(ssh_keys.trust_host(context, source, target, uri))
         if "Permission denied" in said:
-            user = user_of(uri)
-            home = "/root" if user == "root" else f"~{user}"
-            return (
-                Fix(
-                    (
-                        "[ -e /root/.ssh/id_ed25519 ] || "
-                        "ssh-keygen -t ed25519 -N '' -f /root/.ssh/id_ed25519",
-                        f"ssh-copy-id -i /root/.ssh/id_ed25519.pub {user}@{host}",
-                    )
-                ),
-                Fix(
-                    (f"if password login is off: add the key to {home}/.ssh/authorized_keys",),
-                    node=target,
-                ),
-            )
+            return tuple(ssh_keys.authorize(context, source, target, uri))
         if "nc: " in said or "netcat" in said:
             return (
                 Fix(("apt-get install netcat-openbsd",), family=Family.DEBIAN, node=target),
@@ -252,13 +245,17 @@ def _fixes(uri: str, target: str, output: ProbeResult) -> tuple[Fix, ...]:
                 Fix(("zypper install netcat-openbsd",), family=Family.SUSE, node=target),
             )
     if "refused" in said:
-        return (Fix((f"let libvirt listen on {target}: see the libvirt findings there",)),)
+        return (Fix((f"# let libvirt listen on {target}: see the libvirt findings there",)),)
     if "No route to host" in said or "timed out" in said:
         return _firewall(target, "16509/tcp" if "+tcp" in uri else "16514/tcp")
     if "uthentication failed" in said or "SASL" in said:
+        daemon = daemon_of(context, target)
+        if transport_of(uri) == TCP and (setting := without_authentication(daemon)):
+            restart = daemon.restarting(f"systemctl restart {daemon.name}")
+            return tuple(replace(fix, node=target) for fix in (*setting, restart))
         return _sasl(uri, target)
     if "ertificate" in said:
-        return (Fix(("repair its certificates: see the libvirt findings",)),)
+        return (Fix(("# repair its certificates: see the libvirt findings",)),)
     return (Fix((f"virsh -c {shlex.quote(uri)} version",)),)
 
 
@@ -270,7 +267,7 @@ def _sasl(uri: str, target: str) -> tuple[Fix, ...]:
         return (
             Fix(("mech_list: gssapi",), server, node=target),
             Fix(("kinit -k    # each node's keytab also needs a key for libvirt/HOST",)),
-            Fix(("over plain TCP libvirt accepts only GSSAPI; to use a password, switch to TLS",)),
+            Fix(("# over plain TCP libvirt accepts only GSSAPI; for a password, switch to TLS",)),
         )
     return (
         Fix(
