@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from backends.audit.rules import members
 from backends.model.audit import FenceDevice, FenceSetup, Loss
 from backends.model.cluster import Cluster, Failure
+from backends.model.replace import replace
+from backends.model.text import all_of
 
 
 def why_unfenced(cluster: Cluster, setup: FenceSetup, loss: Loss) -> str | None:
@@ -16,6 +18,27 @@ def why_unfenced(cluster: Cluster, setup: FenceSetup, loss: Loss) -> str | None:
     for node in loss.nodes:
         if why := _why_no_device(cluster, setup, loss, node) or _failed_last_time(cluster, node):
             return why
+    return None
+
+
+def is_confirmed(cluster: Cluster, setup: FenceSetup, loss: Loss) -> bool:
+    """Whether the devices suffice that are known to reach the lost nodes."""
+    devices = (
+        replace(d, targets=(d.targets or frozenset()) - d.unconfirmed) for d in setup.devices
+    )
+    return why_unfenced(cluster, replace(setup, devices=tuple(devices)), loss) is None
+
+
+def why_no_power_cut(setup: FenceSetup, node: str) -> str | None:
+    """Why a successful fencing would leave this node running. The fencer stops at the first level
+    that succeeds."""
+    devices = {each.id: each for each in setup.devices if each.reaches(node)}
+    levels = [level for level in setup.levels.get(node, ()) if devices.keys() >= set(level)]
+    isolating = [level for level in levels if any(devices[name].isolates for name in level)]
+    for level in isolating[:1] or [(name,) for name in devices if devices[name].isolates]:
+        if not any(devices[name].cuts_power for name in level):
+            agents = all_of(devices[name].agent for name in level)
+            return f"{agents} cuts no power: {node} would keep running without its disks"
     return None
 
 
@@ -31,12 +54,14 @@ def _why_no_device(cluster: Cluster, setup: FenceSetup, loss: Loss, node: str) -
             if (failure := _lasting_failure(cluster, able[name], remaining)) is not None:
                 said = f": {failure.reason}" if failure.reason else ""
                 return f"{name}, which has to fence {node}, has failed on {failure.node}{said}"
+        if not any(able[name].isolates for name in level):
+            return f"{all_of(able[name].agent for name in level)} cannot isolate {node} if it hangs"
         return None
 
     objections = [objection(level) for level in setup.levels.get(node) or [(n,) for n in able]]
     if not objections:
         return f"no fence device can fence {node}"
-    return objections[0] if all(objections) else None
+    return "; ".join(dict.fromkeys(filter(None, objections))) if all(objections) else None
 
 
 def _lasting_failure(cluster: Cluster, device: FenceDevice, remaining: set[str]) -> Failure | None:

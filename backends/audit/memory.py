@@ -48,7 +48,7 @@ def with_memory(cluster: Cluster, audit: Audit) -> Audit:
     nodes for which that is not known."""
     unknown: set[str] = set()
     reports = tuple(
-        LossReport(report.loss, tuple(_fates(cluster, report, unknown))) for report in audit.reports
+        replace(report, vms=tuple(_fates(cluster, report, unknown))) for report in audit.reports
     )
     if not unknown:
         return audit if reports == audit.reports else replace(audit, reports=reports)

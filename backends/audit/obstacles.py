@@ -7,15 +7,13 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from msgspec import Struct
 
 from backends.analysis.states import why_no_vm_starts
-from backends.model.audit import NO_LOSS, Barrier, FenceSetup, Loss, LossReport
+from backends.model.audit import NO_LOSS, Barrier, Loss, LossReport
 from backends.model.cluster import VM, Cluster, ConstraintKind, NodeKind
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
 from backends.pacemaker.cib.activity import activities
-from backends.pacemaker.cib.fencing import fence_devices, fence_levels
 from backends.pacemaker.cib.obstacles import Obstacles
 from backends.pacemaker.cib.parser import parse_obstacles
-from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.xml import parse
 
 
@@ -69,12 +67,6 @@ def read_configured(cib: bytes, first: Sequence[Action] = ()) -> Configured:
         _places_after(places, NO_LOSS, first),
         frozenset(each.get("id", "") for each in root.iterfind("configuration/constraints/*")),
     )
-
-
-def read_fence_setup(cib: bytes) -> FenceSetup:
-    """Raises `BadAnswer`."""
-    configured = ResolvedConfig(parse(cib, "cibadmin"))
-    return FenceSetup(fence_devices(configured), fence_levels(configured))
 
 
 def needs_explanation(report: LossReport) -> bool:

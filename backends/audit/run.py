@@ -3,48 +3,65 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import combinations
 
 from backends.aio.threads import run_in_thread
-from backends.audit.fencing import why_unfenced
+from backends.audit.fencing import is_confirmed, why_unfenced
 from backends.audit.memory import with_memory
-from backends.audit.obstacles import needs_explanation, read_configured, read_fence_setup
-from backends.audit.rules import cluster_after, judge_loss, members, without_fencing
+from backends.audit.obstacles import needs_explanation, read_configured
+from backends.audit.rules import cluster_after, judge_loss, without_fencing
+from backends.audit.storage import with_storage
+from backends.audit.survey import Survey, survey_nodes
 from backends.backend import Backend
 from backends.history.protocol import HasHistory
 from backends.history.why.origins import find_origin
-from backends.model.audit import NO_LOSS, Audit, Barrier, Loss, LossReport, PlannedMoves
+from backends.model.audit import (
+    NO_LOSS,
+    Audit,
+    Barrier,
+    Fate,
+    Loss,
+    LossReport,
+    PlannedMoves,
+    VMFate,
+)
 from backends.model.cluster import Cluster, NodeKind
 from backends.model.errors import Refused, VmferryError
-from backends.model.findings import ProbeResult
+from backends.model.findings import Report
 from backends.model.plan import Action
 from backends.model.replace import replace
+from backends.model.text import all_of
 from backends.model.timeline import Entry
-from backends.pacemaker.quorum import QUORUM, Votes, majority, parse_votes
 from backends.pacemaker.scheduler.moves import commands_request
 
 
 async def audit(
-    backend: Backend, *, pairs: bool = False, planned: PlannedMoves | None = None
+    backend: Backend,
+    *,
+    pairs: bool = False,
+    planned: PlannedMoves | None = None,
+    report: Report | None = None,
 ) -> Audit:
     """What would happen if each node failed; with `pairs`, also each two nodes at the same moment.
     Nodes that are down already are left out. `planned`: moves that are carried out first.
+    `report`: the doctor's, for the storage on the remaining nodes.
 
     Raises `Refused` if the cluster state is outdated, and what `Backend.simulate_losses` raises.
     """
     cluster = await backend.settled()
-    return with_memory(*await ask_scheduler(backend, cluster, pairs=pairs, planned=planned))
+    cluster, answer = await ask_scheduler(backend, cluster, pairs=pairs, planned=planned)
+    return with_memory(cluster, with_storage(cluster, answer, report))
 
 
 async def ask_scheduler(
     backend: Backend, cluster: Cluster, *, pairs: bool = False, planned: PlannedMoves | None = None
 ) -> tuple[Cluster, Audit]:
-    """Like `audit`, but without memory. Also returns the cluster in which the nodes fail."""
+    """Like `audit`, without memory and storage. Also returns the cluster in which nodes fail."""
     if (stale := cluster.stale_pacemaker()) is not None:
         raise Refused(f"the cluster state is outdated: {stale.reason}")
-    votes, doubts = await _votes(backend, cluster)
-    losses = _losses(cluster, votes, 2 if pairs else 1)
+    survey = await survey_nodes(backend, cluster)
+    losses, doubts = _losses(survey, 2 if pairs else 1), survey.doubts
     if not losses:
         return cluster, Audit((), (*doubts, "what a failure would do: fewer than two nodes are up"))
     responses = await backend.simulate_losses(losses, planned)
@@ -56,12 +73,14 @@ async def ask_scheduler(
         _, cib = await run_in_thread(commands_request, cib, planned.commands)
     elif _concern_others(cluster, responses):
         anyway = await backend.simulate(())
-    setup = await run_in_thread(read_fence_setup, cib)
     configured = None
     reports = []
     for loss in losses:
         report = judge_loss(cluster, loss, responses[loss], anyway)
-        if (unfenced := why_unfenced(cluster, setup, loss)) is not None:
+        if (collapse := survey.why_others_stop(loss)) is not None:
+            fates = tuple(_all_down(cluster, loss, collapse)) if loss.quorum else report.vms
+            report = LossReport(loss, fates, collapse)
+        elif (unfenced := why_unfenced(cluster, survey.fencing, loss)) is not None:
             report = without_fencing(report, unfenced)
         elif needs_explanation(report):  # otherwise the CIB need not be read as a whole
             if configured is None:
@@ -70,8 +89,27 @@ async def ask_scheduler(
             report = configured.explained(cluster, report, responses[loss])
         reports.append(report)
         await asyncio.sleep(0)  # each loss goes through all VMs: let keys work meanwhile
-    may_expire = votes.has_device or bool(doubts) or _has_dates(cluster, cib)
-    return cluster, Audit(tuple(reports), tuple(doubts), may_expire=may_expire)
+    may_expire = survey.votes.has_device or bool(doubts or survey.sbd) or _has_dates(cluster, cib)
+    caveats = tuple(_caveats(cluster, survey, reports))
+    return cluster, Audit(tuple(reports), doubts, may_expire=may_expire, caveats=caveats)
+
+
+def _all_down(cluster: Cluster, loss: Loss, reason: str) -> Iterator[VMFate]:
+    for vm in cluster.vms:
+        if vm.node is not None:
+            fate = Fate.LOST if vm.node in loss.nodes else Fate.STOPPED
+            yield VMFate(vm.id, vm.node, fate, reason=reason)
+
+
+def _caveats(cluster: Cluster, survey: Survey, reports: Sequence[LossReport]) -> Iterator[str]:
+    if cluster.fencing_enabled is False:
+        yield "fencing is off: the guests of a node that is only cut off would run twice"
+    single = (each.loss for each in reports if len(each.loss.nodes) == 1 and each.is_survived)
+    if unconfirmed := [str(x) for x in single if not is_confirmed(cluster, survey.fencing, x)]:
+        yield f"the fencer has not confirmed that it can fence {all_of(unconfirmed)}"
+    hosts = {vm.node for vm in cluster.vms}
+    if remote := [n.name for n in cluster.nodes if n.kind is NodeKind.REMOTE and n.name in hosts]:
+        yield f"the loss of remote nodes was not simulated: {all_of(remote)}"
 
 
 async def with_authors(backend: Backend, found: Audit) -> Audit:
@@ -102,27 +140,9 @@ def _dated(report: LossReport, origins: Mapping[str, Entry | None]) -> LossRepor
     return replace(report, vms=tuple(fates))
 
 
-async def _votes(backend: Backend, cluster: Cluster) -> tuple[Votes, Sequence[str]]:
-    """The votes that corosync counts; if it cannot be asked, one for each node."""
-    if cluster.queried_node is not None:
-        facts = await backend.collect(cluster.queried_node, [QUORUM])
-        votes = parse_votes(facts.outputs.get(QUORUM.name, ProbeResult()).stdout)
-        if votes is not None:
-            return votes, ()
-    needed = majority([node.id for node in cluster.nodes if node.kind is NodeKind.MEMBER]).needed
-    assumed = Votes(needed, {node.id: 1 for node in cluster.nodes if node.name in members(cluster)})
-    return assumed, ("how corosync counts votes; one for each node is assumed",)
-
-
-def _losses(cluster: Cluster, votes: Votes, at_most: int) -> list[Loss]:
-    ids = {node.name: node.id for node in cluster.nodes}
-    names = members(cluster)
-    return [
-        Loss(nodes, votes.suffice_without([ids[name] for name in nodes]))
-        for count in range(1, at_most + 1)
-        for nodes in combinations(names, count)
-        if len(nodes) < len(names)
-    ]
+def _losses(survey: Survey, at_most: int) -> list[Loss]:
+    counts = range(1, min(at_most + 1, len(survey.ids)))
+    return [survey.lose(*nodes) for count in counts for nodes in combinations(survey.ids, count)]
 
 
 def _has_dates(cluster: Cluster, cib: bytes) -> bool:

@@ -27,6 +27,8 @@ def summary(audit: Audit, now: float) -> str:
     if not fatal and audit.nodes_without_libvirt:
         nodes = all_of(audit.nodes_without_libvirt)
         return f"can lose any node, but VMs cannot start on {nodes}: libvirt is down"
+    if not fatal and audit.caveats:
+        return f"would restart the VMs of a lost node, but {audit.caveats[0]}"
     if not fatal:
         return f"can lose any node{'' if audit.is_memory_known else ', if the memory suffices'}"
     nodes = "any node" if len(fatal) == len(single) > 1 else _listed(fatal)
@@ -60,8 +62,8 @@ def _listed(reports: Sequence[LossReport]) -> str:
 
 
 def _worst(report: LossReport, now: float) -> str:
-    if not report.loss.quorum:
-        return f"without {report.loss} the cluster has no quorum"
+    if report.collapse is not None or not report.loss.quorum:
+        return report.collapse or f"without {report.loss} the cluster has no quorum"
     first, *others = report.down
     names = f"{first.vm} and {len(others)} more" if others else first.vm
     why = "; ".join(reasons(first, now))

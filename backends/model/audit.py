@@ -66,6 +66,16 @@ class Barrier(Struct, frozen=True):
     since: float | None = None
 
 
+_ISOLATE_NOTHING = (
+    "fence_kdump", "external/kdumpcheck", "fence_heuristics_", "fence_recorder", "fence_delay",
+    "external/ssh", "ssh", "meatware", "null", "suicide",
+)  # fmt: skip
+"""They listen, test or wait, or need the help of the node or of a person."""
+_CUT_ONLY_ACCESS = (
+    "fence_scsi", "fence_mpath", "fence_brocade", "fence_cisco_mds", "fence_sanbox2", "fence_ifmib",
+)  # fmt: skip
+
+
 class FenceDevice(Struct, frozen=True):
     """`targets`: the nodes that it can fence; `None` if only the device itself knows. `users`: the
     nodes that may use it."""
@@ -73,6 +83,19 @@ class FenceDevice(Struct, frozen=True):
     id: str
     targets: frozenset[str] | None
     users: frozenset[str]
+    agent: str = ""
+    """Such as `fence_ipmilan`."""
+    unconfirmed: frozenset[str] = frozenset()
+    """The targets that neither the configuration nor the fencer has named."""
+
+    @property
+    def isolates(self) -> bool:
+        """Whether it can keep a dead or cut-off node from its disks."""
+        return not self.agent.startswith(_ISOLATE_NOTHING)
+
+    @property
+    def cuts_power(self) -> bool:
+        return self.isolates and not self.agent.startswith(_CUT_ONLY_ACCESS)
 
     def reaches(self, node: str) -> bool:
         return self.targets is None or node in self.targets
@@ -110,6 +133,8 @@ class LossReport:
 
     loss: Loss
     vms: tuple[VMFate, ...] = ()
+    collapse: str | None = None
+    """Why the other nodes stop too, such as a lack of quorum."""
 
     @cached_property
     def down(self) -> tuple[VMFate, ...]:
@@ -134,6 +159,8 @@ class Audit:
     is_memory_known: bool = True
     may_expire: bool = False
     """Whether it can change while the CIB does not: by a rule with dates, or a quorum device."""
+    caveats: tuple[str, ...] = ()
+    """What has to be said whenever a loss is called survived."""
 
     @property
     def is_survived(self) -> bool:
@@ -145,6 +172,22 @@ class Audit:
         """The nodes on which VMs would be started in vain: their libvirt is down."""
         fates = (each for report in self.reports for each in report.vms)
         return tuple(sorted({each.target for each in fates if each.fails_first and each.target}))
+
+
+class Shutdown(Struct, frozen=True):
+    """Whether an emptied node may go down, and whether it will come back. All texts name it."""
+
+    objections: tuple[str, ...] = ()
+    """Why guests would be harmed. No confirmation covers these."""
+    waits: tuple[str, ...] = ()
+    """Objections that end by themselves, such as a resync."""
+    warnings: tuple[str, ...] = ()
+    """What it will lack after its boot, and what could not be judged."""
+    start: tuple[Command, ...] = ()
+    """Starts the cluster there, if that is not enabled at boot."""
+    cluster_filesystems: tuple[str, ...] = ()
+    waits_for_all: bool = False
+    """Whether the other nodes get no quorum if they restart while it is down (`wait_for_all`)."""
 
 
 class AuditChange(Struct, frozen=True):

@@ -246,6 +246,17 @@ def reboot(node: str, words: Sequence[str]) -> Command:
     return Command(tuple(words), f"reboot {node}", node)
 
 
+def start_units(node: str, units: Sequence[str]) -> Command:
+    purpose = f"start the cluster on {node}, which does not start there by itself"
+    return Command(("systemctl", "start", *units), purpose, node)
+
+
+def clear_sbd_slot(node: str, disks: Sequence[str]) -> Command:
+    """With `SBD_STARTMODE=clean`, a node that was fenced stays out of the cluster until then."""
+    devices = (word for disk in disks for word in ("-d", disk))
+    return Command(("sbd", *devices, "message", node, "clear"), f"let SBD start on {node}", node)
+
+
 def fence(node: str, by: str) -> Command:
     """Have the cluster's fence device restart a node. `by`: another node, which asks for it."""
     purpose = f"cut the power to {node} using its fence device"

@@ -138,6 +138,8 @@ class Finding(msgspec.Struct, frozen=True):
     node."""
     passes: bool = False
     """Whether it ends by itself, such as a resync."""
+    at_boot: bool = False
+    """Whether it shows when its node goes down, or boots again."""
     loses_data: bool = False
     """Whether the guest would find older data on the target, also after a restart. Such a move is
     refused, whatever the operator confirms."""

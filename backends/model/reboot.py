@@ -6,6 +6,8 @@ from enum import StrEnum
 
 from msgspec import Struct
 
+from backends.model.plan import Command
+
 
 class Pause(StrEnum):
     """When a rolling reboot waits until it is told to go on."""
@@ -36,6 +38,15 @@ class RollingReboot(Struct, frozen=True):
     """Whether VMs have `on-fail=block` from the turn of their node until the end."""
     targets: tuple[tuple[str, str], ...] = ()
     """Where each VM migrates live when its node is emptied, as long as it can."""
+    starts: tuple[Command, ...] = ()
+    """Start the cluster on the nodes where it is not enabled at boot."""
+    voters: tuple[str, ...] = ()
+    """The nodes that were in standby when it was confirmed, and only vote."""
+    without_libvirt: tuple[str, ...] = ()
+    """The nodes whose libvirt is not waited for, because it did not answer before."""
+
+    def starts_on(self, node: str) -> tuple[Command, ...]:
+        return tuple(command for command in self.starts if command.node == node)
 
 
 class Problem(Struct, frozen=True):

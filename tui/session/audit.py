@@ -13,9 +13,11 @@ from importlib import import_module
 
 from backends.analysis.moves.verdict import deciding_for_losses
 from backends.audit.memory import memory_state, most_needed, with_memory
+from backends.audit.storage import with_storage
 from backends.model.audit import Audit
 from backends.model.cluster import CibVersion, Cluster
 from backends.model.errors import VmferryError
+from backends.model.findings import Report
 from tui.session.runner import ActionRunner
 
 GROUP = "audit"
@@ -52,8 +54,13 @@ class AuditService:
     rarely otherwise. Memory is compared without the scheduler."""
 
     def __init__(
-        self, runner: ActionRunner, monotonic: Callable[[], float] = time.monotonic
+        self,
+        runner: ActionRunner,
+        monotonic: Callable[[], float] = time.monotonic,
+        last_report: Callable[[], Report | None] = lambda: None,
     ) -> None:
+        self._last_report = last_report
+        self._report: Report | None = None
         self._runner = runner
         self._monotonic = monotonic
         self._begun = False
@@ -84,6 +91,8 @@ class AuditService:
         cluster = self._runner.backend.cluster
         if not isinstance(self._answer, Audit) or not self._can_ask() or self._is_outdated():
             return None
+        if (report := self._last_report()) is not self._report:
+            self._report, self._with_memory = report, None
         now = self._monotonic()
         if self._with_memory is not None and now < self._compare_at:
             return self._with_memory[1]
@@ -91,7 +100,10 @@ class AuditService:
         if self._with_memory is None or self._with_memory[0] != memory_state(cluster, self._needed):
             self._needed = most_needed(cluster, self._answer)
             memory = memory_state(cluster, self._needed)
-            self._with_memory = memory, with_memory(cluster, self._answer)
+            self._with_memory = (
+                memory,
+                with_memory(cluster, with_storage(cluster, self._answer, report)),
+            )
         return self._with_memory[1]
 
     @property

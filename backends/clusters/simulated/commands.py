@@ -312,6 +312,15 @@ def _reboot(state: State, _words: list[str], node: str | None) -> CommandResult:
     return CommandResult(OK)
 
 
+def _systemctl(state: State, words: list[str], node: str | None) -> CommandResult:
+    host = state.hosts.get(node or "")
+    if host is None or words[:1] != ["start"] or "pacemaker" not in words:
+        return _no(1, "systemctl: only the start of pacemaker is known here")
+    if not host.online:
+        node_faults.start_cluster(state, host)
+    return CommandResult(OK)
+
+
 def _true(_state: State, _words: list[str], _node: str | None) -> CommandResult:
     return CommandResult(OK)
 
@@ -359,5 +368,6 @@ _COMMANDS: Mapping[str, Callable[[State, list[str], str | None], CommandResult]]
     "stonith_admin": _stonith_admin,
     "virsh": virsh.virsh,
     "reboot": _reboot,
+    "systemctl": _systemctl,
     "true": _true,
 }

@@ -52,10 +52,15 @@ def boot(state: State, node: str) -> None:
         return
     if host.unclean:
         _fenced(state, host)
-    host.alive, host.online, host.pending = True, True, True
+    host.alive, host.next_at = True, None
     host.boots += 1
     host.libvirt_down, host.standby_until_reboot = None, None
-    host.next_at = state.now + JOINING_S
+    if host.cluster_enabled:
+        start_cluster(state, host)
+
+
+def start_cluster(state: State, host: Host) -> None:
+    host.online, host.pending, host.next_at = True, True, state.now + JOINING_S
     log_events.node_joined(state, host)
     state.happened()
 

@@ -310,6 +310,20 @@ def _kernels(_state: State, _host: Host, _probe: Probe) -> str:
     return "6.1.0-28-amd64\n1700000000\n1690000000 /boot/vmlinuz-6.1.0-28-amd64\n"
 
 
+def _units_at_boot(_state: State, host: Host, _probe: Probe) -> str:
+    state = "enabled" if host.cluster_enabled else "disabled"
+    return f"corosync {state}\npacemaker {state}\n"
+
+
+def _links(state: State, host: Host, _probe: Probe) -> str:
+    peers = (
+        f"\t\tnodeid: {peer.id:>10}:\t{'connected' if peer.online else 'disconnected'}"
+        for peer in state.hosts.values()
+        if peer is not host
+    )
+    return _lines([f"Local node ID {host.id}, transport knet", "LINK ID 0 udp", *peers])
+
+
 def _boot_id(_state: State, host: Host, _probe: Probe) -> str:
     return f"{uuid.uuid5(uuid.NAMESPACE_DNS, f'{host.name} {host.boots}')}\n"
 
@@ -390,6 +404,10 @@ _ANSWERS: Mapping[str, Answer] = {
     "storage iscsi states": _nothing,
     "storage gfs2 withdrawn": _nothing,
     "locking settings": _nothing,
+    "corosync links": _links,
+    "units at boot": _units_at_boot,
+    "mounts at boot": _nothing,
+    "autostart": _nothing,
     "boot id": _boot_id,
     "installed and running": _kernels,
 }

@@ -104,6 +104,8 @@ class Host(Struct):
     boots: int = 1
     stays_off: bool = False
     """Whether it does not boot after a reboot."""
+    cluster_enabled: bool = True
+    """Whether Pacemaker starts when it boots."""
     fence_device: FenceDevice = FenceDevice.WORKS
     attributes: dict[str, str] = field(default_factory=dict)
     """Node attributes without a meaning to Pacemaker. Replaced as a whole, never changed."""

@@ -16,8 +16,11 @@ from backends.model.audit import FenceDevice
 from backends.pacemaker.cib.locations import members_of, permanent_bans
 from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.dates import parse_duration
+from backends.pacemaker.xml import number
 
 WATCHDOG = "the watchdog"
+_WATCHDOG_AGENT = "fence_watchdog"
+"""If there is such a resource, the watchdog counts only for its targets."""
 
 
 def fence_devices(configured: ResolvedConfig) -> tuple[FenceDevice, ...]:
@@ -27,22 +30,36 @@ def fence_devices(configured: ResolvedConfig) -> tuple[FenceDevice, ...]:
 
 def _devices(configured: ResolvedConfig) -> Iterator[FenceDevice]:
     nodes = frozenset(configured.nodes)
-    if by_watchdog(configured.options):
-        yield FenceDevice(WATCHDOG, None, nodes)
+    primitives = [each for each in configured.primitives() if each.agent.startswith("stonith:")]
+    has_watchdog = by_watchdog(configured.options)
+    if has_watchdog and not any(each.agent.endswith(_WATCHDOG_AGENT) for each in primitives):
+        yield FenceDevice(WATCHDOG, nodes, nodes, _WATCHDOG_AGENT)
     barred = permanent_bans(configured, members_of(configured.root))
-    for primitive in configured.primitives():
-        if not primitive.agent.startswith("stonith:"):
-            continue
+    for primitive in primitives:
+        agent = primitive.agent.removeprefix("stonith:")
         users = nodes - barred.get(primitive.id, frozenset())
-        disabled = primitive.meta().get("target-role", "").lower() == "stopped"
-        if users and not disabled:
-            yield FenceDevice(primitive.id, targets_of(primitive.parameters()), users)
+        if not users or primitive.meta().get("target-role", "").lower() == "stopped":
+            continue
+        targets = targets_of(primitive.parameters(), agent)
+        if agent == _WATCHDOG_AGENT:
+            if has_watchdog:
+                yield FenceDevice(WATCHDOG, targets or nodes, nodes, agent)
+        elif primitive.parameters().get("pcmk_host_check") == "none":
+            yield FenceDevice(primitive.id, nodes, users, agent)
+        else:
+            yield FenceDevice(primitive.id, targets, users, agent)
+
+
+def is_sbd(agent: str) -> bool:
+    """Whether this agent fences by a message on SBD's disks."""
+    return agent.endswith(("fence_sbd", "external/sbd"))
 
 
 def fence_levels(configured: ResolvedConfig) -> dict[str, tuple[tuple[str, ...], ...]]:
     """By node, the devices of each of its levels. Pacemaker uses no others for a node that has
     levels. Those with its name take precedence over patterns and attributes."""
     levels = configured.root.findall("configuration/fencing-topology/fencing-level")
+    levels.sort(key=lambda level: number(level.get("index")) or 0)
     found = {}
     for name, node in configured.nodes.items():
         own = [each for each in levels if each.get("target") == name]
@@ -66,12 +83,16 @@ def _devices_of(level: etree._Element, configured: ResolvedConfig) -> tuple[str,
     return tuple(known.get(name, name) for name in level.get("devices", "").split(","))
 
 
-def targets_of(parameters: Mapping[str, str]) -> frozenset[str] | None:
+def targets_of(parameters: Mapping[str, str], agent: str = "") -> frozenset[str] | None:
     """The nodes that a device can fence; `None` if only the device itself knows."""
     if parameters.get("pcmk_host_check") in ("none", "dynamic-list", "status"):
         return None
     listed = re.split(r"[\s,;]+", parameters.get("pcmk_host_list", ""))
     mapped = re.findall(r"([^\s;:=]+)[:=][^\s;]+", parameters.get("pcmk_host_map", ""))
+    if not any((*listed, *mapped)) and "external/" in agent:  # as the plugin's `gethosts` answers
+        hosts = parameters.get("hostname") or parameters.get("hostlist", "")
+        listed = [re.split("[:=]", host)[0] for host in re.split(r"[\s,;]+", hosts)]
+        return None if "AUTO" in listed else frozenset(filter(None, listed)) or None
     return frozenset(filter(None, (*listed, *mapped))) or None
 
 

@@ -70,11 +70,13 @@ def devices(parameters: str = "", meta: str = "", constraint: str = "") -> tuple
 
 def test_a_device_has_its_targets_and_those_who_may_use_it() -> None:
     both = frozenset({"alpha", "bravo"})
-    assert devices() == (FenceDevice("ipmi", None, both),)
+    assert devices() == (FenceDevice("ipmi", None, both, "fence_ipmilan"),)
     listed = devices('<nvpair id="l" name="pcmk_host_list" value="alpha"/>')
-    assert listed == (FenceDevice("ipmi", frozenset({"alpha"}), both),)
+    assert listed == (FenceDevice("ipmi", frozenset({"alpha"}), both, "fence_ipmilan"),)
     ban = '<rsc_location id="b" rsc="ipmi" node="alpha" score="-INFINITY"/>'
-    assert devices(constraint=ban) == (FenceDevice("ipmi", None, frozenset({"bravo"})),)
+    assert devices(constraint=ban) == (
+        FenceDevice("ipmi", None, frozenset({"bravo"}), "fence_ipmilan"),
+    )
     assert devices(meta='<nvpair id="t" name="target-role" value="Stopped"/>') == ()
 
 

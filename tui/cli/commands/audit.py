@@ -12,6 +12,7 @@ from backends.audit.run import audit as ask
 from backends.audit.run import with_authors
 from backends.audit.text import reasons, summary
 from backends.backend import Backend
+from backends.doctor.examine import examine
 from backends.journal.store import Journal
 from backends.model.audit import Audit, Fate, LossReport
 from backends.model.text import moment_text
@@ -55,7 +56,8 @@ Fencings = Mapping[str, float | None]
 
 async def _audit(backend: Backend, *, pairs: bool) -> tuple[Audit, Fencings, str | None]:
     async with backend:
-        found = await with_authors(backend, await ask(backend, pairs=pairs))
+        report = await examine(backend)
+        found = await with_authors(backend, await ask(backend, pairs=pairs, report=report))
         return found, await last_fencings(backend, Journal.default()), backend.cluster.name
 
 
@@ -72,10 +74,13 @@ def _show_fencings(fenced: Fencings, now: float) -> None:
 
 def _show(found: Audit, now: float) -> None:
     survived = all(report.is_survived for report in found.reports if len(report.loss.nodes) == 1)
-    well = Tone.WARNING if found.nodes_without_libvirt else Tone.GOOD
+    well = Tone.WARNING if found.nodes_without_libvirt or found.caveats else Tone.GOOD
     say(f"the cluster {summary(found, now)}", well if survived and found.reports else Tone.BAD)
     for report in found.reports:
         _show_loss(report, now)
+    for caveat in found.caveats:
+        if caveat not in summary(found, now):
+            say(f"! {caveat}", Tone.WARNING)
     for doubt in found.doubts:
         say(f"! not known: {doubt}", Tone.WARNING)
 

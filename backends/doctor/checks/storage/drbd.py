@@ -249,10 +249,10 @@ def _of_view(context: CheckContext, node: str, use: _Use) -> Iterator[Finding]:
     if "Diskless" in resource.disks and view.series != "9":
         add(State.WARNING, "it has lost its local disk", "only one replica is left", attach)
     bad, syncing = stale_volumes(resource)
+    here = (MigrationPath(target=node),)
     if bad:
         why = "a replica that is not up to date cannot become primary: the guest cannot move there"
         seen = f"its local replica is {', '.join(bad)}"
-        here = (MigrationPath(target=node),)
         fix = attach if "Failed" in bad else Fix((f"drbdadm status {name}",))
         add(State.WRONG, seen, why, fix, effect=fails, paths=here)
     elif syncing:
@@ -261,7 +261,7 @@ def _of_view(context: CheckContext, node: str, use: _Use) -> Iterator[Finding]:
             "replica is lost before the resync is over, this one has no good data"
         )
         seen = f"its local replica is {', '.join(syncing)}, and another one is up to date"
-        add(State.WARNING, seen, why, Fix((f"drbdadm status {name}",)), passes=True)
+        add(State.WARNING, seen, why, Fix((f"drbdadm status {name}",)), paths=here, passes=True)
     for peer in resource.peers:
         # A peer that is not recognized may be any node.
         anywhere = () if context.cluster.node(peer.name) else (MigrationPath(),)

@@ -227,6 +227,7 @@ def _not_automatic(
             f"node.startup of {target} is {startup.get(target, 'not recorded')}",
             "after a reboot this node is not logged in, and no guest can run on it",
             node,
+            at_boot=True,
             fixes=(
                 Fix((shlex.join(("iscsiadm", "-m", "node", "-T", target, *words)),)),
                 *(

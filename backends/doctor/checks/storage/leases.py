@@ -122,6 +122,7 @@ def of_lockspace(
         f"{directory.path} is on {mount.outer_id}; sanlock and libvirt are not ordered after it",
         "a standby kills sanlock to unmount it, and the watchdog may then reset the node; after a "
         "boot libvirt is in no lockspace, and no guest starts",
+        at_boot=True,
         fixes=tuple(_follow_mount(context, mount, settings)),
     )
 

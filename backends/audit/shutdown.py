@@ -1,0 +1,114 @@
+"""May this node go down, and will it come back? Changes nothing.
+
+The audit, the end of an evacuation, the rolling reboot and the fence test all rely on this answer.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator, Mapping, Sequence
+
+from msgspec import Struct
+
+from backends.aio.threads import run_in_thread
+from backends.audit import boot
+from backends.audit.fencing import why_unfenced
+from backends.audit.replicas import judge_replicas, replica_probes
+from backends.audit.storage import describe_fault, find_fault, storage_faults
+from backends.audit.survey import Survey, survey_nodes
+from backends.backend import Backend
+from backends.doctor.probes import PROCESSES
+from backends.model.audit import Loss, Shutdown
+from backends.model.cluster import Cluster
+from backends.model.findings import NO_ANSWER, ProbeResult, Report, State
+from backends.model.reboot import Problem
+from backends.pacemaker.config.resolver import ResolvedConfig
+from backends.pacemaker.xml import parse
+
+
+class _Answers(Struct, frozen=True):
+    outputs: Mapping[str, ProbeResult]
+    daemons: frozenset[str]
+
+
+async def judge_shutdowns(
+    backend: Backend, nodes: Sequence[str], report: Report | None = None
+) -> dict[str, Shutdown]:
+    """For each node, as if it were the only one to go down, once its VMs have left.
+
+    `report`: the doctor's, which knows DRBD and the guests' disks. Raises what
+    `Backend.configuration` raises.
+    """
+    cluster, report = backend.cluster, report or Report(())
+    survey, answers = await asyncio.gather(
+        survey_nodes(backend, cluster), asyncio.gather(*(_ask(backend, node) for node in nodes))
+    )
+    mounted = await run_in_thread(_managed_directories, await backend.general_configuration())
+    return {
+        node: _judge(cluster, node, survey, own, report, mounted)
+        for node, own in zip(nodes, answers, strict=True)
+    }
+
+
+async def _ask(backend: Backend, node: str) -> _Answers:
+    outputs = (await backend.collect(node, [PROCESSES, *boot.BOOT_PROBES])).outputs
+    processes = (line.split() for line in outputs.get(PROCESSES.name, NO_ANSWER).lines)
+    daemons = frozenset(words[1] for words in processes if len(words) > 1)
+    if probes := replica_probes(daemons):
+        outputs = {**outputs, **(await backend.collect(node, probes)).outputs}
+    return _Answers(outputs, daemons)
+
+
+def _managed_directories(cib: bytes) -> set[str]:
+    primitives = ResolvedConfig(parse(cib, "cibadmin")).primitives()
+    mounts = (each for each in primitives if each.agent.endswith(":Filesystem"))
+    return {each.parameters().get("directory", "").rstrip("/") for each in mounts}
+
+
+def _judge(
+    cluster: Cluster, node: str, survey: Survey, own: _Answers, report: Report, mounted: set[str]
+) -> Shutdown:
+    loss = survey.lose(node) if node in survey.ids else Loss((node,))
+    stale = list(_find_last_replicas(cluster, node, report))
+    served = list(judge_replicas(node, own.daemons, own.outputs))
+    disks = [d.source for each in report.devices.values() for d in each.disks if d.source]
+    warnings = [
+        *(each.text for each in served if not each.passes),
+        *boot.find_missing(cluster, node, own.outputs, disks, mounted),
+        *_find_boot_faults(node, report),
+        *(f"not known: {doubt}" for doubt in survey.doubts),
+    ]
+    if not own.daemons:
+        warnings.append(f"not checked whether {node} serves storage")
+    if unfenced := why_unfenced(cluster, survey.fencing, loss):
+        warnings.append(f"if {node} hangs on its way down, the cluster waits: {unfenced}")
+    return Shutdown(
+        objections=(
+            *filter(None, [survey.why_others_stop(loss) if node in survey.ids else None]),
+            *(each.text for each in stale if not each.passes),
+            *boot.find_second_copies(cluster, node, own.outputs),
+        ),
+        waits=tuple(each.text for each in (*stale, *served) if each.passes),
+        warnings=tuple(warnings),
+        start=boot.start_commands(node, own.outputs),
+        cluster_filesystems=boot.cluster_filesystems(own.outputs),
+        waits_for_all=survey.votes.wait_for_all,
+    )
+
+
+def _find_last_replicas(cluster: Cluster, node: str, report: Report) -> Iterator[Problem]:
+    """The guests that have no good disk without this node."""
+    faults = storage_faults(report)
+    others = [each.name for each in cluster.nodes if each.can_host and each.name != node]
+    for vm in cluster.vms if faults else ():
+        places = others if vm.node == node else list(filter(None, [vm.node]))
+        reasons = [fault for place in places if (fault := find_fault(vm, place, faults))]
+        if reasons and len(reasons) == len(places):
+            text = f"without {node}, {vm.id} has no good disk ({describe_fault(reasons[0])})"
+            yield Problem(vm.id, text, any(each.passes for each in reasons))
+
+
+def _find_boot_faults(node: str, report: Report) -> Iterator[str]:
+    for each in report.findings:
+        if each.at_boot and each.node in (None, node) and each.state is not State.OK:
+            yield f"{each.check} on {node}: {each.seen}; {each.why}"

@@ -1,0 +1,122 @@
+"""Asks corosync, the fencer and SBD what the scheduler does not know about the loss of a node."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Mapping
+
+from msgspec import Struct
+
+from backends.aio.threads import run_in_thread
+from backends.audit.rules import members
+from backends.backend import Backend
+from backends.model.audit import FenceDevice, FenceSetup, Loss
+from backends.model.cluster import Cluster, NodeKind
+from backends.model.findings import NO_ANSWER, Facts, Probe
+from backends.model.replace import replace
+from backends.model.text import all_of
+from backends.pacemaker.cib.fencing import fence_devices, fence_levels, is_sbd
+from backends.pacemaker.config.resolver import ResolvedConfig
+from backends.pacemaker.quorum import QUORUM, Votes, majority, parse_votes
+from backends.pacemaker.sbd import SBD, Sbd, parse_sbd, uses_sbd
+from backends.pacemaker.xml import parse
+
+_DEVICE_COUNT = re.compile(r"^(\d+|No) (fence )?devices? found", re.MULTILINE)
+
+
+class Survey(Struct, frozen=True):
+    ids: Mapping[str, str]
+    """Of corosync's members, by name."""
+    votes: Votes
+    fencing: FenceSetup
+    sbd: Mapping[str, Sbd]
+    doubts: tuple[str, ...]
+
+    def lose(self, *nodes: str) -> Loss:
+        return Loss(nodes, self.votes.suffice_without([self.ids[name] for name in nodes]))
+
+    def why_others_stop(self, loss: Loss) -> str | None:
+        """Why the guests of the other nodes end too, even if these leave in good order."""
+        survivors = [name for name in self.ids if name not in loss.nodes]
+        if not loss.quorum:
+            voteless = [name for name in survivors if self.ids[name] in self.votes.without_device]
+            why = f": the quorum device gives {all_of(voteless)} no vote" if voteless else ""
+            return f"without {loss} the cluster has no quorum{why}"
+        for name in survivors if self.votes.two_node else ():
+            if name in self.sbd and (reason := self.sbd[name].why_reset_alone):
+                return f"without {loss} the watchdog resets {name}: {reason}"
+        return None
+
+
+async def survey_nodes(backend: Backend, cluster: Cluster) -> Survey:
+    """One round of probes. Most clusters need only that for corosync on one node."""
+    setup, has_sbd = await run_in_thread(_read_fencing, await backend.general_configuration())
+    names = members(cluster)
+    probes: dict[str, set[Probe]] = defaultdict(set)
+    if cluster.queried_node is not None:
+        probes[cluster.queried_node].add(QUORUM)
+    for name in names if has_sbd else ():
+        probes[name].add(SBD)
+    for device in setup.devices:
+        for target, user in _questions(device, names):
+            probes[user].add(_list_devices(target))
+    facts = await backend.examine({name: tuple(each) for name, each in probes.items()})
+    return _read_survey(cluster, setup, facts, has_sbd=has_sbd)
+
+
+def _read_fencing(cib: bytes) -> tuple[FenceSetup, bool]:
+    config = ResolvedConfig(parse(cib, "cibadmin"))
+    setup = FenceSetup(fence_devices(config), fence_levels(config))
+    return setup, uses_sbd(config.options, (device.agent for device in setup.devices))
+
+
+def _list_devices(target: str) -> Probe:
+    return Probe.of(f"fencers of {target}", "stonith_admin", "--list", target)
+
+
+def _questions(device: FenceDevice, names: tuple[str, ...]) -> Iterator[tuple[str, str]]:
+    """Each target, and a node whose fencer knows whether this device reaches it."""
+    for target in names if device.targets is None else ():
+        if users := [name for name in names if name != target and name in device.users]:
+            yield target, users[0]
+
+
+def _read_survey(
+    cluster: Cluster, setup: FenceSetup, facts: Mapping[str, Facts], *, has_sbd: bool
+) -> Survey:
+    names, doubts = members(cluster), []
+    ids = {node.name: node.id for node in cluster.nodes if node.name in names}
+    configured = [node.id for node in cluster.nodes if node.kind is NodeKind.MEMBER]
+    answer = facts.get(cluster.queried_node or "", Facts("")).outputs.get(QUORUM.name, NO_ANSWER)
+    votes = parse_votes(answer.stdout, configured)
+    if votes is None:
+        votes = replace(majority(configured), by_id=dict.fromkeys(ids.values(), 1))
+        doubts.append("how corosync counts votes; one for each node is assumed")
+    agents = [device.agent for device in setup.devices]
+    answers = {name: facts[name].outputs.get(SBD.name, NO_ANSWER) for name in names if has_sbd}
+    sbd = {name: state for name, each in answers.items() if (state := parse_sbd(each, agents))}
+    if unchecked := [name for name in answers if name not in sbd or sbd[name].unchecked]:
+        doubts.append(f"whether SBD can read its disks on {all_of(unchecked)}")
+    devices = tuple(_with_answers(device, names, facts, sbd) for device in setup.devices)
+    return Survey(ids, votes, replace(setup, devices=devices), sbd, tuple(doubts))
+
+
+def _with_answers(
+    device: FenceDevice, names: tuple[str, ...], facts: Mapping[str, Facts], sbd: Mapping[str, Sbd]
+) -> FenceDevice:
+    """The device with the targets that the fencer names, and only the users that reach it."""
+    confirmed, denied = set(), set()
+    for target, user in _questions(device, names):
+        answer = facts[user].outputs.get(_list_devices(target).name, NO_ANSWER)
+        if answer.ok and device.id in {line.strip().partition(":")[0] for line in answer.lines}:
+            confirmed.add(target)
+        elif answer.ok and _DEVICE_COUNT.search(f"{answer.stdout}\n{answer.stderr}"):
+            denied.add(target)
+    if device.targets is None:
+        targets = frozenset(names) - denied
+        device = replace(device, targets=targets, unconfirmed=targets - confirmed)
+    if is_sbd(device.agent):
+        cut_off = {name for name, each in sbd.items() if each.dead and not each.has_disk_majority}
+        device = replace(device, users=device.users - cut_off)
+    return device
