@@ -14,15 +14,20 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
+from typing import NamedTuple
 
+from animation import animate
+from textual.events import MouseDown, MouseMove, MouseUp
 from textual.pilot import Pilot
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from tui.app import VmferryApp
+from tui.tour import drag_path, mouse_event
 from widgets.board import Board
 
 HERE = Path(__file__).parent
+DRAG_STEPS = 12
 NIGHT_S = 1_763_865_600.0
 """When the pictures are taken: 2025-11-23 02:40:00 UTC."""
 
@@ -35,15 +40,23 @@ class Still:
         self.pilot = pilot
         self.backend = backend
         self.board = app.query_one(Board)
+        self.frames: list[tuple[str, float]] = []
+
+    async def film(self, seconds: float) -> None:
+        """Add the screen to an animation, for so long."""
+        await self.pilot.pause()
+        self.frames.append((self.app.export_screenshot(title="vmferry"), seconds))
 
     async def wait(self, seconds: float) -> None:
         """Let simulated time pass, as seen in pictures."""
         await self.backend.advance(seconds)
+        await self.until(lambda: self.board.cluster == self.backend.cluster)
         await self.pilot.pause()
 
     async def until(self, true: Callable[[], bool]) -> None:
-        while not true():
-            await self.pilot.pause(0.02)
+        async with asyncio.timeout(60):
+            while not true():
+                await self.pilot.pause(0.02)
 
     def screen_text(self) -> str:
         lines = range(self.board.size.height)
@@ -72,18 +85,22 @@ class Still:
 
 
 @asynccontextmanager
-async def still(size: tuple[int, int], scenario: str) -> AsyncIterator[Still]:
-    backend = SimulatedBackend(4, 18, seed=7, speed=0, scenario=scenario, clock=lambda: NIGHT_S)
+async def still(picture: Picture) -> AsyncIterator[Still]:
+    backend = SimulatedBackend(
+        *picture.cluster, seed=7, speed=0, scenario=picture.scenario, clock=lambda: NIGHT_S
+    )
 
     def clock() -> float:
         return backend.world.cluster().taken_at
 
     with tempfile.TemporaryDirectory() as journal:
         app = VmferryApp(backend, Journal(Path(journal)), title="prod-east", clock=clock)
-        async with app.run_test(size=size) as pilot:
+        async with app.run_test(size=picture.size) as pilot:
             shot = Still(app, pilot, backend)
             await shot.until(lambda: len(app.screen_stack) == 1 and bool(shot.board.selection.node))
             await shot.wait(30)
+            await shot.until(lambda: not app.get_default_screen().controller.is_checking)
+            await shot.until(lambda: "lose" in shot.text() or "✖" in shot.text())
             yield shot
 
 
@@ -97,74 +114,90 @@ async def board(shot: Still) -> None:
     await shot.wait(8)
 
 
-async def picking_up(shot: Still) -> None:
-    await shot.pick_up("files", "delta")
+async def drag(shot: Still) -> None:
+    """From the press of the button to the arrival."""
+    for step, at in enumerate(drag_path(shot.app, "web1", "charlie", DRAG_STEPS)):
+        shot.app.post_message(mouse_event(MouseMove if step else MouseDown, at))
+        if step:
+            await shot.until(lambda: "LIVE" in shot.text() and "asking" not in shot.text())
+        await shot.film(1.5 if step in (0, DRAG_STEPS) else 0.12)
+    shot.app.post_message(mouse_event(MouseUp, at))
+    await shot.until(lambda: bool(shot.app.screen.query("#confirm:focus")))
+    await shot.film(3)
+    await shot.pilot.press("enter")
+    runner = shot.app.get_default_screen().controller.runner
+    await shot.until(lambda: bool(runner.under_way))
+    while runner.under_way:
+        await shot.wait(0.5)
+        if shot.board.cluster.migrations:
+            await shot.film(0.25)
+    await shot.until(lambda: "can lose" in shot.text())
+    await shot.film(3)
 
 
 async def plan(shot: Still) -> None:
-    await shot.plan("db-primary", "delta")
+    await shot.plan("web1", "charlie")
 
 
 async def migrating(shot: Still) -> None:
     await shot.move("db-primary", "bravo")
-    await shot.wait(12)
     await shot.pilot.press("i")
-    await shot.wait(1)
-
-
-async def stalled(shot: Still) -> None:
-    """A guest dirties its memory faster than the link carries it."""
-    guest = shot.backend.world.guest("db-primary")
-    guest.dirty_rate_bytes_per_s, guest.working_set_bytes = 1.5 * 2**30, 12 * 2**30
-    await shot.move("db-primary", "bravo")
-    await shot.pilot.press("i")
-    while "stalled" not in shot.screen_text():
+    while not any((each.percent or 0) > 60 for each in shot.board.cluster.migrations):
         await shot.wait(1)
 
 
-async def evacuating(shot: Still) -> None:
-    shot.board.select(None, "bravo")
-    await shot.pilot.press("e")
+async def rolling_reboot(shot: Still) -> None:
+    shot.app.get_default_screen().action_start("rolling_reboot")
     await shot.until(lambda: bool(shot.app.screen.query("#confirm:focus, #word:focus")))
+    await shot.pilot.press(*"REBOOT", "enter")
+    await shot.until(lambda: len(shot.app.screen_stack) == 1)
+    while not any((each.percent or 0) > 40 for each in shot.board.cluster.migrations):
+        await shot.wait(1)
+
+
+async def why(shot: Still) -> None:
+    shot.board.select("web1")
+    await shot.pilot.press("w")
+    await shot.until(lambda: "What happened" in shot.text())
 
 
 async def doctor(shot: Still) -> None:
-    """What makes migrations fail; the fix of one of them waits for a stop."""
-    await shot.pilot.press("5")
+    """What makes migrations fail."""
+    await shot.pilot.press("3", "tab")
     await shot.until(lambda: "examined" in shot.text())
-    await shot.pilot.press("down", "down", "f")
-    await shot.until(lambda: bool(shot.app.screen.query("#confirm:focus")))
-    await shot.pilot.press("enter")
-    await shot.until(lambda: "◷ waits" in shot.text() and "examined" in shot.text())
-    shot.app.clear_notifications()
-    await shot.pilot.press("down")
+    await shot.pilot.press("down", "down")
 
 
-async def narrow(shot: Still) -> None:
-    await shot.move("web1", "bravo")
-    await shot.wait(5)
+async def large(shot: Still) -> None:
+    shot.board.select(None, "node06")
 
 
-SCENARIOS = {"doctor": "unfit"}
-"""Of the pictures that need another one than a calm cluster."""
-SHOTS: dict[str, tuple[tuple[int, int], Callable[[Still], Awaitable[None]]]] = {
-    "board": ((132, 36), board),
-    "picking-up": ((132, 36), picking_up),
-    "plan": ((132, 36), plan),
-    "migrating": ((132, 36), migrating),
-    "stalled": ((132, 36), stalled),
-    "evacuating": ((132, 36), evacuating),
-    "doctor": ((132, 36), doctor),
-    "narrow": ((80, 24), narrow),
+class Picture(NamedTuple):
+    scene: Callable[[Still], Awaitable[None]]
+    scenario: str = "calm"
+    cluster: tuple[int, int] = (4, 18)
+    """Nodes and VMs."""
+    size: tuple[int, int] = (120, 32)
+
+
+PICTURES = {
+    "drag": Picture(drag, cluster=(3, 12), size=(104, 28)),
+    "board": Picture(board),
+    "plan": Picture(plan, size=(80, 24)),
+    "migrating": Picture(migrating, cluster=(3, 12), size=(140, 32)),
+    "rolling-reboot": Picture(rolling_reboot),
+    "doctor": Picture(doctor, "unfit"),
+    "why": Picture(why, "night"),
+    "large": Picture(large, cluster=(16, 500)),
 }
 
 
 async def make(png: Path | None) -> None:
-    for name, (size, scene) in SHOTS.items():
-        async with still(size, SCENARIOS.get(name, "calm")) as shot:
-            await scene(shot)
-            await shot.pilot.pause()
-            svg = shot.app.export_screenshot(title="vmferry")
+    for name, picture in PICTURES.items():
+        async with still(picture) as shot:
+            await picture.scene(shot)
+            await shot.film(1)
+        svg = animate(shot.frames, DRAG_STEPS) if shot.frames[1:] else shot.frames[0][0]
         (HERE / f"{name}.svg").write_text(svg)
         print(f"{name}.svg")
         if png is not None:

@@ -26,13 +26,14 @@ def show_board(
     journal: Journal | None = None,
     clock: Callable[[], float] = time.time,
     at: float | None = None,
+    app_class: type[VmferryApp] = VmferryApp,
 ) -> int:
     """Show a cluster until the operator quits. `journal`: by default that of the user.
 
     `clock`: the cluster's time, epoch seconds. `at`: the time in the past that is shown first.
     """
     end_loading()
-    app = VmferryApp(
+    app = app_class(
         backend,
         journal or Journal.default(),
         title=target.title,

@@ -50,7 +50,7 @@ from widgets.bars.tabs import TabBar
 from widgets.bars.tasks import MessageLine, TaskPanel
 from widgets.bars.too_small import HEIGHTS, WIDTHS, TooSmall, size_classes
 from widgets.base.content import styled
-from widgets.base.event_line import event_line
+from widgets.base.event_line import event_line, headline
 from widgets.base.marks import GRADE_MARKS, Tone
 from widgets.base.selection import Selection
 from widgets.board import Board
@@ -203,7 +203,7 @@ class MainScreen(Screen[None]):
             tasks.insert(below, memory_chart(samples, self.size.width // 3))
         self.query_one(TaskPanel).show(tasks)
         self.query_one(MessageLine).news = (
-            event_line(events[-1], cluster.taken_at)
+            event_line(headline(events, cluster.taken_at), cluster.taken_at)
             if events
             else styled(controller.session_history.why_no_events, Tone.MUTED)
         )
@@ -250,7 +250,12 @@ class MainScreen(Screen[None]):
     def _selection_changed(self) -> None:
         self.refresh_bindings()  # draws the keys
         self._draw_situation(keys=False)
-        self.call_after_refresh(self._draw_details)  # the cursor moves first
+        self.call_after_refresh(self._draw_selected)  # the cursor moves first
+
+    def _draw_selected(self) -> None:
+        if self.is_current and self.cluster.migrations:
+            self._draw_tasks(self.cluster)
+        self._draw_details()
 
     def _draw_details(self) -> None:
         if self.details_open and self.is_current:

@@ -113,7 +113,8 @@ class StatusLine(Widget):
 
     def _fitted(self, room: int) -> list[Content]:
         """The facts, the most important first. The worst problem is whole wherever possible: for
-        it, failover shrinks to a mark, and the other facts are left out."""
+        it, failover shrinks to a mark, and the other facts are left out. An error takes all room.
+        """
         cluster = self.cluster
         name = escape_control((cluster.name if cluster else None) or self._title)
         facts = [Content.styled(name, "bold $primary")]
@@ -123,7 +124,10 @@ class StatusLine(Widget):
         if past:
             facts.insert(0, Content.styled("◀ THE PAST", "bold $warning"))
         facts.append(_quorum(cluster))
-        facts += self._worst(max(_SHORTEST, room - _width(facts) - 2))
+        worst = self.health.worst
+        is_error = worst is not None and worst.grade is Grade.ERROR
+        for_mark = 0 if past or is_error else len("  ⚠ failover")
+        facts += self._worst(max(_SHORTEST, room - _width(facts) - 2 - for_mark))
         others = [] if past else list(self._failover(room - _width(facts) - 4))
         for fact in (*others, *self._facts(cluster), *self._lesser_facts(cluster)):
             if _width([*facts, fact]) > room:

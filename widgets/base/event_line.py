@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from itertools import takewhile
+
 from textual.content import Content
 
 from backends.analysis.health.events import Event
@@ -10,6 +13,7 @@ from backends.model.timeline import Severity
 from widgets.base.content import styled
 from widgets.base.marks import Tone
 
+_OUTLASTS_S = 20.0
 MARKS = {
     Severity.GOOD: ("✔", Tone.OK),
     Severity.NEUTRAL: ("·", Tone.TEXT),
@@ -23,3 +27,12 @@ def event_line(event: Event, now: float) -> Content:
     glyph, tone = MARKS[event.severity]
     clock = styled(moment_text(event.at, now), Tone.MUTED)
     return Content.assemble(clock, " ", styled(f"{glyph} {event.text}", tone))
+
+
+def headline(events: Sequence[Event], now: float) -> Event:
+    """The newest event. For a while, an alarm or the result of an action outlasts what follows."""
+    for event in takewhile(lambda each: now - each.at < _OUTLASTS_S, reversed(events)):
+        is_result = event.kind == "report" and event.severity is not Severity.NEUTRAL
+        if is_result or event.severity is Severity.BAD:
+            return event
+    return events[-1]

@@ -26,7 +26,7 @@ async def test_the_mark_turns_with_what_a_colleague_does_and_the_view_says_why(
         for node in ("alpha", "charlie"):
             ban = ("crm_resource", "--ban", "--resource", "web2", "--node", node)
             backend.world.execute(ban, user="carl")
-        await operator.until_sees("⚠ cannot lose bravo: web2 would")
+        await operator.until_sees("⚠ cannot lose bravo")
         await operator.open("audit")
         await operator.until_sees("does not come back")
         assert operator.sees("banned from alpha and charlie by carl")
@@ -44,7 +44,7 @@ async def test_a_node_without_libvirt_is_not_relied_on(
         await operator.open("audit")
         await operator.until_sees("starts only after failing on charlie")
         await operator.pilot.resize_terminal(80, 24)
-        await operator.until_sees("⚠ failover at risk")
+        await operator.until_sees("⚠ failover")
         backend.world.start_libvirt("charlie")
         await operator.until_sees("✔ can lose any node")
 

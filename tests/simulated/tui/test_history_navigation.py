@@ -159,7 +159,7 @@ async def test_who_was_away_is_told_what_went_wrong_meanwhile(journal: Journal) 
     backend = SimulatedBackend(4, 24, 1, 0, "night")
     journal.last_viewed.note("demo", backend.world.state.now - 8 * 3600)
     async with at_the_app(backend, journal) as operator:
-        await operator.until_sees("unread events")
+        await operator.until_sees("4 History(3)")
         assert operator.app.screen is operator.main, "no dialog opens by itself"
         for _ in operator.controller.health_monitor.assessment.health.urgent:
             await operator.press("n")
@@ -170,7 +170,7 @@ async def test_who_was_away_is_told_what_went_wrong_meanwhile(journal: Journal) 
         ):
             await operator.press("n")
             await operator.until_sees(f"Past event; {left} unread" if left else "Last unread event")
-            assert any(said in note.message for note in operator.app._notifications)
+            assert operator.sees(said)
             assert name in (operator.main.selection.vm, operator.main.selection.node)
         await operator.press("n")
         await operator.until(lambda: not operator.sees("unread event"), "all was read")

@@ -23,7 +23,7 @@ async def test_no_view_calls_a_node_online_while_pacemaker_is_silent(backend, jo
     async with at_the_app(backend, journal) as operator:
         backend.world.stop_pacemaker_answers("connection timed out")
         await operator.until_sees("quorum?")
-        for keys, said in (("2t", "online"), ("3i", "online"), ("i0", "running")):
+        for keys, said in ((["2", "tab"], "online"), ("i", "online"), (["i", "tab"], "running")):
             await operator.press(*keys)
             await operator.until_sees(f"◌ {said}?")
             assert not operator.sees(f"● {said}")
@@ -50,7 +50,7 @@ async def test_a_guarded_copy_that_never_arrives_is_still_a_problem(journal):
         operator.step_s = 0.1
         await operator.press("g")
         await confirm(operator)
-        await operator.until_sees("guarded, stalled")
+        await operator.until_sees("stalled  guarded")
         assert "⚠ web1's migration" in operator.lines()[0]
 
 
@@ -67,7 +67,7 @@ async def test_a_recovered_vm_is_not_said_to_stay(journal):
         await confirm(operator)
         await operator.until_sees("its guest was not restarted")
         monitor.follow(operator.backend.cluster)
-        monitor.judge(operator.backend.cluster)
+        monitor.judge(operator.backend.cluster, {})
         assert not stays()
 
 
@@ -219,7 +219,7 @@ async def test_a_moment_of_the_past_has_events_and_a_timeout_the_time_of_its_end
         operator.app.post_message(HistoryRequested(at=operator.main.cluster.taken_at - 3 * 3600))
         await operator.until_sees("THE PAST")
         await operator.press("4")
-        await operator.until_sees("4 Events")
+        await operator.until_sees("Events  Commands")
         then = operator.app.screen.controller.session_events
         await operator.until(lambda: then.recorded and operator.sees("web1 was"), "listed")
         began, ended = (

@@ -8,18 +8,28 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from support.app_operator import at_the_app
-from support.app_scene import colleague_moves, until_copying
+from support.app_scene import colleague_moves
 
 
 def matches(operator, pattern):
     return any(re.search(pattern, line) for line in operator.lines())
 
 
+async def let_pass(operator, seconds):
+    """Each second is drawn, however slow the machine is."""
+    for _ in range(seconds):
+        await operator.backend.advance(1)
+        await operator.until(
+            lambda: operator.main.cluster == operator.backend.cluster, "drawn", step_s=0
+        )
+
+
 async def test_a_migration_has_a_wide_bar_its_figures_and_its_key_in_every_tab(backend, journal):
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
         colleague_moves(operator, "web1", "bravo")
         line = r"➜ web1 → bravo [━╸─]{20,} +\d+% .*iB/s  0:\d\d left +a Abort"
-        await operator.until(lambda: matches(operator, line), "its line")
+        await let_pass(operator, 5)
+        await operator.until(lambda: matches(operator, line), "its line", step_s=0)
         for key in "2345":
             await operator.press(key)
             assert matches(operator, line), key
@@ -31,10 +41,12 @@ async def test_a_migration_has_a_wide_bar_its_figures_and_its_key_in_every_tab(b
 async def test_a_selected_migration_shows_how_its_memory_has_shrunk(backend, journal):
     async with at_the_app(backend, journal) as operator:
         colleague_moves(operator, "web1", "bravo")
-        await until_copying(operator, "web1")
+        await let_pass(operator, 6)
         assert not operator.sees("memory left")
         operator.board.select("web1")
-        await operator.until(lambda: matches(operator, "memory left  [█▇▆].*[▄▃▂]"), "a chart")
+        await operator.until(
+            lambda: matches(operator, "memory left  [█▇▆].*[▄▃▂]"), "a chart", step_s=0
+        )
         await operator.press("i")
         await operator.until_sees("Memory left to copy", step_s=0)
         assert operator.sees("8G┤")

@@ -22,7 +22,7 @@ from tui.session.events import SessionEvents
 
 @asynccontextmanager
 async def notified(backend: Backend, journal: Journal) -> AsyncIterator[list]:
-    """The events that hooks get. At the end, something bad has been seen."""
+    """The events that hooks get. At the end, an alarm or its planned twin was seen."""
     events, told = SessionEvents(journal, lambda: backend.cluster.taken_at), []
     events.on_incidents = told.extend
     events.take(backend.cluster)
@@ -34,7 +34,10 @@ async def notified(backend: Backend, journal: Journal) -> AsyncIterator[list]:
     following = asyncio.create_task(follow())
     try:
         yield told
-        await until(lambda: events.unread, "a bad event")
+        await until(
+            lambda: events.unread or any("as planned" in e.text for e in events.log.events),
+            "a bad event",
+        )
     finally:
         await cancel(following)
 

@@ -25,7 +25,9 @@ async def test_the_menu_acts_on_the_node_that_it_names(backend, journal):
     async with at_the_app(backend, journal) as operator:
         operator.board.select("web1")
         await operator.press("full_stop")
-        await operator.until_sees("Evacuate node alpha")
+        await operator.until_sees("e Evacuate   ")
+        x, y = operator.at("e Evacuate")
+        assert operator.lines()[y - 1][x:].split()[0] == "alpha"
         tell(operator, "crm_resource", "--move", "--resource", "web1", "--node", "bravo")
         await operator.until(
             lambda: operator.main.selection.node == "bravo" and not backend.cluster.migrations,

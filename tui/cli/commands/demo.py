@@ -12,6 +12,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import click
+from click.core import ParameterSource
 
 from backends.clusters.simulated import SCENARIOS, SimulatedBackend
 from backends.journal.store import Journal
@@ -93,6 +94,7 @@ class DemoCommand(Command, click.Group):
     short_help="Try the board, or any command, on a simulated cluster.",
     examples={
         "vmferry demo": "Four nodes and 24 VMs",
+        "vmferry demo --tour": "Watch a move, the loss of a node, and why",
         "vmferry demo --scenario node-loss": "A node dies, is fenced, and comes back",
         "vmferry demo --scenario night why web1": "Explain what happened to web1 last night",
     },
@@ -135,6 +137,7 @@ class DemoCommand(Command, click.Group):
     metavar="NAME",
     help="What happens in the cluster; see below.",
 )
+@click.option("--tour", is_flag=True, help="Play a captioned minute, until any key takes over.")
 @AT
 @takes_session
 @click.pass_context
@@ -146,6 +149,7 @@ def demo(
     seed: int,
     speed: float,
     scenario: str | None,
+    tour: bool,
     at: str | None,
 ) -> int | None:
     """Open the board on a simulated cluster, or run a COMMAND on it.
@@ -153,6 +157,16 @@ def demo(
     Each run begins with a new cluster, and leaves nothing on this machine.
     """
     session = replace(session, is_demo=True)
+    if tour:
+        own = [
+            name
+            for name in ("nodes", "vms", "seed", "scenario", "at")
+            if ctx.get_parameter_source(name) is not ParameterSource.DEFAULT
+        ]
+        if own or ctx.invoked_subcommand:
+            other = f"--{own[0]}" if own else ctx.invoked_subcommand
+            raise click.UsageError(f"--tour has its own cluster and story: leave out {other}")
+        scenario = "calm"
     if ctx.invoked_subcommand is not None:
         if at is not None:
             raise click.UsageError(f"--at belongs to the board, not to {ctx.invoked_subcommand}")
@@ -170,8 +184,12 @@ def demo(
         ctx.obj = replace(session, connect=connect, connect_past=lambda to: connect(to).record)
         return None
     target, then = session.prepare(), moment_of(at)
+    if tour and target.read_only:
+        raise click.UsageError("--tour moves a simulated VM, so it cannot be read-only")
     need_terminal()
+    from tui.app import VmferryApp
     from tui.cli.launcher import show_board
+    from tui.tour import TourApp
 
     backend = SimulatedBackend(nodes, vms, seed, speed, scenario, read_only=target.read_only)
     with journal_directory() as directory:
@@ -181,4 +199,5 @@ def demo(
             Journal(directory),
             clock=lambda: backend.world.state.now,
             at=then,
+            app_class=TourApp if tour else VmferryApp,
         )
