@@ -12,7 +12,7 @@ from textual.style import Style
 from textual.timer import Timer
 from textual.widget import Widget
 
-from backends.analysis.health.problems import Health, Problem, ProblemKind
+from backends.analysis.health.problems import Grade, Health, Problem, ProblemKind
 from backends.analysis.health.restarts import UP
 from backends.audit.text import summary
 from backends.model.audit import Audit

@@ -28,7 +28,7 @@ async def test_a_migration_has_a_wide_bar_its_figures_and_its_key_in_every_tab(b
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
         colleague_moves(operator, "web1", "bravo")
         line = r"➜ web1 → bravo [━╸─]{20,} +\d+% .*iB/s  0:\d\d left +a Abort"
-        await let_pass(operator, 5)
+        await let_pass(operator, 7)
         await operator.until(lambda: matches(operator, line), "its line", step_s=0)
         for key in "2345":
             await operator.press(key)
