@@ -128,6 +128,12 @@ def _migration(vm: VM, migration: Migration, forecast: Forecast | None) -> Task:
         facts.append((rate_text(migration.rate_bytes_per_s), Tone.MUTED))
         if forecast is not None and forecast.eta_s is not None:
             facts.append((f"{duration_text(forecast.eta_s)} left", Tone.TEXT))
+        elif migration.remaining_bytes is not None and migration.rate_bytes_per_s:
+            # How many passes will follow is not known yet.
+            left = duration_text(migration.remaining_bytes / migration.rate_bytes_per_s)
+            facts.append((f"pass {migration.iteration or 1}: {left} left", Tone.TEXT))
+    if migration.throttle_percent:
+        facts.append((f"throttled {migration.throttle_percent} %", Tone.WARN))
     if vm.maintenance:
         facts.append((GUARDED.word, GUARDED.tone))
     title = (f"➜ {vm.id} → {migration.target or '?'}", tone)

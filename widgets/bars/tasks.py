@@ -17,7 +17,7 @@ from widgets.base.marks import Tone
 from widgets.base.text import gauge_parts
 
 _WIDEST_BAR = 60
-_FACTS_CELLS = 28
+_FACTS_CELLS = 36
 """Kept free beside a bar, so that it does not change its length with each number."""
 
 

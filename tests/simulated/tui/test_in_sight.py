@@ -8,7 +8,7 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from support.app_operator import at_the_app
-from support.app_scene import colleague_moves
+from support.app_scene import colleague_moves, confirm
 
 
 def matches(operator, pattern):
@@ -27,7 +27,7 @@ async def let_pass(operator, seconds):
 async def test_a_migration_has_a_wide_bar_its_figures_and_its_key_in_every_tab(backend, journal):
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
         colleague_moves(operator, "web1", "bravo")
-        line = r"➜ web1 → bravo [━╸─]{20,} +\d+% .*iB/s  0:\d\d left +a Abort"
+        line = r"➜ web1 → bravo [━╸─]{16,} +\d+% .*iB/s  .*0:\d\d left +a Abort"
         await let_pass(operator, 7)
         await operator.until(lambda: matches(operator, line), "its line", step_s=0)
         for key in "2345":
@@ -84,3 +84,24 @@ async def test_the_filter_finds_a_guest_by_its_address(backend, journal, tab):
         await operator.press(tab, "slash", *"0.0.21")
         await operator.until(lambda: operator.main.selection.vm == "web1", "found")
         assert not operator.sees("mail")
+
+
+async def test_a_rolling_reboot_says_what_it_waits_for_and_is_no_crash_until_it_gives_up(journal):
+    backend = SimulatedBackend(3, 3, 1, 0, "reboot-fails")
+    for guest in backend.world.state.guests.values():
+        guest.dirty_rate_bytes_per_s, guest.memory_bytes = 0.0, 64 * 2**20
+    async with at_the_app(backend, journal, size=(80, 24)) as operator:
+        operator.main.action_start("rolling_reboot")
+        await operator.until(
+            lambda: operator.app.screen.query("#confirm:focus, #word:focus"), "asked"
+        )
+        await operator.type("REBOOT")
+        await confirm(operator)
+        await operator.until_sees("◔ Rolling reboot  0 of 3 nodes done")
+        await operator.until_sees("charlie: rebooting for ", step_s=5)
+        assert operator.sees("giving up at 30:00") and operator.sees("◔ charlie")
+        events = operator.controller.session_events
+        assert not operator.sees("✖") and not events.unread
+        assert any("reboot charlie" in event.text for event in events.log.events)
+        await operator.until_sees("‖ Rolling reboot", step_s=300)
+        await operator.until_sees("✖ charlie is offline")

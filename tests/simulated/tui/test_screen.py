@@ -340,3 +340,11 @@ async def test_a_row_is_copied_and_said_to_be(backend: SimulatedBackend, journal
         assert operator.app.clipboard == operator.backend.commands.sent[-1].command
         await operator.press("2", "tab", "home", "y")
         assert operator.app.clipboard.startswith("alpha")
+
+
+async def test_j_and_k_move_the_cursor_of_a_table(backend, journal) -> None:
+    async with at_the_app(backend, journal) as operator:
+        await operator.open("doctor")
+        await operator.until_sees("examined")
+        await operator.press("j", "j", "k")
+        assert operator.app.focused.cursor_row == 1
