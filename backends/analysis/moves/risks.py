@@ -42,11 +42,11 @@ def risks(
             f"if {any_of(names)} is not confirmed as running on the target within "
             f"{_span(timeout_s)} after the copy, {answer} (on-fail of migrate_from)"
         )
-    yield from _failed_stops(cluster, vms)
+    yield from failed_stops(cluster, vms)
     yield from _too_slow(vms)
 
 
-def _failed_stops(cluster: Cluster, vms: Sequence[VM]) -> Iterator[str]:
+def failed_stops(cluster: Cluster, vms: Sequence[VM]) -> Iterator[str]:
     """The last operation of a live migration stops the resource on the source. It fails if libvirt
     there no longer answers. Pacemaker then takes the VM for active on both nodes."""
     fenced: dict[tuple[str, str], list[str]] = defaultdict(list)

@@ -262,7 +262,7 @@ def make_plan(cluster: Cluster, verdict: Verdict, *, keep: bool = False) -> Plan
         if refused
         else (
             *shutdown_warnings(stopped),
-            *(_how_to_keep(verdict) if not keep else ()),
+            *(how_to_keep(verdict) if not keep else ()),
             *constraints,
             *unknown_libvirt(cluster, verdict.actions),
             *risks(cluster, [*live, *beside], going),
@@ -277,11 +277,11 @@ def make_plan(cluster: Cluster, verdict: Verdict, *, keep: bool = False) -> Plan
     )
 
 
-def _how_to_keep(verdict: Verdict) -> Iterator[str]:
+def how_to_keep(verdict: Verdict) -> Iterator[str]:
     if verdict.returns_to is not None:
         names = all_of(verdict.vms)
         yield (
-            f"to keep {names} on {verdict.node}, keep the constraint of the move (o in the "
+            f"to keep {names} on {verdict.node}, keep the constraint of the move (k in the "
             "dialog, migrate --keep)"
         )
 

@@ -1,0 +1,156 @@
+"""The closing check: wait for the transitions of an operation, then look at every guest."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Collection, Iterable, Iterator
+from contextlib import aclosing, asynccontextmanager, suppress
+from itertools import chain
+
+from backends.aio.race import cancel
+from backends.analysis.surprises import GuestLedger
+from backends.backend import Backend, ticking
+from backends.journal.store import Journal
+from backends.model.errors import TimedOut, VmferryError, WorkflowFailed
+from backends.model.plan import Action
+from backends.model.text import some_of
+from backends.operations.core.steps import SETTLED_WITHIN_S, is_busy
+
+IDLE_S = 30.0
+"""What the scheduler plans, and an idle cluster has not begun after this long, will not happen."""
+
+
+class ClosingCheck:
+    """Watches all guests while an operation runs inside `watching()`.
+
+    `consented`: the guests that may stop. `actions`: what the plan expects the scheduler to do.
+    """
+
+    def __init__(
+        self,
+        backend: Backend,
+        journal: Journal,
+        consented: Collection[str],
+        actions: Iterable[Action] = (),
+    ) -> None:
+        self._backend = backend
+        self._journal = journal
+        self._consented = consented
+        self._expected = {_resource(action.resource) for action in actions}
+        self._began = time.time()
+        self._earlier = {migration.vm for migration in backend.cluster.migrations}
+        self._ledger = GuestLedger(backend.cluster)
+        self._is_settled = False
+
+    @asynccontextmanager
+    async def watching(self) -> AsyncIterator[None]:
+        """Raises `WorkflowFailed` at the end if a guest came to harm, also with another error."""
+        watcher = asyncio.create_task(self._watch())
+        try:
+            yield
+            await self.settle()
+        except VmferryError as error:
+            if isinstance(error, WorkflowFailed) and not self._backend.cluster.stale_pacemaker():
+                with suppress(VmferryError):
+                    await self.settle()
+            texts = [*self._surprises().values()]
+            if texts or isinstance(error, WorkflowFailed):
+                texts += await self._explain_failures()
+            if more := [text for text in texts if text not in error.what]:
+                what = "; ".join((error.what, *more))
+                raise WorkflowFailed(what, where=error.where, fix=error.fix) from error
+            raise
+        finally:
+            await cancel(watcher)
+        if surprises := self._surprises():
+            fix = f"`vmferry why {next(iter(surprises))}` says what happened"
+            raise WorkflowFailed(
+                "; ".join((*surprises.values(), *await self._explain_failures())), fix=fix
+            )
+
+    async def settle(self) -> None:
+        """Wait, once, until the transitions have ended. Raises `WorkflowFailed` if that is not
+        known."""
+        if self._is_settled:
+            return
+        self._is_settled = True
+        began = active_at = time.monotonic()
+        async with aclosing(ticking(self._backend)) as states:
+            async for cluster in states:
+                try:
+                    if not (pending := await self._pending()):
+                        return
+                    doubt = f"Pacemaker has not finished with {some_of(sorted(pending))}"
+                    if is_busy(cluster) and cluster.stale_pacemaker() is None:
+                        active_at = time.monotonic()
+                except VmferryError as error:
+                    doubt = error.text
+                if time.monotonic() > min(active_at + IDLE_S, began + SETTLED_WITHIN_S):
+                    raise WorkflowFailed(
+                        f"it is not known whether all guests keep running: {doubt}",
+                        fix="`vmferry status` shows their state",
+                    )
+
+    async def _explain_failures(self) -> list[str]:
+        """The errors behind the actions that have failed meanwhile, from the logs."""
+        from backends.logs.failures import explain_failures
+
+        failures = self._ledger.failures.items()
+        errors = await asyncio.gather(
+            *(explain_failures(self._backend, [failure], cluster) for failure, cluster in failures)
+        )
+        return [str(error) for error in chain.from_iterable(errors)]
+
+    async def _watch(self) -> None:
+        async for cluster in self._backend.states():
+            self._ledger.take(cluster)
+
+    async def _pending(self) -> set[str]:
+        """Between two transitions nothing is under way, so the scheduler is asked as well."""
+        if under_way := self._under_way():
+            return under_way
+        actions = await self._backend.simulate(())
+        await self._backend.refresh()  # it plans nothing for what has begun meanwhile
+        planned = (action.resource for action in actions if not action.is_blocked)
+        return self._awaited(planned) | self._under_way()
+
+    def _under_way(self) -> set[str]:
+        cluster = self._backend.cluster
+        if silence := cluster.stale_pacemaker():
+            raise TimedOut(f"Pacemaker does not answer on any node: {silence.reason}")
+        return self._awaited((*cluster.busy_resources, *(each.vm for each in cluster.migrations)))
+
+    def _awaited(self, resources: Iterable[str]) -> set[str]:
+        """Those of the plan, and every guest but those that somebody else moves."""
+        return {
+            name
+            for name in map(_resource, resources)
+            if name in self._expected
+            or (name in self._ledger.guests and not self._is_moved_by_another(name))
+        }
+
+    def _is_moved_by_another(self, name: str) -> bool:
+        vm = self._backend.cluster.vm(name)
+        constraints = set(vm.constraints if vm else ())
+        return name in self._earlier or not constraints <= {*self._ledger.guests[name].constraints}
+
+    def _surprises(self) -> dict[str, str]:
+        self._ledger.take(self._backend.cluster)
+        if not self._ledger.surprises(self._consented):
+            return {}
+        return self._ledger.surprises({*self._consented, *self._consented_elsewhere()})
+
+    def _consented_elsewhere(self) -> Iterator[str]:
+        """The stops that this operator has confirmed for other operations at the same time."""
+        cluster = self._backend.cluster
+        closed = self._journal.finished_entries(cluster)
+        recent = (intent for intent, lines in closed if lines[-1].at >= self._began)
+        for intent in (*self._journal.running(cluster), *recent):
+            yield from intent.confirmed or ([intent.vm] if intent.reboot else ())
+            yield from (each.vm for each in intent.evacuees if each.reboot)
+
+
+def _resource(instance: str) -> str:
+    """The scheduler numbers the instances of a clone."""
+    return instance.partition(":")[0]

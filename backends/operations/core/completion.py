@@ -1,0 +1,180 @@
+"""Completes the draft of any operation with all that follows from the scheduler's actions."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Iterable
+from itertools import chain
+
+from backends.analysis.hosts import why_start_fails
+from backends.analysis.moves.risks import automatic_protection, failed_stops, risks, unknown_libvirt
+from backends.analysis.moves.verdict import make_plan
+from backends.analysis.preconditions import unprotected
+from backends.analysis.stops import limits_of, stopped_guests, why_migration_fails
+from backends.audit.impact import audit_moves
+from backends.doctor.advice import adjust_verdict, age_in_words, remarks
+from backends.model.audit import AuditChange
+from backends.model.cluster import Cluster
+from backends.model.errors import VmferryError
+from backends.model.findings import Finding, Report, State, Topic
+from backends.model.plan import ActionKind, Verdict, VerdictKind
+from backends.model.replace import replace
+from backends.operations.core.preflight import moved_vms
+from backends.operations.core.proposal import AnyProposal, Context, Level, P, Proposal, Remark
+from backends.operations.core.protection import protections, with_on_fail_block
+from backends.operations.core.safeguards import plan_safeguards
+from backends.operations.core.steps import require_vm
+
+_MOST_MAIN_COMMANDS = 3
+
+
+async def complete(draft: Proposal[P]) -> Proposal[P]:
+    """Raises what `Backend.simulate` raises."""
+    if draft.refusal is not None:
+        return draft
+    is_short = len(draft.commands) <= _MOST_MAIN_COMMANDS
+    main_commands = draft.main_commands or (draft.commands if is_short else ())
+    context, losses, draft = await asyncio.gather(
+        _read_facts(draft), _audit(draft), _add_safeguards(draft)
+    )
+    protected = (*draft.protected, *draft.safeguards.protected)
+    cluster = with_on_fail_block(context.backend.cluster, protected)
+    proposal = _apply_findings(cluster, replace(draft, context=context))
+    if proposal.refusal is not None:
+        return proposal
+    proposal = _add_risks(cluster, proposal)
+    return replace(
+        proposal,
+        warnings=tuple(dict.fromkeys((*proposal.warnings, *losses.warnings))),
+        improvements=losses.improvements,
+        main_commands=main_commands,
+        words=draft.words or (*filter(None, [draft.name]), _word(proposal)),
+    )
+
+
+async def with_report(context: Context) -> Context:
+    """The context with a report of the doctor, for an operation that chooses targets by it."""
+    if context.report is not None:
+        return context
+    # Imported here, so that the board appears before the doctor is loaded.
+    from backends.doctor.examine import examine
+
+    try:
+        report = await examine(context.backend)
+    except VmferryError as error:
+        seen = f"the doctor could not examine the cluster: {error}"
+        nodes = context.backend.cluster.nodes
+        report = Report(
+            tuple(Finding(Topic.NODE, "answers", State.UNKNOWN, seen, node=n.name) for n in nodes)
+        )
+    return replace(context, report=report, is_fresh=True)
+
+
+def advise(context: Context, verdict: Verdict) -> Verdict:
+    """The verdict with the doctor's findings."""
+    return adjust_verdict(context.backend.cluster, verdict, context.report or Report(()))
+
+
+async def _read_facts(draft: AnyProposal) -> Context:
+    from backends.doctor.recheck import check_migrations
+
+    targets = moved_vms(draft.context.backend, draft.actions[::-1])
+    if not targets:
+        return draft.context
+    context = await with_report(draft.context)
+    if context.is_fresh:
+        return context
+    return replace(context, report=await check_migrations(context.backend, targets, context.report))
+
+
+async def _audit(draft: AnyProposal) -> AuditChange:
+    if draft.audited is None:
+        return AuditChange()
+    return await audit_moves(draft.context.backend, draft.audited, draft.context.audit)
+
+
+def expect_protection(context: Context, vms: Iterable[str], *, for_good: bool) -> Cluster:
+    """The cluster as the queue will find it: only protected VMs migrate in parallel."""
+    cluster = context.backend.cluster
+    names = [
+        name
+        for name in vms
+        if for_good
+        or (context.policy.protect and unprotected(cluster, require_vm(cluster, name)) is None)
+    ]
+    return with_on_fail_block(cluster, names)
+
+
+async def _add_safeguards(draft: Proposal[P]) -> Proposal[P]:
+    """Add protection and forecast, and the other guests that a failure would stop all the same."""
+    context, backend = draft.context, draft.context.backend
+    first = protections([require_vm(backend.cluster, name) for name in draft.protected])
+    live = [action for action in draft.actions if action.resource not in draft.stopped]
+    safeguards = await plan_safeguards(backend, context.journal, live, context.policy, first)
+    before = (*first, *safeguards.before)
+    plans = [make_plan(backend.cluster, verdict) for verdict in draft.verdicts]
+    failures = await asyncio.gather(*(backend.stopped_by_failures(plan, before) for plan in plans))
+    own = (command for command in draft.commands if command not in first)
+    return replace(
+        draft,
+        safeguards=safeguards,
+        commands=draft.commands if draft.in_turns else (*before, *own, *safeguards.after),
+        forecast=(*draft.forecast, *safeguards.notes[:-1]),
+        risks=(*draft.risks, *safeguards.notes[-1:]),
+        warnings=(*draft.warnings, *safeguards.warnings, *chain.from_iterable(failures)),
+    )
+
+
+def _apply_findings(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
+    """Add the migrations that the doctor expects to fail, and the guests that stop."""
+    report = draft.context.report or Report(())
+    predicted = Verdict((), "", VerdictKind.LIVE, actions=draft.actions)
+    whole = adjust_verdict(cluster, predicted, report)
+    verdicts = tuple(adjust_verdict(cluster, verdict, report) for verdict in draft.verdicts)
+    if whole.kind is VerdictKind.REFUSED:
+        refusal = "; ".join(whole.reasons)
+        return replace(
+            draft, verdicts=verdicts, refusal=refusal, commands=(), main_commands=(), forecast=()
+        )
+    warnings = [f"the doctor: {remark}" for remark in remarks(predicted, report)]
+    if (warnings or whole.reasons) and (age := age_in_words(report, time.time())):
+        warnings.append(age)
+    if verdicts:
+        failures, stopped = [], [vm for verdict in verdicts for vm in verdict.reboots]
+    else:
+        failures = [Remark(reason, Level.HARM) for reason in whole.reasons]
+        stopped = [*stopped_guests(cluster, draft.actions), *whole.reboots]
+    return replace(
+        draft,
+        verdicts=verdicts,
+        effects=(*failures, *draft.effects),
+        warnings=(*draft.warnings, *warnings),
+        stopped=tuple(dict.fromkeys((*draft.stopped, *stopped))),
+    )
+
+
+def _add_risks(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
+    """Add what may go wrong with its stops, starts and live migrations."""
+    actions = draft.actions
+    targets = {a.resource: a.target for a in reversed(actions) if a.kind is ActionKind.MIGRATE}
+    live = [vm for vm in cluster.vms if vm.id in targets and vm.id not in draft.stopped]
+    standing = (*failed_stops(cluster, live), *automatic_protection(cluster, live))
+    warnings = (
+        *limits_of(cluster, (vm for vm in draft.stopped if vm not in draft.powered_off)),
+        *filter(None, (why_start_fails(cluster, action) for action in actions)),
+        *(
+            f"the migration of {action.resource} is expected to fail: {why}"
+            for action in actions
+            if (why := why_migration_fails(cluster, action))
+        ),
+        *unknown_libvirt(cluster, actions),
+        *(risk for risk in risks(cluster, live, targets) if risk not in standing),
+    )
+    return replace(draft, warnings=(*warnings, *draft.warnings), risks=(*draft.risks, *standing))
+
+
+def _word(proposal: AnyProposal) -> str:
+    """STOP if a guest stays down."""
+    last = {action.resource: action.kind for action in proposal.actions}
+    return "STOP" if ActionKind.STOP in map(last.get, proposal.stopped) else "REBOOT"

@@ -1,0 +1,158 @@
+"""What an operation would do, as board and command line both show it before they ask."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from enum import Enum, auto
+from typing import Any, Generic, TypeVar
+
+from msgspec import Struct
+
+from backends.analysis.stops import stopped_guests
+from backends.backend import Backend
+from backends.journal.store import Journal
+from backends.model.audit import Audit, PlannedMoves
+from backends.model.cluster import CibVersion, Cluster
+from backends.model.findings import Report
+from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
+from backends.model.plan import Action, ActionKind, Command, Verdict
+from backends.model.text import some_of
+from backends.operations.core.safeguards import Safeguards
+from backends.operations.core.steps import ProgressCallback
+
+UNCHECKED = "UNCHECKED"
+"""The word that accepts what could not be checked."""
+P = TypeVar("P")
+_NO_SAFEGUARDS = Safeguards()
+
+
+class Context(Struct, frozen=True):
+    """What every operation is planned with."""
+
+    backend: Backend
+    journal: Journal
+    report: Report | None = None
+    """The doctor's last one. Without it, a plan that needs one examines the cluster."""
+    audit: Audit | None = None
+    """Of the cluster as it is, if it is at hand."""
+    policy: MigrationPolicy = DEFAULT_POLICY
+    is_fresh: bool = False
+    """Whether `report` was made for this plan."""
+
+
+class Level(Enum):
+    PLAIN = auto()
+    GOOD = auto()
+    CAUTION = auto()
+    HARM = auto()
+
+
+class Remark(Struct, frozen=True):
+    text: str
+    level: Level = Level.PLAIN
+
+
+class Consent(Struct, frozen=True):
+    """What the operator has accepted beyond a plain yes."""
+
+    stopped: tuple[str, ...] = ()
+    unchecked: bool = False
+
+
+class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
+    """An operation drafts it, `complete` adds what follows from its actions, and `run_proposal`
+    carries it out. Its texts name no keys and no options."""
+
+    context: Context
+    plan: P
+    """The operation's own plan."""
+    run: Callable[[Proposal[P], ProgressCallback], Awaitable[None]]
+    """Is given the completed proposal."""
+    name: str
+    """The VM or node that it is about."""
+    title: str
+    """Such as `Shut down web1`."""
+    label: str
+    """Such as `Shut down`."""
+    doing: str
+    """Such as `shutting down web1`."""
+
+    # What happens
+    commands: tuple[Command, ...] = ()
+    """Exactly what is sent, in order."""
+    actions: tuple[Action, ...] = ()
+    """What the scheduler does because of them."""
+    verdicts: tuple[Verdict, ...] = ()
+    """Of moves: one for each target."""
+    protected: tuple[str, ...] = ()
+    """The VMs that get `on-fail=block` first, for good."""
+    safeguards: Safeguards = _NO_SAFEGUARDS
+    in_turns: bool = False
+    """Whether it reads facts and sets safeguards for each of its parts, when that is due."""
+    audited: PlannedMoves | None = None
+    """What the audit is asked about; `None` if it has no say."""
+    version: CibVersion | None = None
+    """Of the CIB that it was made for; `None` if there is no time to make it again."""
+
+    # What is read first
+    effects: tuple[Remark, ...] = ()
+    """The most important one first."""
+    forecast: tuple[str, ...] = ()
+    """Figures that differ each time."""
+    warnings: tuple[str, ...] = ()
+    """What is unusual this time."""
+    improvements: tuple[str, ...] = ()
+    not_checked: tuple[str, ...] = ()
+    main_commands: tuple[Command, ...] = ()
+
+    # The details
+    steps: tuple[str, ...] = ()
+    risks: tuple[str, ...] = ()
+    """What holds for every operation of this kind."""
+
+    # What it takes
+    refusal: str | None = None
+    stopped: tuple[str, ...] = ()
+    """The guests that stop. Each needs consent."""
+    requested: tuple[str, ...] = ()
+    """Those of them whose stop is the purpose."""
+    powered_off: tuple[str, ...] = ()
+    """Those of them that get no time to shut down."""
+    needs_unchecked: bool = False
+    """Whether something in `not_checked` needs a consent of its own."""
+    hazard: str = ""
+    """What a typed word confirms even if no guest stops, such as `reboot 2 nodes`."""
+    words: tuple[str, ...] = ()
+    """What may be typed to consent."""
+    fallback: Proposal[P] | None = None
+    """The part of it that stops no guest."""
+
+    @property
+    def full_consent(self) -> Consent:
+        return Consent(self.stopped, self.needs_unchecked)
+
+    @property
+    def purpose(self) -> str:
+        """What a word has to be typed for; empty if a plain yes is enough."""
+        return self.hazard or (
+            f"accept the stop of {some_of(self.stopped)}" if self.stopped else ""
+        )
+
+
+AnyProposal = Proposal[Any]
+
+
+def describe_actions(cluster: Cluster, actions: Sequence[Action]) -> tuple[Remark, ...]:
+    """The scheduler's actions, those that stop a guest first."""
+    if not actions:
+        return (Remark("nothing stops, and nothing moves", Level.GOOD),)
+    remarks = (_describe_action(cluster, action) for action in actions)
+    return tuple(sorted(remarks, key=lambda remark: remark.level is not Level.HARM))
+
+
+def _describe_action(cluster: Cluster, action: Action) -> Remark:
+    if not stopped_guests(cluster, [action]):
+        return Remark(f"Pacemaker will {action}")
+    whose = "all its guests are" if action.kind is ActionKind.FENCE else "its guest is"
+    why = f" ({action.reason})" if action.reason and not action.is_blocked else ""
+    return Remark(f"Pacemaker will {action}: {whose} stopped{why}", Level.HARM)
