@@ -26,6 +26,7 @@ from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.cluster import Cluster
 from backends.model.errors import BadConfiguration, VmferryError
+from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from tui.dialogs.errors import report_worker_error
 from tui.dialogs.help import HelpScreen
 from tui.dialogs.modal import Modal
@@ -112,11 +113,13 @@ class VmferryApp(App[None]):
         theme: str | None = None,
         clock: Callable[[], float] = time.time,
         at: float | None = None,
+        policy: MigrationPolicy = DEFAULT_POLICY,
     ) -> None:
         super().__init__()
         self.backend = backend
         self._cluster_title = title or "the cluster"
         self._main = MainScreen(backend, journal, self._cluster_title, clock)
+        self._main.controller.runner.policy = policy
         self._main.controller.session_events.on_incidents = self._report_incidents
         self.on_incident: Callable[[Event], None] = lambda _event: None
         """Called with the first event of each new incident."""

@@ -23,7 +23,9 @@ from backends.model.errors import (
     WorkflowFailed,
 )
 from backends.model.plan import Command
+from backends.operations.core.completion import complete
 from backends.operations.core.preflight import require_permission
+from backends.operations.core.proposal import Context, Level, Proposal, Remark
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
@@ -49,6 +51,28 @@ PROVEN, DISPROVEN = "fencing proven", "fencing disproven"
 """The stages of the last note of a test."""
 CUT_WITHIN_S = 60.0
 """How long after its success a device may take to cut the power."""
+
+
+async def propose_fence_test(context: Context, node: str) -> Proposal[Command]:
+    """Raises what `plan_fence_test` raises."""
+    command = await plan_fence_test(context.backend, node)
+    draft = Proposal(
+        context=context,
+        plan=command,
+        run=_run,
+        name=node,
+        title=f"Cut the power to {node}",
+        label="Cut the power",
+        doing=f"testing the fence device of {node}",
+        commands=(command,),
+        effects=(Remark(f"the power to {node} is cut, without a shutdown", Level.HARM),),
+    )
+    return await complete(draft)
+
+
+async def _run(proposal: Proposal[Command], report: ProgressCallback) -> None:
+    backend, journal = proposal.context.backend, proposal.context.journal
+    await prove_fencing(backend, proposal.name, proposal.plan, journal, report)
 
 
 async def plan_fence_test(backend: Backend, node: str) -> Command:

@@ -3,35 +3,33 @@
 from __future__ import annotations
 
 import shlex
-import time
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 
 from msgspec import Struct
 
-from backends.analysis.moves.batches import move_commands
 from backends.analysis.moves.outcome import MoveOutcome
-from backends.analysis.moves.queue import Move, confirmed
-from backends.backend import Backend
-from backends.doctor.advice import adjust_plan
 from backends.journal.format import Closed, Entry, Note, Trip
 from backends.journal.store import Intent, Journal
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster, ConstraintKind
-from backends.model.errors import Unknown
-from backends.model.findings import Report
-from backends.model.plan import Command, Plan, VerdictKind
+from backends.model.errors import Refused, Unknown
+from backends.model.plan import VerdictKind
 from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations import unstandby
 from backends.operations.change.bans import plan_again
 from backends.operations.change.kinds import TEXTS
 from backends.operations.change.proofs import is_reached
+from backends.operations.change.proposal import propose_change
 from backends.operations.change.rules import plan_change
 from backends.operations.change.run import REJECTED
+from backends.operations.core.completion import advise, with_report
+from backends.operations.core.proposal import AnyProposal, Context, Level, Remark
 from backends.operations.core.steps import Stage
 from backends.operations.evacuation import run
+from backends.operations.move.proposal import MoveOptions, MoveProposal, propose_moves
 from backends.operations.rescue.recovery import SUPERVISION
 from backends.operations.resume import describe
 
@@ -219,30 +217,27 @@ def _past_change(cluster: Cluster, intent: Intent, past: PastAction) -> PastActi
     return replace(past, change=undo)
 
 
-class MovesBack(Struct, frozen=True):
-    plans: tuple[Plan, ...]
-    """One for each node to which VMs return. Refused ones are included."""
-    moves: tuple[Move, ...]
-    commands: tuple[Command, ...]
-
-    @property
-    def reboots(self) -> tuple[str, ...]:
-        """The VMs whose guests are stopped."""
-        return tuple(dict.fromkeys(vm for move in self.moves for vm in move.reboots))
+async def propose_undo(context: Context, past: PastAction) -> AnyProposal:
+    """The proposal of a change, or of moves. Raises `Refused` if there is none."""
+    if past.moves:
+        return await _propose_moves_back(await with_report(context), past)
+    why = f"{past.what} cannot be undone: {past.why_not}"
+    if past.command is not None:
+        why = f"to undo {past.what}, run `{past.command}`"
+    return await propose_change(context, past.change or why)
 
 
-async def plan_moves_back(backend: Backend, past: PastAction, report: Report | None) -> MovesBack:
-    """`report`: the doctor's, if there is one. Raises what `Backend.plan` raises."""
-    # Imported here, so that the board appears before the doctor is loaded.
-    from backends.doctor.recheck import check_plan
-
-    plans = []
+async def _propose_moves_back(context: Context, past: PastAction) -> MoveProposal:
+    possible, reasons = [], list[str]()
     for node in dict.fromkeys(home for _, home in past.moves):
-        plan = await backend.plan([vm for vm, home in past.moves if home == node], node)
-        plan = replace(plan, warnings=(*plan.warnings, *await backend.stopped_by_failures(plan)))
-        checked = await check_plan(backend, plan, report)
-        plans.append(adjust_plan(backend.cluster, plan, checked, time.time()))
-    possible = [plan.verdict for plan in plans if plan.verdict.kind is not VerdictKind.REFUSED]
-    moves = tuple(replace(move, undoes=past.at) for each in possible for move in confirmed(each))
-    commands = move_commands(backend.cluster, {move.vm: move.node for move in moves})
-    return MovesBack(tuple(plans), moves, tuple(commands))
+        plan = await context.backend.plan([vm for vm, home in past.moves if home == node], node)
+        if (advised := advise(context, plan.verdict)).kind is VerdictKind.REFUSED:
+            reasons += advised.reasons
+        else:
+            possible.append(plan.verdict)
+    if not possible:
+        raise Refused(f"no VM can move back now: {'; '.join(reasons)}", fix="nothing was changed")
+    refused = (Remark(reason, Level.CAUTION) for reason in reasons)
+    options = MoveOptions(undoes=past.at)
+    proposal = await propose_moves(context, f"Undo {past.what}", possible, options, refused)
+    return replace(proposal, label="Move back")

@@ -8,17 +8,27 @@ from collections.abc import Collection, Iterable, Sequence
 from contextlib import aclosing
 
 from backends.analysis.moves.batches import with_history_cleared
-from backends.analysis.moves.queue import Move
 from backends.analysis.preconditions import ending_standby, standby_unended
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend, ticking
-from backends.doctor.advice import adjust_verdict
 from backends.journal.store import Intent, Journal, JournalEntry
-from backends.model import findings as doctor
+from backends.model.audit import PlannedMoves
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused, WorkflowFailed
-from backends.model.plan import Action
-from backends.operations.core.preflight import require_permission, wait_until_safe
+from backends.model.plan import Action, Verdict
+from backends.operations.core.completion import advise, complete, with_report
+from backends.operations.core.preflight import (
+    predict_side_effects,
+    require_permission,
+    wait_until_safe,
+)
+from backends.operations.core.proposal import (
+    AnyProposal,
+    Context,
+    Proposal,
+    Remark,
+    describe_actions,
+)
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
@@ -31,15 +41,52 @@ from backends.operations.core.steps import (
     wait_until_no_migration,
 )
 from backends.operations.evacuation.run import BACK, last_evacuees
+from backends.operations.move.proposal import MoveProposal, propose_moves
 
 KIND = BACK
 NOTICED_WITHIN_S = 30.0
 
 
+async def propose_unstandby(context: Context, node: str) -> Proposal[tuple[str, ...]]:
+    """Its plan: the evacuated VMs that do not come back by themselves. Raises what
+    `require_endable` raises."""
+    cluster = context.backend.cluster
+    require_endable(cluster, node)
+    command = ending_standby(require_node(cluster, node))
+    actions = await predict_end_of_standby(context.backend, node)
+    returning = {action.resource for action in actions}
+    staying = tuple(vm for vm in vms_away(context, node) if vm not in returning)
+    draft = Proposal(
+        context=context,
+        plan=staying,
+        run=_run,
+        name=node,
+        title=f"End the standby of {node}",
+        label="End standby",
+        doing=f"ending the standby of {node}",
+        commands=with_history_cleared([command], cluster, actions),
+        main_commands=(command,),
+        actions=actions,
+        audited=PlannedMoves({}, (command,)),
+        version=cluster.version,
+        effects=(
+            *describe_actions(cluster, actions),
+            *([Remark(f"staying where they are: {', '.join(staying)}")] if staying else ()),
+        ),
+    )
+    return await complete(draft)
+
+
+async def _run(proposal: AnyProposal, report: ProgressCallback) -> None:
+    backend, journal = proposal.context.backend, proposal.context.journal
+    await end_standby(backend, proposal.name, journal, report, confirmed=proposal.stopped)
+
+
 async def predict_end_of_standby(backend: Backend, node: str) -> tuple[Action, ...]:
     """What Pacemaker would do by itself after the end of the standby."""
-    known = backend.cluster.node(node)
-    return await backend.simulate([ending_standby(known)] if known is not None else [])
+    return await predict_side_effects(
+        backend, [ending_standby(require_node(backend.cluster, node))]
+    )
 
 
 async def end_standby(
@@ -81,7 +128,8 @@ def require_endable(cluster: Cluster, node: str) -> None:
         raise Refused(reason.reason, fix=reason.fix)
     if migrating := [migration.vm for migration in cluster.migrations]:
         raise Refused(
-            f"a migration to or from it is running ({', '.join(migrating)})",
+            f"a migration is running ({', '.join(migrating)}), and a change now could restart "
+            "its guest",
             fix="wait until it has ended",
             where=node,
         )
@@ -151,28 +199,35 @@ async def _ended(backend: Backend, node: str) -> None:
                 )
 
 
-async def plan_return_moves(
-    backend: Backend,
-    node: str,
-    journal: Journal,
-    report: doctor.Report | None = None,
-    also: Iterable[str] = (),
-) -> tuple[Move, ...]:
-    """The live migrations that would bring the evacuated VMs back to this node.
+def vms_away(context: Context, node: str, also: Iterable[str] = ()) -> tuple[str, ...]:
+    """The VMs that were on the node before it was evacuated, and run elsewhere. `also`: others
+    that were seen there."""
+    cluster = context.backend.cluster
+    evacuated = (each.vm for each in last_evacuees(context.journal, cluster, node))
+    vms = filter(None, map(cluster.vm, dict.fromkeys((*evacuated, *also))))
+    return tuple(vm.id for vm in vms if vm.node not in (None, node))
 
-    With the doctor's `report`, VMs whose migration is expected to fail are left out. Offer these
-    moves after `end_standby`, since a node in standby accepts no VMs. `also`: other VMs that were
-    there before.
-    """
-    cluster = backend.cluster
-    moves = []
-    evacuated = (evacuee.vm for evacuee in last_evacuees(journal, cluster, node))
-    known = map(cluster.vm, dict.fromkeys((*evacuated, *also)))
-    away = [vm.id for vm in known if vm is not None and vm.node not in (None, node)]
-    for name, verdicts in (await backend.preview_separately(away, [node])).items():
-        verdict = verdicts[node]
-        live = verdict.kind.is_live
-        fails = report is not None and adjust_verdict(cluster, verdict, report) != verdict
-        if live and not verdict.reboots and not fails:
-            moves.append(Move(name, node, verdict.kind))
-    return tuple(moves)
+
+async def find_returns(context: Context, node: str, also: Iterable[str] = ()) -> dict[str, Verdict]:
+    """Those of `vms_away` that can migrate back live, once the standby has ended."""
+    previews = await context.backend.preview_separately(vms_away(context, node, also), [node])
+    return {
+        vm: verdict
+        for vm, verdicts in previews.items()
+        if (verdict := verdicts[node]).kind.is_live
+        if not verdict.reboots and advise(context, verdict).kind is verdict.kind
+    }
+
+
+async def propose_return(context: Context, node: str, also: Sequence[str] = ()) -> MoveProposal:
+    """Raises `Refused` if no VM can return."""
+    context = await with_report(context)
+    if not (verdicts := await find_returns(context, node, also)):
+        raise Refused(f"no VM can move back to {node} any more")
+    staying = (
+        Remark(f"{vm} was on {node} too, and stays where it is: it cannot migrate back live")
+        for vm in vms_away(context, node, also)
+        if vm not in verdicts
+    )
+    title = f"Move VMs back to {node}"
+    return await propose_moves(context, title, [*verdicts.values()], effects=staying)

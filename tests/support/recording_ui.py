@@ -27,6 +27,13 @@ from tui.session.runner import ActionRunner
 from tui.ui import Severity
 
 
+def text(dialog: Confirmation) -> str:
+    """All that can be read before anything is typed, with the details."""
+    answer = dialog.enter or dialog.typed
+    lines = (*dialog.lines, *((*answer.lines, *answer.details) if answer else ()))
+    return "\n".join(line.text.plain for line in lines)
+
+
 class RecordingBoard:
     """Carries VMs, and keeps what it is shown of them."""
 
@@ -123,10 +130,10 @@ class Table:
             session_events=session_events,
         )
         self.audits = AuditService(self.runner)
+        self.runner.last_findings = lambda: (self.doctor.report, self.audits.audit)
         self.moving = MoveAction(
             self.runner,
             board=self.board,
-            audits=self.audits,
             doctor=self.doctor,
             queue=self.queue,
             health_monitor=health_monitor,
@@ -138,11 +145,12 @@ class Table:
         _, make = self.ui.asked[-1]
         return await make(variant)
 
-    async def confirm(self) -> Confirmation:
+    async def confirm(self, *, typed: bool = False) -> Confirmation:
         """Say yes to what was asked last, and wait for its end."""
         proposal = await self.proposal()
-        assert proposal.enter is not None, proposal
-        proposal.enter.then()
+        answer = proposal.typed if typed else proposal.enter
+        assert answer is not None, proposal
+        answer.then()
         assert self.runner.under_way
         await until(lambda: not self.runner.under_way, "it at its end")
         return proposal

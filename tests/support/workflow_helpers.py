@@ -13,6 +13,7 @@ from backends.model.cluster import VM, Phase
 from backends.model.errors import VmferryError, WorkflowFailed
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from backends.model.plan import Plan
+from backends.operations.core.proposal import AnyProposal
 from backends.operations.core.safeguards import plan_safeguards
 from backends.operations.core.steps import Progress, ProgressCallback, Stage
 from backends.operations.move.run import migrate
@@ -20,6 +21,7 @@ from backends.operations.reboot.progress import unfinished_reboot
 from backends.operations.reboot.run import continue_rolling_reboot
 from backends.operations.rescue.supervision import supervise
 from backends.operations.resume import find_interrupted, resume
+from backends.operations.runner import run_proposal
 
 Workflow = Callable[..., Awaitable[None]]
 
@@ -115,3 +117,7 @@ async def go_on(backend: Backend, journal: Journal) -> None:
         except WorkflowFailed as error:
             assert "ended early" in str(error)
     await carry_out(continue_rolling_reboot, backend, stopped_reboot(backend, journal), journal)
+
+
+async def confirm_and_run(proposal: AnyProposal) -> list[Progress]:
+    return await carry_out(run_proposal, proposal, proposal.full_consent)

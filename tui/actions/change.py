@@ -6,113 +6,29 @@ change that are each other's opposite; what is selected decides which of them is
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from functools import partial
 from typing import NamedTuple
 
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
 from backends.model.errors import Unknown
-from backends.operations.change.kinds import STOPPING, TEXTS, warning_of
+from backends.model.replace import replace
+from backends.model.text import some_of
+from backends.operations.change.kinds import TEXTS
+from backends.operations.change.proposal import propose_change
 from backends.operations.change.rules import plan_change
-from backends.operations.change.run import PredictedChange, make_change, predict_change
-from backends.operations.undo import rest_of_undo
+from backends.operations.core.proposal import Level, Proposal, Remark
 from tui.action import ActionSpec, Scope
-from tui.actions.clear import WORD, predicted_lines
 from tui.dialogs.content import (
     READ_ONLY,
-    Answer,
     Confirmation,
-    Line,
-    Then,
-    commands_lines,
-    plain,
-    point,
-    refused,
-    warning,
 )
+from tui.dialogs.proposal import proposal_dialog
 from tui.session.queue import QueueService
-from tui.session.runner import NO_NODE, NO_VM, ActionRunner, RunningAction
-from widgets.base.marks import Tone
+from tui.session.runner import NO_NODE, NO_VM, ActionRunner
 from widgets.base.selection import Selection
 
-_WORDS = {ChangeKind.STOP: "STOP", ChangeKind.POWER_OFF: "POWEROFF"}
-_DESTRUCTIVE = (*STOPPING, ChangeKind.CONFIRM_FENCING)
 _LIFETIMES = (("for 2 hours", 7200), ("for a day", 86400), ("until it is lifted", None))
 """How long a ban or a preference may last, in words and in seconds."""
-
-
-def change_dialog(
-    cluster: Cluster,
-    change: Change,
-    predicted: PredictedChange,
-    then: Then,
-    option: str | None = None,
-) -> Confirmation:
-    """What the change does, what the scheduler would do because of it, and its commands. `option`:
-    how long the next variant would last."""
-    texts = TEXTS[change.kind]
-    if predicted.objection is not None:
-        return refused(predicted.objection)
-    answer = Answer(texts.title.format(change.name), then)
-    stopped = bool(predicted.stopped) or change.kind in _DESTRUCTIVE
-    return Confirmation(
-        lines=(
-            *_warning(cluster, change),
-            *predicted_lines(
-                cluster,
-                predicted.actions,
-                "What the scheduler would do",
-                change.vm if change.kind is ChangeKind.POWER_OFF else None,
-            ),
-            *map(warning, predicted.risks),
-            *_undo(change),
-            *commands_lines([step.command for step in change.steps]),
-        ),
-        enter=None if stopped else answer,
-        typed=answer if stopped else None,
-        words=_words(change),
-        purpose=_purpose(cluster, change),
-        option=option,
-        variants=len(_LIFETIMES),
-        bad=stopped,
-        version=cluster.version,
-    )
-
-
-_PURPOSES = {
-    ChangeKind.STOP: "stop the guest",
-    ChangeKind.POWER_OFF: "cut its power",
-    ChangeKind.CONFIRM_FENCING: "confirm that this node has no power",
-}
-
-
-def _purpose(cluster: Cluster, change: Change) -> str:
-    if change.kind in STOPPING and cluster.vm(change.vm) is None:
-        return f"{change.kind} it, and what depends on it"
-    return _PURPOSES.get(change.kind, "stop and start the guest")
-
-
-def _words(change: Change) -> tuple[str, ...]:
-    """The words that confirm it. A fencing takes the name, so that the right node is meant."""
-    if change.kind is ChangeKind.CONFIRM_FENCING:
-        return (change.name,)
-    word = _WORDS.get(change.kind, WORD)
-    return (change.name, word) if change.name else (word,)
-
-
-def _warning(cluster: Cluster, change: Change) -> Sequence[Line]:
-    text = warning_of(cluster, change)
-    if not text:
-        return ()
-    return (point(text, Tone.BAD, "✖") if change.kind in _DESTRUCTIVE else warning(text),)
-
-
-def _undo(change: Change) -> Sequence[Line]:
-    if change.undo:
-        return ()
-    why = TEXTS[change.kind].no_undo
-    return (plain(""), plain(f"This cannot be undone: {why}.", Tone.MUTED)) if why else ()
 
 
 Kinds = tuple[ChangeKind, ...]
@@ -299,30 +215,19 @@ class ChangeAction:
             change = self._queue.objection() or plan_change(
                 backend.cluster, kind, name, lifetime_s=lifetime_s
             )
-            if isinstance(change, str):
-                return refused(change)
-            predicted = await predict_change(backend, change)
-            return change_dialog(
-                backend.cluster,
-                change,
-                predicted,
-                partial(carry_out_change, self._runner, change, predicted.stopped),
-                _LIFETIMES[(variant + 1) % len(_LIFETIMES)][0] if limited else None,
+            proposal = await propose_change(self._runner.context, change)
+            return replace(
+                proposal_dialog(_mention_marks(proposal, chosen), self._runner.start),
+                option=_LIFETIMES[(variant + 1) % len(_LIFETIMES)][0] if limited else None,
+                variants=len(_LIFETIMES),
             )
 
         self._runner.propose(TEXTS[kind].title.format(name), make)
 
 
-def carry_out_change(runner: ActionRunner, change: Change, confirmed: tuple[str, ...]) -> None:
-    """Start a confirmed change. `confirmed`: the VMs whose guests it may stop."""
-    doing = TEXTS[change.kind].doing.format(change.name)
-    vms = tuple(dict.fromkeys((change.vm, *confirmed) if change.vm else confirmed))
-    title = TEXTS[change.kind].title.format(change.name)
-    action = RunningAction(vms, doing, f"{title}: not done", whole_node=not change.vm)
-
-    def tell_the_rest() -> None:
-        if rest := rest_of_undo(runner.journal, runner.backend.cluster, change.undoes):
-            runner.warn(rest, "Partly undone")
-
-    workflow = partial(make_change, runner.backend, change, runner.journal, confirmed=confirmed)
-    runner.carry_out(action, workflow, tell_the_rest)
+def _mention_marks(proposal: Proposal[Change], chosen: Selection) -> Proposal[Change]:
+    others = sorted(chosen.marked - {proposal.name})
+    if not (others and proposal.plan.vm):
+        return proposal
+    text = f"Only {proposal.name}. The marks on {some_of(others)} count for moves alone."
+    return replace(proposal, effects=(Remark(text, Level.CAUTION), *proposal.effects))

@@ -2,189 +2,32 @@
 
 from __future__ import annotations
 
-import asyncio
-import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from functools import partial
 from typing import Protocol
 
-from msgspec import Struct
-
 from backends.analysis.constraints import deliberate_removed_by_move
 from backends.analysis.moves.balance import best_target
-from backends.analysis.moves.queue import confirmed
-from backends.analysis.moves.verdict import deciding_state, make_plan
-from backends.audit.impact import audit_plan
-from backends.doctor.advice import adjust_plan
-from backends.model.cluster import Cluster
+from backends.analysis.moves.verdict import deciding_state
+from backends.model.cluster import VM, Cluster
 from backends.model.errors import VmferryError
-from backends.model.plan import Command, Plan, Verdict, VerdictKind
-from backends.model.replace import replace
-from backends.operations.core.protection import protections, with_on_fail_block
+from backends.model.plan import Verdict
+from backends.operations.core.protection import protections
+from backends.operations.core.steps import require_vm
+from backends.operations.move.proposal import MoveOptions, MoveProposal, propose_move
 from tui.action import ActionSpec, Scope
 from tui.dialogs.content import (
-    MEANINGS,
-    Answer,
+    Choices,
     Confirmation,
-    Line,
-    commands_lines,
-    heading,
-    numbered,
-    plain,
-    point,
-    verdict_line,
-    warning,
+    Switch,
 )
-from tui.session.audit import AuditService
+from tui.dialogs.proposal import proposal_dialog
 from tui.session.doctor import DoctorService
 from tui.session.health import HealthMonitor
 from tui.session.queue import QueueService
 from tui.session.runner import NO_VM, ActionRunner, names
-from widgets.base.marks import Tone
 from widgets.base.selection import Selection
-
-WORD = "REBOOT"
-
-
-class MoveOptions(Struct, frozen=True):
-    protect: bool = False
-    """Set `on-fail=block` first, so that a failed migration does not reboot the guest."""
-    keep: bool = False
-    """Keep the constraint of the move."""
-
-
-def option_sets(plan: Plan, *, protectable: bool, keepable: bool) -> tuple[MoveOptions, ...]:
-    """The combinations of options that the operator can choose from. If the VM would return, the
-    first one after none keeps it there."""
-    can = bool(plan.commands)
-    protect = (False, True) if protectable and can and _tried_live(plan) else (False,)
-    keep = (False, True) if keepable and can else (False,)
-    ways = [MoveOptions(each, stays) for stays in keep for each in protect]
-    if plan.verdict.returns_to is not None:
-        ways.sort(key=lambda way: way.protect)
-    return tuple(ways)
-
-
-def move_dialog(
-    plan: Plan,
-    protections: tuple[Command, ...],
-    way: MoveOptions,
-    offered: Sequence[MoveOptions],
-    then: Callable[[Plan, MoveOptions], None],
-) -> Confirmation:
-    """The dialog for a plan with the options `way`. `protections`: the commands that set
-    `on-fail=block`."""
-    can, reboots, protected = bool(plan.commands), plan.reboots, way.protect
-    sent = (*protections, *plan.commands) if protected else plan.commands
-    lines = [*_verdict(plan)]
-    if can:
-        offer = []
-        if MoveOptions(True, way.keep) in offered and not protected:
-            offer = [point(_OFFER, Tone.MUTED, "^o" if reboots else "o")]
-        if reboots:  # what prevents the reboot must be read without scrolling
-            lines += offer
-        lines += _steps(plan, protected=protected)
-        lines += commands_lines(sent)
-        lines += _risks(plan, protected=protected)
-        if not reboots:
-            lines += offer
-    fails = plan.verdict.kind is VerdictKind.FAILS
-    label = "Move with reboot" if reboots else "Try anyway" if fails else "Move"
-    answer = Answer(label, lambda: then(plan, way)) if can else None
-    return Confirmation(
-        lines=tuple(lines),
-        enter=None if reboots else answer,
-        typed=answer if reboots else None,
-        words=(*plan.vms, WORD) if len(plan.vms) == 1 else (WORD,),
-        option=", ".join(_named(way, offered)) or None,
-        variants=len(offered),
-        bad=reboots or fails or not can,
-        version=plan.verdict.version,
-    )
-
-
-def _named(way: MoveOptions, offered: Sequence[MoveOptions]) -> Iterator[str]:
-    """The options that can be chosen, and whether each is on."""
-    if any(each.protect for each in offered):
-        yield f"on-fail=block: {'on' if way.protect else 'off'}"
-    if any(each.keep for each in offered):
-        yield f"keep: {'on' if way.keep else 'off'}"
-
-
-_OFFER = (
-    "set on-fail=block first: if the migration fails, the guest keeps running where it is. The "
-    "setting remains."
-)
-_BLOCKED = (
-    "With on-fail=block, a failed migration does not restart the guest: it keeps running where it "
-    "is. Press a to recover it."
-)
-
-
-_MIGRATION_WOULD_FAIL = (
-    "Pacemaker would try a live migration, but that is expected to fail and stop a guest."
-)
-
-
-_BESIDE = "The migration itself is live, but its side effects shut a guest down:"
-
-
-def _tried_live(plan: Plan) -> bool:
-    """Whether Pacemaker would try to migrate all VMs live, even if that is expected to fail."""
-    return not any(map(plan.verdict.restarts, plan.vms))
-
-
-def _verdict(plan: Plan) -> Iterator[Line]:
-    verdict = plan.verdict
-    _, tone, meaning = MEANINGS[verdict.kind]
-    if verdict.kind is VerdictKind.REBOOT and _tried_live(plan):
-        meaning = _MIGRATION_WOULD_FAIL
-    elif verdict.kind.rank < VerdictKind.FAILS.rank and plan.reboots:
-        meaning = _BESIDE
-    returns = f"to {verdict.returns_to}" if verdict.kind is VerdictKind.RETURNS else ""
-    yield verdict_line(verdict.kind, returns)
-    yield plain(meaning)
-    for reason in verdict.reasons:
-        yield point(reason, tone)
-    for text in plan.improvements:
-        yield point(text, Tone.OK, "✔")
-
-
-def _steps(plan: Plan, *, protected: bool) -> Iterator[Line]:
-    yield heading("What will happen")
-    steps = plan.steps if len(plan.vms) == 1 else _in_turn(plan)
-    yield from numbered((*((_PROTECT.format(", ".join(plan.vms)),) if protected else ()), *steps))
-    if len(plan.vms) > 1:
-        yield plain(_QUEUED.format("kept" if plan.keep else "removed"))
-    if plan.deadline_s is not None:
-        text = f"     Pacemaker allows {plan.deadline_s:.0f} s for the live migration."
-        yield plain(text, Tone.MUTED)
-
-
-def _risks(plan: Plan, *, protected: bool) -> Iterator[Line]:
-    if plan.warnings or protected:
-        yield heading("Risks")
-    for text in plan.warnings:
-        yield warning(text)
-    if protected:
-        yield point(_BLOCKED, Tone.OK, "✔")
-
-
-def _in_turn(plan: Plan) -> Iterator[str]:
-    """One step for each VM. What is done with each of them is described once, below the list."""
-    for vm in plan.vms:
-        how = "shut down and started again" if plan.verdict.restarts(vm) else "live"
-        yield f"{vm} moves to {plan.node}, {how}"
-
-
-_QUEUED = (
-    "The moves are queued. For each VM, vmferry sets a constraint, and waits until the VM is "
-    "confirmed on its target. The constraint is then {}. Only VMs that would survive a failed "
-    "migration move in parallel. The queue stops at the first failure."
-)
-_PROTECT = "set on-fail=block on migrate_to and migrate_from of {0}; this does not restart it"
-
 
 PICK_UP = ActionSpec(
     "pick_up",
@@ -226,14 +69,12 @@ class MoveAction:
         *,
         board: DragBoard,
         doctor: DoctorService,
-        audits: AuditService,
         queue: QueueService,
         health_monitor: HealthMonitor,
     ) -> None:
         self._runner = runner
         self._board = board
         self._doctor = doctor
-        self._audits = audits
         self._queue = queue
         self._health_monitor = health_monitor
         self._verdicts: Mapping[str, Verdict] = {}
@@ -304,44 +145,34 @@ class MoveAction:
     def dropped(self, vms: tuple[str, ...], node: str) -> None:
         """Propose the move."""
         self.put_back()
-        backend = self._runner.backend
+        choices = Choices()
 
-        async def make(variant: int) -> Confirmation:
-            plan = await backend.plan(vms, node)
-            cluster = backend.cluster
-            moving = [vm for vm in map(cluster.vm, vms) if vm is not None]
-            offered = option_sets(
-                plan,
-                protectable=bool(protections(moving)),
-                # Offered only if a VM would return without the constraint, or if the move removes
-                # one that was set on purpose. Otherwise a constraint would be left that nobody
-                # meant to set.
-                keepable=plan.verdict.returns_to is not None
-                or all(deliberate_removed_by_move(vm, node) for vm in moving),
-            )
-            way = offered[variant % len(offered)]
-            if way.keep:
-                plan = await backend.plan(vms, node, keep=True)
-            if way.protect:
-                cluster = with_on_fail_block(cluster, vms)
-                plan = make_plan(cluster, plan.verdict, keep=way.keep)
-            # Imported late: the board is shown before the doctor is loaded.
-            from backends.doctor.recheck import check_plan
-
-            sent = protections(moving) if way.protect else ()
-            report, stopped, losses = await asyncio.gather(
-                check_plan(backend, plan, self._doctor.report),
-                backend.stopped_by_failures(plan, sent),
-                audit_plan(backend, plan, self._audits.audit),
-            )
-            plan = losses.added_to(replace(plan, warnings=(*plan.warnings, *stopped)))
-            plan = adjust_plan(cluster, plan, report, time.time())
-            return move_dialog(plan, protections(moving), way, offered, self._move)
+        async def make(_variant: int) -> Confirmation:
+            options = MoveOptions(protect="protect" in choices, keep="keep" in choices)
+            proposal = await propose_move(self._runner.context, vms, node, options)
+            return proposal_dialog(proposal, self._move, _switches(proposal, choices))
 
         self._runner.propose(f"Move {names(vms)} to {node}", make)
 
-    def _move(self, plan: Plan, way: MoveOptions) -> None:
-        for vm in self._board.marked.intersection(plan.vms):
+    def _move(self, proposal: MoveProposal) -> None:
+        for vm in self._board.marked.intersection(proposal.verdicts[0].vms):
             self._board.toggle(vm)
-        moves = confirmed(plan.verdict)
-        self._queue.enqueue([replace(m, protect=way.protect, keep=way.keep) for m in moves])
+        self._queue.enqueue(proposal)
+
+
+def protection_switch(choices: Choices, vms: Sequence[VM]) -> Iterator[Switch]:
+    if protections(vms):
+        yield choices.switch("protect", "f", "on-fail=block for good")
+
+
+def _switches(proposal: MoveProposal, choices: Choices) -> Iterator[Switch]:
+    """Keeping the constraint is offered only if a VM would return without it, or if it replaces one
+    that was set on purpose."""
+    if proposal.refusal is not None:
+        return
+    [verdict], cluster = proposal.verdicts, proposal.context.backend.cluster
+    vms = [require_vm(cluster, name) for name in verdict.vms]
+    yield from protection_switch(choices, [vm for vm in vms if not verdict.restarts(vm.id)])
+    replaces = all(deliberate_removed_by_move(vm, verdict.node) for vm in vms)
+    if "keep" in choices or verdict.returns_to is not None or replaces:
+        yield choices.switch("keep", "k", f"keep the constraint: prefer {verdict.node}")

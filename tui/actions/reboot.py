@@ -3,48 +3,41 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import chain, repeat
 
 from backends.backend import Backend
-from backends.journal.store import JournalEntry
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused
 from backends.model.reboot import Pause
+from backends.model.replace import replace
 from backends.operations.core.protection import protections
-from backends.operations.core.steps import RunWorkflow
-from backends.operations.evacuation.rules import Outcome
 from backends.operations.reboot.outdated import outdated
 from backends.operations.reboot.plan import new_mark, plan_rolling_reboot
-from backends.operations.reboot.progress import standing, unfinished_reboot
-from backends.operations.reboot.readiness import Examination, find_problems
-from backends.operations.reboot.remaining import commands_to_end, plan_rest
-from backends.operations.reboot.rules import WAY, RollingRebootPlan, Turn, members
-from backends.operations.reboot.run import (
-    continue_rolling_reboot,
-    end_rolling_reboot,
-    rolling_reboot,
+from backends.operations.reboot.progress import unfinished_reboot
+from backends.operations.reboot.proposal import (
+    RebootProposal,
+    propose_end,
+    propose_reboot,
+    propose_rest,
 )
+from backends.operations.reboot.readiness import Examination, find_problems
+from backends.operations.reboot.rules import Turn, members
 from tui.action import ActionSpec, Scope
 from tui.dialogs.content import (
-    Answer,
+    Choices,
     Confirmation,
-    Line,
     Switch,
-    commands_lines,
-    heading,
     plain,
-    point,
     refused,
-    warning,
 )
+from tui.dialogs.proposal import proposal_dialog
 from tui.session.queue import QueueService
 from tui.session.runner import ActionRunner, RunningAction
-from widgets.base.marks import WOULD_REBOOT, Tone
 from widgets.base.selection import Selection
 
-WORD = "REBOOT"
 ROLLING_REBOOT = ActionSpec(
     "rolling_reboot",
     "Rolling reboot",
@@ -54,19 +47,11 @@ ROLLING_REBOOT = ActionSpec(
     help="Rolling reboot; their VMs keep running",
     command="rolling-reboot",
 )
-_PAUSES = (
-    "vmferry pauses each time a node is back, still in standby and without VMs. Choose the same "
-    "action again to continue."
-)
-_PROTECTED = (
-    "With on-fail=block, a failed migration does not restart its guest. At the end, on-fail is "
-    "restored."
-)
 _LEAVE_OUT, _RESTART, _SHUT_DOWN = range(3)
 _OPTIONS = {
-    _LEAVE_OUT: "VMs that cannot migrate live: leave their nodes out",
-    _RESTART: "VMs that cannot migrate live: restart them",
-    _SHUT_DOWN: "VMs that cannot migrate live: shut them down meanwhile",
+    _LEAVE_OUT: "not live: skip node",
+    _RESTART: "not live: restart VM",
+    _SHUT_DOWN: "not live: shut VM down",
 }
 
 
@@ -75,87 +60,27 @@ class _Draft:
     """What the operator chooses while the dialog is open, and what is asked only once for it."""
 
     mark: str
-    outdated: bool = False
-    protect: bool = False
-    pause: bool = False
-    found: Examination | None = None
+    nodes: Choices
+    options: Choices = field(default_factory=Choices)
+    examination: Examination | None = None
     needing: Mapping[str, str] = field(default_factory=dict)
     """The nodes that need a reboot, and why."""
 
-    def switches(self, cluster: Cluster) -> Iterator[Switch]:
-        if 0 < len(self.needing) < len(members(cluster)):
-            yield self._switch("n", "only outdated nodes", "outdated")
+    def switches(self, cluster: Cluster, turns: Sequence[Turn]) -> Iterator[Switch]:
+        live = {turn.node: f"{len(turn.evacuation.moves)} live" for turn in turns}
+        nodes = members(cluster)
+        for node, key in zip(nodes, chain("123456789", repeat("")), strict=False):
+            notes = "; ".join(filter(None, (live.get(node, "left out"), self.needing.get(node))))
+            yield self.nodes.switch(node, key, f"{node:<{max(map(len, nodes))}}  {notes}")
+        if 0 < len(self.needing) < len(nodes):
+            yield self.options.switch("outdated", "n", "only outdated nodes")
+        yield self.options.switch("pause", "t", "pause each time a node is back")
         if protections(cluster.vms):
-            yield self._switch("b", "on-fail=block", "protect")
-        yield self._switch("t", "pause each time", "pause")
+            yield self.options.switch("protect", "f", "on-fail=block from the start to the end")
 
-    def _switch(self, key: str, text: str, name: str) -> Switch:
-        on = getattr(self, name)
-        return Switch(key, text, on, partial(setattr, self, name, not on))
-
-
-def rolling_reboot_dialog(
-    plan: RollingRebootPlan,
-    variant: int,
-    answer: Answer,
-    *,
-    selectable: bool,
-    needing: Mapping[str, str],
-    switches: Iterable[Switch],
-) -> Confirmation:
-    """The dialog for one variant. `selectable`: whether there are VMs to decide about. `needing`:
-    the nodes that need a reboot, and why."""
-    return Confirmation(
-        lines=tuple(_lines(plan, needing)),
-        enter=answer if plan.turns and not plan.stopped else None,
-        typed=answer if plan.turns and plan.stopped else None,
-        words=(WORD,),
-        option=_OPTIONS[variant] if selectable else None,
-        variants=len(_OPTIONS),
-        switches=tuple(switches),
-        bad=bool(plan.stopped),
-    )
-
-
-def _lines(plan: RollingRebootPlan, needing: Mapping[str, str]) -> Iterator[Line]:
-    yield plain(
-        "Each node in turn is emptied and rebooted, and gets its VMs back; the DC comes last."
-    )
-    if plan.reboot.pauses:
-        yield plain(_PAUSES)
-    for turn in plan.turns:
-        yield heading(turn.node)
-        if turn.node in needing:
-            yield point(needing[turn.node], Tone.MUTED)
-        yield from _fates(turn)
-    if plan.left_out:
-        yield heading("Not rebooted")
-    for node, why in plan.left_out.items():
-        yield point(f"{node}: {why}", Tone.WARN, "‖")
-    if plan.problems or plan.duration_text or plan.last:
-        yield heading("Risks")
-    if plan.duration_text:
-        yield point(plan.duration_text, Tone.MUTED)
-    for problem in plan.problems:
-        yield warning(problem.text)
-    if plan.last:
-        yield point(_PROTECTED, Tone.OK, "✔")
-    yield from commands_lines(plan.commands)
-
-
-def _fates(turn: Turn) -> Iterator[Line]:
-    bad = WOULD_REBOOT.glyph
-    for vm in turn.shut_down:
-        yield point(f"{vm} is shut down until {turn.node} is back", Tone.BAD, bad)
-    for each in turn.evacuation.vms:
-        where = f" → {each.goes_to(WAY)}" if each.goes_to(WAY) else ""
-        if each.fate(WAY) is Outcome.LIVE:
-            yield point(f"{each.vm} moves live{where}, and back", Tone.OK, "✔")
-        else:
-            text = f"{each.vm} {each.fate(WAY).value}{where}, and again when it returns"
-            yield point(text, Tone.BAD, bad)
-    if not turn.shut_down and not turn.evacuation.vms:
-        yield point("no VM runs there", Tone.MUTED)
+    def chosen_nodes(self, cluster: Cluster) -> list[str]:
+        nodes = self.needing if "outdated" in self.options else members(cluster)
+        return [node for node in nodes if node in self.nodes]
 
 
 async def _needing_reboot(backend: Backend) -> Mapping[str, str]:
@@ -180,107 +105,60 @@ class RollingRebootAction:
     def begin(self, chosen: Selection) -> None:
         runner = self._runner
         if unfinished_reboot(runner.journal, runner.backend.cluster) is not None:
-            runner.propose("Continue the rolling reboot", partial(self._propose_rest, chosen))
+            runner.propose("Continue the rolling reboot", partial(self._make_rest, Choices()))
         else:
-            make = partial(self._propose, chosen, _Draft(new_mark()))
+            make = partial(
+                self._make, _Draft(new_mark(), Choices(*members(runner.backend.cluster)))
+            )
             runner.propose("Reboot the nodes one after the other", make)
 
-    async def _propose(self, chosen: Selection, draft: _Draft, variant: int) -> Confirmation:
-        if reason := self.objection(chosen):
-            return refused(reason)
-        backend, variant = self._runner.backend, variant % len(_OPTIONS)
-        if draft.found is None:  # it takes seconds
-            draft.found, draft.needing = await asyncio.gather(
+    async def _make(self, draft: _Draft, variant: int) -> Confirmation:
+        self._queue.require_free(alone=True)
+        backend = self._runner.backend
+        if draft.examination is None:  # it takes seconds
+            draft.examination, draft.needing = await asyncio.gather(
                 find_problems(backend), _needing_reboot(backend)
             )
+        if not (nodes := draft.chosen_nodes(backend.cluster)):
+            switches = tuple(draft.switches(backend.cluster, ()))
+            return Confirmation((plain("Choose at least one node."),), switches=switches)
         make = partial(
             plan_rolling_reboot,
             backend,
-            tuple(draft.needing) if draft.outdated else (),
-            pauses=(Pause.AFTER,) if draft.pause else (),
-            protect=draft.protect,
+            nodes,
+            pauses=(Pause.AFTER,) if "pause" in draft.options else (),
+            protect="protect" in draft.options,
             mark=draft.mark,
-            found=draft.found,
+            found=draft.examination,
         )
         plan = await make()
-        open_ = [vm for vms in plan.undecided.values() for vm in vms]
-        if open_ and variant != _LEAVE_OUT:
+        undecided = [vm for vms in plan.undecided.values() for vm in vms]
+        if undecided and variant != _LEAVE_OUT:
             plan = await make(
-                restarted=open_ if variant == _RESTART else (),
-                shut_down=open_ if variant == _SHUT_DOWN else (),
+                restarted=undecided if variant == _RESTART else (),
+                shut_down=undecided if variant == _SHUT_DOWN else (),
             )
-        journal = self._runner.journal
-        work = partial(rolling_reboot, backend, plan, journal, on_queue=self._queue.watch)
-        answer = Answer("Reboot the nodes", lambda: self._carry_out(work))
-        return rolling_reboot_dialog(
-            plan,
-            variant,
-            answer,
-            selectable=bool(open_),
-            needing=draft.needing,
-            switches=draft.switches(backend.cluster),
-        )
+        context = replace(self._runner.context, report=draft.examination.report)
+        proposal = await propose_reboot(context, plan, self._queue.watch)
+        dialog = proposal_dialog(proposal, self._start, draft.switches(backend.cluster, plan.turns))
+        option = _OPTIONS[variant] if undecided else None
+        return replace(dialog, option=option, variants=len(_OPTIONS))
 
-    async def _propose_rest(self, chosen: Selection, variant: int) -> Confirmation:
-        if reason := self.objection(chosen):
-            return refused(reason)
-        runner = self._runner
-        found = unfinished_reboot(runner.journal, runner.backend.cluster)
-        entry = runner.journal.lock(found[0]) if found is not None else None
-        if found is None or entry is None:
-            return refused("it has ended, or another vmferry is carrying it out")
-        give_up, path = bool(variant % 2), found[0]
-
-        def confirmed(accepted: tuple[str, ...] = ()) -> None:
-            again = runner.journal.lock(path)
-            if again is not None:
-                self._carry_out(self._rest(again, accepted, give_up=give_up))
-
-        lines = [
-            plain("A rolling reboot has paused or stopped. vmferry has changed nothing since then.")
-        ]
-        enter: Answer | None = Answer("Give up", confirmed)
+    async def _make_rest(self, choices: Choices, _variant: int) -> Confirmation:
+        self._queue.require_free(alone=True)
+        context = self._runner.context
+        switches = (choices.switch("end", "g", "give up, and leave the nodes as they are"),)
         try:
-            lines += map(point, standing(runner.backend.cluster, entry).split("; "))
-            if not give_up:
-                plan = await plan_rest(runner.backend, runner.journal, entry)
-                keys = tuple(each.key for each in plan.problems)
-                enter = Answer("Continue", partial(confirmed, keys))
-                lines += (warning(f"new since the plan: {each.text}") for each in plan.problems)
-                lines += commands_lines(plan.commands)
+            if "end" in choices:
+                proposal = await propose_end(context)
             else:
-                lines += commands_lines(await commands_to_end(runner.backend, entry))
+                proposal = await propose_rest(context, self._queue.watch)
         except Refused as error:
-            enter = None
-            lines.append(warning(error.text))
-        finally:
-            entry.release()
-        return Confirmation(
-            lines=tuple(lines),
-            enter=enter,
-            option="leave the nodes as they are" if give_up else "continue with the next step",
-        )
+            return replace(refused(error.text), switches=switches)
+        return proposal_dialog(proposal, self._start, switches)
 
-    def _rest(
-        self, entry: JournalEntry, accepted: tuple[str, ...], *, give_up: bool
-    ) -> RunWorkflow:
-        backend = self._runner.backend
-        if give_up:
-            return partial(end_rolling_reboot, backend, entry)
-        return partial(
-            continue_rolling_reboot,
-            backend,
-            entry,
-            self._runner.journal,
-            on_queue=self._queue.watch,
-            accepted=accepted,
-        )
-
-    def _carry_out(self, work: RunWorkflow) -> None:
+    def _start(self, proposal: RebootProposal) -> None:
         action = RunningAction(
-            (),
-            "rebooting the nodes one after the other",
-            "The rolling reboot has stopped",
-            whole_node=True,
+            (), proposal.doing, "The rolling reboot has stopped", whole_node=True
         )
-        self._runner.carry_out(action, work)
+        self._runner.start(proposal, action=action)

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
+from backends.operations.rescue.proposal import abort_or_recover
 from backends.operations.rescue.steps import RescueMode
 from tui.action import Action, ActionSpec
 from tui.actions.balance import BALANCE, BalanceAction
@@ -19,7 +20,7 @@ from tui.actions.evacuation import EVACUATE, EvacuateAction
 from tui.actions.logs import OPEN_LOGS, OpenLogsAction
 from tui.actions.move import PICK_UP
 from tui.actions.reboot import ROLLING_REBOOT, RollingRebootAction
-from tui.actions.rescue import ABORT, GUARD, RescueAction, abort_or_recover
+from tui.actions.rescue import ABORT, GUARD, RescueAction
 from tui.actions.services import Services
 from tui.actions.shell import SHELL, ShellAction
 from tui.actions.tuning import DOWNTIME, SPEED, TuneAction, downtime_dialog, speed_dialog
@@ -40,22 +41,20 @@ def change_action(offered: OfferedChange, given: Services) -> Action:
 
 ACTIONS = (
     Registration(ABORT, lambda g: RescueAction(g.runner, g.queue, abort_or_recover)),
-    Registration(EVACUATE, lambda g: EvacuateAction(g.runner, doctor=g.doctor, audits=g.audits,
-                                                    queue=g.queue)),
+    Registration(EVACUATE, lambda g: EvacuateAction(g.runner, g.queue)),
     Registration(GUARD, lambda g: RescueAction(g.runner, g.queue, lambda _vm: RescueMode.GUARD)),
     Registration(DOWNTIME, lambda g: TuneAction(g.runner, "Allow more downtime for {0}",
                                                    downtime_dialog, copies=g.copies)),
     Registration(SPEED, lambda g: TuneAction(g.runner, "Migrate {0} faster", speed_dialog,
                                                 copies=g.copies)),
-    Registration(BRING_BACK, lambda g: EndStandbyAction(g.runner, doctor=g.doctor, queue=g.queue,
+    Registration(BRING_BACK, lambda g: EndStandbyAction(g.runner, g.queue,
                                                         seen=g.session_events.before_standby)),
-    Registration(BALANCE, lambda g: BalanceAction(g.runner, doctor=g.doctor, audits=g.audits,
-                                                  queue=g.queue)),
+    Registration(BALANCE, lambda g: BalanceAction(g.runner, g.queue)),
     Registration(ROLLING_REBOOT, lambda g: RollingRebootAction(g.runner, g.queue)),
     Registration(EXAMINE, lambda g: g.doctor),
     Registration(PICK_UP, lambda g: g.moving),
     Registration(CHECKLIST, lambda g: ChecklistAction(g.runner, g.checklist)),
-    Registration(CLEAR, lambda g: ClearAction(g.runner, g.doctor)),
+    Registration(CLEAR, lambda g: ClearAction(g.runner)),
     Registration(OPEN_LOGS, lambda g: OpenLogsAction(g.runner, g.session_events, g.open_logs)),
     Registration(CONSOLE, lambda g: ConsoleAction(g.runner)),
     Registration(DOMAIN_XML, lambda g: DomainAction(g.runner)),
@@ -63,7 +62,7 @@ ACTIONS = (
     Registration(WHY, lambda g: ExplainAction(g.runner, g.session_history, g.health_monitor,
                                               g.session_events)),
     *(Registration(each.spec, partial(change_action, each)) for each in CHANGES),
-    Registration(UNDO, lambda g: UndoAction(g.runner, g.queue, g.doctor)),
+    Registration(UNDO, lambda g: UndoAction(g.runner, g.queue)),
 )  # fmt: skip
 
 SPECS = {spec.name: spec for spec, _ in ACTIONS}

@@ -6,26 +6,24 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 
 from backends.model.cluster import Cluster
+from backends.model.errors import Refused
 from backends.model.replace import replace
 from backends.model.text import moment_text
-from backends.operations.change.run import predict_change
-from backends.operations.undo import MovesBack, PastAction, past_actions, plan_moves_back
+from backends.operations.undo import (
+    PastAction,
+    past_actions,
+    propose_undo,
+    rest_of_undo,
+)
 from tui.action import ActionSpec, Scope
-from tui.actions.change import carry_out_change, change_dialog
-from tui.actions.move import WORD
 from tui.dialogs.content import (
-    MEANINGS,
     READ_ONLY,
-    Answer,
     Confirmation,
     Line,
-    commands_lines,
-    heading,
     plain,
     point,
-    warning,
 )
-from tui.session.doctor import DoctorService
+from tui.dialogs.proposal import proposal_dialog
 from tui.session.queue import QueueService
 from tui.session.runner import ActionRunner
 from widgets.base.marks import Tone
@@ -46,10 +44,9 @@ _NOTHING = "vmferry has done nothing on this cluster that can be undone."
 class UndoAction:
     """`o` in its dialog goes back further."""
 
-    def __init__(self, runner: ActionRunner, queue: QueueService, doctor: DoctorService) -> None:
+    def __init__(self, runner: ActionRunner, queue: QueueService) -> None:
         self._runner = runner
         self._queue = queue
-        self._doctor = doctor
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
         return not self._runner.read_only
@@ -81,37 +78,16 @@ class UndoAction:
         )
 
     async def _dialog(self, past: PastAction) -> Confirmation:
-        backend = self._runner.backend
-        if past.moves:
-            back = await plan_moves_back(backend, past, self._doctor.report)
-            return _moves_dialog(
-                back, Answer("Move back", partial(self._queue.enqueue, back.moves))
-            )
-        if past.change is None:
-            return Confirmation((plain(past.why_not or f"To undo this, run: {past.command}"),))
-        predicted = await predict_change(backend, past.change)
-        then = partial(carry_out_change, self._runner, past.change, predicted.stopped)
-        return change_dialog(backend.cluster, past.change, predicted, then)
+        def tell_the_rest() -> None:
+            if rest := rest_of_undo(self._runner.journal, self._runner.backend.cluster, past.at):
+                self._runner.warn(rest, "Partly undone")
 
-
-def _moves_dialog(back: MovesBack, answer: Answer) -> Confirmation:
-    lines = [heading("What the scheduler predicts")]
-    for plan in back.plans:
-        glyph, tone, _ = MEANINGS[plan.verdict.kind]
-        lines.append(
-            point(f"{', '.join(plan.vms)} → {plan.node}  {plan.verdict.title}", tone, glyph)
-        )
-        lines += [point(reason, tone) for reason in plan.verdict.reasons]
-    if risks := dict.fromkeys(text for plan in back.plans for text in plan.warnings):
-        lines += [heading("Risks"), *map(warning, risks)]
-    return Confirmation(
-        (*lines, *commands_lines(back.commands)),
-        enter=answer if back.moves and not back.reboots else None,
-        typed=answer if back.reboots else None,
-        words=(WORD,),
-        bad=bool(back.reboots) or not back.moves,
-        version=back.plans[0].verdict.version,
-    )
+        try:
+            proposal = await propose_undo(self._runner.context, past)
+        except Refused as error:
+            return Confirmation((plain(error.what),))
+        start = partial(self._runner.start, then=tell_the_rest)
+        return proposal_dialog(proposal, self._queue.enqueue if past.moves else start)
 
 
 def _listed(cluster: Cluster, past: Sequence[PastAction], chosen: int) -> Iterator[Line]:

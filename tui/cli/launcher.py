@@ -40,6 +40,7 @@ def show_board(
         theme=target.theme,
         clock=clock,
         at=at,
+        policy=target.policy,
     )
     app.on_incident = Hooks(target.hooks, target.title, app.report_hook_failure).run
     asyncio.run(_until_left(app))

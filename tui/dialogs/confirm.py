@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from typing import ClassVar
 
 from textual import on, work
@@ -16,7 +17,6 @@ from textual.events import Key
 from textual.geometry import Region
 from textual.message import Message
 from textual.strip import Strip
-from textual.style import Style
 from textual.widget import Widget
 from textual.widgets import Button, Input, Static
 from textual.worker import Worker
@@ -59,6 +59,20 @@ class _ConfirmButton(Button):
         return super().render_lines(crop)
 
 
+class _Checkbox(Static, can_focus=True):
+    """Unlike Textual's, it shows its state without colours, and Enter does not turn it."""
+
+    def __init__(self, turn: Callable[[], None]) -> None:
+        super().__init__()
+        self._turn = turn
+
+    def on_click(self) -> None:
+        self._turn()
+
+    def key_space(self) -> None:
+        self._turn()
+
+
 class ConfirmDialog(Modal[Then]):
     """Returns what to run if an answer was confirmed, else `None`.
 
@@ -74,7 +88,14 @@ class ConfirmDialog(Modal[Then]):
             "option",
             "Option",
             id="proposal.option",
-            tooltip="Toggle the dialog's option",
+            tooltip="The dialog's next choice",
+        ),
+        Binding(
+            "d,ctrl+d",
+            "details",
+            "Details",
+            id="proposal.details",
+            tooltip="Steps, all commands and risks",
         ),
     ]
 
@@ -102,6 +123,7 @@ class ConfirmDialog(Modal[Then]):
         self._proposal: Confirmation | None = None
         self._pending: Answer | None = None
         self._variant = 0
+        self._shows_details = read_only
         self._is_outdated = False
         """Whether another variant was chosen, and is not shown yet."""
         self._answered: tuple[Line, ...] = ()
@@ -114,17 +136,18 @@ class ConfirmDialog(Modal[Then]):
                     yield Static("Asking the cluster's scheduler what would happen …")
                 yield Vertical(id="answered")
             with Vertical(id="foot"):
-                yield Static(id="switches")
+                yield Vertical(id="switches")
                 yield Static(styled(_TOO_EARLY, Tone.WARN), id="early")
                 yield Static(id="hint")
                 yield Input(id="word", compact=True, select_on_focus=False)
                 with Horizontal(id="buttons"):
                     yield Button("", id="option")
+                    yield Button("", id="details")
                     yield _ConfirmButton("", id="confirm", variant="primary")
                     yield Button("Cancel", id="cancel")
 
     def on_mount(self) -> None:
-        for name in ("#switches", "#early", "#hint", "#word", "#confirm", "#option"):
+        for name in ("#switches", "#early", "#hint", "#word", "#confirm", "#option", "#details"):
             self.query_one(name).display = False
         self._make()
         self.set_interval(RENEWED_EVERY_S, self._replace_if_obsolete)
@@ -155,7 +178,8 @@ class ConfirmDialog(Modal[Then]):
         before, self._proposal = self._proposal, event.proposal
         pending, self._pending = self._pending, None
         if pending is not None and before == event.proposal:
-            self.dismiss(pending.then)
+            enter, typed = event.proposal.enter, event.proposal.typed
+            self.dismiss(next(each for each in (enter, typed) if each and each == pending).then)
             return
         self.set_class(event.proposal.bad, "-bad")
         lines = list(event.proposal.lines)
@@ -163,9 +187,9 @@ class ConfirmDialog(Modal[Then]):
             lines[:0] = _what_changed(before, event.proposal)
         can = event.proposal.enter is not None or event.proposal.typed is not None
         if self._read_only and can:
-            lines += [plain(""), plain(_READ_ONLY, Tone.WARN)]
+            lines[:0] = [plain(_READ_ONLY, Tone.WARN), plain("")]
         await self._fill(lines)
-        self._offer(event.proposal)
+        await self._offer(event.proposal)
         self._is_outdated = False
 
     @on(Failed)
@@ -173,14 +197,14 @@ class ConfirmDialog(Modal[Then]):
         self._proposal = None
         self.add_class("-bad")
         await self._fill([Line(error_content(event.error))])
-        self._offer(Confirmation(()))
+        await self._offer(Confirmation(()))
 
     async def _fill(self, lines: list[Line]) -> None:
         self._answered = ()
         await self.query_one("#answered").remove_children()
         await _refill(self.query_one("#lines"), lines)
 
-    def _offer(self, proposal: Confirmation) -> None:
+    async def _offer(self, proposal: Confirmation) -> None:
         """Show the buttons and the input line that this proposal needs."""
         can = not self._read_only
         typed, enter = can and proposal.typed is not None, can and proposal.enter is not None
@@ -193,20 +217,36 @@ class ConfirmDialog(Modal[Then]):
         word.value = ""
         hint.update(styled(f"Type {' or '.join(proposal.words)} to {proposal.purpose}", Tone.MUTED))
         option.display = proposal.option is not None and can
-        # While a word is typed, a plain letter is part of it.
-        option.label = styled(f"{'^o' if typed else 'o'} {proposal.option or ''}")
+        option.label = styled(f"{self._key_label('o')} {proposal.option or ''}")
         option.refresh(layout=True)
-        switches = self.query_one("#switches", Static)
-        switches.display = bool(self._switches())
-        switches.update(_in_one_line(self._switches(), typed=typed))
+        self.query_one("#details", Button).label = f"{self._key_label('d')} Details"
+        await self._show_switches()
         self.query_one("#cancel", Button).label = "Cancel" if typed or enter else "Close"
-        self._show_answer()
+        await self._show_answer()
+        confirm.drawn_at = None
+        confirm.refresh()
+        if isinstance(self.focused, _Checkbox) and not self.focused.mouse_hover:
+            return
         if typed and not enter:
             word.focus()
         elif enter:
             confirm.focus()
         else:
             self.query_one("#cancel").focus()
+
+    def _key_label(self, key: str) -> str:
+        """While a word is typed, a plain letter is part of it."""
+        return f"^{key}" if key.isalpha() and self.query_one("#word").display else key
+
+    async def _show_switches(self) -> None:
+        place, switches = self.query_one("#switches"), self._switches()
+        place.display = bool(switches)
+        if len(place.children) != len(switches):
+            await place.remove_children()
+            await place.mount_all(_Checkbox(partial(self._turn, n)) for n in range(len(switches)))
+        for box, switch in zip(place.query(_Checkbox), switches, strict=True):
+            head = f"[{'x' if switch.on else ' '}] {self._key_label(switch.key):<2} "
+            box.update(styled(head, Tone.STRONG) + styled(switch.text))
 
     def _answer(self) -> Answer | None:
         """The answer that Enter would confirm now."""
@@ -218,7 +258,7 @@ class ConfirmDialog(Modal[Then]):
             return proposal.typed if typed in proposal.words else None
         return proposal.enter
 
-    def _show_answer(self) -> None:
+    async def _show_answer(self) -> None:
         """Show the label and the lines of the answer that Enter would confirm now."""
         confirm, answer = self.query_one("#confirm", Button), self._answer()
         confirm.disabled = answer is None
@@ -229,25 +269,39 @@ class ConfirmDialog(Modal[Then]):
             confirm.label = shown.label
             confirm.refresh(layout=True)
         lines = shown.lines if shown is not None else ()
+        details = shown.details if shown is not None else ()
+        self.query_one("#details").display = bool(details)
+        lines += details if self._shows_details else ()
         if lines != self._answered:
             self._answered = lines
-            self.run_worker(
-                _refill(self.query_one("#answered"), lines), group="answer", exclusive=True
-            )
+            await _refill(self.query_one("#answered"), lines)
 
     @on(Input.Changed, "#word")
-    def _typed(self) -> None:
-        self._show_answer()
+    async def _typed(self) -> None:
+        await self._show_answer()
+
+    @on(Button.Pressed, "#details")
+    async def action_details(self) -> None:
+        self._shows_details = not self._shows_details
+        await self._show_answer()
 
     def _switches(self) -> tuple[Switch, ...]:
         return () if self._proposal is None or self._read_only else self._proposal.switches
 
     def take_key(self, key: Key) -> bool:
-        """Ignore an Enter that was pressed before the proposal was on the screen."""
+        """Take the keys that the input line must not get, and an Enter that was pressed before the
+        proposal was on the screen."""
+        for number, switch in enumerate(self._switches()):
+            if key.key in (f"ctrl+{switch.key}", self._key_label(switch.key)):
+                self._turn(number)
+                return True
+        if key.key == "ctrl+d":
+            self.call_later(self.action_details)
+            return True
         confirm = self.query_one_optional(_ConfirmButton)
         if key.key != "enter" or confirm is None:
             return False
-        is_new = self.focused is confirm and (
+        is_new = isinstance(self.focused, _ConfirmButton | _Checkbox) and (
             confirm.drawn_at is None or key.time < confirm.drawn_at
         )
         if is_early := is_new or (self.focused is None and self._proposal is None):
@@ -257,12 +311,11 @@ class ConfirmDialog(Modal[Then]):
     def on_key(self, event: Key) -> None:
         """If a word has to be typed, letters go to the input line, wherever the focus is."""
         word = self.query_one("#word", Input)
-        for switch in self._switches():
-            if event.key == f"ctrl+{switch.key}" or (event.key == switch.key and not word.display):
-                event.stop()
-                self.action_switch(switch.key)
-                return
-        if word.display and not word.has_focus and event.is_printable and event.character:
+        if event.key == "enter" and isinstance(self.focused, _Checkbox):
+            self._confirm()
+        elif event.key == "space":
+            return
+        elif word.display and not word.has_focus and event.is_printable and event.character:
             event.stop()
             word.focus()
             word.insert_text_at_cursor(event.character)
@@ -302,11 +355,9 @@ class ConfirmDialog(Modal[Then]):
         else:
             super().action_scroll(lines)
 
-    def action_switch(self, key: str) -> None:
-        for switch in self._switches():
-            if switch.key == key:
-                switch.turn()
-                self._make_another()
+    def _turn(self, number: int) -> None:
+        self._switches()[number].turn()
+        self._make_another()
 
     def _make_another(self) -> None:
         self._is_outdated, self._pending = True, None
@@ -327,18 +378,6 @@ def _texts(proposal: Confirmation) -> list[str]:
     answer = proposal.typed or proposal.enter
     lines = (*proposal.lines, *(answer.lines if answer is not None else ()))
     return [text for line in lines if (text := line.text.plain.strip())]
-
-
-def _in_one_line(switches: Iterable[Switch], *, typed: bool) -> Content:
-    """Each switch with its key and its state; a click turns it, too. `typed`: a word has to be
-    typed, and a plain letter is part of it."""
-    return styled(" · ", Tone.MUTED).join(
-        Content.assemble(
-            styled("^" * typed + switch.key, Tone.STRONG),
-            styled(f" {switch.text}: {'on' if switch.on else 'off'}"),
-        ).stylize(Style.from_meta({"@click": f"screen.switch({switch.key!r})"}))
-        for switch in switches
-    )
 
 
 async def _refill(place: Widget, lines: Iterable[Line]) -> None:

@@ -47,7 +47,7 @@ class Renewed(Static):
 
 
 _MEANINGS = {
-    VerdictKind.LIVE: (Tone.OK, "No guest stops, and nothing else moves."),
+    VerdictKind.LIVE: (Tone.OK, "Nothing else moves."),
     VerdictKind.SIDE_EFFECTS: (Tone.WARN, "No guest stops, but there are side effects:"),
     VerdictKind.RETURNS: (Tone.WARN, "No guest stops, but the VM will not stay there:"),
     VerdictKind.NO_ROOM: (Tone.WARN, "No guest stops, but the node has too little memory:"),
@@ -79,6 +79,13 @@ class Line:
 
 
 @dataclass(frozen=True, slots=True)
+class Figure(Line):
+    """A measurement. Another value does not make it another plan."""
+
+    text: Content = field(compare=False)
+
+
+@dataclass(frozen=True, slots=True)
 class Answer:
     """A way to confirm: the label of the button, and what to run."""
 
@@ -86,11 +93,15 @@ class Answer:
     then: Then = field(compare=False)
     lines: tuple[Line, ...] = ()
     """Text for this answer only. It is shown below the proposal while this answer is selected."""
+    details: tuple[Line, ...] = field(default=(), compare=False)
+    """Shown below that on request."""
+    stopped: tuple[str, ...] = ()
+    """The guests whose stop it confirms."""
 
 
 @dataclass(frozen=True, slots=True)
 class Switch:
-    """An option that is on or off, with a key of its own."""
+    """A checkbox. Its key may be empty."""
 
     key: str
     text: str
@@ -163,10 +174,28 @@ def commands_lines(commands: Sequence[Command]) -> Iterator[Line]:
     """The exact commands, each with its node if that matters."""
     if commands:
         yield heading("Command to be run" if len(commands) == 1 else "Commands to be run")
-    for command in commands:
-        where = styled(f"  on {command.node}" if command.node else "", Tone.MUTED)
-        text = Content.assemble(styled(str(command), Tone.ACCENT), where)
-        yield Line(text, styled("$", Tone.MUTED))
+    yield from map(command_line, commands)
+
+
+def command_line(command: Command) -> Line:
+    where = styled(f"  on {command.node}" if command.node else "", Tone.MUTED)
+    return Line(styled(str(command), Tone.ACCENT) + where, styled("$", Tone.MUTED))
+
+
+class Choices:
+    """The checkboxes that are ticked, for as long as one dialog is open."""
+
+    def __init__(self, *ticked: str) -> None:
+        self._ticked = set(ticked)
+
+    def __contains__(self, name: str) -> bool:
+        return name in self._ticked
+
+    def switch(self, name: str, key: str, text: str) -> Switch:
+        return Switch(key, text, name in self, lambda: self._turn(name))
+
+    def _turn(self, name: str) -> None:
+        self._ticked ^= {name}
 
 
 def refused(reason: str, *more: Line) -> Confirmation:

@@ -54,6 +54,7 @@ class Controller:
         self.migration_warnings = MigrationWarnings(runner)
         self.doctor = doctor = DoctorService(runner, clock, self._examined)
         self.audits = AuditService(runner)
+        runner.last_findings = lambda: (doctor.report, self.audits.audit)
         self.guests = GuestService(runner)
         self.logs = LogService(runner, clock)
         self.queue = queue = QueueService(runner, doctor.adjust)
@@ -68,7 +69,6 @@ class Controller:
             runner,
             board=board,
             doctor=doctor,
-            audits=self.audits,
             queue=queue,
             health_monitor=self.health_monitor,
         )

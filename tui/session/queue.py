@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import partial
 
-from backends.analysis.moves.queue import ItemState, Move, QueueState
-from backends.model.errors import VmferryError
+from backends.analysis.moves.queue import ItemState, QueueState
+from backends.model.errors import Refused, VmferryError
 from backends.model.plan import Verdict
+from backends.operations.move.proposal import MoveProposal, moves_of
 from backends.operations.move.queue import MoveQueue
-from tui.session.runner import ActionRunner, RunningAction, names
+from backends.operations.runner import safe_path
+from tui.session.runner import ActionRunner, RunningAction
 
 
 class QueueService:
@@ -41,32 +43,34 @@ class QueueService:
                 return f"vmferry is {action.what}: wait until that ends; press t to see the queue"
         return None
 
+    def require_free(self, *, alone: bool = False) -> None:
+        """Raises `Refused` with the `objection`."""
+        if reason := self.objection(alone=alone):
+            raise Refused(reason)
+
     @property
     def _takes_more(self) -> bool:
         """Not if the queue's only move is being aborted: that would stop the following ones."""
-        state, host = self.state, self._host
-        over = state is None or state.finished or state.stopped is not None
+        host, over = self._host, self._queue is None or not self._queue.takes_more
         return not over and host in self._runner.under_way and not self._runner.is_superseded(host)
 
-    def enqueue(self, moves: Sequence[Move]) -> None:
+    def enqueue(self, proposal: MoveProposal) -> None:
         """Add confirmed moves."""
         if reason := self.objection():
             self._runner.warn(reason)
             return
+        moves, path = moves_of(proposal), partial(safe_path, proposal, proposal.full_consent)
         vms = tuple(move.vm for move in moves)
-        nodes = ", ".join(dict.fromkeys(move.node for move in moves))
-        failed = f"{vms[0]}: the move has failed"
-        if len(vms) > 1:
-            failed = "The queue stopped"
-        action = RunningAction(vms, f"moving {names(vms)} to {nodes}", failed)
+        failed = "The queue stopped" if len(vms) > 1 else f"{vms[0]}: the move has failed"
+        action = RunningAction(vms, proposal.doing, failed)
         try:
             if self._takes_more and self._queue is not None and self._host is not None:
-                self._queue.add(moves)
+                self._queue.add(moves, path)
                 self._runner.join(action, self._host)
                 self._runner.warn("Waiting for earlier moves. Press t to see the queue.", "Queued")
                 return
             queue = MoveQueue(
-                self._runner.backend, self._runner.journal, moves, advised=self._advised
+                self._runner.backend, self._runner.journal, moves, advised=self._advised, path=path
             )
         except VmferryError as error:
             self._runner.show_failure("not queued", error)

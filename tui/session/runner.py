@@ -12,11 +12,16 @@ from backends.analysis.op_history import in_words_where
 from backends.analysis.states import state_text
 from backends.backend import Backend
 from backends.journal.store import Journal, JournalEntry
+from backends.model.audit import Audit
 from backends.model.cluster import VM, CibVersion
-from backends.model.errors import VmferryError, WorkflowFailed
+from backends.model.errors import Refused, VmferryError, WorkflowFailed
+from backends.model.findings import Report
+from backends.model.migration import DEFAULT_POLICY
+from backends.operations.core.proposal import AnyProposal, Context
 from backends.operations.core.steps import Progress, RunWorkflow, Stage
 from backends.operations.resume import describe, find_interrupted, resume
-from tui.dialogs.content import READ_ONLY, Make, Then
+from backends.operations.runner import run_proposal
+from tui.dialogs.content import READ_ONLY, Confirmation, Make, Then, point, refused
 from tui.dialogs.notice import error_content
 from tui.session.events import SessionEvents
 from tui.ui import UserInterface
@@ -51,6 +56,13 @@ class RunningAction(Struct, frozen=True):
     """Whether it aborts, guards or recovers a migration."""
 
 
+def running_action(proposal: AnyProposal) -> RunningAction:
+    cluster, name = proposal.context.backend.cluster, proposal.name
+    own = [name] if cluster.vm(name) or cluster.resource(name) else []
+    vms = tuple(dict.fromkeys((*own, *proposal.stopped)))
+    return RunningAction(vms, proposal.doing, f"{proposal.title}: not done", whole_node=not own)
+
+
 class ActionRunner:
     """`on_ended` is called when an action has ended, well or not."""
 
@@ -67,6 +79,9 @@ class ActionRunner:
         self._on_ended = on_ended
         self.backend = backend
         self.journal = journal
+        self.policy = DEFAULT_POLICY
+        self.last_findings: Callable[[], tuple[Report | None, Audit | None]] = lambda: (None, None)
+        """What the session's doctor and audit have found."""
         self.under_way: list[RunningAction] = []
         """Confirmed actions that have not ended."""
         self.steps: dict[RunningAction, Progress] = {}
@@ -77,6 +92,10 @@ class ActionRunner:
     @property
     def read_only(self) -> bool:
         return self.backend.writer is None
+
+    @property
+    def context(self) -> Context:
+        return Context(self.backend, self.journal, *self.last_findings(), self.policy)
 
     def refresh(self) -> None:
         """Read the cluster again now."""
@@ -120,9 +139,25 @@ class ActionRunner:
         def version() -> CibVersion | None:
             return self.backend.cluster.version
 
-        self.ui.confirm(heading, make, version, read_only=self.read_only)
+        async def make_or_refuse(variant: int) -> Confirmation:
+            try:
+                return await make(variant)
+            except Refused as error:
+                return refused(error.text, *([point(error.fix)] if error.fix else ()))
+
+        self.ui.confirm(heading, make_or_refuse, version, read_only=self.read_only)
 
     # Carrying out
+
+    def start(
+        self,
+        proposal: AnyProposal,
+        then: Then | None = None,
+        action: RunningAction | None = None,
+    ) -> None:
+        """Carry out what its dialog has confirmed. `then`: see `carry_out`."""
+        workflow = partial(run_proposal, proposal, proposal.full_consent)
+        self.carry_out(action or running_action(proposal), workflow, then)
 
     def carry_out(
         self, action: RunningAction, workflow: RunWorkflow, then: Then | None = None

@@ -12,17 +12,17 @@ from backends.analysis.moves.memory import targets_that_fit
 from backends.analysis.moves.verdict import refusal
 from backends.analysis.preconditions import standby_unset, why_unsupported
 from backends.analysis.quorum import why_no_move
-from backends.audit.impact import audit_moves
+from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.doctor.advice import adjust_verdict, age_in_words, failures, why_data_is_lost
 from backends.model import commands
 from backends.model import findings as doctor
-from backends.model.audit import Audit, PlannedMoves
 from backends.model.cluster import Cluster, NodeState
 from backends.model.errors import Refused
 from backends.model.findings import Report
 from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
+from backends.model.text import all_of
 from backends.operations.core.preflight import predict_side_effects
 from backends.operations.core.protection import protections, with_on_fail_block
 from backends.operations.core.steps import require_node, require_vm
@@ -73,11 +73,37 @@ async def plan_evacuation(
     plan = make_evacuation_plan(cluster, node, standby, targets)
     if any(load.fits is False for load in plan.loads(EvacuationWay.VM_BY_VM)):
         targets = await _with_room(backend, cluster, plan, report) or targets
-        plan = make_evacuation_plan(cluster, node, standby, targets)
+    plan = make_evacuation_plan(
+        cluster, node, standby, targets, await _predict_moves(backend, targets)
+    )
     if protect:
         vms = [require_vm(before, leaving.vm) for leaving in plan.vms]
         plan = replace(plan, protections=protections(vms))
     return adjust_evacuation(cluster, plan, report, time.time())
+
+
+async def _predict_moves(backend: Backend, targets: Mapping[str, str]) -> tuple[Action, ...]:
+    return await predict_side_effects(backend, [commands.moves(targets)]) if targets else ()
+
+
+async def without_harmful_moves(backend: Backend, plan: EvacuationPlan) -> EvacuationPlan:
+    """The plan in which a VM stays if its live migration would stop another guest."""
+    if not stopped_guests(backend.cluster, plan.by_moves):
+        return plan
+    vms = {each.vm: each for each in plan.vms}
+    targets: dict[str, str] = {}
+    actions: tuple[Action, ...] = ()
+    for move in plan.moves:
+        predicted = await _predict_moves(backend, {**targets, move.vm: move.node})
+        stopped = stopped_guests(backend.cluster, predicted)
+        if not stopped and any(action.resource == move.vm for action in predicted):
+            targets[move.vm], actions = move.node, predicted
+            continue
+        why = f"its move would stop {all_of(stopped)}" if stopped else "it cannot move alone"
+        vms[move.vm] = replace(
+            vms[move.vm], target=None, by_standby=Outcome.STAY, standby_target=None, why=why
+        )
+    return replace(plan, vms=tuple(vms.values()), by_moves=actions)
 
 
 def objection(cluster: Cluster, name: str) -> str | None:
@@ -216,13 +242,3 @@ def _verdict(
     live = Verdict((leaving.vm,), target, VerdictKind.LIVE, actions=(action,))
     advised = adjust_verdict(cluster, live, report)
     return advised if advised != live else None
-
-
-async def audited_evacuation(
-    backend: Backend, plan: EvacuationPlan, way: EvacuationWay, before: Audit | None = None
-) -> EvacuationPlan:
-    """The plan, with a warning if another node must not fail while this one is in standby."""
-    places = {move.vm: move.node for move in plan.moves if way is EvacuationWay.VM_BY_VM}
-    planned = PlannedMoves(places, plan.commands(way, allow_reboot=True))
-    change = await audit_moves(backend, planned, before, f"with {plan.node} in standby")
-    return replace(plan, warnings=(*plan.warnings, *change.warnings))

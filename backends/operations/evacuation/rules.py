@@ -21,12 +21,14 @@ from backends.analysis.stops import (
     INTERRUPTING,
     shutdown_warnings,
     stopped_guests,
+    stops_guest,
     why_migration_fails,
 )
 from backends.model import commands as build_commands
 from backends.model.cluster import VM, CibVersion, Cluster
 from backends.model.plan import Action, ActionKind, Command, VerdictKind
 from backends.model.replace import replace
+from backends.model.resources import Resource
 
 
 class EvacuationWay(StrEnum):
@@ -63,6 +65,8 @@ class EvacuatedVM(Struct, frozen=True):
     """How long its guest has to shut down if it is stopped."""
     clear: Command | None = None
     """Removes the constraint of its move."""
+    is_elsewhere: bool = False
+    """Whether it runs on another node, and is stopped because of those that leave."""
     loses_data: bool = False
     """Whether a standby would send it to a node that has older data."""
 
@@ -111,6 +115,23 @@ class EvacuationPlan(Struct, frozen=True):
     """Sent first, so that no failed migration restarts a guest."""
     failing_starts: tuple[str, ...] = ()
     """Why the standby would keep guests down for longer."""
+
+    by_moves: tuple[Action, ...] = ()
+    """What the scheduler does in response to the live moves."""
+    by_standby: tuple[Action, ...] = ()
+    """What it does in response to the standby alone."""
+
+    def actions(self, way: EvacuationWay, *, standby: bool) -> tuple[Action, ...]:
+        """What the scheduler does. `standby`: whether the node is put into standby."""
+        moved = {move.vm for move in self.moves if way is EvacuationWay.VM_BY_VM}
+        rest = (each for each in self.by_standby if standby and each.resource not in moved)
+        return tuple({a.what: a for a in (*(self.by_moves if moved else ()), *rest)}.values())
+
+    def side_effects(self, way: EvacuationWay, *, standby: bool) -> tuple[Action, ...]:
+        """The actions that are not the outcome of one of its VMs."""
+        own = {each.vm for each in self.vms if standby or each.fate(way) is Outcome.LIVE}
+        actions = self.actions(way, standby=standby)
+        return tuple(a for a in actions if a.resource not in own or a.target == self.node)
 
     def all_warnings(self, way: EvacuationWay) -> tuple[str, ...]:
         """All warnings that apply to this way."""
@@ -199,18 +220,42 @@ def on_node(cluster: Cluster, node: str) -> tuple[VM, ...]:
     return tuple(vm for vm in cluster.vms if vm.node == node or node in vm.nodes)
 
 
+def active_resources(cluster: Cluster, node: str) -> tuple[Resource, ...]:
+    """What else Pacemaker runs there, such as storage. A fence device holds nothing."""
+    active = (each for each in cluster.resources if node in dict(each.roles))
+    return tuple(each for each in active if not each.is_fence_device)
+
+
+def describe_leftovers(cluster: Cluster, name: str) -> Iterator[str]:
+    """What keeps a node from being empty, besides its VMs."""
+    for resource in active_resources(cluster, name):
+        state = "has failed, and is" if resource.failed else "is"
+        yield f"{resource.id} {state} still active on {name}"
+
+
 def make_evacuation_plan(
-    cluster: Cluster, node: str, standby: Sequence[Action], targets: Mapping[str, str]
+    cluster: Cluster,
+    node: str,
+    standby: Sequence[Action],
+    targets: Mapping[str, str],
+    moves: Sequence[Action] = (),
 ) -> EvacuationPlan:
     """The plan for a node. `standby`: what the scheduler would do in response to a standby.
-    `targets`: where a move would migrate each VM live."""
-    planned = {action.resource: action for action in standby}
+    `targets`: where a move would migrate each VM live. `moves`: what it would do in response to
+    these moves."""
+    stops = [action for action in moves if stops_guest(cluster, action)]
+    stops += [action for action in standby if stops_guest(cluster, action)]
+    planned = {action.resource: action for action in (*standby, *stops)}
     here = [vm.id for vm in on_node(cluster, node)]
-    names = dict.fromkeys((*here, *stopped_guests(cluster, standby)))
+    names = dict.fromkeys((*here, *stopped_guests(cluster, (*standby, *moves))))
     vms = [vm for vm in map(cluster.vm, names) if vm is not None]
     plan = EvacuationPlan(
         node=node,
-        vms=tuple(_leaving(cluster, vm, planned.get(vm.id), targets.get(vm.id)) for vm in vms),
+        vms=tuple(
+            _leaving(cluster, node, vm, planned.get(vm.id), targets.get(vm.id)) for vm in vms
+        ),
+        by_moves=tuple(moves),
+        by_standby=tuple(standby),
         also=tuple(action for action in standby if cluster.vm(action.resource) is None),
         free_bytes=tuple((n.name, free_memory_bytes(n)) for n in cluster.nodes if n.name != node),
         eta_s=_eta_s(cluster, [vm for vm in vms if vm.id in targets]),
@@ -251,7 +296,9 @@ def with_risks(cluster: Cluster, plan: EvacuationPlan) -> EvacuationPlan:
     return replace(plan, move_risks=(*by_move, *guards), standby_risks=by_standby)
 
 
-def _leaving(cluster: Cluster, vm: VM, action: Action | None, target: str | None) -> EvacuatedVM:
+def _leaving(
+    cluster: Cluster, node: str, vm: VM, action: Action | None, target: str | None
+) -> EvacuatedVM:
     fate, why = Outcome.STAY, "Pacemaker would leave it there"
     failing = why_migration_fails(cluster, action) if action is not None else None
     if failing is not None and vm.migrate_to_on_fail == "block":
@@ -269,6 +316,7 @@ def _leaving(cluster: Cluster, vm: VM, action: Action | None, target: str | None
         why = f"it {state_text(vm)}"
     return EvacuatedVM(
         vm=vm.id,
+        is_elsewhere=node not in (vm.node, *vm.nodes),
         by_standby=fate,
         standby_target=(
             action.target

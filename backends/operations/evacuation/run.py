@@ -11,6 +11,7 @@ from backends.journal.store import Evacuee, Intent, Journal, JournalEntry
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused, VmferryError
 from backends.model.plan import Verdict
+from backends.model.replace import replace
 from backends.operations.core.preflight import require_permission
 from backends.operations.core.protection import set_on_fail_block
 from backends.operations.core.steps import (
@@ -22,7 +23,13 @@ from backends.operations.core.steps import (
     wait_until_no_migration,
 )
 from backends.operations.evacuation.plan import objection
-from backends.operations.evacuation.rules import EvacuatedVM, EvacuationPlan, EvacuationWay
+from backends.operations.evacuation.rules import (
+    EvacuatedVM,
+    EvacuationPlan,
+    EvacuationWay,
+    Outcome,
+    on_node,
+)
 from backends.operations.evacuation.steps import (
     clear,
     close_and_report,
@@ -71,9 +78,9 @@ class Evacuation:
         self._allow_reboot = allow_reboot
         self.queue: MoveQueue | None = None
         if way is EvacuationWay.VM_BY_VM:
-            self.queue = MoveQueue(
-                backend, journal, plan.moves, limit=plan.at_once, advised=advised
-            )
+            consented = plan.interrupted(way) if allow_reboot else ()
+            moves = [replace(move, reboots=consented) for move in plan.moves]
+            self.queue = MoveQueue(backend, journal, moves, limit=plan.at_once, advised=advised)
 
     async def run(self, report: ProgressCallback) -> None:
         """Evacuate the node. Reports about the node itself have an empty `vm`.
@@ -122,7 +129,8 @@ class Evacuation:
         )
         try:
             staying = [each for each in plan.vms if each.vm in set(stopped) - set(confirmed)]
-            staying += forbidding
+            unmoved = [each for each in plan.vms if each.fate(way) is Outcome.STAY]
+            staying += unmoved if staying else forbidding
             await _carry_out(
                 self._backend, entry, self.queue, staying, self._before_standby, report
             )
@@ -197,13 +205,22 @@ async def _carry_out(
     before_standby: Callable[[], None],
     report: ProgressCallback,
 ) -> None:
+    node = entry.intent.source or ""
+    residents = {vm.id for vm in on_node(backend.cluster, node)}
     if queue is not None:
         try:
             await queue.run(report)
         except VmferryError as failure:
             await give_up(backend, entry, queue.state.stopped or "", failure, report)
-    node = entry.intent.source or ""
-    stays = describe_remaining(node, still_there(backend.cluster, node, staying))
+    await wait_until_no_migration(backend)
+    remaining = still_there(backend.cluster, node, staying)
+    arrivals = [
+        f"{vm.id} has migrated onto {node} to make room"
+        for vm in on_node(backend.cluster, node)
+        if remaining and vm.id not in residents
+    ]
+    own = describe_remaining(node, [each for each in remaining if each.vm in residents])
+    stays = "; ".join(filter(None, (own, *arrivals)))
     if queue is not None and queue.state.stopped is not None:
         stays = describe_stopped_queue(backend.cluster, node)
     if stays:

@@ -22,8 +22,9 @@ from backends.analysis.stops import stopped_guests
 from backends.backend import Backend, ticking
 from backends.journal.store import Evacuee, JournalEntry
 from backends.model import commands
-from backends.model.cluster import VM, Cluster, ConstraintKind, VMState
+from backends.model.cluster import LOST, VM, Cluster, ConstraintKind, VMState
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
+from backends.model.text import some_of
 from backends.operations.core.preflight import wait_until_safe
 from backends.operations.core.steps import (
     CLEARED_WITHIN_S,
@@ -37,7 +38,12 @@ from backends.operations.core.steps import (
     wait_for,
     wait_until_no_migration,
 )
-from backends.operations.evacuation.rules import EvacuatedVM, on_node
+from backends.operations.evacuation.rules import (
+    EvacuatedVM,
+    active_resources,
+    describe_leftovers,
+    on_node,
+)
 from backends.operations.move.queue import STOPPED
 from backends.operations.rescue.hazards import EndangeredCopies, UntrackedCopies
 from backends.operations.rescue.run import guard_all
@@ -112,7 +118,8 @@ async def give_up(
 async def follow(
     backend: Backend, entry: JournalEntry, node: str, report: ProgressCallback
 ) -> None:
-    """Wait until every VM has left the node, or until Pacemaker does nothing more.
+    """Wait until every VM has left the node and all else has stopped there, or
+    until Pacemaker does nothing more.
 
     A VM whose migration would end in a restart is guarded (`guard_all`).
     """
@@ -150,7 +157,18 @@ async def follow(
             waiting = [e for e in entry.intent.evacuees if not _ended(cluster, e, node, quiet_s)]
             # Also one that made room for another, and came here before the standby.
             leaving = [vm for vm in on_node(cluster, node) if not _stays(vm)]
-            if (standby and not waiting and not leaving) or quiet_s > IDLE_S:
+            resources = [
+                each.id
+                for each in active_resources(cluster, node)
+                if each.managed and not (each.blocked or each.maintenance)
+            ]
+            stopping = Progress(
+                "", Stage.FOLLOWING, f"waiting for the stop of {some_of(resources)}"
+            )
+            if resources and not leaving and said.get("") != stopping:
+                said[""] = stopping
+                report(stopping)
+            if (standby and not (waiting or leaving or resources)) or quiet_s > IDLE_S:
                 return
 
 
@@ -275,8 +293,11 @@ def close_and_report(
         if vm.id not in {evacuee.vm for evacuee in entry.intent.evacuees}
     ]
     wrong += [f"the constraint of {vm} remains" for vm in _vms_with_move_constraint(cluster, entry)]
-    entry.close("; ".join(wrong) or "empty")
+    wrong += describe_leftovers(cluster, node)
     known = cluster.node(node)
+    if known is not None and known.state in LOST:
+        wrong.append(f"{node} was lost or fenced meanwhile")
+    entry.close("; ".join(wrong) or "empty")
     place = f"{node} is {'in standby' if known and known.standby else 'not in standby'}"
     if wrong:
         raise WorkflowFailed(f"{place}, but {'; '.join(wrong)}", where=node)
@@ -324,7 +345,7 @@ async def finish_partial(
     gone, held = [], []
     for evacuee in entry.intent.evacuees:
         vm = cluster.vm(evacuee.vm)
-        if vm is not None and vm.node != node and node not in vm.nodes:
+        if vm is not None and vm.node != node and node not in vm.nodes and evacuee.target:
             gone.append(vm.id)
             held += [vm.id] if has_move_constraint(vm, evacuee.target) else []
     known = ""

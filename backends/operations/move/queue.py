@@ -5,9 +5,10 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Sequence
+from contextlib import AbstractAsyncContextManager, nullcontext
+from itertools import takewhile
 
 from backends.aio.latest import Latest
-from backends.aio.race import cancel
 from backends.analysis.moves.batches import at_once, needs_own_batch
 from backends.analysis.moves.queue import ItemState, Move, QueueItem, QueueState, eta_s
 from backends.backend import Backend
@@ -16,6 +17,7 @@ from backends.model.cluster import VM
 from backends.model.errors import Refused, VmferryError
 from backends.model.plan import Plan, Verdict
 from backends.model.replace import replace
+from backends.operations.core.closing import ClosingCheck
 from backends.operations.core.preflight import (
     can_run_together,
     commands_of_move,
@@ -38,6 +40,9 @@ ABORTED = "aborted by the operator"
 ABORTING = "is being aborted"
 QUIET = "waits until no other migration is running"
 
+SafePath = Callable[[ProgressCallback], AbstractAsyncContextManager[None]]
+"""What surrounds moves that were confirmed together, in a queue that takes more while it runs."""
+
 
 class MoveQueue:
     """Carries out moves, and plans each again right before it is sent.
@@ -59,11 +64,13 @@ class MoveQueue:
         *,
         limit: int | None = None,
         advised: Callable[[Verdict], Verdict] | None = None,
+        path: SafePath | None = None,
     ) -> None:
+        self._paths = {move.vm: path for move in moves}
+        self._has_ended = False
         self._backend = backend
         self._advised = advised
         self._journal = journal
-        self._wave: asyncio.Task[None] | None = None
         self._report: ProgressCallback = lambda _: None
         self._changed = asyncio.Event()
         self._error: VmferryError | None = None
@@ -77,15 +84,20 @@ class MoveQueue:
     def state(self) -> QueueState:
         return self._state
 
-    def add(self, moves: Sequence[Move]) -> None:
+    @property
+    def takes_more(self) -> bool:
+        return not self._has_ended and self._state.stopped is None
+
+    def add(self, moves: Sequence[Move], path: SafePath | None = None) -> None:
         """Append moves. Raises `Refused` if the queue has ended or already has the VM."""
-        if self._state.finished or self._state.stopped is not None:
+        if not self.takes_more:
             raise Refused("the queue has ended")
         new = self._items(moves)
         names = {item.vm for item in new}
         for item in self._state.having(ItemState.QUEUED, ItemState.RUNNING):
             if item.vm in names:
                 raise Refused(f"{item.vm} is already in the queue", fix="remove it first")
+        self._paths |= dict.fromkeys(names, path)
         kept = tuple(item for item in self._state.items if item.vm not in names)
         self._change(replace(self._state, items=(*kept, *new)))
 
@@ -149,19 +161,16 @@ class MoveQueue:
         require_writer(self._backend)
         self._report = report
         try:
-            while True:
-                self._begin()
-                if self._wave is None and self._over:
-                    break
-                await self._changed.wait()
-                self._changed.clear()
-                self._reap()
+            while not self._over:
+                path = self._paths[self._state.having(ItemState.QUEUED)[0].vm]
+                async with path(report) if path else nullcontext():
+                    await self._run_waves(path)
+        except VmferryError as error:
+            self._halt(error.what)
+            raise
         finally:
-            if self._wave is not None:
-                await cancel(self._wave)
+            self._has_ended = True
             self.states.close()
-        if self._error is not None:
-            raise self._error
         if aborted := [
             item.vm for item in self._state.having(ItemState.SKIPPED) if item.vm in self._aborting
         ]:
@@ -174,18 +183,19 @@ class MoveQueue:
         waits = self._state.having(ItemState.QUEUED)
         return not waits or self._state.stopped is not None
 
-    def _begin(self) -> None:
-        wave = self._state.wave()
-        if not wave or self._wave is not None:
-            return
-        self._put(replace(wave[0], state=ItemState.RUNNING, text=QUIET))
-        self._wave = asyncio.create_task(self._carry_out(wave), name="wave of moves")
-        self._wave.add_done_callback(lambda _: self._changed.set())
-
-    def _reap(self) -> None:
-        if self._wave is not None and self._wave.done():
-            wave, self._wave = self._wave, None
-            wave.result()
+    async def _run_waves(self, path: SafePath | None) -> None:
+        """Carry out moves until the next one was confirmed separately."""
+        while not self._over:
+            self._changed.clear()
+            if not (due := self._state.wave()):
+                await self._changed.wait()
+            elif wave := [*takewhile(lambda item: self._paths[item.vm] is path, due)]:
+                self._put(replace(wave[0], state=ItemState.RUNNING, text=QUIET))
+                await self._carry_out(wave)
+            else:
+                break
+        if self._error is not None:
+            raise self._error
 
     async def _carry_out(self, wave: Sequence[QueueItem]) -> None:
         """Move the first of these VMs, and those of the others that can move at the same time."""
@@ -199,10 +209,22 @@ class MoveQueue:
             plans = await self._plans(wave)
             going = [plan for plan in plans if self._waits(*plan.vms)]
             if going:
-                await self._move(going)
+                async with self._check_guests(going):
+                    await self._move(going)
         except VmferryError as error:
-            for item in self._state.having(ItemState.RUNNING):
+            if not (running := self._state.having(ItemState.RUNNING)):
+                self._error = self._error or error
+                self._halt("the check of the guests has failed")
+            for item in running:
                 self._fail(item.vm, error)
+
+    def _check_guests(self, plans: Sequence[Plan]) -> AbstractAsyncContextManager[None]:
+        """The closing check between two waves. After the last, it is that of the operation."""
+        if len(plans) == len(self._state.having(ItemState.RUNNING, ItemState.QUEUED)):
+            return nullcontext()
+        consented = [vm for item in self._state.items for vm in item.move.reboots]
+        actions = [action for plan in plans for action in plan.verdict.actions]
+        return ClosingCheck(self._backend, self._journal, consented, actions).watching()
 
     def _waits(self, vm: str) -> bool:
         """Whether the VM has not been removed from the queue meanwhile."""

@@ -11,11 +11,12 @@ from backends.clusters.ssh import Login
 from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.cluster import HypervisorState
+from backends.operations.core.proposal import Context
 from backends.operations.core.steps import Stage
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationPlan, EvacuationWay
 from backends.operations.evacuation.run import evacuate
-from backends.operations.unstandby import end_standby, plan_return_moves
+from backends.operations.unstandby import end_standby, find_returns
 from lab import Lab
 from support.waiting import until
 from support.workflow_helpers import carry_out
@@ -86,8 +87,8 @@ async def test_the_live_ones_go_the_other_stays_until_that_is_confirmed_and_all_
         assert_nothing_left(lab, tmp_path)
 
         await carry_out(end_standby, backend, NODE, journal)
-        offered = await plan_return_moves(backend, NODE, journal)
-        assert {move.vm for move in offered} == set(LIVE), "who moves live"
+        offered = await find_returns(Context(backend, journal), NODE)
+        assert set(offered) == set(LIVE), "who moves live"
         assert_nothing_left(lab, tmp_path)
 
 
@@ -103,8 +104,10 @@ async def test_by_standby_all_go_at_once_and_the_offer_is_to_bring_them_home(
         await carry_out(evacuate, backend, plan, EvacuationWay.STANDBY, journal)
         assert all(lab.where(vm) not in (None, NODE) for vm in LIVE)
         await carry_out(end_standby, backend, NODE, journal)
-        offered = await plan_return_moves(backend, NODE, journal)
-        assert {(move.vm, move.node) for move in offered} == {(vm, NODE) for vm in LIVE}
+        offered = await find_returns(Context(backend, journal), NODE)
+        assert {(vm, verdict.node) for vm, verdict in offered.items()} == {
+            (vm, NODE) for vm in LIVE
+        }
     for vm in LIVE:
         assert_untouched(lab, vm, before[vm].boot_id, before[vm].ticks)
     assert_nothing_left(lab, tmp_path)

@@ -20,8 +20,9 @@ from backends.model.cluster import VMState
 from backends.model.plan import Plan, VerdictKind
 from backends.operations.change.rules import NODE_CHANGES, plan_change
 from backends.operations.change.run import make_change, predict_change
+from backends.operations.core.proposal import Context
 from backends.operations.move.queue import MoveQueue
-from backends.operations.undo import PastAction, past_actions, plan_moves_back
+from backends.operations.undo import PastAction, past_actions, propose_undo
 from lab import VMS, Lab
 from support.engine.acting import to_and_fro
 from support.engine.aftermath import Aftermath, configuration
@@ -29,7 +30,7 @@ from support.engine.fixtures import Connect
 from support.engine.running_guests import ended, running_guests
 from support.engine.tally import Cause
 from support.waiting import until
-from support.workflow_helpers import carry_out, found
+from support.workflow_helpers import carry_out, confirm_and_run, found
 
 LOG = logging.getLogger(__name__)
 LOG.setLevel(logging.INFO)
@@ -103,9 +104,9 @@ class Operators:
             if past.change is not None:
                 assert await self._make(past.change), past
             else:
-                back = await plan_moves_back(self.backend, past, None)
-                assert back.moves and not back.reboots, back
-                await carry_out(MoveQueue(self.backend, self.journal, back.moves).run)
+                back = await propose_undo(Context(self.backend, self.journal), past)
+                assert not back.stopped, back
+                await confirm_and_run(back)
             past = self._past(at)
 
     async def by_a_colleague(self) -> Undo | None:

@@ -12,7 +12,9 @@ from backends.model import commands
 from backends.model.errors import Refused, Unknown, WorkflowFailed
 from backends.model.plan import Action
 from backends.operations.core.preflight import predict_side_effects
+from backends.operations.core.proposal import Context
 from backends.operations.core.steps import Progress, Stage
+from backends.operations.move.clear import propose_clear
 from backends.operations.move.run import clear, migrate
 from backends.operations.resume import interrupted, resume
 from support.operations.scene import boots, calm, place, rebooted, typed
@@ -27,7 +29,6 @@ from support.workflow_helpers import (
     unfinished,
     written,
 )
-from tui.actions.clear import clear_dialog
 
 VM = "web1"
 
@@ -88,13 +89,13 @@ async def test_who_goes_back_live_goes_to_a_node_that_has_forgotten_it(
     """As with a move: an earlier stay there could have the guest restarted during its copy."""
     home, _ = await held_away(backend)
     before, predicted = boots(backend), await shown(backend)
-    proposal = clear_dialog(backend.cluster, found(backend, VM), predicted, lambda: None)
+    proposal = await propose_clear(Context(backend, journal), VM)
     await carry_out(clear, backend, VM, journal, shown=predicted)
     assert written(backend) == [
         str(commands.clear_node_history(VM, home)),
         str(commands.clear(VM)),
     ]
-    told = [line.text.plain for line in proposal.lines]
+    told = list(map(str, proposal.commands))
     assert all(command in told for command in written(backend))
     await until(lambda: place(backend, VM) == home and not backend.cluster.migrations, "it home")
     assert (rebooted(backend, before), unfinished(journal)) == (set(), [])

@@ -13,16 +13,21 @@ from backends.model import commands
 from backends.model.errors import WorkflowFailed
 from backends.model.findings import Effect, Finding, Report, Topic
 from backends.model.findings import State as DoctorState
+from backends.operations.core.proposal import Context
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
 from backends.operations.evacuation.run import evacuate
 from backends.operations.resume import interrupted, resume
-from backends.operations.unstandby import end_standby, plan_return_moves, predict_end_of_standby
+from backends.operations.unstandby import (
+    end_standby,
+    find_returns,
+    predict_end_of_standby,
+    propose_unstandby,
+)
 from support.operations.scene import boots, place, rebooted, typed
 from support.waiting import until
 from support.workflow_helpers import at, carry_out, cut_short, failure_of, unfinished, written
-from tui.actions.unstandby import end_standby_dialog
 
 ENDED = str(commands.delete_standby("charlie"))
 
@@ -80,11 +85,11 @@ async def test_who_goes_home_by_itself_goes_to_a_node_that_has_forgotten_it(
     predicted = await predict_end_of_standby(backend, "charlie")
     stays = list(earlier_stays(backend.cluster, predicted))
     assert stays == [("build-7", "charlie")]
-    proposal = end_standby_dialog(backend.cluster, "charlie", predicted, lambda _: None, ())
+    proposal = await propose_unstandby(Context(backend, journal), "charlie")
     await carry_out(end_standby, backend, "charlie", journal)
     forgets = [str(commands.clear_node_history(*stay)) for stay in stays]
     assert written(backend) == [*forgets, ENDED]
-    told = [line.text.plain for line in proposal.lines]
+    told = list(map(str, proposal.commands))
     assert all(command in told for command in written(backend))
     assert {place(backend, vm) for vm, _ in stays} == {"charlie"}
     assert (rebooted(backend, before), unfinished(journal)) == (set(), [])
@@ -113,10 +118,10 @@ async def test_nobody_is_offered_to_come_home_by_a_migration_that_is_expected_to
     await carry_out(evacuate, backend, plan, EvacuationWay.VM_BY_VM, journal, allow_reboot=True)
     await carry_out(end_standby, backend, "alpha", journal)
     await until(lambda: not backend.cluster.migrations, "quiet")
-    fit = {move.vm for move in await plan_return_moves(backend, "alpha", journal)}
+    fit = set(await find_returns(Context(backend, journal), "alpha"))
     assert {"web1", "dns1"} < fit
     broken = Finding(
         Topic.RESOURCE, "config file", DoctorState.WRONG, "", vm="web1", effect=Effect.SENDING_FAILS
     )
-    offered = await plan_return_moves(backend, "alpha", journal, Report((broken,)))
-    assert {move.vm for move in offered} == fit - {"web1"}
+    offered = await find_returns(Context(backend, journal, Report((broken,))), "alpha")
+    assert set(offered) == fit - {"web1"}

@@ -14,18 +14,24 @@ from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.errors import Refused, Unknown, WorkflowFailed
 from backends.model.plan import Command
+from backends.operations.core.proposal import Context
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay, Outcome
 from backends.operations.evacuation.run import Evacuation, evacuate
-from backends.operations.move.queue import MoveQueue
 from backends.operations.resume import describe, interrupted, resume
-from backends.operations.unstandby import end_standby, plan_return_moves, predict_end_of_standby
+from backends.operations.unstandby import (
+    end_standby,
+    find_returns,
+    predict_end_of_standby,
+    propose_return,
+)
 from support.operations.scene import HookedWriter, boots, left_behind, place, rebooted, running_on
 from support.waiting import until
 from support.workflow_helpers import (
     at,
     carry_out,
+    confirm_and_run,
     cut_short,
     failure_of,
     found,
@@ -279,9 +285,9 @@ async def test_taken_back_it_offers_to_bring_its_vms_home(
     assert reports[-1].text == "alpha is out of standby"
     await until(lambda: place(backend, "vpn") == "alpha", "vpn to go back by itself")
     await until(lambda: not backend.cluster.migrations, "quiet")
-    moves = await plan_return_moves(backend, "alpha", journal)
-    assert {move.vm for move in moves} == were - {"legacy-erp", "vpn"}
-    await carry_out(MoveQueue(backend, journal, moves).run)
+    moves = await find_returns(Context(backend, journal), "alpha")
+    assert set(moves) == were - {"legacy-erp", "vpn"}
+    await confirm_and_run(await propose_return(Context(backend, journal), "alpha"))
     assert running_on(backend, "alpha") == were - {"legacy-erp"}
     assert rebooted(backend, after) == set()
     assert (left_behind(backend), unfinished(journal)) == ([], [])
@@ -291,7 +297,7 @@ async def test_a_node_that_is_not_in_standby_is_not_taken_back(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     assert isinstance(await failure_of(carry_out(end_standby, backend, "alpha", journal)), Refused)
-    assert await plan_return_moves(backend, "alpha", journal) == ()
+    assert await find_returns(Context(backend, journal), "alpha") == {}
 
 
 async def cut_short_when(

@@ -7,27 +7,20 @@ import pytest
 from backends.analysis.moves.queue import Move
 from backends.backend import Backend
 from backends.journal.store import Journal
-from backends.model.change import Change, ChangeKind
+from backends.model.change import ChangeKind
 from backends.model.cluster import VMState
-from backends.operations.change.run import make_change, predict_change
+from backends.operations.core.proposal import Context
 from backends.operations.move.queue import MoveQueue
 from backends.operations.move.run import migrate
-from backends.operations.undo import past_actions, plan_moves_back
+from backends.operations.undo import past_actions, propose_undo
 from simulated.operations.test_changes import make
 from support.operations.scene import boots, calm, rebooted
-from support.workflow_helpers import carry_out, found
+from support.workflow_helpers import carry_out, confirm_and_run, found
 
 
 async def undo(backend: Backend, journal: Journal) -> None:
     past = past_actions(journal, backend.cluster)[0]
-    if past.moves:
-        back = await plan_moves_back(backend, past, None)
-        await carry_out(MoveQueue(backend, journal, back.moves).run)
-        return
-    change = past.change
-    assert isinstance(change, Change)
-    predicted = await predict_change(backend, change)
-    await carry_out(make_change, backend, change, journal, confirmed=predicted.stopped)
+    await confirm_and_run(await propose_undo(Context(backend, journal), past))
 
 
 @pytest.mark.parametrize(

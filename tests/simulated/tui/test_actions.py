@@ -9,19 +9,19 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.cluster import NodeState
+from backends.operations.rescue.proposal import abort_or_recover
 from backends.operations.rescue.steps import RescueMode
 from support.operations.scene import boots, calm, place, typed
-from support.recording_ui import Table
+from support.recording_ui import Table, text
 from support.waiting import until
 from support.workflow_helpers import found
 from tui.actions.balance import BalanceAction
 from tui.actions.checklist import ChecklistAction
 from tui.actions.clear import ClearAction
 from tui.actions.evacuation import EvacuateAction
-from tui.actions.rescue import RescueAction, abort_or_recover
+from tui.actions.rescue import RescueAction
 from tui.actions.tuning import TuneAction, downtime_dialog
 from tui.actions.unstandby import EndStandbyAction
-from tui.dialogs.content import Confirmation
 from tui.session.forecasts import MigrationWarnings
 from widgets.base.selection import Selection
 
@@ -39,10 +39,6 @@ async def table(backend: SimulatedBackend, journal: Journal) -> AsyncIterator[Ta
     table = Table(backend, journal)
     yield table
     await table.ui.close()
-
-
-def text(proposal: Confirmation) -> str:
-    return "\n".join(line.text.plain for line in proposal.lines)
 
 
 def elsewhere(backend: SimulatedBackend, vm: str) -> str:
@@ -75,10 +71,8 @@ async def test_what_is_put_back_gets_no_verdicts_any_more(table: Table) -> None:
 
 
 async def test_a_node_is_emptied_and_taken_back(table: Table, backend: SimulatedBackend) -> None:
-    evacuating = EvacuateAction(
-        table.runner, audits=table.audits, doctor=table.doctor, queue=table.queue
-    )
-    returning = EndStandbyAction(table.runner, doctor=table.doctor, queue=table.queue, seen={})
+    evacuating = EvacuateAction(table.runner, table.queue)
+    returning = EndStandbyAction(table.runner, queue=table.queue, seen={})
     node = Selection(node=elsewhere(backend, "web1"))
     cluster = backend.cluster
     assert evacuating.suits(cluster, node) and not returning.suits(cluster, node)
@@ -141,7 +135,7 @@ async def test_a_migration_is_aborted_and_the_guest_not_restarted(
 async def test_constraints_are_cleared_where_there_are_any(
     table: Table, backend: SimulatedBackend
 ) -> None:
-    clearing = ClearAction(table.runner, table.doctor)
+    clearing = ClearAction(table.runner)
     assert not clearing.suits(backend.cluster, VM)
     clearing.begin(VM)
     assert table.ui.said == ["no move has left a constraint on web1"]
@@ -185,15 +179,13 @@ async def test_without_anything_highlighted_each_says_what_to_select(
     checking = ChecklistAction(table.runner, shown.append)
     for act in (
         checking,
-        ClearAction(table.runner, table.doctor),
+        ClearAction(table.runner),
         RescueAction(table.runner, table.queue, abort_or_recover),
         table.moving,
     ):
         assert act.objection(Selection()) == "Select a VM first."
         act.begin(Selection())
-    evacuating = EvacuateAction(
-        table.runner, audits=table.audits, doctor=table.doctor, queue=table.queue
-    )
+    evacuating = EvacuateAction(table.runner, table.queue)
     assert evacuating.objection(Selection()) == "Select a node first."
     evacuating.begin(Selection())
     assert table.ui.said == [*["Select a VM first."] * 4, "Select a node first."]
@@ -206,9 +198,7 @@ async def test_the_nodes_are_evened_by_moves_that_restart_nothing(
     table: Table, backend: SimulatedBackend
 ) -> None:
     before = boots(backend)
-    balancing = BalanceAction(
-        table.runner, audits=table.audits, doctor=table.doctor, queue=table.queue
-    )
+    balancing = BalanceAction(table.runner, table.queue)
     assert balancing.objection(Selection()) is None
     balancing.begin(Selection())
     proposed = text(await table.confirm())

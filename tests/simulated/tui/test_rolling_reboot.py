@@ -11,9 +11,8 @@ from backends.clusters.simulated.state import MiB
 from backends.journal.store import Journal
 from backends.operations.reboot import boot_id
 from support.operations.scene import living
-from support.recording_ui import Table
+from support.recording_ui import Table, text
 from tui.actions.reboot import RollingRebootAction
-from tui.dialogs.content import Confirmation
 from widgets.base.selection import Selection
 
 
@@ -25,10 +24,6 @@ async def backend() -> AsyncIterator[SimulatedBackend]:
         guest.on_fail = None
     async with living(cluster) as backend:
         yield backend
-
-
-def text(proposal: Confirmation) -> str:
-    return "\n".join(line.text.plain for line in proposal.lines)
 
 
 async def test_each_option_is_turned_on_by_itself_and_the_plan_follows(

@@ -6,21 +6,13 @@ from functools import partial
 
 import click
 
-from backends.backend import Backend
-from backends.journal.store import Journal
-from backends.model.plan import Command as ClusterCommand
-from backends.operations.core.steps import Progress, ProgressCallback, require_node
-from backends.operations.fence_test import plan_fence_test, prove_fencing
+from backends.operations.core.steps import require_node
+from backends.operations.fence_test import propose_fence_test
 from tui.cli.completion import names_of
-from tui.cli.context import run
-from tui.cli.formats.cluster import command_document
 from tui.cli.options import Command
-from tui.cli.output import Tone, say
 from tui.cli.runner.options import ChangeOptions, takes_change_options
-from tui.cli.runner.progress import ProgressPrinter
-from tui.cli.runner.resume import finish_interrupted
-from tui.cli.runner.run import run_workflow
-from tui.cli.runner.subject import Subject, node_state_words
+from tui.cli.runner.run import Invocation, invoke
+from tui.cli.runner.subject import node_subject
 from tui.cli.session import Session
 
 
@@ -41,47 +33,12 @@ def fence_test(session: Session, given: ChangeOptions, node: str) -> int:
     have no quorum without it. Afterwards NODE is still in standby. `vmferry audit` shows when
     each node was last fenced.
     """
-    run(_test(*given.connect(session, "fence-test"), node, given))
-    return 0
+    return invoke(session, given, "fence-test", partial(_test, node))
 
 
-async def _test(
-    backend: Backend, printer: ProgressPrinter, node: str, given: ChangeOptions
-) -> None:
-    async with backend:
-        journal = Journal.default()
-        require_node(backend.cluster, node)
-        await finish_interrupted(backend, journal, printer, yes=given.yes, dry_run=given.dry_run)
-        command = await plan_fence_test(backend, node)
-        say(f"the power to {node} is cut, without a shutdown", Tone.BAD, err=given.err)
-        say(f"  $ {command}  (on {command.node})", Tone.QUIET, err=given.err)
-        printer.print_json("plan", {"node": node, "commands": [command_document(command)]})
-        if given.dry_run:
-            return
-
-        def state() -> dict[str, object]:
-            known = backend.cluster.node(node)
-            fresh = known is not None and backend.cluster.stale_pacemaker() is None
-            return {"state": known.state.value if known is not None and fresh else None}
-
-        subject = Subject({"node": node}, state, lambda: node_state_words(backend, node))
-        workflow = partial(_confirm_and_test, backend, node, command, journal, given)
-        await run_workflow(printer, subject, workflow, partial(_interrupted, node))
-
-
-async def _confirm_and_test(
-    backend: Backend,
-    node: str,
-    command: ClusterCommand,
-    journal: Journal,
-    given: ChangeOptions,
-    report: ProgressCallback,
-) -> None:
-    await given.consent(node, (), f"Cut the power to {node}?")
-    await prove_fencing(backend, node, command, journal, report)
-
-
-def _interrupted(node: str, last: Progress | None) -> str:
-    if last is None:
-        return "interrupted: nothing was changed"
-    return f"interrupted: nothing is proven. `vmferry status` shows whether {node} is back"
+async def _test(node: str, cli: Invocation) -> None:
+    require_node(cli.backend.cluster, node)
+    await cli.prepare()
+    proposal, subject = await propose_fence_test(cli.context, node), node_subject(cli.backend, node)
+    message = f"interrupted: nothing is proven. `vmferry status` shows whether {node} is back"
+    await cli.offer(proposal, {"node": node}, subject, left_behind=lambda _: message)

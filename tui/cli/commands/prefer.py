@@ -8,7 +8,7 @@ from backends.model.change import ChangeKind
 from backends.operations.change.rules import plan_change
 from tui.cli.completion import names_of
 from tui.cli.options import Command
-from tui.cli.runner.change import run_change, takes_consent
+from tui.cli.runner.change import resource_id, run_change, takes_consent
 from tui.cli.runner.options import ChangeOptions
 from tui.cli.session import Session
 from tui.cli.times import duration_s
@@ -38,5 +38,8 @@ def prefer(
     kind = ChangeKind.LIFT_PREFERENCE if lift else ChangeKind.PREFER
     limit = duration_s(lifetime) if lifetime is not None else None
     return run_change(
-        session, given, "prefer", lambda cluster: plan_change(cluster, kind, vm, node, limit)
+        session,
+        given,
+        "prefer",
+        lambda cluster: plan_change(cluster, kind, resource_id(cluster, vm), node, limit),
     )

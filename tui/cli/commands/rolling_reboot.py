@@ -10,28 +10,32 @@ import click
 from msgspec import Struct
 
 from backends.backend import Backend
-from backends.journal.store import Journal, JournalEntry
+from backends.journal.store import Journal
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.reboot import Pause
 from backends.model.replace import replace
-from backends.operations.core.steps import Progress, ProgressCallback
+from backends.operations.core.proposal import Level, Remark
+from backends.operations.core.steps import Progress
 from backends.operations.reboot.outdated import outdated as outdated_nodes
 from backends.operations.reboot.plan import plan_rolling_reboot
-from backends.operations.reboot.progress import GIVE_UP, GO_ON, standing, unfinished_reboot
-from backends.operations.reboot.remaining import commands_to_end, plan_rest
+from backends.operations.reboot.progress import GIVE_UP, GO_ON, unfinished_reboot
+from backends.operations.reboot.proposal import (
+    RebootProposal,
+    lock_reboot,
+    propose_end,
+    propose_reboot,
+    propose_rest,
+)
+from backends.operations.reboot.readiness import Examination, find_problems
 from backends.operations.reboot.rules import RollingRebootPlan
-from backends.operations.reboot.run import continue_rolling_reboot, end_rolling_reboot
-from backends.operations.reboot.run import rolling_reboot as reboot_all
 from tui.cli.completion import names_of
-from tui.cli.context import run, takes_session
-from tui.cli.formats.reboot import plan_document, show_commands, show_plan, show_rest
+from tui.cli.context import takes_session
+from tui.cli.formats.reboot import plan_document
 from tui.cli.options import DRY_RUN, Command
-from tui.cli.output import Tone, say
+from tui.cli.output import say
 from tui.cli.runner.consent import ask, can_ask
-from tui.cli.runner.options import ChangeOptions
-from tui.cli.runner.progress import ProgressPrinter
-from tui.cli.runner.resume import finish_interrupted
-from tui.cli.runner.run import run_workflow
+from tui.cli.runner.options import ALLOW_UNCHECKED, ChangeOptions
+from tui.cli.runner.run import Invocation, invoke
 from tui.cli.runner.subject import Subject
 from tui.cli.session import Session
 
@@ -40,7 +44,6 @@ _PAUSES = {
     "after": (Pause.AFTER,),
     "each": (Pause.BEFORE, Pause.AFTER),
 }
-_SUBJECT = "rolling reboot"
 
 
 class _RebootOptions(Struct, frozen=True):
@@ -113,6 +116,7 @@ class _RebootOptions(Struct, frozen=True):
 @click.option("--continue", "go_on", is_flag=True, help="Continue after a pause or a failure.")
 @click.option("--end", is_flag=True, help="Give up after a failure; the nodes stay as they are.")
 @click.option("--yes", is_flag=True, help="Do not ask.")
+@ALLOW_UNCHECKED
 @DRY_RUN
 @click.option("--json", "as_json", is_flag=True, help="One JSON object per line on stdout.")
 @takes_session
@@ -127,6 +131,7 @@ def rolling_reboot(
     shut_down: tuple[str, ...],
     protect: bool,
     allow_reboot: bool,
+    allow_unchecked: bool,
     go_on: bool,
     end: bool,
     yes: bool,
@@ -146,15 +151,12 @@ def rolling_reboot(
     if (go_on or end) and any(others):
         raise click.UsageError("--continue and --end take no NODE, and none of the other options")
     words = () if no_reboot else _words(command)
-    given = ChangeOptions(yes, allow_reboot, dry_run, as_json)
-    backend, printer = given.connect(session, "rolling-reboot")
+    given = ChangeOptions(yes, allow_reboot, dry_run, as_json, allow_unchecked)
     if go_on or end:
-        run(_resume(backend, printer, given, end=end))
-        return 0
+        return invoke(session, given, "rolling-reboot", _end if end else _continue)
     pauses = _PAUSES.get(pause or "", ())
     requested = _RebootOptions(nodes, outdated, words, pauses, restarted, shut_down, protect)
-    run(_begin(backend, printer, requested, given))
-    return 0
+    return invoke(session, given, "rolling-reboot", partial(_begin, requested))
 
 
 def _words(command: str) -> tuple[str, ...]:
@@ -167,45 +169,42 @@ def _words(command: str) -> tuple[str, ...]:
     return words
 
 
-async def _begin(
-    backend: Backend, printer: ProgressPrinter, requested: _RebootOptions, given: ChangeOptions
-) -> None:
-    async with backend:
-        journal = Journal.default()
-        if unfinished_reboot(journal, backend.cluster) is not None:
-            raise Refused(
-                "an earlier rolling reboot has not ended",
-                fix=f"`{GO_ON}` resumes it, `{GIVE_UP}` abandons it",
-            )
-        await finish_interrupted(backend, journal, printer, yes=given.yes, dry_run=given.dry_run)
-        if requested.outdated:
-            found = await outdated_nodes(backend, requested.nodes)
-            for node, why in found.items():
-                say(f"{node}: {why}", err=given.err)
-            if not found:
-                say("no node needs a reboot", err=given.err)
-                printer.print_json("done", _subject(backend, journal).state())
-                return
-            requested = replace(requested, nodes=tuple(found))
-        plan = await _plan(backend, requested)
-        if plan.undecided and given.allow_reboot:
-            others = (vm for vms in plan.undecided.values() for vm in vms)
-            plan = await _plan(
-                backend, replace(requested, restarted=(*requested.restarted, *others))
-            )
-        elif plan.undecided and not given.yes and not given.dry_run and can_ask():
-            plan = await _plan(backend, await _decided(requested, plan.undecided))
-        show_plan(plan, err=given.err)
-        printer.print_json("plan", plan_document(plan))
-        if not plan.turns:
-            raise Refused("no node can be rebooted", fix="see above for the reasons")
-        if given.dry_run:
+async def _begin(requested: _RebootOptions, cli: Invocation) -> None:
+    backend, journal, given = cli.backend, cli.context.journal, cli.given
+    if unfinished_reboot(journal, backend.cluster) is not None:
+        raise Refused(
+            "an earlier rolling reboot has not ended",
+            fix=f"`{GO_ON}` resumes it, `{GIVE_UP}` abandons it",
+        )
+    await cli.prepare()
+    if requested.outdated:
+        reasons = await outdated_nodes(backend, requested.nodes)
+        for node, why in reasons.items():
+            say(f"{node}: {why}", err=given.err)
+        if not reasons:
+            cli.report_needless(_subject(backend, journal), "no node needs a reboot")
             return
-        workflow = partial(_confirm_and_reboot, backend, plan, journal, given)
-        await run_workflow(printer, _subject(backend, journal), workflow, _interrupted)
+        requested = replace(requested, nodes=tuple(reasons))
+    examination = await find_problems(backend)
+    make = partial(_plan, backend, examination)
+    plan = await make(requested)
+    if plan.undecided and given.allow_reboot:
+        others = (vm for vms in plan.undecided.values() for vm in vms)
+        plan = await make(replace(requested, restarted=(*requested.restarted, *others)))
+    elif plan.undecided and not given.yes and not given.dry_run and can_ask():
+        plan = await make(await _decided(requested, plan.undecided))
+    proposal = await propose_reboot(replace(cli.context, report=examination.report), plan)
+    hints = (
+        Remark(f"decide with --restart {vm} or --shut-down {vm}", Level.CAUTION)
+        for vms in plan.undecided.values()
+        for vm in vms
+    )
+    await _offer(cli, replace(proposal, effects=(*proposal.effects, *hints)))
 
 
-async def _plan(backend: Backend, requested: _RebootOptions) -> RollingRebootPlan:
+async def _plan(
+    backend: Backend, examination: Examination, requested: _RebootOptions
+) -> RollingRebootPlan:
     return await plan_rolling_reboot(
         backend,
         requested.nodes,
@@ -214,6 +213,7 @@ async def _plan(backend: Backend, requested: _RebootOptions) -> RollingRebootPla
         restarted=requested.restarted,
         shut_down=requested.shut_down,
         protect=requested.protect,
+        found=examination,
     )
 
 
@@ -234,84 +234,34 @@ async def _decided(
     return requested
 
 
-async def _confirm_and_reboot(
-    backend: Backend,
-    plan: RollingRebootPlan,
-    journal: Journal,
-    given: ChangeOptions,
-    report: ProgressCallback,
-) -> None:
-    """Raises `WorkflowFailed` at the end if a node was left out: for scripts, exit code 0 means
-    that all of them were rebooted."""
-    names = ", ".join(plan.reboot.nodes)
-    # The options have named each VM that is stopped.
-    await replace(given, allow_reboot=True).consent(_SUBJECT, plan.stopped, f"Reboot {names}?")
-    await reboot_all(backend, plan, journal, report)
-    _require_all(backend, plan, journal)
-
-
-def _require_all(backend: Backend, plan: RollingRebootPlan, journal: Journal) -> None:
-    """Raises `WorkflowFailed` if it has ended and a node was left out."""
-    if plan.left_out and unfinished_reboot(journal, backend.cluster) is None:
-        raise WorkflowFailed(f"not rebooted, as planned: {', '.join(plan.left_out)}")
-
-
-async def _resume(
-    backend: Backend, printer: ProgressPrinter, given: ChangeOptions, *, end: bool
-) -> None:
-    async with backend:
-        journal = Journal.default()
-        found = unfinished_reboot(journal, backend.cluster)
-        if found is None:
-            raise Refused("you have no unfinished rolling reboot on this cluster")
-        entry = journal.lock(found[0])
-        if entry is None:
-            raise Refused("another vmferry is carrying it out")
-        try:
-            await finish_interrupted(
-                backend, journal, printer, yes=given.yes, dry_run=given.dry_run
-            )
-            say(f"{_SUBJECT}: {standing(backend.cluster, entry)}", Tone.STRONG, err=given.err)
-            if end:
-                show_commands(await commands_to_end(backend, entry), err=given.err)
-                workflow = partial(_confirm_and_end, backend, entry, given)
-            else:
-                plan = await plan_rest(backend, journal, entry)
-                show_rest(plan, err=given.err)
-                printer.print_json("plan", plan_document(plan))
-                workflow = partial(_confirm_and_continue, backend, plan, entry, journal, given)
-            if given.dry_run:
-                return
-            await run_workflow(printer, _subject(backend, journal), workflow, _interrupted)
-        finally:
-            entry.release()
-
-
-async def _confirm_and_end(
-    backend: Backend, entry: JournalEntry, given: ChangeOptions, report: ProgressCallback
-) -> None:
-    await given.consent(_SUBJECT, (), "Abandon it, and leave the nodes as they are?")
-    await end_rolling_reboot(backend, entry, report)
-
-
-async def _confirm_and_continue(
-    backend: Backend,
-    plan: RollingRebootPlan,
-    entry: JournalEntry,
-    journal: Journal,
-    given: ChangeOptions,
-    report: ProgressCallback,
-) -> None:
+async def _continue(cli: Invocation) -> None:
     """With --yes, problems that are new since the plan are not accepted: they end it again."""
-    await given.consent(_SUBJECT, (), "Continue?")
-    accepted = () if given.yes else tuple(each.key for each in plan.problems)
-    await continue_rolling_reboot(backend, entry, journal, report, accepted=accepted)
-    _require_all(backend, plan, journal)
+    with lock_reboot(cli.context):
+        await cli.prepare()
+    await _offer(cli, await propose_rest(cli.context, accept_problems=not cli.given.yes))
 
 
-def _interrupted(last: Progress | None) -> str:
-    if last is None:
-        return "interrupted: nothing was changed"
+async def _end(cli: Invocation) -> None:
+    with lock_reboot(cli.context):
+        await cli.prepare()
+    await _offer(cli, await propose_end(cli.context))
+
+
+async def _offer(cli: Invocation, proposal: RebootProposal) -> None:
+    backend, journal, plan = cli.backend, cli.context.journal, proposal.plan
+
+    def require_all() -> None:
+        """For scripts, exit code 0 means that all nodes were rebooted."""
+        if plan.left_out and unfinished_reboot(journal, backend.cluster) is None:
+            raise WorkflowFailed(f"not rebooted, as planned: {', '.join(plan.left_out)}")
+
+    document, subject = plan_document(plan), _subject(backend, journal)
+    await cli.offer(
+        proposal, document, subject, left_behind=_left_behind, require_complete=require_all
+    )
+
+
+def _left_behind(_last: Progress) -> str:
     return (
         "interrupted: everything stays as it is, and running migrations continue. "
         f"`{GO_ON}` resumes the rolling reboot"

@@ -8,7 +8,7 @@ from backends.model.change import ChangeKind
 from backends.operations.change.rules import plan_change
 from tui.cli.completion import names_of
 from tui.cli.options import Command
-from tui.cli.runner.change import run_change, takes_consent
+from tui.cli.runner.change import resource_id, run_change, takes_consent
 from tui.cli.runner.options import ChangeOptions
 from tui.cli.session import Session
 
@@ -31,4 +31,6 @@ def stop(session: Session, given: ChangeOptions, vm: str, power_off: bool) -> in
     also be another resource, a group or a clone.
     """
     kind = ChangeKind.POWER_OFF if power_off else ChangeKind.STOP
-    return run_change(session, given, "stop", lambda cluster: plan_change(cluster, kind, vm))
+    return run_change(
+        session, given, "stop", lambda cluster: plan_change(cluster, kind, resource_id(cluster, vm))
+    )

@@ -9,44 +9,68 @@ import termios
 import click
 
 from backends.model.errors import Refused
+from backends.operations.core.proposal import UNCHECKED, AnyProposal
+from backends.operations.runner import require_possible
+from tui.cli.formats.proposal import show_proposal
 from tui.cli.output import literal
+from tui.cli.runner.options import ChangeOptions
 
 
-async def consent(
-    name: str,
-    reboots: tuple[str, ...],
-    *,
-    yes: bool,
-    allow_reboot: bool,
-    question: str,
-    accepted: str = "the reboot",
-) -> None:
-    """Return if the action on the VM or node `name` may go ahead. `reboots`: the guests that it
-    stops. `accepted`: what typing the name accepts.
+async def obtain_consent(proposal: AnyProposal, given: ChangeOptions) -> AnyProposal:
+    """The proposal or its fallback, whichever is confirmed in full. Raises `Refused`.
 
-    Raises `Refused` otherwise. A plain yes never stops a guest: that takes `--allow-reboot`, or the
-    name typed.
+    A plain yes never stops a guest: that takes `--allow-reboot`, or the name typed.
     """
-    if yes:
-        if reboots and not allow_reboot:
-            raise Refused(
-                f"--yes does not cover the stop or reboot of {', '.join(reboots)}",
-                where=name,
-                fix="add --allow-reboot to accept it; nothing was changed",
-            )
-        return
+    shown = first_choice(proposal, given)
+    require_possible(shown)
+    if given.yes:
+        _require_options(shown, given)
+        return shown
     if not can_ask():
-        raise Refused(
-            "there is no terminal to confirm on",
-            where=name,
-            fix="add --yes to go ahead without being asked; nothing was changed",
-        )
-    if reboots:
-        given = await ask(f"{question} Type {name} to confirm {accepted}: ") == name
-    else:
-        given = (await ask(f"{question} [y/N] ")).lower() in ("y", "yes")
-    if not given:
-        raise Refused("not confirmed", where=name, fix="nothing was changed")
+        why = "there is no terminal to confirm on"
+        raise _refuse(proposal, why, "add --yes to go ahead without being asked; ")
+    word = proposal.name or proposal.words[0]
+    if shown.purpose:
+        await _expect(shown, f"{shown.title}? Type {word} to {shown.purpose}: ", word)
+    elif (await ask(f"{shown.title}? [y/N] ")).lower() not in ("y", "yes"):
+        raise _refuse(proposal, "not confirmed")
+    if shown is not proposal and proposal.refusal is None:
+        show_proposal(proposal, err=True)
+        if await ask(f"Type {word} to {proposal.purpose}, or Enter to do without: ") == word:
+            shown = proposal
+    if shown.needs_unchecked and not given.allow_unchecked:
+        await _expect(shown, f"Type {UNCHECKED} to go on without these checks: ", UNCHECKED)
+    return shown
+
+
+def first_choice(proposal: AnyProposal, given: ChangeOptions) -> AnyProposal:
+    """What a plain yes confirms."""
+    return proposal if given.allow_reboot else proposal.fallback or proposal
+
+
+def _require_options(proposal: AnyProposal, given: ChangeOptions) -> None:
+    """Who types `vmferry restart web1 --yes` has accepted that the guest of web1 is stopped, but
+    not that others are."""
+    others = [vm for vm in proposal.stopped if vm not in proposal.requested]
+    if others and not given.allow_reboot:
+        why = f"--yes does not cover the stop or reboot of {', '.join(others)}"
+        raise _refuse(proposal, why, "add --allow-reboot to accept it; ")
+    failing = [vm for verdict in proposal.verdicts for vm in verdict.expected_failures]
+    if failing and not given.allow_reboot:
+        why = f"--yes does not cover a migration that is expected to fail ({', '.join(failing)})"
+        raise _refuse(proposal, why, "add --allow-reboot to try it anyway; ")
+    if proposal.needs_unchecked and not given.allow_unchecked:
+        why = f"--yes does not cover what was not checked: {'; '.join(proposal.not_checked)}"
+        raise _refuse(proposal, why, "try again, or add --allow-unchecked; ")
+
+
+async def _expect(proposal: AnyProposal, question: str, word: str) -> None:
+    if await ask(question) != word:
+        raise _refuse(proposal, "not confirmed")
+
+
+def _refuse(proposal: AnyProposal, why: str, fix: str = "") -> Refused:
+    return Refused(why, where=proposal.name, fix=f"{fix}nothing was changed")
 
 
 def can_ask() -> bool:

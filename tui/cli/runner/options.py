@@ -1,4 +1,4 @@
-"""The options of every command that changes a cluster, and what follows from them."""
+"""The options of every command that changes a cluster."""
 
 from __future__ import annotations
 
@@ -9,13 +9,8 @@ from typing import Any
 import click
 from msgspec import Struct
 
-from backends.backend import Backend
-from backends.model.errors import Refused
-from tui.cli.config import Target
 from tui.cli.context import takes_hosts
 from tui.cli.options import DRY_RUN
-from tui.cli.runner.consent import consent
-from tui.cli.runner.progress import ProgressPrinter
 from tui.cli.session import Session
 
 
@@ -24,31 +19,19 @@ class ChangeOptions(Struct, frozen=True):
     allow_reboot: bool
     dry_run: bool
     as_json: bool
+    allow_unchecked: bool
 
     @property
     def err(self) -> bool:
         """Whether the plan goes to stderr: it is the result of a dry run only."""
         return self.as_json or not self.dry_run
 
-    def connect(self, session: Session, command: str) -> tuple[Backend, ProgressPrinter]:
-        """A backend that is not open yet. Raises `Refused` if the command may not write."""
-        target = session.prepare()
-        if not self.dry_run:
-            _require_writing(target, command)
-        return session.connect(target), ProgressPrinter(as_json=self.as_json)
 
-    async def consent(
-        self, name: str, reboots: tuple[str, ...], question: str, accepted: str = "the reboot"
-    ) -> None:
-        """See `consent`."""
-        await consent(
-            name,
-            reboots,
-            yes=self.yes,
-            allow_reboot=self.allow_reboot,
-            question=question,
-            accepted=accepted,
-        )
+ALLOW_UNCHECKED = click.option(
+    "--allow-unchecked",
+    is_flag=True,
+    help="With --yes: go on although it could not be checked whether a guest's data is safe.",
+)
 
 
 def takes_change_options(
@@ -60,6 +43,7 @@ def takes_change_options(
     options = (
         click.option("--yes", is_flag=True, help=yes),
         click.option("--allow-reboot", is_flag=True, help=allow_reboot),
+        ALLOW_UNCHECKED,
         DRY_RUN,
         click.option("--json", "as_json", is_flag=True, help="One JSON object per line on stdout."),
         takes_hosts,
@@ -76,12 +60,3 @@ def takes_change_options(
         return command
 
     return add
-
-
-def _require_writing(target: Target, command: str) -> None:
-    """Raises `Refused` if an option or the configuration says read-only."""
-    if target.read_only:
-        raise Refused(
-            f"read-only: {command} would change the cluster",
-            fix="leave out --read-only, here or in the configuration file",
-        )

@@ -9,6 +9,7 @@ from backends.backend import Backend
 from backends.journal.store import Journal, JournalEntry
 from backends.model.errors import VmferryError
 from backends.operations.fixes.deferred import waiting
+from backends.operations.rescue.recovery import SUPERVISION
 from backends.operations.resume import describe, find_interrupted, resume
 from tui.cli.runner.consent import ask, can_ask
 from tui.cli.runner.progress import ProgressPrinter
@@ -43,11 +44,14 @@ async def finish_interrupted(
             printer.print_text(
                 f"cut short earlier: {what}; a run without --dry-run finishes it first"
             )
-        elif entry.intent.kind == "move" and entry.intent.vm == except_moves_of:
+        elif except_moves_of and (entry.intent.kind, entry.intent.vm) in (
+            ("move", except_moves_of),
+            (SUPERVISION, ""),
+        ):
             printer.print_text(f"an earlier run was {what}")
             spared.append(entry)
         elif await _granted(what, printer, yes=yes):
-            await _finish(backend, entry, printer)
+            await finish_entry(backend, entry, printer)
         else:
             entry.release()
             printer.print_text("it remains unfinished until the next start")
@@ -67,7 +71,7 @@ async def _granted(what: str, printer: ProgressPrinter, *, yes: bool) -> bool:
     return answer.lower() in ("", "y", "yes")
 
 
-async def _finish(backend: Backend, entry: JournalEntry, printer: ProgressPrinter) -> None:
+async def finish_entry(backend: Backend, entry: JournalEntry, printer: ProgressPrinter) -> None:
     try:
         await printer.follow(partial(resume, backend, entry))
     except VmferryError as error:

@@ -1,14 +1,118 @@
-"""Runs the workflow of a command, and prints how it ended."""
+"""The course of every command that changes a cluster: connect, show, ask, run, report."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Mapping
 
-from backends.model.errors import VmferryError, WorkflowFailed
-from backends.operations.core.steps import Progress, RunWorkflow
+from msgspec import Struct
+
+from backends.backend import Backend
+from backends.journal.store import Journal, JournalEntry
+from backends.model.errors import Refused, VmferryError, WorkflowFailed
+from backends.model.replace import replace
+from backends.operations.core.proposal import AnyProposal, Context
+from backends.operations.core.steps import Progress, ProgressCallback, RunWorkflow
+from backends.operations.runner import require_possible, run_proposal
+from tui.cli.context import run
+from tui.cli.formats.proposal import proposal_document, show_proposal
+from tui.cli.runner.consent import first_choice, obtain_consent
+from tui.cli.runner.options import ChangeOptions
 from tui.cli.runner.progress import ProgressPrinter
+from tui.cli.runner.resume import finish_interrupted
 from tui.cli.runner.subject import Subject
+from tui.cli.session import Session
+
+NEXT_START = (
+    "vmferry finishes this the next time you open the board or run a command that changes this "
+    "cluster"
+)
+
+
+class Invocation(Struct, frozen=True):
+    """A command that is connected to its cluster."""
+
+    context: Context
+    printer: ProgressPrinter
+    given: ChangeOptions
+
+    @property
+    def backend(self) -> Backend:
+        return self.context.backend
+
+    async def prepare(self, aborted: str | None = None) -> tuple[JournalEntry, ...]:
+        """Call it once the names are known to be right. See `finish_interrupted`."""
+        spared = await finish_interrupted(
+            self.backend,
+            self.context.journal,
+            self.printer,
+            yes=self.given.yes,
+            dry_run=self.given.dry_run,
+            except_moves_of=aborted,
+        )
+        if aborted is None:
+            await self.backend.settled()  # a stop where libvirt is down would have the node fenced
+        return spared
+
+    def report_needless(self, subject: Subject, why: str) -> None:
+        self.printer.print_json("done", {**subject.name, **subject.state()})
+        self.printer.print_text(f"{why}: nothing to do")
+
+    async def offer(
+        self,
+        proposal: AnyProposal,
+        document: Mapping[str, object],
+        subject: Subject,
+        *,
+        left_behind: Callable[[Progress], str] = lambda _: f"interrupted: {NEXT_START}",
+        require_complete: Callable[[], None] = lambda: None,
+    ) -> bool:
+        """Show the proposal, ask, and carry it out. Returns `False` after a dry run.
+
+        `document`: the command's own JSON fields. `left_behind`: the message after Ctrl-C.
+        `require_complete` raises if, as confirmed, less was done than exit code 0 promises.
+        """
+        shown = first_choice(proposal, self.given)
+        show_proposal(shown, err=self.given.err)
+        common = proposal_document(replace(shown, stopped=proposal.stopped))
+        self.printer.print_json("plan", {**document, **common})
+        if self.given.dry_run:
+            require_possible(shown)
+            return False
+
+        async def workflow(report: ProgressCallback) -> None:
+            confirmed = await obtain_consent(proposal, self.given)
+            await run_proposal(confirmed, confirmed.full_consent, report)
+            require_complete()
+
+        def interrupted(last: Progress | None) -> str:
+            return left_behind(last) if last else "interrupted: nothing was changed"
+
+        await run_workflow(self.printer, subject, workflow, interrupted)
+        return True
+
+
+def invoke(
+    session: Session,
+    given: ChangeOptions,
+    command: str,
+    body: Callable[[Invocation], Awaitable[None]],
+) -> int:
+    """Run the body of a command on its cluster. Raises `Refused` if it may not write."""
+    target = session.prepare()
+    if target.read_only and not given.dry_run:
+        raise Refused(
+            f"read-only: {command} would change the cluster",
+            fix="leave out --read-only, here or in the configuration file",
+        )
+    context = Context(session.connect(target), Journal.default(), policy=target.policy)
+
+    async def connected() -> None:
+        async with context.backend:
+            await body(Invocation(context, ProgressPrinter(as_json=given.as_json), given))
+
+    run(connected())
+    return 0
 
 
 async def run_workflow(

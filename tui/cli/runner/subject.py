@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 
 from msgspec import Struct
 
@@ -25,6 +25,23 @@ class Subject(Struct, frozen=True):
 
 def vm_subject(backend: Backend, vm: str) -> Subject:
     return Subject({"vm": vm}, lambda: state_of(backend, vm), lambda: state_words(backend, vm))
+
+
+def node_subject(backend: Backend, name: str, vms: Sequence[str] | None = None) -> Subject:
+    """`vms`: those whose places are reported with it."""
+
+    def state() -> dict[str, object]:
+        cluster = backend.cluster
+        node = cluster.node(name) if cluster.stale_pacemaker() is None else None
+        fields: dict[str, object] = {"state": node.state.value if node else None}
+        if vms is not None:
+            fields["vms"] = [
+                {"vm": vm.id, "state": vm.state.value, "node": vm.node}
+                for vm in filter(None, map(cluster.vm, dict.fromkeys(vms)))
+            ]
+        return fields
+
+    return Subject({"node": name}, state, lambda: node_state_words(backend, name))
 
 
 def state_of(backend: Backend, vm_id: str) -> dict[str, object]:

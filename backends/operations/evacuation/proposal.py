@@ -1,0 +1,177 @@
+"""Proposes to empty a node. If that stops guests, the fallback moves only the others."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Collection, Iterator
+from functools import partial
+
+from backends.analysis.moves.batches import needs_own_batch
+from backends.model import commands
+from backends.model.audit import PlannedMoves
+from backends.model.cluster import Cluster
+from backends.model.findings import Report
+from backends.model.replace import replace
+from backends.model.text import all_of, bytes_text, span_text
+from backends.operations.core.completion import advise, complete, expect_protection, with_report
+from backends.operations.core.proposal import Context, Level, Proposal, Remark
+from backends.operations.core.steps import ProgressCallback, require_vm
+from backends.operations.evacuation.plan import plan_evacuation, without_harmful_moves
+from backends.operations.evacuation.rules import (
+    EvacuatedVM,
+    EvacuationPlan,
+    EvacuationWay,
+    Load,
+    Outcome,
+)
+from backends.operations.evacuation.run import Evacuation
+from backends.operations.evacuation.steps import describe_remaining
+from backends.operations.fixes.rules import vm_fixes
+from backends.operations.move.queue import MoveQueue
+
+_LEVELS = {
+    Outcome.LIVE: Level.GOOD,
+    Outcome.REBOOT: Level.HARM,
+    Outcome.STOP: Level.HARM,
+    Outcome.STAY: Level.CAUTION,
+}
+
+
+async def propose_evacuation(
+    context: Context,
+    node: str,
+    way: EvacuationWay = EvacuationWay.VM_BY_VM,
+    *,
+    protect: bool = False,
+    at_once: int | None = None,
+    on_queue: Callable[[MoveQueue], None] = lambda _: None,
+) -> Proposal[EvacuationPlan]:
+    """`on_queue` is given the queue of moves before it runs. Raises what `plan_evacuation`
+    raises."""
+    context = await with_report(context)
+    plan = await plan_evacuation(context.backend, node, context.report, protect=protect)
+    cluster = expect_protection(context, (each.vm for each in plan.vms), for_good=protect)
+    vms = (replace(each, alone=needs_own_batch(require_vm(cluster, each.vm))) for each in plan.vms)
+    plan = replace(plan, vms=tuple(vms), at_once=at_once or plan.at_once)
+    whole = complete(_draft(context, plan, way, on_queue, allow_reboot=True))
+    if way is EvacuationWay.STANDBY or not plan.interrupted(way):
+        return await whole
+
+    async def others() -> Proposal[EvacuationPlan]:
+        part = await without_harmful_moves(context.backend, plan)
+        return await complete(_draft(context, part, way, on_queue, allow_reboot=False))
+
+    proposal, fallback = await asyncio.gather(whole, others())
+    return replace(proposal, fallback=fallback)
+
+
+def _draft(
+    context: Context,
+    plan: EvacuationPlan,
+    way: EvacuationWay,
+    on_queue: Callable[[MoveQueue], None],
+    *,
+    allow_reboot: bool,
+) -> Proposal[EvacuationPlan]:
+    cluster, node = context.backend.cluster, plan.node
+    sent, standby = plan.commands(way, allow_reboot=allow_reboot), commands.standby(node, on=True)
+    is_whole = standby in sent
+    stopped = plan.interrupted(way) if is_whole else ()
+    targets = {move.vm: move.node for move in plan.moves if way is EvacuationWay.VM_BY_VM}
+    forbidding = plan.forbidding_standby(way) if way is EvacuationWay.STANDBY else ()
+    label = "Evacuate and stop guests" if stopped else "Evacuate"
+    loads = plan.loads(way)
+    return Proposal(
+        context=context,
+        plan=plan,
+        run=partial(_run, way, on_queue),
+        name=node,
+        title=f"Evacuate {node} {way.value}",
+        label=label if is_whole else "Move the others",
+        doing=f"evacuating {node}",
+        commands=sent,
+        main_commands=(standby,) if is_whole else (),
+        actions=plan.actions(way, standby=is_whole),
+        protected=tuple(each.vm for each in plan.vms) if plan.protections else (),
+        audited=PlannedMoves(targets, sent),
+        version=plan.version,
+        effects=tuple(_effects(cluster, plan, way, is_whole=is_whole)),
+        forecast=(f"the live migrations take about {span_text(plan.eta_s)}",) if plan.eta_s else (),
+        warnings=(
+            *plan.warnings,
+            *(_describe_load(load) for load in loads if not load.fits),
+            *_fixable(context.report, plan.interrupted(way)),
+        ),
+        steps=(*(_describe_load(load) for load in loads if load.fits), *(c.purpose for c in sent)),
+        refusal=describe_remaining(node, forbidding) or None,
+        stopped=stopped,
+    )
+
+
+def _effects(
+    cluster: Cluster, plan: EvacuationPlan, way: EvacuationWay, *, is_whole: bool
+) -> Iterator[Remark]:
+    node, stopped = plan.node, plan.interrupted(way)
+    count = sum(not each.is_elsewhere for each in plan.vms)
+    yield Remark(f"{count} VM{'s' * (count != 1)} on {node}: {_method(plan, way)}")
+    if stopped and not is_whole:
+        text = f"{node} is not put into standby unless you confirm the stop of {all_of(stopped)}"
+        yield Remark(text, Level.CAUTION)
+    for each in sorted(plan.vms, key=lambda each: each.fate(way) is Outcome.LIVE):
+        if is_whole or each.fate(way) is Outcome.LIVE:
+            yield describe_fate(each, way)
+        elif not each.is_elsewhere:
+            yield Remark(f"{each.vm} stays: {each.why}", Level.CAUTION)
+    for action in plan.side_effects(way, standby=is_whole):
+        onto = ", onto the node that is being emptied" if action.target == node else ""
+        level = Level.CAUTION if cluster.vm(action.resource) else Level.PLAIN
+        yield Remark(f"also: {action}{onto}", level)
+
+
+def _method(plan: EvacuationPlan, way: EvacuationWay) -> str:
+    if way is EvacuationWay.STANDBY:
+        return "Pacemaker moves all VMs at once"
+    if not plan.moves:
+        return "none moves live"
+    together = sum(not each.alone for each in plan.vms) > 1 and plan.at_once > 1
+    return f"live moves, {f'up to {plan.at_once} at once' if together else 'one after the other'}"
+
+
+def describe_fate(vm: EvacuatedVM, way: EvacuationWay) -> Remark:
+    fate, target = vm.fate(way), vm.goes_to(way)
+    name = f"{vm.vm}, which runs on another node," if vm.is_elsewhere else vm.vm
+    why = f": {vm.why}" if vm.why and fate is not Outcome.LIVE else ""
+    return Remark(f"{name} {fate.value}{f' → {target}' if target else ''}{why}", _LEVELS[fate])
+
+
+def _describe_load(load: Load) -> str:
+    needed = f"{load.node}: {bytes_text(load.needed_bytes)} needed"
+    if load.free_bytes is None:
+        return f"{needed}; how much is free is not known"
+    return f"{needed}, {bytes_text(load.free_bytes)} free"
+
+
+def _fixable(report: Report | None, stopped: Collection[str]) -> Iterator[str]:
+    for fix in vm_fixes(report) if report is not None and stopped else ():
+        if fix.vm in stopped and any("allow-migrate" in each.argv for each in fix.commands):
+            yield f"{fix.vm} could move live, but is not allowed to: the doctor can change that"
+
+
+async def _run(
+    way: EvacuationWay,
+    on_queue: Callable[[MoveQueue], None],
+    proposal: Proposal[EvacuationPlan],
+    report: ProgressCallback,
+) -> None:
+    context, plan = proposal.context, proposal.plan
+    evacuation = Evacuation(
+        context.backend,
+        plan,
+        way,
+        context.journal,
+        allow_reboot=bool(proposal.stopped),
+        advised=partial(advise, context),
+    )
+    if evacuation.queue is not None and plan.moves:
+        on_queue(evacuation.queue)
+    await evacuation.run(report)

@@ -1,0 +1,92 @@
+"""Proposes the doctor's fixes: now, or when each VM stops the next time."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec import Struct
+
+from backends.model.errors import Refused
+from backends.model.replace import replace
+from backends.model.text import some_of
+from backends.operations.core.completion import complete
+from backends.operations.core.preflight import predict_side_effects
+from backends.operations.core.proposal import Context, Level, Proposal, Remark, describe_actions
+from backends.operations.core.steps import Progress, ProgressCallback, Stage
+from backends.operations.fixes.rules import VmFix, When, guests_stopped, in_short
+from backends.operations.fixes.run import apply_fix
+
+_MOST_LISTED = 3
+_LATER = (
+    "The fix is applied the next time the VM is stopped. vmferry must be running then. Pending "
+    "fixes are listed, and can be cancelled, in the doctor view."
+)
+
+
+class Fixes(Struct, frozen=True):
+    fixes: tuple[VmFix, ...]
+    when: When = When.NOW
+
+
+async def propose_fixes(context: Context, fixes: Sequence[VmFix]) -> Proposal[Fixes]:
+    """Guests are restarted one VM at a time: fixes for several VMs that stop guests can only wait
+    for the next stops. Raises `Refused`."""
+    cluster = context.backend.cluster
+    if not fixes:
+        fix = "run the commands that the doctor shows"
+        raise Refused("vmferry cannot fix any of this itself", fix=fix)
+    if migrating := ", ".join(migration.vm for migration in cluster.migrations):
+        raise Refused(f"a migration is running ({migrating}): a change now could reboot its guest")
+    commands = tuple(command for each in fixes for command in each.commands)
+    actions = await predict_side_effects(context.backend, commands)
+    vms = some_of([*dict.fromkeys(each.vm for each in fixes)])
+    changes = [in_short(each.commands) for each in fixes] if len(fixes) <= _MOST_LISTED else [vms]
+    draft = Proposal(
+        context=context,
+        plan=Fixes(tuple(fixes)),
+        run=_run,
+        name=fixes[0].vm,
+        title=f"Fix {vms}",
+        label="Apply",
+        doing=f"fixing {vms}",
+        commands=commands,
+        version=cluster.version,
+        effects=tuple(map(Remark, changes)),
+    )
+    stopped = tuple(vm for each in fixes for vm in guests_stopped(cluster, each, actions))
+    effects = (
+        *draft.effects,
+        *(describe_actions(cluster, actions) if actions or not stopped else ()),
+    )
+    at_once = await complete(replace(draft, actions=actions, stopped=stopped, effects=effects))
+    if not at_once.stopped:
+        return at_once
+    later = await complete(_defer(draft, at_once.stopped))
+    return later if len(fixes) > 1 else replace(at_once, label="Now, with a reboot", fallback=later)
+
+
+def _defer(draft: Proposal[Fixes], stopped: Sequence[str]) -> Proposal[Fixes]:
+    several = len(draft.plan.fixes) > 1
+    return replace(
+        draft,
+        plan=replace(draft.plan, when=When.AT_NEXT_STOP),
+        label="At their next stops" if several else "At its next stop",
+        effects=(
+            *draft.effects,
+            Remark(f"If applied now, it stops the guest of {some_of(stopped)}.", Level.HARM),
+            Remark(_LATER),
+            *[Remark("To apply a fix now, with a restart, select only its VM.")] * several,
+        ),
+    )
+
+
+async def _run(proposal: Proposal[Fixes], report: ProgressCallback) -> None:
+    """One after the other. The first failure ends it."""
+    backend, journal = proposal.context.backend, proposal.context.journal
+    fixes, when, reboot = proposal.plan.fixes, proposal.plan.when, bool(proposal.stopped)
+    shown = proposal.actions if len(fixes) == 1 else None
+    for fix in fixes:
+        await apply_fix(backend, fix, journal, report, when, allow_reboot=reboot, shown=shown)
+    if len(fixes) > 1:
+        result = "fixed" if when is When.NOW else "will be fixed at their next stop"
+        report(Progress("", Stage.DONE, f"{len(fixes)} VMs {result}"))

@@ -1,0 +1,139 @@
+"""Proposes moves: of VMs to one node, or to several."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from functools import partial
+
+from msgspec import Struct
+
+from backends.analysis.constraints import describe
+from backends.analysis.moves.batches import move_commands
+from backends.analysis.moves.queue import ItemState, Move, confirmed
+from backends.analysis.moves.verdict import how_to_keep, make_plan
+from backends.model import commands
+from backends.model.audit import PlannedMoves
+from backends.model.errors import Refused, WorkflowFailed
+from backends.model.plan import Verdict, VerdictKind
+from backends.model.replace import replace
+from backends.model.text import all_of, some_of
+from backends.operations.core.completion import advise, complete, expect_protection
+from backends.operations.core.proposal import Context, Proposal, Remark
+from backends.operations.core.protection import protections
+from backends.operations.core.steps import ProgressCallback, require_vm
+from backends.operations.move.queue import MoveQueue
+
+
+class MoveOptions(Struct, frozen=True):
+    protect: bool = False
+    """Set `on-fail=block` first, for good."""
+    keep: bool = False
+    """Keep the constraint of the move."""
+    undoes: float | None = None
+    """When the action began that these moves take back."""
+
+
+MoveProposal = Proposal[MoveOptions]
+_PLAIN = MoveOptions()
+_QUEUED = (
+    "The moves are queued. Only VMs that would survive a failed migration move in parallel. The "
+    "queue stops at the first failure."
+)
+
+
+async def propose_move(
+    context: Context, vms: Sequence[str], node: str, options: MoveOptions = _PLAIN
+) -> MoveProposal:
+    """Raises what `Backend.plan` raises."""
+    plan = await context.backend.plan(vms, node, keep=options.keep)
+    return await propose_moves(context, move_title(vms, node), [plan.verdict], options)
+
+
+def move_title(vms: Sequence[str], node: str) -> str:
+    return f"Move {some_of(vms)} to {node}"
+
+
+async def propose_moves(
+    context: Context,
+    title: str,
+    verdicts: Sequence[Verdict],
+    options: MoveOptions = _PLAIN,
+    effects: Iterable[Remark] = (),
+) -> MoveProposal:
+    """`verdicts`: the scheduler's. If one of them is refused, all are."""
+    proposal = await complete(_draft(context, title, verdicts, options, effects))
+    cluster = context.backend.cluster
+    plans = [make_plan(cluster, verdict, keep=options.keep) for verdict in proposal.verdicts]
+    steps = (*proposal.steps, *(step for plan in plans for step in plan.steps))
+    if any(verdict.expected_failures for verdict in proposal.verdicts):
+        proposal = replace(proposal, label="Try anyway")
+    label = "Move with reboot" if proposal.stopped else proposal.label
+    return replace(proposal, steps=() if proposal.refusal else steps, label=label)
+
+
+def _draft(
+    context: Context,
+    title: str,
+    verdicts: Sequence[Verdict],
+    options: MoveOptions,
+    effects: Iterable[Remark],
+) -> MoveProposal:
+    cluster = context.backend.cluster
+    targets = {vm: verdict.node for verdict in verdicts for vm in verdict.vms}
+    vms = [require_vm(cluster, name) for name in targets]
+    draft = Proposal(
+        context=context,
+        plan=options,
+        run=_run,
+        name=vms[0].id if len(vms) == 1 else "",
+        title=title,
+        label="Move",
+        doing=f"moving {some_of([*targets])} to {all_of(dict.fromkeys(targets.values()))}",
+        actions=tuple(action for verdict in verdicts for action in verdict.actions),
+        verdicts=tuple(verdicts),
+        version=verdicts[0].version,
+        effects=(*effects, *([Remark(_QUEUED)] if len(vms) > 1 else ())),
+    )
+    if refused := [verdict for verdict in verdicts if verdict.kind is VerdictKind.REFUSED]:
+        return replace(draft, refusal="; ".join(refused[0].reasons))
+    protected = tuple(targets) if options.protect else ()
+    first = protections(vms) if options.protect else ()
+    rebooted = [vm for verdict in verdicts for vm in verdict.reboots]
+    sent = move_commands(
+        expect_protection(context, targets, for_good=options.protect),
+        targets,
+        alone=rebooted,
+        keep=options.keep,
+    )
+    return replace(
+        draft,
+        commands=(*first, *sent),
+        main_commands=(commands.moves(targets),) if len(vms) == 1 else (),
+        protected=protected,
+        audited=PlannedMoves(targets, sent),
+        warnings=(
+            *(text for verdict in verdicts for text in how_to_keep(verdict)),
+            *(text for vm in vms for text in describe(vm, targets[vm.id], keep=options.keep)),
+        ),
+        steps=tuple(command.purpose for command in first),
+    )
+
+
+def moves_of(proposal: MoveProposal) -> tuple[Move, ...]:
+    """What a queue needs of a confirmed proposal."""
+    options = proposal.plan
+    return tuple(
+        replace(move, protect=options.protect, keep=options.keep, undoes=options.undoes)
+        for verdict in proposal.verdicts
+        for move in confirmed(verdict)
+    )
+
+
+async def _run(proposal: MoveProposal, report: ProgressCallback) -> None:
+    context, moves = proposal.context, moves_of(proposal)
+    queue = MoveQueue(context.backend, context.journal, moves, advised=partial(advise, context))
+    await queue.run(report)
+    for item in queue.state.having(ItemState.SKIPPED):
+        if require_vm(context.backend.cluster, item.vm).node != item.move.node:
+            error = WorkflowFailed if queue.state.having(ItemState.DONE) else Refused
+            raise error(f"{item.vm} was not moved: {item.text}")

@@ -1,0 +1,119 @@
+"""Proposes to abort or guard a migration, or to recover a VM after a failed one."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from backends.analysis.moves.outcome import endangered
+from backends.analysis.op_history import runs_on_after_failure
+from backends.model.cluster import VM, VMState
+from backends.model.errors import Refused
+from backends.model.replace import replace
+from backends.operations.core.completion import complete
+from backends.operations.core.proposal import Context, Level, Proposal, Remark
+from backends.operations.core.steps import ProgressCallback, require_vm
+from backends.operations.rescue.run import effective_mode, objection, plan_rescue, rescue
+from backends.operations.rescue.steps import RescueMode
+
+
+class RescueTexts(Struct, frozen=True):
+    label: str
+    title: str
+    doing: str
+    meaning: str
+
+
+_ABORT = RescueTexts(
+    "Abort migration",
+    "Abort the migration of {vm}",
+    "aborting the migration of {vm}",
+    "This aborts the migration. The guest keeps running on {source}, and is not restarted.",
+)
+RESCUE_TEXTS = {
+    RescueMode.ABORT: _ABORT,
+    RescueMode.CUT: replace(
+        _ABORT, meaning="This aborts the migration. {vm} is guarded, and keeps running on {source}."
+    ),
+    RescueMode.GUARD: RescueTexts(
+        "Guard",
+        "Guard the migration of {vm}",
+        "guarding the migration of {vm}",
+        "{vm} stays in maintenance mode until the migration has ended. After the timeout the "
+        "migration may still finish or stop; the guest is not restarted in either case.",
+    ),
+    RescueMode.RECOVER: RescueTexts(
+        "Recover",
+        "Recover {vm}",
+        "recovering {vm}",
+        "The migration of {vm} failed, but its guest still runs on {source}. This clears the "
+        "failure without restarting the guest.",
+    ),
+}
+
+
+class Rescue(Struct, frozen=True):
+    mode: RescueMode
+    source: str | None
+    target: str | None
+    endangered: tuple[str, ...]
+    """Other migrating VMs, whose guests any change of the configuration may restart."""
+
+
+def abort_or_recover(vm: VM) -> RescueMode:
+    """After a failed migration there is nothing left to abort."""
+    return RescueMode.RECOVER if vm.state in (VMState.BLOCKED, VMState.FAILED) else RescueMode.ABORT
+
+
+def why_no_rescue(context: Context, vm: VM, mode: RescueMode) -> str | None:
+    mode = effective_mode(context.journal, context.backend.cluster, vm, mode)
+    reason = objection(context.backend, vm, mode)
+    # A second guard would save the maintenance mode of the first one as the state to restore.
+    if reason is None and mode is RescueMode.GUARD and vm.maintenance:
+        return f"{vm.id} is already guarded: it is in maintenance mode"
+    return reason
+
+
+async def propose_rescue(context: Context, name: str, mode: RescueMode) -> Proposal[Rescue]:
+    """A timeout is running: only the scheduler is asked. Raises `Unknown` and `Refused`."""
+    cluster = context.backend.cluster
+    vm, migration = require_vm(cluster, name), cluster.migration(name)
+    if reason := why_no_rescue(context, vm, mode):
+        raise Refused(reason, where=name, fix="nothing was changed")
+    mode = effective_mode(context.journal, cluster, vm, mode)
+    plan = await plan_rescue(context.backend, vm, mode)
+    texts, others = RESCUE_TEXTS[mode], endangered(cluster, name)
+    source, target = (migration.source, migration.target) if migration else (vm.node, None)
+    meaning = texts.meaning.format(vm=name, source=runs_on_after_failure(vm) or source)
+    on_source = tuple(command for command in plan.commands if command.node)
+    draft = Proposal(
+        context=context,
+        plan=Rescue(mode, source, target, others),
+        run=_run,
+        name=name,
+        title=texts.title.format(vm=name),
+        label=texts.label,
+        doing=texts.doing.format(vm=name),
+        commands=plan.commands,
+        main_commands=on_source or plan.commands[:1],
+        effects=(
+            Remark(meaning, Level.GOOD),
+            *(
+                Remark(f"{other} is stopped as well: its placement depends on {name}", Level.HARM)
+                for other in plan.stopped
+            ),
+        ),
+        warnings=tuple(
+            f"{other} is migrating to a node where it ran before: this may restart its guest. If "
+            "you can, wait until it has arrived"
+            for other in others
+        ),
+        steps=tuple(command.purpose for command in plan.commands),
+        refusal=plan.objection,
+        stopped=(*others, *plan.stopped),
+    )
+    return await complete(draft)
+
+
+async def _run(proposal: Proposal[Rescue], report: ProgressCallback) -> None:
+    backend, journal = proposal.context.backend, proposal.context.journal
+    await rescue(backend, proposal.name, proposal.plan.mode, journal, report, proposal.stopped)

@@ -1,0 +1,81 @@
+"""Prints any proposal: the verdict, the forecast and what is unusual first, then the details."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from backends.analysis.moves.verdict import make_plan
+from backends.model.plan import VerdictKind
+from backends.model.replace import replace
+from backends.operations.core.proposal import AnyProposal, Level
+from backends.operations.move.proposal import MoveProposal
+from tui.cli.formats.cluster import (
+    action_document,
+    command_document,
+    forecast_document,
+    plan_document,
+)
+from tui.cli.output import Tone, say
+
+_TONES = {
+    Level.PLAIN: None,
+    Level.GOOD: Tone.GOOD,
+    Level.CAUTION: Tone.WARNING,
+    Level.HARM: Tone.BAD,
+}
+
+
+def show_proposal(proposal: AnyProposal, *, err: bool = False) -> None:
+    if len(proposal.verdicts) != 1:
+        say(proposal.title, Tone.STRONG, err=err)
+    for verdict in proposal.verdicts:
+        tone = Tone.WARNING if verdict.kind.rank < VerdictKind.FAILS.rank else Tone.BAD
+        tone = Tone.GOOD if verdict.title == VerdictKind.LIVE else tone
+        say(f"{', '.join(verdict.vms)} → {verdict.node}: {verdict.title}", tone, err=err)
+        because = "because: " if verdict.kind is VerdictKind.REFUSED else ""
+        for reason in verdict.reasons:
+            say(f"  {because}{reason}", err=err)
+    for text, line_tone in _lines(proposal):
+        say(f"  {text}", line_tone, err=err)
+
+
+def _lines(proposal: AnyProposal) -> Iterator[tuple[str, Tone | None]]:
+    yield from ((f"NOT CHECKED: {text}", Tone.WARNING) for text in proposal.not_checked)
+    yield from ((remark.text, _TONES[remark.level]) for remark in proposal.effects)
+    if proposal.stopped:
+        yield f"STOPS OR REBOOTS: {', '.join(proposal.stopped)}", Tone.BAD
+    yield from ((text, None) for text in proposal.forecast)
+    yield from ((f"warning: {text}", Tone.WARNING) for text in proposal.warnings)
+    yield from ((text, Tone.GOOD) for text in proposal.improvements)
+    yield from ((f"{n}. {step}", Tone.QUIET) for n, step in enumerate(proposal.steps, start=1))
+    yield from ((f"note: {text}", Tone.QUIET) for text in proposal.risks)
+    for command in proposal.commands:
+        yield f"$ {command}{f'  (on {command.node})' if command.node else ''}", Tone.QUIET
+
+
+def proposal_document(proposal: AnyProposal) -> dict[str, object]:
+    """The fields that every plan has."""
+    return {
+        "stopped": list(proposal.stopped),
+        "warnings": [*proposal.warnings, *proposal.risks],
+        "not_checked": list(proposal.not_checked),
+        "needs_allow_unchecked": proposal.needs_unchecked,
+        "refusal": proposal.refusal,
+        "forecasts": list(map(forecast_document, proposal.safeguards.forecasts)),
+        "commands": list(map(command_document, proposal.commands)),
+    }
+
+
+def move_document(proposal: MoveProposal) -> dict[str, object]:
+    """What `preview` and `migrate` print."""
+    plan = make_plan(proposal.context.backend.cluster, proposal.verdicts[0])
+    timeouts = (each.timeout_s for each in proposal.safeguards.vms if each.vm in plan.vms)
+    deadline_s = next(timeouts, None) or plan.deadline_s
+    plan = replace(
+        plan, steps=proposal.steps, improvements=proposal.improvements, deadline_s=deadline_s
+    )
+    return {**plan_document(plan), **proposal_document(proposal)}
+
+
+def actions_document(proposal: AnyProposal) -> dict[str, object]:
+    return {"actions": list(map(action_document, proposal.actions))}

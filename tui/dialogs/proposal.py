@@ -1,0 +1,110 @@
+"""The content of the dialog for any proposal. The more it can harm, the more it says and asks."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
+
+from backends.model.plan import Verdict, VerdictKind
+from backends.model.replace import replace
+from backends.model.text import all_of
+from backends.operations.core.proposal import UNCHECKED, AnyProposal, Level, P, Proposal
+from backends.operations.move.proposal import move_title
+from tui.dialogs.content import (
+    MEANINGS,
+    Answer,
+    Confirmation,
+    Figure,
+    Line,
+    Switch,
+    command_line,
+    commands_lines,
+    heading,
+    numbered,
+    point,
+    refused,
+    warning,
+)
+from widgets.base.content import styled
+from widgets.base.marks import Tone
+
+_MARKS = {
+    Level.PLAIN: (Tone.TEXT, "•"),
+    Level.GOOD: (Tone.OK, "✔"),
+    Level.CAUTION: (Tone.WARN, "⚠"),
+    Level.HARM: (Tone.BAD, "✖"),
+}
+
+
+def proposal_dialog(
+    proposal: Proposal[P], start: Callable[[Proposal[P]], object], switches: Iterable[Switch] = ()
+) -> Confirmation:
+    """`start` is given the proposal or its fallback, whichever is confirmed."""
+    dialog = Confirmation((), switches=tuple(switches), version=proposal.version)
+    fallback = proposal.fallback
+    if proposal.refusal is not None:
+        if fallback is not None:
+            return proposal_dialog(fallback, start, dialog.switches)
+        reasons = refused(proposal.refusal, *_effects(proposal, Level.CAUTION))
+        return replace(dialog, lines=reasons.lines, bad=True)
+    answer = _answer(proposal, start)
+    if not _takes_word(proposal):
+        fails = any(verdict.expected_failures for verdict in proposal.verdicts)
+        return replace(dialog, enter=answer, bad=fails)
+    words, purpose = proposal.words, proposal.purpose
+    if proposal.needs_unchecked:
+        words = (f"{words[-1]} {UNCHECKED}" if purpose else UNCHECKED,)
+        purpose = all_of(filter(None, (purpose, "go on without these checks")))
+    if fallback is not None and fallback.commands and not _takes_word(fallback):
+        dialog = replace(dialog, enter=_answer(fallback, start))
+    return replace(dialog, typed=answer, words=words, purpose=purpose, bad=True)
+
+
+def _takes_word(proposal: AnyProposal) -> bool:
+    return bool(proposal.purpose) or proposal.needs_unchecked
+
+
+def _answer(proposal: Proposal[P], start: Callable[[Proposal[P]], object]) -> Answer:
+    lines, details = tuple(_summary(proposal)), tuple(_details(proposal))
+    return Answer(proposal.label, partial(start, proposal), lines, details, proposal.stopped)
+
+
+def _summary(proposal: AnyProposal) -> Iterator[Line]:
+    for verdict in proposal.verdicts:
+        yield from _verdict(
+            verdict,
+            in_title=len(proposal.verdicts) == 1
+            and proposal.title == move_title(verdict.vms, verdict.node),
+        )
+    yield from (point(f"NOT CHECKED: {text}", Tone.WARN, "?") for text in proposal.not_checked)
+    yield from _effects(proposal, *Level)
+    yield from (Figure(styled(text), styled("·", Tone.MUTED)) for text in proposal.forecast)
+    yield from map(warning, proposal.warnings)
+    yield from (point(text, Tone.OK, "✔") for text in proposal.improvements)
+    yield from map(command_line, proposal.main_commands)
+
+
+def _effects(proposal: AnyProposal, *levels: Level) -> Iterator[Line]:
+    return (point(e.text, *_MARKS[e.level]) for e in proposal.effects if e.level in levels)
+
+
+def _verdict(verdict: Verdict, *, in_title: bool) -> Iterator[Line]:
+    glyph, tone, meaning = MEANINGS[verdict.kind]
+    if verdict.kind is VerdictKind.REBOOT and not any(map(verdict.restarts, verdict.vms)):
+        meaning = "The live migration is expected to fail and stop a guest."
+    elif verdict.kind.is_live and verdict.reboots:
+        tone, meaning = Tone.BAD, "Its side effects shut a guest down:"
+    rest = meaning if in_title else f"{', '.join(verdict.vms)} → {verdict.node}"
+    yield Line(styled(f"{glyph} {verdict.title}", tone).stylize("bold") + styled(f"  {rest}"))
+    yield from (point(reason, tone) for reason in verdict.reasons)
+
+
+def _details(proposal: AnyProposal) -> Iterator[Line]:
+    if proposal.steps:
+        yield heading("What will happen")
+        yield from numbered(proposal.steps)
+    if proposal.commands != proposal.main_commands:
+        yield from commands_lines(proposal.commands)
+    if proposal.risks:
+        yield heading("With every live migration")
+        yield from map(point, proposal.risks)
