@@ -107,4 +107,7 @@ def findings_for(error: OperationError, findings: Iterable[Finding]) -> list[Fin
         for finding in findings
         if remedy is not None and finding.topic in remedy.topics and finding.state is State.WRONG
         if finding.may_affect(operation.resource) and finding.node in (None, *operation.nodes)
+        if not finding.paths
+        or operation.task != "migrate_to"
+        or finding.affects(operation.resource, operation.node, operation.peer or "")
     ]

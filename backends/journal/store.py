@@ -221,6 +221,15 @@ class Journal:
             if (intent := _intent(contents, cluster)) is not None:
                 yield intent, contents.entries
 
+    def commands_since(self, since: float) -> tuple[Note, ...]:
+        """The notes of the commands that were sent since then, to any cluster."""
+        notes: list[Note] = []
+        for path in (*_files(self._directory), *_files(self._directory / "closed")):
+            with suppress(OSError):
+                if path.stat().st_mtime >= since:
+                    notes += (each for each in _read_file(path).entries if isinstance(each, Note))
+        return tuple(note for note in notes if note.command and note.at >= since)
+
     def notes(self, cluster: Cluster) -> tuple[Note, ...]:
         """All notes that are kept of workflows on this cluster, in order of time."""
         found: list[Note] = []

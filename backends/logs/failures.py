@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 
 from backends.aio.threads import run_in_thread
+from backends.analysis.health.events import Event, failure_text
 from backends.backend import Backend
 from backends.logs.coverage import Coverage
 from backends.logs.diagnosis import CANDIDATES, diagnose, period
@@ -40,6 +41,18 @@ async def explain_failures(
 
     members = [node.name for node in state.nodes if node.kind is NodeKind.MEMBER]
     return await find_errors(read, operations, members, await secret_mask(backend))
+
+
+async def with_errors(backend: Backend, events: Sequence[Event], cluster: Cluster) -> list[Event]:
+    """The events that led to this state, each failure with its error."""
+    texts = {event.text for event in events}
+    failures = {text: each for each in cluster.failures if (text := failure_text(each)) in texts}
+    explained = await explain_failures(backend, failures.values(), cluster)
+    errors = dict(zip(failures, explained, strict=True))
+    return [
+        replace(event, text=str(error)) if (error := errors.get(event.text)) else event
+        for event in events
+    ]
 
 
 def _operation(failure: Failure, cluster: Cluster) -> FailedOperation:

@@ -19,8 +19,9 @@ from backends.logs.coverage import Coverage
 from backends.logs.duplicates import Duplicates
 from backends.logs.parser import LineParser
 from backends.model.cluster import LOST, Cluster, NodeKind
-from backends.model.errors import Unknown, VmferryError
+from backends.model.errors import VmferryError
 from backends.model.logs import LONGEST_TEXT, Gap, LogLine, LogRequest, Source
+from backends.model.names import resolve
 from backends.model.replace import replace
 from backends.pacemaker.secrets import masked, masker
 
@@ -58,13 +59,8 @@ Take = Callable[[LogPortion], None]
 
 def readable_nodes(cluster: Cluster, names: Sequence[str] = ()) -> tuple[str, ...]:
     """These nodes, or all that have logs of their own. Raises `Unknown`."""
-    known = [node.name for node in cluster.nodes if node.kind is not NodeKind.GUEST]
-    for name in names:
-        if name not in known:
-            raise Unknown(
-                f"no node {name!r} in this cluster", fix=f"the nodes are: {', '.join(known)}"
-            )
-    return tuple(dict.fromkeys(names)) or tuple(known)
+    nodes = dict.fromkeys(node.name for node in cluster.nodes if node.kind is not NodeKind.GUEST)
+    return tuple(dict.fromkeys(resolve(name, nodes, "node") for name in names) or nodes)
 
 
 async def read_logs(

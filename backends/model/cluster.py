@@ -175,6 +175,8 @@ class Operation(msgspec.Struct, frozen=True):
     target: str | None = None
     interval_ms: int = 0
     """0 for an operation that runs once, such as a probe."""
+    expected_rc: int = 0
+    """What the scheduler expected, such as 8 of the monitor of a promoted resource."""
 
     @property
     def pending(self) -> bool:

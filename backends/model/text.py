@@ -91,15 +91,22 @@ def clock_text(moment: float | None) -> str:
     return time.strftime("%H:%M:%S", time.localtime(moment)) if moment is not None else "?"
 
 
-def moment_text(moment: float | None, now: float) -> str:
-    """The local time of day, with the date unless it is today's: `11-27 18:51:20`."""
+def moment_text(moment: float | None, now: float, *, precise: bool = False) -> str:
+    """The local time of day, with the date unless it is today's: `11-27 18:51:20`.
+
+    In the hour that occurs twice it has its offset. `precise`: with milliseconds.
+    """
     if moment is None:
         return "?"
     day = time.strftime("%Y-%m-%d", time.localtime(moment))
     today = time.strftime("%Y-%m-%d", time.localtime(now))
-    if day == today:
-        return clock_text(moment)
-    return f"{day[5:] if day[:4] == today[:4] else day} {clock_text(moment)}"
+    clock = clock_text(moment)
+    repeats = clock in (clock_text(moment - 3600), clock_text(moment + 3600))
+    if precise:
+        clock += f".{min(999, int(moment % 1 * 1000 + 0.001)):03}"
+    if repeats:
+        clock += time.strftime("%z", time.localtime(moment))
+    return clock if day == today else f"{day[5:] if day[:4] == today[:4] else day} {clock}"
 
 
 def midnight(moment: float) -> float:

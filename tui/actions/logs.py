@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from backends.analysis.health.incidents import is_alarm
-from backends.model.cluster import LOST, Cluster
+from backends.model.cluster import Cluster
 from tui.action import ActionSpec, Scope
 from tui.session.events import SessionEvents
 from tui.session.logs import LogSubject
@@ -46,15 +46,11 @@ class OpenLogsAction:
         self._show(LogSubject(chosen.vm, chosen.node, at))
 
     def _failed_at(self, chosen: Selection) -> float | None:
-        """When the selected VM failed last, or when the selected node was lost; `None` if it is
-        well."""
-        cluster = self._runner.backend.cluster
-        if chosen.vm is not None:
-            failures = (each for each in cluster.failures if each.resource == chosen.vm)
-            return max((each.at for each in failures if each.at is not None), default=None)
-        node = cluster.node(chosen.node) if chosen.node is not None else None
-        if node is None or node.state not in LOST:
-            return None
+        """When the selected VM or node last had an incident; `None` if none is known."""
+        failures = self._runner.backend.cluster.failures
+        times = [each.at for each in failures if each.resource == chosen.vm and each.at]
         events = (*self._session_events.recorded, *self._session_events.log.events)
-        losses = (each for each in events if each.node == node.name and is_alarm(each))
-        return max((each.at for each in losses), default=None)
+        subject = chosen.vm or chosen.node
+        own = (each for each in events if subject and (each.vm or each.node) == subject)
+        times += [each.at for each in own if is_alarm(each)]
+        return max(times, default=self._session_events.marked_restarts.get(chosen.vm or ""))

@@ -171,7 +171,7 @@ class ExplainAction:
         inputs = known if until is None else recorded_until(known, until)
         if not inputs:
             return None
-        found = await explain(record, subject, inputs, meant, until)
+        found = await explain(record, subject, inputs, meant, until, journal=self._runner.journal)
         if then is not None:  # nothing can be changed there
             return replace(found, remainders=())
         cluster = self._runner.backend.cluster

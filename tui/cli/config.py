@@ -171,7 +171,9 @@ def resolve(options: Options) -> Target:
     entry = None if name is None else _entry(configuration, name, path)
 
     def file(typed: Path | None, written: str | None) -> Path | None:
-        return typed or (None if written is None else path.parent / Path(written).expanduser())
+        if typed is not None:
+            return _expanded(str(typed))
+        return None if written is None else path.parent / _expanded(written)
 
     return Target(
         hosts=entry.hosts if entry else options.hosts,
@@ -207,7 +209,7 @@ def _resolve_policy(
 
 def _hook(written: HookEntry) -> tuple[str, ...]:
     program, *arguments = written.command
-    return (str(Path(program).expanduser()), *arguments)
+    return (str(_expanded(program)), *arguments)
 
 
 def _agent(written: AgentEntry | str) -> Agent:
@@ -243,7 +245,18 @@ def _read(path: Path, *, required: bool) -> Configuration | None:
         raise BadConfiguration(
             f"the configuration is not TOML: {error}", where=str(path), fix="correct that line"
         ) from error
+    except RecursionError as error:
+        what = "the configuration has too many nested brackets"
+        raise BadConfiguration(what, where=str(path), fix="remove them") from error
     return _convert(written, Configuration, str(path), "")
+
+
+def _expanded(file: str) -> Path:
+    try:
+        return Path(file).expanduser()
+    except (RuntimeError, ValueError) as error:
+        what = f"{file!r} is in the home of a user who does not exist"
+        raise BadConfiguration(what, fix="write ~/ for your own home") from error
 
 
 def _decode(data: bytes, where: str) -> str:

@@ -9,6 +9,7 @@ from functools import partial
 from backends.analysis.health.events import Event, changes
 from backends.analysis.health.incidents import Incident, IncidentWatch, is_alarm, with_event
 from backends.analysis.health.restarts import RestartWatch, as_recorded, is_estimated
+from backends.journal.authorship import with_author
 from backends.journal.store import Journal, constraint_times
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
@@ -85,6 +86,8 @@ class SessionEvents:
         """Called with the first event of each new incident."""
         self.on_restart: Callable[[float], None] = lambda _at: None
         """Called with the time at which a guest ran again, if its downtime is only estimated."""
+        self.on_failures: Callable[[Sequence[Event], Cluster], None] = lambda *_: None
+        """Called with the events of failed operations, and the state that has them."""
         self._incidents = IncidentWatch()
         self._restarts = RestartWatch()
         self.down_since = self._restarts.down_since
@@ -115,8 +118,11 @@ class SessionEvents:
 
     def note(self, events: Iterable[Event]) -> None:
         """Add events; bad ones are unread until they are looked at."""
-        events = tuple(map(self._calm_if_planned, events))
+        events = tuple(self._calm_if_planned(with_author(each, self._journal)) for each in events)
         self.log.add(events)
+        failures = [event for event in events if event.kind == "failure"]
+        if failures and self.newest is not None:
+            self.on_failures(failures, self.newest)
         if restarts := [event.at for event in events if is_estimated(event)]:
             self.on_restart(min(restarts))
         for event in filter(is_alarm, events):
@@ -140,7 +146,9 @@ class SessionEvents:
 
     def correct_downtimes(self, entries: Sequence[Entry]) -> None:
         """Replace the estimated downtimes with the recorded ones."""
-        corrected = partial(as_recorded, entries=entries)
+        self.correct(partial(as_recorded, entries=entries))
+
+    def correct(self, corrected: Callable[[Event], Event]) -> None:
         self.log.correct(corrected)
         self.unread = tuple(
             replace(each, events=tuple(map(corrected, each.events))) for each in self.unread

@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING
 from backends.analysis.health.events import Event
 from backends.analysis.health.restarts import SEEN_WITHIN_S
 from backends.history.protocol import HasHistory
+from backends.journal.store import Journal
+from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.timeline import Entry
 from tui.session.events import RECENT, SessionEvents
@@ -23,6 +25,7 @@ if TYPE_CHECKING:
     from backends.history.timeline.builder import UngroupedTimeline
 
 GROUP = "hindsight"
+ERRORS = "errors"
 DOWNTIMES = "downtimes"
 _RECORDED_AFTER_S = 1.5
 """By then the start of a guest is recorded, and others that started with it have been seen."""
@@ -57,6 +60,7 @@ class SessionHistory:
         """The time of the first restart whose downtime has not been looked up."""
         self._all_are_shown = asyncio.Event()
         session_events.on_restart = self._restarted
+        session_events.on_failures = self._failed
 
     @property
     def why_no_events(self) -> str:
@@ -100,7 +104,7 @@ class SessionHistory:
         from backends.history.why.attribution import explain_events, newest_or_serious
 
         try:
-            began, self.inputs, events = await _read(record, began)
+            began, self.inputs, events = await _read(record, began, self._runner.journal)
         except VmferryError as error:
             self.is_reading, self._failure = False, error.what
             return
@@ -118,9 +122,22 @@ class SessionHistory:
         self._show((*gaps, *_since(began, whole.entries)))
 
     def _show(self, entries: tuple[Entry, ...]) -> None:
+        from backends.history.timeline.moves import fold_moves
+
         self.entries = entries
         self.is_reading, self._failure = False, None
-        self._session_events.remember(as_events(entries))
+        self._session_events.remember(as_events(fold_moves(entries)))
+        self._runner.ui.redraw()
+
+    def _failed(self, events: Sequence[Event], cluster: Cluster) -> None:
+        self._runner.ui.run_in_background(ERRORS, partial(self._add_errors, events, cluster))
+
+    async def _add_errors(self, events: Sequence[Event], cluster: Cluster) -> None:
+        from backends.logs.failures import with_errors
+
+        explained = await with_errors(self._runner.backend.present, events, cluster)
+        corrections = dict(zip(events, explained, strict=True))
+        self._session_events.correct(lambda event: corrections.get(event, event))
         self._runner.ui.redraw()
 
     def _restarted(self, at: float) -> None:
@@ -137,7 +154,7 @@ class SessionHistory:
         await asyncio.sleep(_RECORDED_AFTER_S)
         restarted = self._estimated_since - SEEN_WITHIN_S
         try:
-            began, _, events = await _read(record, self.usual_since)
+            began, _, events = await _read(record, self.usual_since, self._runner.journal)
         except VmferryError:
             return  # the estimates stay, and say that they are estimates
         is_wanted = since_outages_that_ended(events.entries, restarted)
@@ -148,7 +165,7 @@ class SessionHistory:
 
 
 async def _read(
-    record: ClusterHistory, began: float
+    record: ClusterHistory, began: float, journal: Journal
 ) -> tuple[float, Sequence[TransitionInput], UngroupedTimeline]:
     """From when on the history was read, its inputs, and its events."""
     from backends.history.why.attribution import read_events
@@ -157,7 +174,7 @@ async def _read(
     if len(record.files) > MOST_FILES:
         began = max(began, record.files[-MOST_FILES].at)
     inputs, fencings = await asyncio.gather(record.span(began), record.fencings())
-    return began, inputs, await read_events(record, inputs, fencings)
+    return began, inputs, await read_events(record, inputs, fencings, journal)
 
 
 def _since(began: float, entries: Iterable[Entry]) -> tuple[Entry, ...]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
@@ -25,6 +26,9 @@ _BEFORE_S = 900.0
 """How far back the log begins when it follows."""
 _AROUND_S = 300.0
 """How long before and after a moment lines are read."""
+_MOST_STRETCH = 4**7
+_TYPING_S = 0.3
+"""A new filter waits this long for the next key, before the nodes are asked."""
 _SOURCES = (None, *Source)
 _LEVELS = (Level.NOTICE, Level.WARNING, Level.INFO)
 
@@ -40,10 +44,18 @@ class LogSubject(Struct, frozen=True):
 
 @dataclass(slots=True)
 class _Read:
-    """What has been read."""
+    """What has been read. `only`: the filter that was applied before any limit."""
 
+    only: LogFilter = field(default_factory=LogFilter)
     log: MergedLog = field(default_factory=lambda: MergedLog(KEPT))
     portion: LogPortion | None = None
+
+    @property
+    def has_everything(self) -> bool:
+        """Whether any filter can be applied without reading again."""
+        portion = self.portion
+        is_whole = portion is not None and portion.has_past and not portion.dropped
+        return is_whole and self.only == LogFilter() and len(self.log.lines) < KEPT
 
 
 class LogService:
@@ -57,6 +69,9 @@ class LogService:
         self.only = LogFilter()
         self.level = Level.NOTICE
         self._read = _Read()
+        self._stretch = 1
+        """How many times as far back as usual is read."""
+        self._since = clock()
         self._watched = False
         self._began_at: float | None = None
 
@@ -84,7 +99,7 @@ class LogService:
 
     def open(self, subject: LogSubject) -> None:
         """Show the log for this. Around a moment, the lines of all nodes and VMs are shown."""
-        self.subject = subject
+        self.subject, self._stretch = subject, 1
         whole = subject.at is not None
         self.only = LogFilter(
             vm=None if whole else subject.vm,
@@ -93,8 +108,15 @@ class LogService:
         self._begin()
 
     def filter(self, only: LogFilter) -> None:
-        self.only = only
-        self.changed()
+        is_same, self.only = only == self.only, only
+        if is_same or self._read.has_everything:
+            self.changed()
+        else:
+            self._begin()
+
+    def look_further_back(self) -> None:
+        self._stretch = min(4 * self._stretch, _MOST_STRETCH)
+        self._begin()
 
     def next_source(self) -> None:
         """Show another source only, or all again."""
@@ -107,7 +129,11 @@ class LogService:
         self._begin()
 
     def _begin(self) -> None:
-        self._read, self._began_at = _Read(), self.moment
+        self._read, self._began_at = _Read(self.only), self.moment
+        if self._began_at is None:
+            self._since = self._clock() - _BEFORE_S * self._stretch
+        else:
+            self._since = self._began_at - _AROUND_S * self._stretch
         self.changed()
         if self._watched:
             self._runner.ui.run_in_background(GROUP, self._follow, exclusive=True)
@@ -117,22 +143,24 @@ class LogService:
         from backends.logs.reader import read_logs, readable_nodes
 
         backend, at, read = self._runner.backend.present, self.moment, self._read
-        vms = backend.cluster.vms
+        if read.only.text:
+            await asyncio.sleep(_TYPING_S)
         request = LogRequest(
-            since=self._clock() - _BEFORE_S if at is None else at - _AROUND_S,
+            since=self._since,
             until=None if at is None else at + _AROUND_S,
             follow=at is None,
             level=self.level,
-            domains=tuple(vm.domain or vm.id for vm in vms),
+            most_lines=KEPT,
         )
 
         def take(portion: LogPortion) -> None:
-            read.log.add(portion.lines)
+            read.log.add(filter(read.only.passes, portion.lines))
             read.portion = portion
             if read is self._read:
                 self.changed()
 
         nodes = readable_nodes(backend.cluster)
+        request = read.only.narrow(request, backend.cluster)
         await read_logs(backend, nodes, request, take, may_drop=True)
 
     @property
@@ -161,12 +189,15 @@ class LogService:
         if dropped:
             words.append(f"{dropped} came too fast and were left out")
         if self._read.log.dropped:
-            words.append(f"{self._read.log.dropped} older ones were dropped")
+            first = moment_text(self._read.log.lines[0].at, self._clock())
+            words.append(f"{self._read.log.dropped} older ones were dropped, before {first}")
         return " · ".join(words)
 
     def _why_empty(self) -> str:
-        if self._read.portion is None:
+        if self._read.portion is None or not self._read.portion.has_past:
             return "The logs are being read."
-        if self._read.log.lines:
-            return "No line matches. Esc shows all."
-        return "Nothing was logged in this period." if self.moment else "Nothing logged yet."
+        since = moment_text(self._since, self._clock())
+        period = f"since {since}" if self.moment is None else f"in this period, from {since}"
+        if self.only != LogFilter():
+            return f"No line matches {period}. Esc shows all, - reads further back."
+        return f"No line {period}. Press - to read further back."

@@ -101,6 +101,8 @@ class LogsView(View[LogView]):
     def on_log_view_changed(self, event: LogView.Changed) -> None:
         if event.what == "source":
             self.services.logs.next_source()
+        elif event.what == "period":
+            self.services.logs.look_further_back()
         else:
             self.services.logs.next_level()
 

@@ -62,9 +62,11 @@ class LogView(PaintedList):
         Binding("enter", "open", "Whole line", id="log.open",
                 tooltip="The whole line, and those around it"),
         Binding("s", "change('source')", "Source", id="log.source",
-                tooltip="Only Pacemaker, corosync, libvirt or QEMU, or all of them"),
+                tooltip="Only one log, such as that of Pacemaker or the kernel, or all"),
         Binding("t", "change('level')", "Level", id="log.level",
                 tooltip="Only warnings and errors; notices too; or everything"),
+        Binding("minus", "change('period')", "Earlier", id="log.earlier", key_display="-",
+                tooltip="Read four times as far back"),
         Binding("y", "copy", "Copy", show=False, id="log.copy",
                 tooltip="Copy the line, through the terminal (OSC 52)"),
         Binding("escape", "back", "Back", show=False, id="log.back",
@@ -82,7 +84,7 @@ class LogView(PaintedList):
 
     @dataclass
     class Changed(Message):
-        """Show another `source` or `level`."""
+        """Show another `source`, `level` or `period`."""
 
         what: str
 
@@ -117,7 +119,7 @@ class LogView(PaintedList):
         top = self.scroll_offset.y
         self._shown = contents
         self._widths = (
-            widest(_moment(line, contents.now) for line in contents.lines[-1:]) or 12,
+            widest(_moment(line, contents.now) for line in contents.lines[:1]) or 12,
             min(_WIDEST_NODE, widest({line.line.node for line in contents.lines})),
         )
         last = len(contents.lines) - 1
@@ -271,8 +273,7 @@ def _at(folded: FoldedLine) -> float:
 
 def _moment(folded: FoldedLine, now: float) -> str:
     """With milliseconds, which tell cause and effect apart."""
-    at = folded.line.at
-    return f"{moment_text(at, now)}.{int(at % 1 * 1000):03}"
+    return moment_text(folded.line.at, now, precise=True)
 
 
 def _column(text: str, width: int) -> str:

@@ -10,6 +10,7 @@ from textual.binding import Binding, BindingType
 from textual.content import Content
 
 from backends.analysis.health.events import Event
+from backends.analysis.health.moves import group_moves, headline
 from backends.model.text import moment_text
 from widgets.base.event_line import MARKS, event_line
 from widgets.base.marks import Tone
@@ -31,6 +32,7 @@ class Timeline(KeyedTable):
         super().__init__("time", " ", "what", follow=True, lines=6, id=id)
         self._events: dict[str, Event] = {}
         self._recorded: dict[str, Event] = {}
+        self._steps: dict[str, list[Event]] = {}
         self._now = 0.0
 
     def show_events(
@@ -39,7 +41,8 @@ class Timeline(KeyedTable):
         """Draw recorded events and these; `first` is the number of older ones that were dropped."""
         self._now = now
         self._recorded = dict(_keyed(recorded))
-        seen = {str(first + index): event for index, event in enumerate(events)}
+        self._steps = {str(first + index): steps for index, steps in group_moves(events).items()}
+        seen = {key: headline(steps) for key, steps in self._steps.items()}
         self._events = {**self._recorded, **seen}
         self.show({key: _row(event, now) for key, event in self._events.items()})
 
@@ -48,12 +51,15 @@ class Timeline(KeyedTable):
         return self._events.get(self.selected_key or "")
 
     def whole(self, event: Event) -> Content:
-        """This event, and what else happened shortly before and after it, whatever the
-        filter is."""
-        near = (each for each in self._events.values() if abs(each.at - event.at) <= NEAR_S)
-        return Content("\n").join(
-            event_line(each, self._now).stylize("bold" if each is event else "") for each in near
-        )
+        """This event with its steps, and what else happened shortly before and after it, whatever
+        the filter is."""
+        lines = []
+        for key, each in self._events.items():
+            if abs(each.at - event.at) <= NEAR_S:
+                lines.append(event_line(each, self._now).stylize("bold" if each is event else ""))
+            if each is event and len(steps := self._steps.get(key, ())) > 1:
+                lines += (Content("  ") + event_line(step, self._now) for step in steps)
+        return Content("\n").join(lines)
 
     @property
     def selected_moment(self) -> float | None:

@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from backends.analysis.op_history import last_operation
 from backends.analysis.states import node_state_text
-from backends.model.cluster import VM, Author, Cluster, Migration, Node, NodeState, VMState
+from backends.model.cluster import VM, Author, Cluster, Failure, Migration, Node, NodeState, VMState
 from backends.model.timeline import Severity
 
 
@@ -123,15 +123,18 @@ def _changes(before: Cluster, after: Cluster) -> Iterator[_Change]:
     remembered = set(before.failures)
     for failure in after.failures:
         if failure not in remembered:
-            reason = f": {failure.reason}" if failure.reason else ""
-            text = f"{failure.task} of {failure.resource} failed on {failure.node}{reason}"
-            yield "failure", Severity.BAD, text, failure.resource, failure.node
+            yield "failure", Severity.BAD, failure_text(failure), failure.resource, failure.node
     seen = set(before.fencing)
     for fencing in after.fencing:
         if fencing not in seen:
             severity = Severity.WARNING if fencing.status == "success" else Severity.BAD
             text = f"fencing of {fencing.node} ({fencing.action}): {fencing.status}"
             yield "fencing", severity, text, None, fencing.node
+
+
+def failure_text(failure: Failure) -> str:
+    reason = f": {failure.reason}" if failure.reason else ""
+    return f"{failure.task} of {failure.resource} failed on {failure.node}{reason}"
 
 
 def _of_cluster(before: Cluster, after: Cluster) -> Iterator[_Change]:

@@ -142,7 +142,7 @@ class Host(ABC):
                 command = self._command(sudo.with_lifetime(argv, lifetime), through_sudo)
             try:
                 async with patience.limit, self._process(command, lifetime) as process:
-                    answer = await self._exchange(process, stdin, patience)
+                    answer = await self._exchange(argv[0], process, stdin, patience)
             except TimeoutError:
                 raise TimedOut(
                     f"{argv[0]} {patience.exhausted()}",
@@ -229,11 +229,11 @@ class Host(ABC):
         return command
 
     async def _exchange(
-        self, process: Process, stdin: bytes, patience: IdleTimeout
+        self, program: str, process: Process, stdin: bytes, patience: IdleTimeout
     ) -> CommandResult:
         feeding = asyncio.create_task(process.feed(stdin))
-        stdout = asyncio.create_task(self._read_all(process.stdout, patience))
-        stderr = asyncio.create_task(self._read_all(process.stderr, patience))
+        stdout = asyncio.create_task(self._read_all(program, process.stdout, patience))
+        stderr = asyncio.create_task(self._read_all(program, process.stderr, patience))
         try:
             await asyncio.gather(feeding, stdout, stderr)
         finally:
@@ -251,7 +251,7 @@ class Host(ABC):
             raise self._lost()
         return status
 
-    async def _read_all(self, reader: Reader, patience: IdleTimeout) -> bytes:
+    async def _read_all(self, program: str, reader: Reader, patience: IdleTimeout) -> bytes:
         chunks: list[bytes] = []
         size = 0
         while chunk := await reader.read(process_io.CHUNK_BYTES):
@@ -261,7 +261,8 @@ class Host(ABC):
             patience.renew()
             if size > process_io.MOST_BYTES:
                 raise BadAnswer(
-                    f"an answer longer than {process_io.MOST_BYTES >> 20} MiB", where=self.name
+                    f"{program} gave an answer longer than {process_io.MOST_BYTES >> 20} MiB",
+                    where=self.name,
                 )
         return b"".join(chunks)
 

@@ -21,6 +21,10 @@ TIMED_OUT = 2
 """`PCMK_EXEC_TIMEOUT`"""
 NOT_RUNNING = 7
 """`OCF_NOT_RUNNING`"""
+_PROMOTED = 8
+"""`OCF_RUNNING_PROMOTED`"""
+_DEGRADED = {190: 0, 191: _PROMOTED}
+"""Pacemaker treats a degraded resource like a healthy one."""
 DID_NOT_RUN = "it did not run"
 """The reason begins with this if a monitor found that a VM had ended."""
 POWER_CUT = "its power was cut"
@@ -87,8 +91,7 @@ def other_failures(inputs: Sequence[TransitionInput]) -> Iterator[VMEvent]:
     vms = {vm.id for each in inputs for vm in each.cib.vms}
     vms |= {name for each in inputs for name in each.node_states.remote}
     for resource, operation, number in operations(inputs):
-        failed = not operation.succeeded and not _finds_nothing(operation)
-        if failed and operation.at is not None and resource not in vms:
+        if _has_failed(operation) and operation.at is not None and resource not in vms:
             event = _failed(resource, operation, number)
             yield replace(event, entry=replace(event.entry, vm=None))
 
@@ -114,7 +117,7 @@ def _of_vm(vm: VMResource, done: Iterable[tuple[Operation, int]]) -> Iterator[VM
             left.remove(operation.node)  # the last step of a migration, no stop of the guest
         elif operation.task in ("start", "stop") and operation.succeeded:
             yield VMEvent(_started_or_stopped(vm, operation), number, vm.id)
-        elif not operation.succeeded and not _finds_nothing(operation):
+        elif _has_failed(operation):
             yield _failed(vm.id, operation, number)
 
 
@@ -125,11 +128,14 @@ def _in_order(each: tuple[Operation, int]) -> tuple[float, bool, int]:
     return operation.at or 0.0, operation.task == "start", operation.call_id
 
 
-def _finds_nothing(operation: Operation) -> bool:
-    """Whether a probe found, as it should, that the VM does not run. A recurring monitor should
-    find it running."""
-    probe = operation.task == "monitor" and not operation.interval_ms
-    return probe and operation.rc == NOT_RUNNING and operation.status == 0
+def _has_failed(operation: Operation) -> bool:
+    """A probe may find a resource in any role. A recurring monitor has to find the expected one."""
+    if operation.status != 0 or operation.task != "monitor":
+        return not operation.succeeded
+    rc = _DEGRADED.get(operation.rc, operation.rc)
+    if not operation.interval_ms:
+        return rc not in (0, NOT_RUNNING, _PROMOTED)
+    return rc != operation.expected_rc
 
 
 def _migrated(vm: str, left: Operation, came: Operation | None) -> Entry:
@@ -218,6 +224,8 @@ def _failure_reason(operation: Operation) -> str:
         return said
     if operation.status == TIMED_OUT:
         return f"no answer within {operation.exec_ms / 1000:.0f} s"
+    if operation.status == 0 and operation.rc in (0, _PROMOTED):
+        return "it ran in another role than expected"
     return f"it ended with exit code {operation.rc}"
 
 

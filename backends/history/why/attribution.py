@@ -12,12 +12,16 @@ from msgspec import Struct, field
 from backends.history.inputs.transition import TransitionInput
 from backends.history.record import ClusterHistory
 from backends.history.timeline.builder import (
+    UngroupedEntry,
     UngroupedTimeline,
     ungrouped_timeline,
     unwanted_outages,
 )
 from backends.history.timeline.outages import NOTICED_S
 from backends.history.why.causes import Decisions
+from backends.journal.authorship import credit
+from backends.journal.format import Note
+from backends.journal.store import Journal
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity, outages
 
@@ -46,17 +50,22 @@ async def explain_timeline(
     inputs: Sequence[TransitionInput],
     fencings: Sequence[Entry],
     until: float | None = None,
+    journal: Journal | None = None,
 ) -> ExplainedTimeline:
     """The timeline of these inputs, with causes. `until`: the scheduler is not asked about later
     events."""
-    events = await read_events(record, inputs, fencings)
+    events = await read_events(record, inputs, fencings, journal)
     return await explain_events(record, events, lambda each: until is None or each.at <= until)
 
 
 async def read_events(
-    record: ClusterHistory, inputs: Sequence[TransitionInput], fencings: Sequence[Entry]
+    record: ClusterHistory,
+    inputs: Sequence[TransitionInput],
+    fencings: Sequence[Entry],
+    journal: Journal | None = None,
 ) -> UngroupedTimeline:
-    """The events of these inputs, with exact times and real errors from the logs."""
+    """The events of these inputs, with exact times and real errors from the logs. `journal`
+    tells which changes were vmferry's."""
     vms = {vm.id: vm for each in inputs for vm in each.cib.vms}
     since = inputs[0].at - NOTICED_S if inputs else time.time()
     ends, logged = await asyncio.gather(
@@ -64,7 +73,17 @@ async def read_events(
     )
     events = ungrouped_timeline(inputs, fencings, ends, logged)
     errors = await record.errors([each.failed for each in events.noted if each.failed], vms)
-    return replace(events, noted=tuple(each.with_error(errors) for each in events.noted))
+    sent = journal.commands_since(since) if journal is not None else ()
+    noted = (_with_author(each.with_error(errors), sent) for each in events.noted)
+    return replace(events, noted=tuple(noted))
+
+
+def _with_author(event: UngroupedEntry, sent: Sequence[Note]) -> UngroupedEntry:
+    entry = event.entry
+    if entry.who is None:
+        return event
+    who = credit(entry.who, entry.at, entry.kind, entry.vm, entry.node, sent)
+    return replace(event, entry=replace(entry, who=who))
 
 
 async def explain_events(

@@ -31,9 +31,11 @@ from backends.history.why.obstacles import barriers, in_words, remainders
 from backends.history.why.origins import find_barriers, find_origins
 from backends.history.why.reasons import reason_of
 from backends.history.why.text import doubts_about, outage_of, summary, waiting_text
+from backends.journal.store import Journal
 from backends.model.cluster import NodeState
 from backends.model.errors import VmferryError
 from backends.model.explanation import Alternative, Explanation
+from backends.model.names import resolve
 from backends.model.plan import Action
 from backends.model.replace import replace
 from backends.model.timeline import Entry, Outage, OutageKind
@@ -49,6 +51,8 @@ async def explain(
     meant: EventRef | None = None,
     until: float | None = None,
     near: float | None = None,
+    *,
+    journal: Journal | None = None,
 ) -> Explanation:
     """Explain what matters most of a VM or a node in this span, the event that is `meant`, or that
     of the time `near`.
@@ -58,7 +62,7 @@ async def explain(
 
     Raises nothing itself. What cannot be asked is listed in `Explanation.doubts`.
     """
-    explained = await explain_timeline(record, inputs, await record.fencings(), until)
+    explained = await explain_timeline(record, inputs, await record.fencings(), until, journal)
     return await explain_in(record, explained, subject, meant, until, near)
 
 
@@ -189,6 +193,18 @@ def _unproven(chain: Sequence[Entry], slowest_s: float | None) -> Iterator[str]:
                 "whether a longer timeout would have helped: no successful migration that took as "
                 "long is recorded"
             )
+
+
+async def recorded_name(
+    record: ClusterHistory, typed: str, inputs: Sequence[TransitionInput]
+) -> str:
+    """The VM or node that is meant. Raises `Unknown`."""
+    if (name := known_as(typed, inputs)) is not None:
+        return name
+    vms = {vm.id: vm for each in inputs for vm in each.cib.vms}
+    domains = await record.domains([*vms.values()])
+    names = {name: domains.get(name) for name in (*vms, *inputs[-1].nodes)}
+    return resolve(typed, names, "VM or node", "the records")
 
 
 def known_as(subject: str, inputs: Sequence[TransitionInput]) -> str | None:

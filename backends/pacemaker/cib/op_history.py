@@ -196,6 +196,7 @@ def _history(node: str, element: etree._Element) -> History:
 def _operation(node: str, entry: etree._Element) -> Operation:
     rc, status = number(entry.get("rc-code")), number(entry.get("op-status"))
     at = number(entry.get("last-rc-change"))
+    key = entry.get("transition-key", "").split(":")
     return Operation(
         node=node,
         task=entry.get("operation", ""),
@@ -208,4 +209,5 @@ def _operation(node: str, entry: etree._Element) -> Operation:
         source=entry.get("migrate_source"),
         target=entry.get("migrate_target"),
         interval_ms=number(entry.get("interval")) or 0,
+        expected_rc=(number(key[2]) or 0) if len(key) > 2 else 0,
     )

@@ -20,13 +20,13 @@ from backends.doctor.text import (
 )
 from backends.model.errors import VmferryError
 from backends.model.findings import Finding, Report, State
+from backends.model.names import find_vm
 from tui.cli.completion import names_of
 from tui.cli.context import run, takes_hosts
 from tui.cli.exits import ExitCode
 from tui.cli.formats.doctor import report_document
 from tui.cli.options import Command
 from tui.cli.output import Tone, emit, say
-from tui.cli.runner.subject import named_vm
 from tui.cli.session import Session
 
 _TONE = {
@@ -62,7 +62,7 @@ def doctor(session: Session, vm: str | None, as_json: bool) -> int:
     Nothing is changed. Exit code 0: nothing is wrong, though there may be warnings. 1: something is
     wrong; with --vm, this also means that a move would reboot the VM.
     """
-    report, name, mobility = run(_examine(session.connect(session.prepare()), vm))
+    vm, report, name, mobility = run(_examine(session.connect(session.prepare()), vm))
     findings = report.findings if vm is None else report.of_vm(vm)
     if as_json:
         emit(report_document(findings, cluster=name, vm=vm))
@@ -74,12 +74,14 @@ def doctor(session: Session, vm: str | None, as_json: bool) -> int:
     return ExitCode.FAILED if wrong else ExitCode.DONE
 
 
-async def _examine(backend: Backend, vm: str | None) -> tuple[Report, str | None, Mobility]:
+async def _examine(
+    backend: Backend, vm: str | None
+) -> tuple[str | None, Report, str | None, Mobility]:
     async with backend:
         if vm is not None:
-            named_vm(backend, vm)
+            vm = find_vm(backend.cluster, vm).id
         report, cluster = await examine(backend), backend.cluster
-        return report, cluster.name, await _mobility(backend, vm, report) if vm else UNKNOWN
+        return vm, report, cluster.name, await _mobility(backend, vm, report) if vm else UNKNOWN
 
 
 async def _mobility(backend: Backend, vm: str, report: Report) -> Mobility:

@@ -14,8 +14,8 @@ from backends.aio.race import cancel
 from backends.backend import Backend
 from backends.logs.merge import FoldedLine, HeldBack, LogFilter, fold
 from backends.logs.reader import EVERY_S, LogPortion, read_logs, readable_nodes
-from backends.model.errors import BadConfiguration
 from backends.model.logs import Level, LogLine, LogRequest, Source
+from backends.model.names import find_vm
 from backends.model.replace import replace
 from backends.model.text import moment_text
 from tui.cli.completion import names_of
@@ -24,9 +24,8 @@ from tui.cli.context import run, takes_session
 from tui.cli.formats.cluster import SCHEMA
 from tui.cli.options import TimedCommand
 from tui.cli.output import Tone, emit, say
-from tui.cli.runner.subject import named_vm
 from tui.cli.session import Session
-from tui.cli.times import parse_time
+from tui.cli.times import parse_end, parse_time
 
 DEFAULT = "-1h"
 _HELD_S = 1.0
@@ -94,15 +93,14 @@ def logs(
     now = time.time()
     if follow and ended is not None:
         raise click.UsageError("give either --follow or --until, not both")
+    since = parse_time(began, now)
     request = LogRequest(
-        since=parse_time(began, now),
-        until=None if ended is None else parse_time(ended, now),
+        since=since,
+        until=None if ended is None else parse_end(ended, since, now),
         follow=follow,
         level=Level[level.upper()],
         sources=tuple(map(Source, source)) or tuple(Source),
     )
-    if request.until is not None and request.until < request.since:
-        raise BadConfiguration("--until is before --since", fix="give the earlier time to --since")
     target = session.prepare()
     through = _with_hosts(target, nodes)
     printer = _Printer(as_json=as_json, follow=follow, now=now)
@@ -136,7 +134,7 @@ async def _read(
             hosts = [node.rpartition("@")[2] for node in nodes]
             nodes = tuple(host for host in hosts if cluster.node(host) is not None)
         if only.vm is not None:
-            only = replace(only, vm=named_vm(backend, only.vm).id)
+            only = replace(only, vm=find_vm(cluster, only.vm).id)
         printing = asyncio.create_task(printer.keep_printing())
         try:
             await read_logs(
@@ -188,7 +186,7 @@ class _Printer:
 
 def _text(folded: FoldedLine, now: float) -> str:
     line = folded.line
-    moment = f"{moment_text(line.at, now)}.{int(line.at % 1 * 1000):03}"
+    moment = moment_text(line.at, now, precise=True)
     return f"{moment}  {line.node}  {line.program}: {line.text}{folded.ending}"
 
 

@@ -17,6 +17,7 @@ from backends.doctor.examine import examine
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.findings import Report
+from backends.model.names import find_vm
 from backends.model.plan import Command as Sent
 from backends.model.plan import Plan, VerdictKind
 from backends.model.replace import replace
@@ -72,7 +73,7 @@ def plan_exit_code(plan: Plan) -> ExitCode:
 
 async def _preview(backend: Backend, vm: str, node: str) -> Plan:
     async with backend:
-        _, advised = await plan_with_advice(backend, vm, node)
+        _, advised = await plan_with_advice(backend, find_vm(backend.cluster, vm).id, node)
         return advised
 
 

@@ -118,7 +118,8 @@ async def _past(
     record = backend.record
     await record.ready()
     inputs = await record.span(began)
-    explained = await explain_timeline(record, inputs, await record.fencings())
+    fencings = await record.fencings()
+    explained = await explain_timeline(record, inputs, fencings, journal=Journal.default())
     entries = [entry for entry in explained.entries if entry.at >= began]
     return (
         entries,

@@ -10,8 +10,10 @@ import click
 from backends.history.gaps import is_out_of_reach, missing_records, no_events_text
 from backends.history.record import ClusterHistory
 from backends.history.timeline.builder import most_severe, unwanted_outages, worst_first
+from backends.history.timeline.moves import fold_moves
 from backends.history.why.attribution import explain_timeline
 from backends.history.why.text import author
+from backends.journal.store import Journal
 from backends.model.replace import replace
 from backends.model.text import moment_text
 from backends.model.timeline import Entry, Severity
@@ -74,7 +76,7 @@ def _print_entries(entries: tuple[Entry, ...], *, whole: bool) -> None:
         for entry in entries:
             _print_entry(entry, whole=True)
         return
-    chosen = worst_first(entries)
+    chosen = worst_first(fold_moves(entries))
     for entry in chosen[:DIGEST_LINES]:
         _print_entry(entry)
     if len(chosen) > DIGEST_LINES:
@@ -84,7 +86,7 @@ def _print_entries(entries: tuple[Entry, ...], *, whole: bool) -> None:
 async def _query(record: ClusterHistory, began: float) -> tuple[Entry, ...]:
     async with record:
         inputs, fencings = await asyncio.gather(record.span(began), record.fencings())
-        explained = await explain_timeline(record, inputs, fencings)
+        explained = await explain_timeline(record, inputs, fencings, journal=Journal.default())
     return tuple(entry for entry in explained.entries if entry.at >= began)
 
 

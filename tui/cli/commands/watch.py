@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
+from collections.abc import Sequence
+from contextlib import AsyncExitStack
 from functools import partial
 
 import click
 
+from backends.aio.race import cancel
 from backends.analysis.health.events import Event, changes
 from backends.analysis.health.incidents import IncidentWatch
 from backends.analysis.health.restarts import RestartWatch
 from backends.backend import Backend
+from backends.journal.authorship import with_author
 from backends.journal.store import Journal
+from backends.logs.failures import with_errors
 from backends.model.cluster import Cluster
 from backends.model.text import clock_text
 from backends.model.timeline import Severity
@@ -51,19 +57,35 @@ def watch(session: Session, as_json: bool) -> int:
 
 async def _watch(backend: Backend, as_json: bool, hooks: Hooks) -> None:
     incidents, restarts, journal = IncidentWatch(), RestartWatch(), Journal.default()
-    async with backend:
+    lookups: set[asyncio.Task[None]] = set()
+
+    def announce(events: Sequence[Event], cluster: Cluster) -> None:
+        planned = partial(is_planned, cluster=cluster, journal=journal)
+        for event in incidents.new(events, planned):
+            hooks.run(event)
+        for event in events:
+            _print_event(event, as_json)
+
+    async def announce_failures(events: Sequence[Event], cluster: Cluster) -> None:
+        """No other event waits for the logs."""
+        try:
+            events = await with_errors(backend, events, cluster)
+        finally:
+            announce(events, cluster)
+
+    async with backend, AsyncExitStack() as stack:
+        stack.push_async_callback(lambda: cancel(*lookups))
         before: Cluster | None = None
         async for cluster in backend.states():
             restarted = tuple(restarts.take(before, cluster))
             if before is None:
                 _summarise(cluster, as_json)
             else:
-                events = (*changes(before, cluster), *restarted)
-                planned = partial(is_planned, cluster=cluster, journal=journal)
-                for event in incidents.new(events, planned):
-                    hooks.run(event)
-                for event in events:
-                    _print_event(event, as_json)
+                events = [with_author(e, journal) for e in (*changes(before, cluster), *restarted)]
+                announce([each for each in events if each.kind != "failure"], cluster)
+                if failures := [each for each in events if each.kind == "failure"]:
+                    lookups.add(task := asyncio.create_task(announce_failures(failures, cluster)))
+                    task.add_done_callback(lookups.discard)
             before = cluster
 
 

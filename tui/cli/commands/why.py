@@ -15,12 +15,13 @@ from backends.history.gaps import is_out_of_reach, no_events_text
 from backends.history.protocol import HasHistory
 from backends.history.record import ClusterHistory
 from backends.history.why.advice import advisable
-from backends.history.why.explain import explain, known_as
+from backends.history.why.explain import explain, recorded_name
 from backends.history.why.placement import explain_placement
 from backends.history.why.text import fixes, further_failures, outage_text, remainder_text
 from backends.journal.store import Journal
-from backends.model.errors import Unknown, VmferryError
+from backends.model.errors import VmferryError
 from backends.model.explanation import Explanation, PlacementReasons
+from backends.model.names import resolve, vm_names
 from backends.model.text import moment_text
 from backends.model.timeline import Entry
 from backends.operations.rescue.explanation import with_own_abort
@@ -87,8 +88,9 @@ async def _of_now(backend: Backend, subject: str, began: float, *, as_json: bool
         explanation = Explanation(reasons.subject)
         if record is not None:
             await record.ready()
-            explanation = await explain(record, reasons.subject, await record.span(began))
-            explanation = with_own_abort(explanation, Journal.default(), backend.cluster)
+            inputs, journal = await record.span(began), Journal.default()
+            explanation = await explain(record, reasons.subject, inputs, journal=journal)
+            explanation = with_own_abort(explanation, journal, backend.cluster)
             explanation = advisable(explanation, backend.cluster)
         if as_json:
             emit(why_document(explanation, record, began, reasons))
@@ -108,12 +110,11 @@ async def _of_now(backend: Backend, subject: str, began: float, *, as_json: bool
 
 async def _placement(backend: Backend, subject: str) -> PlacementReasons:
     cluster = await backend.wait_for_answer()
-    vm, node = cluster.vm(subject), cluster.node(subject)
-    if vm is not None:
+    nodes = {node.name: node for node in cluster.nodes}
+    name = resolve(subject, dict.fromkeys(nodes) | vm_names(cluster), "VM or node")
+    if (vm := cluster.vm(name)) is not None:
         return await explain_placement(backend, cluster, vm)
-    if node is None:
-        raise Unknown(f"no VM or node {subject!r} in this cluster")
-    return placement.of_node(cluster, node)
+    return placement.of_node(cluster, nodes[name])
 
 
 async def _tell_findings(backend: Backend, explanation: Explanation) -> None:
@@ -146,10 +147,8 @@ async def _explain(record: ClusterHistory, subject: str, at: float) -> Explanati
     began, ended = at - BEFORE_S, at + AFTER_S
     async with record:
         inputs = await record.span(began)
-        name = known_as(subject, inputs)
-        if inputs and name is None:
-            raise Unknown(f"no VM or node {subject!r} in the records")
-        return await explain(record, name or subject, inputs, until=ended, near=at)
+        name = await recorded_name(record, subject, inputs) if inputs else subject
+        return await explain(record, name, inputs, until=ended, near=at, journal=Journal.default())
 
 
 def _tell_summary(explanation: Explanation) -> None:

@@ -1,0 +1,43 @@
+"""Tells vmferry's own changes as its own. Pacemaker records only the tool that vmferry has run."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Iterable
+
+from backends.analysis.health.events import Event
+from backends.journal.format import Note
+from backends.journal.store import Journal
+from backends.model.replace import replace
+
+OWN = " with vmferry"
+RECORDED_WITHIN_S = 10.0
+_CLOCKS_S = 2.0
+_TOOL = re.compile(r" with (crm_\w+|cibadmin)\b")
+_REMOVALS = ("cleared", "constraint-removed")
+"""The commands behind these kinds of events need not name the node."""
+
+
+def with_author(event: Event, journal: Journal) -> Event:
+    """`credit` for an event that has just been seen."""
+    if _TOOL.search(event.text) is None:
+        return event
+    now = time.time()
+    sent = journal.commands_since(now - RECORDED_WITHIN_S)
+    return replace(event, text=credit(event.text, now, event.kind, event.vm, event.node, sent))
+
+
+def credit(
+    author: str, at: float, kind: str, vm: str | None, node: str | None, sent: Iterable[Note]
+) -> str:
+    """The text that names the author of an event, with vmferry in place of the tool if vmferry has
+    run that tool on this VM and node just before."""
+    tool = _TOOL.search(author)
+    if tool is None:
+        return author
+    names = filter(None, (tool[1], vm, None if kind in _REMOVALS else node))
+    words = [re.compile(rf"(?<![\w.]){re.escape(name)}(?![\w.])") for name in names]
+    commands = (n.command or "" for n in sent if -_CLOCKS_S <= at - n.at <= RECORDED_WITHIN_S)
+    is_own = any(all(word.search(command) for word in words) for command in commands)
+    return author.replace(tool[0], OWN) if is_own else author

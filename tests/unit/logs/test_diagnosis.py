@@ -1,0 +1,53 @@
+"""The real error among the lines of two nodes."""
+
+import pytest
+
+from backends.analysis.remedies import fix_for
+from backends.logs.diagnosis import diagnose
+from backends.model.failures import FailedOperation
+from backends.model.logs import Gap, Level, LogLine, Source
+
+REASON = "web1: live migration to bravo failed: 1"
+MIGRATION = FailedOperation("web1", "migrate_to", "alpha", 100, 110, REASON, "bravo", "web1")
+
+
+def line(text, node="alpha", source=Source.PACEMAKER, vms=("web1",), at=110):
+    return LogLine(at, node, source, Level.ERROR, source.value, text, vms)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        rf"web1_migrate_to_0@alpha output [ error: Secret not found\nocf-exit-reason:{REASON}\n ]",
+        "web1_migrate_to_0[401] error output [ error: Secret not found ]",
+        "web1_migrate_to_0:401:stderr [ error: Secret not found ]",
+        r"alpha-web1_migrate_to_0:61 [ error: Secret not found\n ]",
+    ],
+)
+def test_the_output_in_the_form_of_each_release(text):
+    error = diagnose(MIGRATION, [line(text)], [])
+    assert str(error) == "migrate_to of web1 failed on alpha: Secret not found"
+    assert "define the secret on bravo" in fix_for(error)
+
+
+def test_the_target_knows_why_the_pipe_broke():
+    output = line("web1_migrate_to_0@alpha output [ error: Broken pipe ]")
+    error = diagnose(MIGRATION, [output, line("qemu: Length mismatch", "bravo", Source.QEMU)], [])
+    assert (error.message, error.node) == ("qemu: Length mismatch", "bravo")
+
+
+def test_errors_of_other_vms_times_and_nodes_are_not_taken():
+    others = [
+        line("old-web1_migrate_to_0@alpha output [ error: other VM ]", vms=()),
+        line("web1_migrate_to_0@alpha output [ error: earlier ]", at=50),
+        line("web1_start_0@bravo output [ error: other task ]", "bravo"),
+        line("db1 is broken", source=Source.LIBVIRT, vms=("db1",)),
+        line("other node", "charlie", Source.LIBVIRT, ()),
+    ]
+    assert "no longer, in the logs of alpha and bravo" in str(diagnose(MIGRATION, others, []))
+    assert diagnose(MIGRATION, others, [Gap("bravo", "no route")]).missing == "bravo: no route"
+
+
+def test_a_line_that_names_no_vm_is_marked():
+    error = diagnose(MIGRATION, [line("No space left", "bravo", Source.LIBVIRT, ())], [])
+    assert error.message == "No space left (logged by libvirt on bravo at that time)"
