@@ -6,6 +6,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
+from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from backends.model.plan import Command
 
 
@@ -38,6 +39,7 @@ class RollingReboot(Struct, frozen=True):
     """Whether VMs have `on-fail=block` from the turn of their node until the end."""
     targets: tuple[tuple[str, str], ...] = ()
     """Where each VM migrates live when its node is emptied, as long as it can."""
+    policy: MigrationPolicy = DEFAULT_POLICY
     starts: tuple[Command, ...] = ()
     """Start the cluster on the nodes where it is not enabled at boot."""
     voters: tuple[str, ...] = ()

@@ -58,7 +58,7 @@ def domain_xml(vm: VM) -> str:
         name=vm.name,
         domain=vm.domain_name,
         uuid=uuid.uuid5(uuid.NAMESPACE_DNS, f"lab-{vm.name}"),
-        mac=f"52:54:00:4c:41:{VMS.index(vm) + 1:02x}",
+        mac=f"52:54:00:4c:41:{[each.name for each in VMS].index(vm.name) + 1:02x}",
         memory_mib=MEMORY_MIB,
         dirty_mib_per_s=vm.dirty_mib_per_s,
         buffer_mib=vm.buffer_mib,

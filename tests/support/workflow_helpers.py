@@ -92,6 +92,11 @@ def written(backend: Backend) -> list[str]:
     return [sent.command for sent in backend.commands.sent if sent.writes]
 
 
+def written_as_planned(backend: Backend) -> list[str]:
+    """Without the steps of the pause, which a plan can only announce."""
+    return [command for command in written(backend) if "migrate-setmaxdowntime" not in command]
+
+
 def unfinished(journal: Journal) -> list[str]:
     """The kinds of the workflows that the next start would find."""
     entries = list(journal.interrupted())

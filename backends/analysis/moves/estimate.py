@@ -28,12 +28,15 @@ _ONE_STREAM = (800 * MiB, 1500 * MiB)
 """What one thread of QEMU sends in a second, if the link is faster than that."""
 _UNKNOWN_LINK = (100 * MiB, 1100 * MiB)
 """1 to 10 Gbit/s."""
-_SETUP_S = (0.3, 1.2)
+_SETUP_S = (0.6, 1.1)
 _SWITCH_MS = (10, 200)
 """The pause for the state of the devices, which QEMU's limit leaves out."""
 _RECENT = 5
 _MOST_PASSES = 30
-_THROTTLED_PASSES = 10
+_THROTTLED_PASSES = 20
+"""Auto-converge has reached its strongest throttle by then."""
+_QEMU_BYTES = 32 * MiB
+"""At least this much of the resident memory is QEMU's own."""
 _NOT_PARALLEL = re.compile(r"--(parallel|tunnell?ed|postcopy|comp|copy-storage)|rdma")
 
 
@@ -120,11 +123,11 @@ def _estimate_bytes(
 ) -> tuple[float, float]:
     """What the first pass sends. Pages of zeros cost nothing, and only an earlier migration shows
     how many there are."""
-    resident = None if vm.on_huge_pages else sample.resident_bytes
+    resident = None if vm.on_huge_pages else max(0, (sample.resident_bytes or 0) - _QEMU_BYTES)
     most = min(filter(None, (vm.memory_bytes, resident)))
     sent = [each.sent_bytes for each in earlier if each.vm == vm.id][-_RECENT:]
     if not sent:
-        return 0.55 * most, most
+        return 0.65 * most, most
     return 0.85 * min(most, *sent), min(most, 1.15 * sent[-1])
 
 

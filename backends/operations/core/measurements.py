@@ -91,7 +91,7 @@ def _parse_domstats(text: str, domain: str) -> Mapping[str, int]:
 
 
 def _parse_numbers(text: str) -> Mapping[str, int]:
-    pairs = re.findall(r"^ *([\w.]+)=(\d{1,20})$", text, re.MULTILINE)
+    pairs = re.findall(r"^ *([\w.]+)(?:=|: )(\d{1,20})$", text, re.MULTILINE)
     return {name: int(value) for name, value in pairs}
 
 
@@ -115,7 +115,7 @@ async def record_result(
         target,
         duration_s=elapsed_ms / 1000,
         sent_bytes=stats["data_processed"],
-        pause_ms=stats.get("downtime", stats.get("downtime_net")),
+        pause_ms=stats.get("downtime_net", stats.get("downtime")),
         passes=stats.get("memory_iteration"),
         speed_limit_bytes_per_s=speed_limit_bytes_per_s(vm),
     )

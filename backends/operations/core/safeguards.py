@@ -127,6 +127,13 @@ async def plan_safeguards(
 _IF_DENIED = "If they forbid on-fail=block, a failed migration may restart the guest"
 
 
+async def can_protect(backend: Backend, vms: Sequence[VM]) -> bool:
+    """Whether all of these VMs can be blocked, and recovered afterwards."""
+    if any(_obstacle(backend.cluster, vm) for vm in vms):
+        return False
+    return await _ask_permissions(backend, vms) == ({}, None)
+
+
 def _find_trips(cluster: Cluster, actions: Iterable[Action]) -> list[Trip]:
     """The first live migration of each VM. One that returns afterwards is covered by the same."""
     trips: dict[str, Trip] = {}

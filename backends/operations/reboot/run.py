@@ -13,8 +13,8 @@ says so: `resume.py` never continues it.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection, Sequence
-from contextlib import suppress
+from collections.abc import AsyncIterator, Callable, Collection, Sequence
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 
 from backends.analysis.moves.queue import Move
@@ -31,11 +31,14 @@ from backends.model.errors import (
     VmferryError,
     WorkflowFailed,
 )
+from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from backends.model.plan import Command
 from backends.model.reboot import Pause
 from backends.operations.change.rules import plan_change
 from backends.operations.change.run import make_change
 from backends.operations.core.preflight import require_permission
+from backends.operations.core.safeguards import plan_safeguards
+from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
@@ -92,6 +95,7 @@ from backends.operations.reboot.rules import (
     start_there,
     why_not_now,
 )
+from backends.operations.rescue.supervision import supervise
 from backends.operations.unstandby import end_standby
 
 OnQueue = Callable[[MoveQueue], None]
@@ -104,6 +108,8 @@ async def rolling_reboot(
     journal: Journal,
     report: ProgressCallback,
     on_queue: OnQueue = lambda _: None,
+    *,
+    policy: MigrationPolicy = DEFAULT_POLICY,
 ) -> None:
     """Carry out a plan that the operator has confirmed, up to its end or its first pause.
 
@@ -129,7 +135,7 @@ async def rolling_reboot(
         rolling_reboot=plan.reboot,
     )
     entry = journal.create_entry(intent, cluster)
-    await _Run(backend, journal, entry, report, on_queue).run()
+    await _Run(backend, journal, entry, report, on_queue, policy).run()
 
 
 async def continue_rolling_reboot(
@@ -140,13 +146,14 @@ async def continue_rolling_reboot(
     on_queue: OnQueue = lambda _: None,
     *,
     accepted: Collection[str] = (),
+    policy: MigrationPolicy = DEFAULT_POLICY,
 ) -> None:
     """Go on with one that has stopped or paused. `accepted`: problems that the operator has
     confirmed meanwhile. Raises what `rolling_reboot` raises."""
     require_writer(backend)
     if accepted:
         entry.write(Note(time.time(), Mark.ACCEPTED, "accepted", accepted=tuple(accepted)))
-    await _Run(backend, journal, entry, report, on_queue).run()
+    await _Run(backend, journal, entry, report, on_queue, policy).run()
 
 
 async def end_rolling_reboot(
@@ -191,6 +198,7 @@ class _Run:
         entry: JournalEntry,
         report: ProgressCallback,
         on_queue: OnQueue,
+        policy: MigrationPolicy,
     ) -> None:
         self._backend = backend
         self._journal = journal
@@ -198,6 +206,10 @@ class _Run:
         self._report = report
         self._on_queue = on_queue
         self._reboot = reboot_of(entry)
+        confirmed = self._reboot.policy
+        self._policy = MigrationPolicy(
+            confirmed.protect and policy.protect, policy.max_pause_ms or confirmed.max_pause_ms
+        )
 
     async def run(self) -> None:
         node: str | None = None
@@ -311,14 +323,32 @@ class _Run:
         if evacuation.queue is not None:
             self._on_queue(evacuation.queue)
         await note_protections(backend, self._entry, plan.protections)
-        await evacuation.run(self._report)
+        targets = {move.vm: move.node for move in plan.moves}
+        moves = [commands.moves(targets)] if targets else []
+        async with self._supervise([*moves, commands.standby(node, on=True)], plan.protections):
+            await evacuation.run(self._report)
         if not require_node(backend.cluster, node).standby:
             raise WorkflowFailed(f"{node} is not in standby: its evacuation was stopped")
+
+    @asynccontextmanager
+    async def _supervise(
+        self, planned: Sequence[Command], protections: Sequence[Command] = ()
+    ) -> AsyncIterator[None]:
+        """Each step has safeguards of its own: a forecast does not hold for hours, and none is left
+        on a VM while the rolling reboot pauses."""
+        backend, journal = self._backend, self._journal
+        actions = await predict_side_effects(backend, planned)
+        safeguards = await plan_safeguards(backend, journal, actions, self._policy, protections)
+        async with supervise(backend, journal, safeguards, self._report):
+            yield
 
     async def _change(self, change: Change | str, confirmed: tuple[str, ...] = ()) -> None:
         if isinstance(change, str):
             raise Refused(change)
-        await make_change(self._backend, change, self._journal, self._report, confirmed=confirmed)
+        async with self._supervise(change.commands):
+            await make_change(
+                self._backend, change, self._journal, self._report, confirmed=confirmed
+            )
 
     async def _send_reboot(self, node: str) -> None:
         """Reboot the node, if nothing runs there and no other node is out of service."""
@@ -346,7 +376,8 @@ class _Run:
         backend, restarted = self._backend, self._reboot.restarted
         await wait_until_no_migration(backend)
         if require_node(backend.cluster, node).standby:
-            await end_standby(backend, node, self._journal, self._report, confirmed=restarted)
+            async with self._supervise([commands.delete_standby(node)]):
+                await end_standby(backend, node, self._journal, self._report, confirmed=restarted)
         for vm in shut_down_there(backend.cluster, self._entry, node):
             undo = undo_of_shutdown(self._journal, backend.cluster, vm)
             await self._change(start_there(vm, node, undo))
@@ -358,7 +389,8 @@ class _Run:
     async def _move(self, moves: Sequence[Move]) -> None:
         queue = MoveQueue(self._backend, self._journal, moves)
         self._on_queue(queue)
-        await queue.run(self._report)
+        async with self._supervise([commands.moves({move.vm: move.node for move in moves})]):
+            await queue.run(self._report)
 
 
 _PAUSED = {

@@ -11,10 +11,13 @@ from pathlib import Path
 import pytest
 from _pytest.mark import ParameterSet
 
+from backends.analysis.moves.verdict import make_plan
 from backends.analysis.preconditions import unprotected
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.errors import Refused, WorkflowFailed
+from backends.operations.core import safeguards
+from backends.operations.core.protection import with_on_fail_block
 from backends.operations.move.run import clear
 from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
@@ -26,12 +29,12 @@ from lab.cib import preferred_node
 from lab.fixture import settle
 from lab.pace import held, slowed
 from lab.profiles import PROFILES, Profile
-from support.engine.acting import move, moving, recover
+from support.engine.acting import move, moving
 from support.engine.aftermath import Aftermath
 from support.engine.fixtures import Connect
 from support.engine.tally import Cause
 from support.waiting import until
-from support.workflow_helpers import carry_out, found
+from support.workflow_helpers import carry_out, found, migrate_supervised
 
 SOURCE, TARGET = "alpha", "bravo"
 """The nodes that every lab has; web2 is at home on the first."""
@@ -87,7 +90,7 @@ async def fails(copy: Copy) -> None:
 
 
 async def times_out(copy: Copy) -> None:
-    await until(lambda: copy.backend.cluster.failures, "the timeout")
+    await until(lambda: not being_copied(copy.backend), "the abort, or the timeout")
 
 
 async def is_aborted(copy: Copy) -> None:
@@ -131,7 +134,7 @@ MISHAPS = (
     is_unwanted,
 )
 WARNINGS = {
-    "restarts the guest": (fails, times_out, loses_its_target),
+    " s, Pacemaker restarts the guest": (fails, times_out, loses_its_target),
     "may restart the guest, and vmferry cannot prevent it": (loses_the_dc, is_unwanted),
 }
 """What plans say, and after what a restart is then no surprise."""
@@ -161,26 +164,33 @@ def scenarios(mishaps: Sequence[Mishap | None]) -> list[ParameterSet]:
 
 @pytest.mark.parametrize(("profile", "mishap"), scenarios(MISHAPS), indirect=["profile"])
 async def test_a_copy(
-    mishap: Mishap, connect: Connect, aftermath: Aftermath, settled_lab: Lab, journal: Journal
+    mishap: Mishap,
+    connect: Connect,
+    aftermath: Aftermath,
+    settled_lab: Lab,
+    journal: Journal,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     lab, lost = settled_lab, LOST.get(mishap)
     if mishap is times_out:
         set_timeout(lab, TOO_SHORT_S)
+        monkeypatch.setattr(safeguards, "fit_timeout_s", lambda *_: None)  # or it takes minutes
         aftermath.begin()
     async with connect(TARGET) as backend:
-        warned = await is_warned(backend, "web2", TARGET, mishap)
-        async with moving(backend, "web2", TARGET, journal) as task:
+        warned = await is_warned(backend, "web2", TARGET, mishap, journal)
+        async with moving(backend, "web2", TARGET, journal, migrate_supervised) as task:
             with held(lab, "web2"):
                 await until(lambda: task.done() or being_copied(backend), "web2 being copied")
                 assert not task.done(), await how_it_ended(task)
+                web2 = found(backend, "web2")
+                assert web2.blocks_on_failure or unprotected(backend.cluster, web2) is not None
                 await mishap(Copy(lab, backend, journal))
             told = await how_it_ended(task)
         if lost is not None:
             await until(lambda: fenced(backend, lost), f"{lost} is offline")
             lab.start(lost)
             lab.wait_online()
-        if "blocked" in told:
-            await recover(backend, "web2", journal)
+        assert "blocked" not in told
         await finish(backend, journal)
         if "its constraint remains" in told:
             # It would go home by another migration: the operator mends the cause first.
@@ -199,7 +209,7 @@ async def test_vmferry_dies_during_the_copy(
     _mishap: None, connect: Connect, aftermath: Aftermath, settled_lab: Lab, tmp_path: Path
 ) -> None:
     with slowed(settled_lab, "web2"):
-        await killed(settled_lab, tmp_path, "move", "copying")
+        await killed(settled_lab, tmp_path, "supervised move", "copying")
     async with connect(TARGET) as backend:
         await finish(backend, Journal(tmp_path))
         assert found(backend, "web2").node == TARGET
@@ -217,9 +227,11 @@ async def test_a_vm_that_no_preference_moves_is_left_alone(
     aftermath.check()
 
 
-async def is_warned(backend: Backend, vm: str, node: str, mishap: Mishap) -> bool:
+async def is_warned(backend: Backend, vm: str, node: str, mishap: Mishap, journal: Journal) -> bool:
     """Whether the plan of this move says that such a thing may restart the guest."""
     plan = await backend.plan([vm], node)
+    planned = await safeguards.plan_safeguards(backend, journal, plan.verdict.actions)
+    plan = make_plan(with_on_fail_block(backend.cluster, planned.protected), plan.verdict)
     said = [text for text, causes in WARNINGS.items() if mishap in causes]
     return any(text in warning for text in said for warning in plan.warnings)
 

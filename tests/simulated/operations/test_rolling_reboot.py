@@ -37,6 +37,7 @@ from support.workflow_helpers import (
     stopped_reboot,
     unfinished,
     written,
+    written_as_planned,
 )
 
 RESTARTED = ("mail",)
@@ -101,7 +102,7 @@ async def test_all_nodes_are_rebooted_by_the_commands_of_the_plan_and_all_vms_re
     assert written(backend) == []
     reports = await carry_out(rolling_reboot, backend, plan, journal)
     assert reports[-1].text == "3 nodes done, and all VMs are back"
-    assert written(backend) == [str(command) for command in plan.commands]
+    assert written_as_planned(backend) == [str(command) for command in plan.commands]
     assert (rebooted(backend, guests), max(out)) == (set(RESTARTED), 1)
     assert_all_is_done(backend, journal, homes)
 
@@ -127,7 +128,7 @@ async def test_a_vm_that_cannot_migrate_live_is_decided_about_beforehand(
     homes, before = places(backend), boots(backend)["mail"]
     plan = await plan_rolling_reboot(backend, ["bravo"], shut_down=["mail"])
     await carry_out(rolling_reboot, backend, plan, journal)
-    assert written(backend) == [str(command) for command in plan.commands]
+    assert written_as_planned(backend) == [str(command) for command in plan.commands]
     assert (places(backend), boots(backend)["mail"]) == (homes, before + 1)
     assert found(backend, "mail").own_target_role is None and left_behind(backend) == []
 
@@ -186,13 +187,13 @@ async def test_a_copy_that_fails_ends_it_there(backend: SimulatedBackend, journa
     guests = boots(backend)
     backend.world.guest("db-primary").memory_bytes = 8 * GiB
     backend.world.fail_next_migration("db-primary")
-    plan = await plan_rolling_reboot(backend, ["charlie"], protect=True)
+    plan = await plan_rolling_reboot(backend, ["charlie"])
     error = await failure_of(carry_out(rolling_reboot, backend, plan, journal))
     assert "stopped at charlie" in str(error) and "db-primary on it" in str(error)
-    assert "vmferry abort db-primary" in str(error)
+    assert "its guest keeps running on charlie, and Pacemaker manages it again" in str(error)
     assert (rebooted(backend, guests), boots_of_nodes(backend)) == (set(), [1, 1, 1])
-    again = carry_out(continue_rolling_reboot, backend, stopped_reboot(backend, journal), journal)
-    assert "db-primary has failed on charlie" in str(await failure_of(again)), "not cleaned up yet"
+    await go_on(backend, journal)
+    assert (rebooted(backend, guests), boots_of_nodes(backend)) == (set(), [1, 1, 2])
 
 
 async def test_on_fail_block_is_taken_back_at_the_end(
@@ -209,7 +210,7 @@ async def test_on_fail_block_is_taken_back_at_the_end(
     assert await configuration(backend) != before
     while unfinished_reboot(journal, backend.cluster) is not None:
         await go_on(backend, journal)
-    assert written(backend) == [str(command) for command in plan.commands]
+    assert written_as_planned(backend) == [str(command) for command in plan.commands]
     assert sum("on-fail" in command for command in written(backend)) > len(plan.turns)
     assert await configuration(backend) == before
 
@@ -221,8 +222,8 @@ async def test_on_fail_block_is_taken_back_when_the_operator_ends_it(
     before, guests = await configuration(backend), boots(backend)
     backend.world.guest("db-primary").memory_bytes = 8 * GiB
     backend.world.fail_next_migration("db-primary")
-    plan = await plan_rolling_reboot(backend, ["charlie"], protect=True)
-    await failure_of(carry_out(rolling_reboot, backend, plan, journal))
+    plan = await plan_rolling_reboot(backend, ["charlie"])
+    await cut_short(lambda step: "recovering" in step.text, rolling_reboot, backend, plan, journal)
     end = carry_out(end_rolling_reboot, backend, stopped_reboot(backend, journal))
     error = await failure_of(end)
     assert isinstance(error, Refused) and "vmferry abort db-primary" in str(error)
@@ -287,7 +288,7 @@ async def test_it_pauses_where_the_operator_wants_to_work_by_hand(
     reports = await carry_out(continue_rolling_reboot, backend, entry, journal)
     assert "paused: charlie is back, still in standby" in reports[-1].text
     await go_on(backend, journal)
-    assert written(backend) == [str(command) for command in plan.commands]
+    assert written_as_planned(backend) == [str(command) for command in plan.commands]
     assert (places(backend), boots_of_nodes(backend)) == (homes, [1, 1, 1])
 
 

@@ -31,6 +31,7 @@ from support.workflow_helpers import (
     migrate_supervised,
     unfinished,
     written,
+    written_as_planned,
 )
 
 MiB = 1 << 20
@@ -112,7 +113,7 @@ async def test_a_move_sends_what_was_shown_and_its_result_sharpens_the_next_fore
     shown = await scene.plan()
     arrival = (await scene.run())[-1]
     await scene.check(TARGET)
-    sent = [each for each in written(scene.backend) if "setmaxdowntime" not in each]
+    sent = written_as_planned(scene.backend)
     assert sent == [*map(str, (*shown.before, *scene.move.commands, *shown.after))]
     assert re.match(r"web1 is on bravo: \d+ s, [\d.]+ [MG]iB, paused \d+ ms", arrival.text)
     least_s, most_s = shown.forecasts[0].duration_s

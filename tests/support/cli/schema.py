@@ -105,6 +105,29 @@ class MigrationSchema(Strict):
     downtime_ms: int | None
     eta_s: float | None
     deadline_s: float | None
+    pass_bytes: list[int]
+    throttle_percent: int | None
+    stalled: bool
+
+
+class ForecastSchema(Strict):
+    vm: str
+    source: str
+    target: str
+    finishes: bool | None
+    duration_s: tuple[float, float] | None
+    pause_ms: tuple[int, int] | None
+    dirty_rate_bytes_per_s: int | None
+
+
+class MigrationResultSchema(Strict):
+    vm: str
+    source: str
+    target: str
+    duration_s: float
+    sent_bytes: int
+    pause_ms: int | None
+    passes: int | None
 
 
 class FailureSchema(Strict):
@@ -180,6 +203,7 @@ class ProgressLine(Strict, tag="progress", tag_field="event"):
     stage: str
     text: str
     migration: MigrationSchema | None
+    result: MigrationResultSchema | None
 
 
 class DoneLine(Strict, tag="done", tag_field="event"):

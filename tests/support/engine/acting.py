@@ -24,7 +24,7 @@ from backends.operations.resume import interrupted, resume
 from lab import Lab
 from support.paths import ROOT
 from support.waiting import PATIENCE_S, until
-from support.workflow_helpers import carry_out, found
+from support.workflow_helpers import Workflow, carry_out, found
 
 
 async def killed(lab: Lab, directory: Path, act: str, point: str, what: str = "web2") -> None:
@@ -42,19 +42,21 @@ async def killed(lab: Lab, directory: Path, act: str, point: str, what: str = "w
     assert process.returncode == -signal.SIGKILL, said.decode()
 
 
-async def move(backend: Backend, vm: str, node: str, journal: Journal) -> list[Progress]:
+async def move(
+    backend: Backend, vm: str, node: str, journal: Journal, workflow: Workflow = migrate
+) -> list[Progress]:
     """As an operator does it: preview, confirm, carry out. Where a node's libvirt is late, because
-    the machine is busy, vmferry would refuse."""
+    the machine is busy, vmferry would refuse. `migrate` alone has no safeguards."""
     await until(lambda: not backend.cluster.stale, "all answer")
-    return await carry_out(migrate, backend, await backend.plan([vm], node), journal)
+    return await carry_out(workflow, backend, await backend.plan([vm], node), journal)
 
 
 @asynccontextmanager
 async def moving(
-    backend: Backend, vm: str, node: str, journal: Journal
+    backend: Backend, vm: str, node: str, journal: Journal, workflow: Workflow = migrate
 ) -> AsyncIterator[asyncio.Task[list[Progress]]]:
     """A move that is carried out beside; it is awaited in the body, or ended with it."""
-    task = asyncio.create_task(move(backend, vm, node, journal))
+    task = asyncio.create_task(move(backend, vm, node, journal, workflow))
     try:
         yield task
     finally:

@@ -24,7 +24,7 @@ from backends.operations.reboot.run import rolling_reboot
 from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
 from support.engine.acting import copied
-from support.workflow_helpers import carry_out
+from support.workflow_helpers import carry_out, migrate_supervised
 
 MIDDLE = 30.0
 
@@ -64,10 +64,12 @@ async def main() -> None:
             assert not plan.left_out, plan.left_out
             await carry_out(rolling_reboot, backend, plan, journal)
         else:
-            await _move(backend, vm, node, point, journal)
+            await _move(backend, vm, node, point, journal, supervised=act == "supervised move")
 
 
-async def _move(backend: Backend, vm: str, node: str, point: str, journal: Journal) -> None:
+async def _move(
+    backend: Backend, vm: str, node: str, point: str, journal: Journal, *, supervised: bool
+) -> None:
     plan = await backend.plan([vm], node)
 
     def report(progress: Progress) -> None:
@@ -76,7 +78,7 @@ async def _move(backend: Backend, vm: str, node: str, point: str, journal: Journ
         if point == "copying" and progress.stage is Stage.FOLLOWING and far:
             die()
 
-    await migrate(backend, plan, journal, report)
+    await (migrate_supervised if supervised else migrate)(backend, plan, journal, report)
 
 
 if __name__ == "__main__":
