@@ -14,14 +14,26 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 
-from bench import changes, far, past, verdicts, wire
+from bench import changes, far, migrations, past, verdicts, wire
 from bench.board import VMFERRY, board, command_s
 from bench.result_row import Row
 from lab import Lab
 from lab.cib import MONITOR_S
 from support.terminal import Terminal
 
-PARTS = ("cold", "verdicts", "glass", "standby", "mark", "past", "wire", "changes", "far")
+PARTS = (
+    "cold",
+    "verdicts",
+    "glass",
+    "standby",
+    "mark",
+    "past",
+    "wire",
+    "changes",
+    "far",
+    "forecast",
+    "arrival",
+)
 STANDBY_TRIES = 9
 AFTER_START_S = 5.0
 """The first try waits this long, because a board that has just started asks many things at once."""
@@ -51,6 +63,10 @@ def rows(parts: Sequence[str], rest_s: float) -> Iterator[Row]:
             yield from changes.rows(lab, home)
         if "far" in parts:
             yield from far.rows(lab)
+        if "forecast" in parts:
+            yield from migrations.forecasts(lab, home)
+        if "arrival" in parts:
+            yield from migrations.arrival(lab, home)
 
 
 @contextmanager
