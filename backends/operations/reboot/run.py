@@ -36,6 +36,7 @@ from backends.model.plan import Command
 from backends.model.reboot import Pause
 from backends.operations.change.rules import plan_change
 from backends.operations.change.run import make_change
+from backends.operations.core.closing import ClosingCheck
 from backends.operations.core.preflight import require_permission
 from backends.operations.core.safeguards import plan_safeguards
 from backends.operations.core.simulation import predict_side_effects
@@ -217,7 +218,10 @@ class _Run:
             await self._mark()
             while left := nodes_left(self._backend.cluster, self._entry):
                 node = left[0]
-                if (pause := await self._take_turn(node)) is not None:
+                stopped = (*self._reboot.restarted, *self._reboot.shut_down)
+                async with ClosingCheck(self._backend, self._journal, stopped).watching():
+                    pause = await self._take_turn(node)
+                if pause is not None:
                     self._say_done(f"paused: {_PAUSED[pause].format(node)}. `{GO_ON}` resumes it")
                     return
             node = None
