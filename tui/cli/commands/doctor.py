@@ -13,6 +13,7 @@ from backends.doctor.mobility import best_mobility
 from backends.doctor.text import (
     TROUBLE,
     by_what_was_seen,
+    first_fix_lines,
     fix_lines,
     group_findings,
     total,
@@ -98,11 +99,12 @@ async def _mobility(backend: Backend, vm: str, report: Report) -> Mobility:
 def _show(report: Report) -> None:
     for alike in group_findings(report.findings):
         _show_group(report, alike)
+    troubled = {each.topic for each in report.findings if each.state in TROUBLE}
     for state in (State.OK, State.NOT_USED):
         checks = dict.fromkeys(
             f"{each.topic.value} ({each.check})" if state is State.NOT_USED else each.topic.value
             for each in report.findings
-            if each.state is state
+            if each.state is state and not (state is State.OK and each.topic in troubled)
         )
         if checks:
             say(f"{state.value}: {', '.join(checks)}", _TONE[state])
@@ -116,11 +118,11 @@ def _show_group(report: Report, alike: Sequence[Finding]) -> None:
         say(f"  {', '.join(where)}{': ' if where else ''}{seen}")
     if first.why:
         say(f"  why: {first.why}")
-    lines = fix_lines(report, alike)
-    for line in lines[:_MOST_FIXES]:
-        say(f"  → {line}", Tone.QUIET)
-    if len(lines) > _MOST_FIXES:
-        say(f"  → and {len(lines) - _MOST_FIXES} more like these: --json has them all", Tone.QUIET)
+    lines, left_out = first_fix_lines(report, alike, _MOST_FIXES)
+    for line in lines:
+        say(f"  {line.bullet}{line}", Tone.QUIET)
+    if left_out:
+        say(f"  → and {left_out} more like these: --json has them all", Tone.QUIET)
     say("")
 
 
@@ -137,5 +139,5 @@ def _show_checklist(report: Report, vm: str, mobility: Mobility) -> None:
             if finding.why:
                 say(f"{indent}why: {finding.why}")
             for line in fix_lines(report, [finding]):
-                say(f"{indent}→ {line}", Tone.QUIET)
+                say(f"{indent}{line.bullet}{line}", Tone.QUIET)
     say(total(findings), Tone.STRONG)

@@ -131,7 +131,7 @@ async def _tell_findings(backend: Backend, explanation: Explanation) -> None:
             where = f" on {finding.node}" if finding.node else ""
             say(f"the doctor finds{where}: {finding.seen}", Tone.BAD)
             for line in fix_lines(report, [finding]):
-                say(f"  → {line}", Tone.QUIET)
+                say(f"  {line.bullet}{line}", Tone.QUIET)
 
 
 def _tell_now(now: PlacementReasons) -> None:
