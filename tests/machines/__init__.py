@@ -1,0 +1,1 @@
+"""Two emulated machines with a kernel, systemd and shared storage: see docs/testing.md."""
