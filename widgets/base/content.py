@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from textual.content import Content
 from textual.geometry import Size
@@ -60,7 +60,12 @@ class IndentedText(Widget):
 
 
 def _wrapped(content: Content, width: int) -> Iterator[Content]:
-    for line in content.split(allow_blank=True):
+    return wrap_lines(content.split(allow_blank=True), width)
+
+
+def wrap_lines(lines: Iterable[Content], width: int) -> Iterator[Content]:
+    """Further lines begin below the first word."""
+    for line in lines:
         if line.cell_length <= width or width < 2:
             yield line
             continue

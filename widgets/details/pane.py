@@ -7,8 +7,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from textual.app import ComposeResult
 from textual.containers import VerticalScroll
 from textual.content import Content
-from textual.reactive import reactive
-from textual.widgets import Static
 
 from backends.analysis.health.problems import Assessment, ProblemKind
 from backends.analysis.moves.forecast import Forecast, reboots_in_s
@@ -43,6 +41,7 @@ from widgets.base.marks import (
 from widgets.base.text import gauge_parts
 from widgets.details.chart import Samples, chart
 from widgets.details.node import node_lines
+from widgets.details.text import ChangingText
 
 HALF_A_DAY_S = 43200.0
 CHART_WIDTH = 40
@@ -60,8 +59,6 @@ class Details(VerticalScroll, can_focus=False):
         scrollbar-size-vertical: 1;
     }
     """
-
-    content: reactive[Content] = reactive(Content(""))
 
     def __init__(self) -> None:
         super().__init__()
@@ -89,15 +86,16 @@ class Details(VerticalScroll, can_focus=False):
             yield from chart(self._copies[migration.vm], CHART_WIDTH, top)
 
     def compose(self) -> ComposeResult:
-        yield Static()
+        yield ChangingText()
 
     def _chart(self) -> Iterator[Content]:
         if any(percent is not None for percent in self._loads.percents):
             yield from heading("CPU over time")
             yield from chart(self._loads, CHART_WIDTH)
 
-    def watch_content(self, content: Content) -> None:
-        self.query_one(Static).update(content)
+    @property
+    def content(self) -> Content:
+        return Content("\n").join(self.query_one(ChangingText).paragraphs)
 
     def show(
         self,
@@ -124,7 +122,7 @@ class Details(VerticalScroll, can_focus=False):
             lines = [*node_lines(cluster, host, judged, self._chart())]
         else:
             lines = [styled("Nothing is selected.", Tone.MUTED)]
-        self.content = Content("\n").join(lines)
+        self.query_one(ChangingText).show(lines)
 
 
 def vm_lines(
