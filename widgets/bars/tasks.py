@@ -16,7 +16,7 @@ from widgets.base.lines import Span
 from widgets.base.marks import Tone
 from widgets.base.text import gauge_parts
 
-_WIDEST_BAR = 60
+_NARROWEST_BAR, _WIDEST_BAR = 10, 60
 _FACTS_CELLS = 36
 """Kept free beside a bar, so that it does not change its length with each number."""
 
@@ -78,7 +78,7 @@ def _line(task: Task, width: int, title_cells: int) -> Content:
     if task.percent is not None:
         title = title.truncate(title_cells, ellipsis=True, pad=True)
         cells = room - title_cells - max(_FACTS_CELLS, facts.cell_length) - 1
-        filled, empty = gauge_parts(task.percent, min(_WIDEST_BAR, cells))
+        filled, empty = gauge_parts(task.percent, max(_NARROWEST_BAR, min(_WIDEST_BAR, cells)))
         title = Content.assemble(
             title, " ", styled(filled, task.title[1]), styled(empty, Tone.FAINT)
         )

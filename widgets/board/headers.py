@@ -208,6 +208,8 @@ def _state(header: Header) -> list[Span]:
         spans.append((f", health {node.health}", Tone.WARN))
     if node.rolling_reboot and not is_rebooting(node):
         spans.append((", reboot due", Tone.MUTED))
+        if node.state is NodeState.ONLINE and not (node.health or header.column.stale):
+            return [("reboot due", Tone.BUSY)]
     return spans
 
 
