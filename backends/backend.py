@@ -20,7 +20,7 @@ from backends.aio.latest import Latest
 from backends.analysis.moves.risks import also_stopped, possible_failures
 from backends.analysis.moves.verdict import assess_move, make_plan, refusal
 from backends.command_log import CommandLog
-from backends.model.cluster import Cluster, HypervisorState, Node
+from backends.model.cluster import LOST, Cluster, HypervisorState, Node, NodeKind
 from backends.model.commands import moves
 from backends.model.errors import Refused, Unknown, VmferryError, WorkflowFailed
 from backends.model.plan import (
@@ -411,7 +411,8 @@ def _expected(node: Node) -> bool:
     if libvirt.state is HypervisorState.UP:
         measuring = node.memory_bytes is not None and node.memory_used_bytes is None
         return node.cpu_percent is None or measuring
-    return node.can_host and libvirt.state is HypervisorState.UNKNOWN and libvirt.reason is None
+    is_asked = node.state not in LOST and node.kind is not NodeKind.GUEST
+    return is_asked and libvirt.state is HypervisorState.UNKNOWN and libvirt.reason is None
 
 
 async def ticking(backend: Backend, every_s: float = 1.0) -> AsyncGenerator[Cluster]:

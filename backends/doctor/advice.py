@@ -6,13 +6,13 @@ failed one, Pacemaker stops the guest and starts it again, unless the operation 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from backends.analysis.moves.verdict import make_plan
 from backends.analysis.stops import shutdown_warnings
 from backends.model.cluster import VM, Cluster, ConstraintKind
-from backends.model.findings import Effect, Finding, Report, State
-from backends.model.plan import Action, ActionKind, Plan, Verdict, VerdictKind
+from backends.model.findings import Doubt, Effect, Finding, Report, State, Topic
+from backends.model.plan import Action, ActionKind, Plan, Unchecked, Verdict, VerdictKind
 from backends.model.replace import replace
 
 FRESH_S = 180.0
@@ -43,8 +43,8 @@ _REMOVE_BANS = frozenset({"leftover constraints", "location"})
 def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdict:
     """If a live migration in a verdict is expected to fail, add why, and which guests would reboot.
 
-    The actions stay as the scheduler predicted them. What the doctor could not find out changes
-    nothing. A move that would lose data is refused, be it live or with a restart.
+    The actions stay as the scheduler predicted them. What the doctor could not find out is marked
+    as not checked. A move that would lose data is refused, be it live or with a restart.
     """
     if verdict.kind is not VerdictKind.REFUSED:
         lost = tuple(filter(None, (why_data_is_lost(report, each) for each in verdict.actions)))
@@ -52,6 +52,8 @@ def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdic
             return replace(
                 verdict, kind=VerdictKind.REFUSED, reasons=lost, reboots=(), returns_to=None
             )
+        if (unchecked := list_unchecked(report, verdict.actions)) != verdict.not_checked:
+            verdict = replace(verdict, not_checked=unchecked)
     reasons: list[str] = []
     failing: list[str] = []
     stopped: list[str] = []
@@ -85,6 +87,27 @@ def why_data_is_lost(report: Report, action: Action) -> str | None:
             if finding.loses_data:
                 return f"{action.resource} would lose data on {action.target}: {in_words(finding)}"
     return None
+
+
+def list_unchecked(report: Report, actions: Iterable[Action]) -> tuple[Unchecked, ...]:
+    """The answers that are missing for these moves. For a restart, only those about the data."""
+    doubts: dict[str, Unchecked] = {}
+    for action in actions if report.unchecked.findings else ():
+        if not action.source or action.target in (None, action.source):
+            continue
+        can_ask = report.restricted_nodes.isdisjoint((action.source, action.target))
+        for finding in _affecting(report.unchecked, action):
+            of_data = finding.topic in (Topic.STORAGE, Topic.NODE)
+            if not (of_data or (action.kind is ActionKind.MIGRATE and _is_news(finding))):
+                continue
+            grave = of_data and can_ask and finding.doubt is Doubt.NO_ANSWER
+            if grave or _subject(finding) not in doubts:
+                doubts[_subject(finding)] = Unchecked(_subject(finding), finding.seen, grave)
+    return tuple(sorted(doubts.values(), key=lambda each: not each.needs_consent))
+
+
+def _is_news(finding: Finding) -> bool:
+    return finding.check not in _ALREADY_IN_PLAN and not _of_the_cluster(finding)
 
 
 def adjust_plan(cluster: Cluster, plan: Plan, report: Report, now: float) -> Plan:
@@ -137,9 +160,9 @@ def remarks(verdict: Verdict, report: Report) -> tuple[str, ...]:
     for action in migrations(verdict):
         bad = failures(report, action)
         for finding in _affecting(report, action):
-            if finding in bad or finding.check in _ALREADY_IN_PLAN or _of_the_cluster(finding):
+            if finding in bad or not _is_news(finding):
                 continue
-            if finding.state is State.UNKNOWN:
+            if finding.state is State.UNKNOWN and finding.doubt is Doubt.CANNOT_JUDGE:
                 unknown[f"{_subject(finding)} ({finding.seen})"] = None
             elif finding.state is State.WRONG or (finding.state is State.WARNING and finding.vm):
                 told[f"{in_words(finding)}; {finding.why}"] = None

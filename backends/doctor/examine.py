@@ -38,6 +38,7 @@ from backends.doctor.resources import parse_configuration
 from backends.doctor.uris import LOCAL_QEMU, hypervisor_of
 from backends.model.errors import VmferryError
 from backends.model.findings import (
+    Doubt,
     Finding,
     GuestDevices,
     GuestDisk,
@@ -218,7 +219,8 @@ def _absent(context: CheckContext) -> Iterator[Finding]:
             yield Finding(Topic.NODE, "answers", State.UNKNOWN, seen, node=node.name)
         elif facts is None or facts.error is not None:
             seen = f"it could not be queried: {facts.error if facts else 'no answer'}"
-            yield Finding(Topic.NODE, "answers", State.UNKNOWN, seen, node=node.name)
+            doubt = Doubt.CANNOT_ASK if facts and facts.denied else Doubt.NO_ANSWER
+            yield Finding(Topic.NODE, "answers", State.UNKNOWN, seen, node=node.name, doubt=doubt)
         elif (user := context.output(node.name, common_probes.USER.name).stdout.strip()) not in (
             "0",
             "",

@@ -13,7 +13,7 @@ from lxml import etree
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.model.cluster import VM
 from backends.model.errors import BadAnswer
-from backends.model.findings import Finding, Probe, ProbeResult, State, Topic
+from backends.model.findings import Doubt, Finding, Probe, ProbeResult, State, Topic
 from backends.pacemaker import domains as config_names
 from backends.pacemaker.xml import number, parse
 
@@ -164,7 +164,8 @@ def unanswered(topic: Topic, check: str, node: str, what: str, output: ProbeResu
         seen = f"{what}: the command for it is not installed there"
     else:
         seen = f"{what}: {output.said or f'exit code {output.exit_status}'}"
-    return Finding(topic, check, State.UNKNOWN, seen, node=node)
+    doubt = Doubt.CANNOT_ASK if output.missing else Doubt.NO_ANSWER
+    return Finding(topic, check, State.UNKNOWN, seen, node=node, doubt=doubt)
 
 
 def decode(text: str, kind: type[T], what: str) -> T:

@@ -75,7 +75,7 @@ async def migration_blockers(backend: Backend, targets: Mapping[str, str]) -> tu
 
 
 async def check_migrations(
-    backend: Backend, targets: Mapping[str, str], known: Report | None = None
+    backend: Backend, targets: Mapping[str, str], known: Report | None = None, patience: int = 1
 ) -> Report:
     """The current findings about these live migrations. `targets`: node by VM.
 

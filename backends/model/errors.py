@@ -4,6 +4,7 @@
 
     VmferryError
     ├── Unreachable         no connection to a host
+    │   ├── HostUnknown         its name does not resolve
     │   ├── HostKeyUnknown      its key is not in known_hosts
     │   ├── HostKeyChanged      its key differs from the one in known_hosts
     │   └── LoginRefused        no key was accepted
@@ -46,6 +47,10 @@ class VmferryError(Exception):
 
 class Unreachable(VmferryError):
     """No connection to a host."""
+
+
+class HostUnknown(Unreachable):
+    """The host's name does not resolve."""
 
 
 class HostKeyUnknown(Unreachable):
@@ -98,3 +103,9 @@ class WorkflowFailed(VmferryError):
 
 class BadConfiguration(VmferryError):
     """A configuration file or an option that cannot be used."""
+
+
+def is_denial(error: VmferryError) -> bool:
+    """Whether this login cannot ask the host, however often it tries."""
+    of_login = HostUnknown | HostKeyUnknown | HostKeyChanged | LoginRefused
+    return isinstance(error, of_login | NotPermitted | BadConfiguration)

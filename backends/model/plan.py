@@ -201,6 +201,18 @@ class VerdictKind(StrEnum):
 _KINDS = tuple(VerdictKind)
 
 
+class Unchecked(Struct, frozen=True):
+    """Something that a plan depends on, and that is known neither to be fine nor to be a fault."""
+
+    what: str
+    why: str
+    needs_consent: bool = False
+    """Whether it decides if a guest loses data or runs twice, and the node could have answered."""
+
+    def __str__(self) -> str:
+        return f"{self.what} ({self.why})"
+
+
 class Verdict(Struct, frozen=True):
     """What a move of `vms` to `node` would do. `reasons` are sentences, the most
     important first."""
@@ -217,12 +229,13 @@ class Verdict(Struct, frozen=True):
     """Where Pacemaker moves the VMs back to, once the constraint of the move is removed."""
     expected_failures: tuple[str, ...] = ()
     """The VMs whose live migration the doctor expects to fail. `reasons` say why."""
+    not_checked: tuple[Unchecked, ...] = ()
 
     @property
     def title(self) -> str:
         """The verdict in one line, such as `WILL RETURN to alpha`."""
         where = f" to {self.returns_to}" if self.kind is VerdictKind.RETURNS else ""
-        return f"{self.kind.value}{where}"
+        return f"{self.kind.value}{where}{', NOT CHECKED' if self.not_checked else ''}"
 
     def no_worse_than(self, other: Verdict) -> bool:
         """Whether it has no effect that the other verdict does not have."""

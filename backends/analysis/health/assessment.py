@@ -16,6 +16,7 @@ from backends.analysis.health.problems import (
     ProblemKind,
     one_for_each_fault,
 )
+from backends.analysis.health.sightings import CHECK_NAME, describe_sighting
 from backends.analysis.moves.forecast import Forecast, ForecastKind, reboots_in_s
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.moves.queue import QueueState
@@ -124,7 +125,7 @@ class HealthAssessor:
 
 def _while_rescued(problem: Problem, rescued: Collection[str]) -> Problem:
     """An abort makes the migration fail on purpose, and clears that failure itself."""
-    kinds = (ProblemKind.DOWN, ProblemKind.STATE, ProblemKind.FAILURE)
+    kinds = (ProblemKind.MISPLACED, ProblemKind.DOWN, ProblemKind.STATE, ProblemKind.FAILURE)
     expected = problem.vm in rescued and problem.kind in kinds
     return replace(problem, grade=Grade.NOTE) if expected else problem
 
@@ -197,6 +198,9 @@ def _of_node(node: Node, stale: Iterable[StaleSource]) -> Iterator[Problem]:
     if node.shutting_down and node.state is not NodeState.OFFLINE:
         text = f"Pacemaker is being stopped on {name}"
         yield Problem(Grade.WARNING, ProblemKind.NODE, text, node=name, fault=fault)
+    for domain in node.unmanaged_domains:
+        text = f"{domain.name} runs on {name}, and Pacemaker does not manage it"
+        yield Problem(Grade.NOTE, ProblemKind.NODE, text, node=name)
     silent = {each.source: each.reason for each in stale if each.node == name}
     if node.hypervisor.is_silent and node.state is NodeState.ONLINE:
         silent["libvirt"] = node.hypervisor.reason or "no reason given"
@@ -219,7 +223,10 @@ def _of_vm(known: _Judged) -> Iterator[Problem]:
     grade = _VM_PROBLEMS.get(vm.state)
     if vm.state is VMState.STOPPED:
         grade = Grade.NOTE
-    if is_down(vm):
+    if vm.found_on:
+        text = describe_sighting(vm)
+        yield Problem(Grade.ERROR, ProblemKind.MISPLACED, text, vm.id, fault=f"VM {vm.id}")
+    elif is_down(vm):
         reasons = failures[-1:] or dict.fromkeys(each.reason for each in vm.obstacles)
         text = f"{vm.id} is DOWN: {'; '.join(reasons)}".removesuffix(": ")
         yield Problem(Grade.ERROR, ProblemKind.DOWN, text, vm.id, fault=f"VM {vm.id}")
@@ -315,6 +322,8 @@ def _of_report(report: Report | None, faulty: frozenset[str]) -> Iterator[Proble
     """What the doctor found wrong, for each VM concerned. Its warnings appear only in its
     own view, and so does what follows from the fault of a `faulty` node."""
     for finding in report.findings if report is not None else ():
+        if finding.check == CHECK_NAME:
+            continue  # the cluster state has it too, and is newer
         if finding.state is State.WRONG and not finding.involves(faulty):
             where = f" on {finding.node}" if finding.node else ""
             whose = f"{finding.vm}: " if finding.vm else ""

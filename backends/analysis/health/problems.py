@@ -39,6 +39,8 @@ _GRADES = tuple(Grade)
 class ProblemKind(StrEnum):
     """What a problem is about, the most urgent first."""
 
+    MISPLACED = "misplaced"
+    """A guest that runs twice, or elsewhere than Pacemaker has recorded."""
     DOWN = "down"
     """A VM that should run, and runs nowhere."""
     NODE = "node"

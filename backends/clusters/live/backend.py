@@ -16,6 +16,7 @@ from backends.backend import Backend, Console
 from backends.clusters.hypervisor.watcher import Watcher, load_client
 from backends.clusters.live.fetch import load_parser
 from backends.clusters.live.merge import MergeCache, Progress, affected_nodes, merge
+from backends.clusters.live.sightings import Sightings
 from backends.clusters.live.watcher import PacemakerWatcher
 from backends.clusters.live.writer import LiveWriter
 from backends.clusters.ssh import HostPool, Login
@@ -76,6 +77,7 @@ class LiveBackend(Backend):
         self._silence: StaleSource | None = None
         self._pacemaker: Cluster | None = None
         self._joined = MergeCache()
+        self._sightings = Sightings()
         self._rested_at = 0.0
         self._later: asyncio.TimerHandle | None = None
 
@@ -323,6 +325,7 @@ class LiveBackend(Backend):
             self._joined,
             self._huge_pages,
         )
+        cluster = self._sightings.add_to(cluster, views, before)
         queried_node = self._pacemaker_watcher.reading.host
         self._states.publish(replace(cluster, queried_node=queried_node, taken_at=time.time()))
         rest_s = min(REST_FACTOR * (time.monotonic() - began), LONGEST_REST_S)

@@ -17,7 +17,7 @@ from backends.clusters.live.watcher import PacemakerWatcher
 from backends.clusters.ssh import Host, HostPool
 from backends.doctor import script as doctor_round
 from backends.model.audit import Loss, PlannedMoves
-from backends.model.errors import BadAnswer, CommandFailed, TimedOut, VmferryError
+from backends.model.errors import BadAnswer, CommandFailed, TimedOut, VmferryError, is_denial
 from backends.model.findings import Facts, Probe, ProbeResult
 from backends.model.plan import Action, Command, FailedOperation, Prediction, Transition
 from backends.pacemaker.scheduler import failures as simulate_failed_migration
@@ -224,7 +224,7 @@ class Queries:
                 timeout_s=doctor_round.longest_s(probes) + DOCTOR_GRACE_S,
             )
         except VmferryError as error:
-            return Facts(node, error=error.what, asked_at=asked_at, answered_at=time.time())
+            return Facts(node, {}, error.what, asked_at, time.time(), is_denial(error))
         outputs = await run_in_thread(doctor_round.parse, answer.stdout, probes)
         outputs = {**outputs, **{probe.name: ProbeResult() for probe in unasked}}
         return Facts(node, outputs, None, asked_at, time.time())

@@ -167,6 +167,7 @@ def node_of(state: State, host: Host, memory_bytes: int, work: int) -> Node:
         memory_bytes=host.memory_bytes if seen else None,
         memory_used_bytes=used if seen else None,
         hypervisor=_hypervisor(host),
+        unmanaged_domains=host.unmanaged_domains if seen else (),
     )
 
 
@@ -239,6 +240,7 @@ def vm_of(state: State, guest: Guest) -> VM:
             guest.parameters.get("migration_downtime"),
             None if guest.tuning else guest.parameters.get("migrate_options", ""),
         ),
+        found_on=guest.found_on,
         history=tuple(guest.history.values()),
         obstacles=tuple(_obstacles(state, guest)),
     )

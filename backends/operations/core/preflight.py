@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 
 from backends.analysis.constraints import clear_command
@@ -14,8 +14,9 @@ from backends.journal.store import JournalEntry
 from backends.model import commands as build_commands
 from backends.model.cluster import VM
 from backends.model.commands import moves
-from backends.model.errors import Refused, VmferryError
+from backends.model.errors import Refused
 from backends.model.plan import Action, ActionKind, Command, Plan
+from backends.operations.core.facts import require_live as require_live
 from backends.operations.core.protection import protections
 from backends.operations.core.simulation import predict_side_effects as predict_side_effects
 from backends.operations.core.steps import (
@@ -46,8 +47,6 @@ async def can_run_together(backend: Backend, plans: Sequence[Plan]) -> bool:
 
 
 PROBED_WITHIN_S = 30.0
-ROOM = "room"
-"""The name of the doctor's check of the target's free memory."""
 
 
 async def wait_until_safe(
@@ -95,47 +94,6 @@ def moved_vms(backend: Backend, actions: Sequence[Action]) -> dict[str, str]:
         if action.target and action.source not in (None, action.target)
         if backend.cluster.vm(action.resource) is not None
     }
-
-
-async def require_live(
-    backend: Backend,
-    targets: Mapping[str, str | None],
-    report: ProgressCallback,
-    confirmed: Collection[str] = (),
-    *,
-    does_not_fit: Collection[str] = (),
-) -> None:
-    """Ask the nodes whether these live migrations would fail now, since snapshots, jobs and free
-    memory change by the hour. Reports what could not be checked.
-
-    `confirmed`: the VMs that are refused only if they would lose data.
-    `does_not_fit`: the VMs whose plan says that the target has too little memory. Raises `Refused`.
-    """
-    asked = {vm: node for vm, node in targets.items() if node is not None}
-    if not asked:
-        return
-    # Imported here, so that the board appears before the doctor is loaded.
-    from backends.doctor.recheck import migration_blockers
-
-    try:
-        blockers = await migration_blockers(backend, asked)
-    except VmferryError as error:
-        why = f"not known whether libvirt would refuse: {error}"
-        report(Progress(next(iter(asked)), Stage.PREPARING, why))
-        return
-    for blocker in blockers:
-        if blocker.loses_data:
-            what = f"{blocker.vm} would lose data on {asked[blocker.vm]}: {blocker.reason}"
-            raise Refused(what, fix="repair the replication first: see `vmferry doctor`")
-        if blocker.vm in confirmed or (blocker.check == ROOM and blocker.vm in does_not_fit):
-            continue
-        if blocker.fails:
-            raise Refused(
-                f"the migration of {blocker.vm} to {asked[blocker.vm]} would fail: "
-                f"{blocker.reason}",
-                fix=blocker.fix,
-            )
-        report(Progress(blocker.vm, Stage.PREPARING, f"not known: {blocker.reason}"))
 
 
 async def clear_old_history(

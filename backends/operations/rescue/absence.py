@@ -9,16 +9,13 @@ not have the guest.
 from __future__ import annotations
 
 import asyncio
-import re
 from collections.abc import Collection
 
 from backends.backend import Backend
 from backends.journal.format import Intent
 from backends.model.cluster import LOST, Cluster, Fencing, Node
-from backends.model.findings import Facts, Probe
-
-_XEN = re.compile(r"^(\S*/)?o?xenstored(\s|$)")
-PROCESSES = Probe("running guests", "ps -e -ww -o pid= -o args=", limit_s=4)
+from backends.model.findings import Facts
+from backends.operations.core.guests import PROCESSES, list_guests
 
 
 def can_be_probed(node: Node) -> bool:
@@ -72,20 +69,9 @@ def _was_fenced(cluster: Cluster, node: str, intent: Intent, before: Collection[
 
 
 def is_absent(facts: Facts, domain: str) -> bool:
-    """Whether the node lists all its processes, and none of them runs this domain.
-
-    If a login sees only its own processes, process 1 is missing or has no arguments. Such a list
-    proves nothing. Nor does that of a Xen host, whose guests need no process.
-    """
-    output = facts.outputs.get(PROCESSES.name)
-    if output is None or not output.ok:
-        return False
-    processes = dict(line.split(maxsplit=1) for line in output.lines if len(line.split()) > 1)
-    first = processes.get("1", "[")
-    name = re.compile(rf"(guest=|-name ){re.escape(domain.replace(',', ',,'))}(,(?!,)|\s|$)")
-    if first.startswith("[") or any(map(_XEN.search, processes.values())):
-        return False
-    return not any(map(name.search, processes.values()))
+    """Whether the node lists all its processes, and none of them runs this domain."""
+    guests = list_guests(facts)
+    return guests is not None and domain not in guests
 
 
 def fenced_nodes(cluster: Cluster) -> frozenset[Fencing]:

@@ -1,0 +1,60 @@
+"""Compares where libvirt runs the guests with where Pacemaker has recorded them. Pure.
+
+Pacemaker monitors a VM only on the node where it expects it, and during maintenance not at all. So
+it misses a `virsh migrate` or a `virsh start`, and may then start a second copy on the same disk.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from backends.model.cluster import LOST, VM, Cluster, VMState
+from backends.model.text import all_of
+
+CHECK_NAME = "where it runs"
+"""The name of this comparison among the doctor's findings."""
+
+_CHANGING = (VMState.STARTING, VMState.STOPPING, VMState.MIGRATING)
+
+
+def contradicts(cluster: Cluster, vm: VM, found_on: Sequence[str]) -> bool:
+    """Whether a guest on these nodes runs twice, or where Pacemaker does not expect it.
+
+    The two may differ while Pacemaker works on the VM, or has yet to probe it.
+    """
+    if vm.state in _CHANGING or cluster.migration(vm.id) or any(op.pending for op in vm.history):
+        return False
+    return len(found_on) > 1 or any(
+        node not in vm.nodes and (vm.nodes or not _awaits_probe(cluster, vm, node))
+        for node in found_on
+    )
+
+
+def _awaits_probe(cluster: Cluster, vm: VM, name: str) -> bool:
+    node = cluster.node(name)
+    probes = cluster.startup_probes and name not in vm.settings.unprobed_nodes
+    if node is None or node.state in LOST or not probes:
+        return False
+    return not any(op.node == name for op in vm.history)
+
+
+def sighting_text(vm: VM) -> str:
+    """`found_on` in a few words."""
+    nodes = ", ".join(vm.found_on)
+    return f"runs twice: {nodes}" if len(vm.found_on) > 1 else f"runs on {nodes}"
+
+
+def describe_sighting(vm: VM) -> str:
+    """`found_on` as a sentence."""
+    if len(vm.found_on) > 1:
+        return f"{vm.id} RUNS TWICE, on {all_of(vm.found_on)}"
+    recorded = f"on {all_of(vm.nodes)}" if vm.nodes else "as stopped"
+    return f"{vm.id} runs on {vm.found_on[0]}, but Pacemaker has it {recorded}"
+
+
+def advise_on_sighting(cluster: Cluster, vm: VM) -> str:
+    refresh = f"let Pacemaker find it with `vmferry refresh {vm.id}`"
+    if len(vm.found_on) > 1:
+        return f"end the copy that is not in use with `virsh destroy`, then {refresh}"
+    node = cluster.node(vm.found_on[0])
+    return f"start Pacemaker on {node.name} first" if node and node.state in LOST else refresh

@@ -1,0 +1,116 @@
+"""Finds out whether commands would have Pacemaker start a second copy of a running guest."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from backends.analysis.health.sightings import advise_on_sighting, contradicts, describe_sighting
+from backends.backend import Backend
+from backends.model import commands as build
+from backends.model.cluster import LOST, VM, Cluster, HypervisorState, Node, NodeKind
+from backends.model.errors import Refused
+from backends.model.plan import Action, Command, Unchecked
+from backends.model.replace import replace
+from backends.model.text import all_of
+from backends.operations.core.guests import DOMAINS, PROCESSES, Census, list_guests, take_census
+
+Remarks = tuple[tuple[str, ...], tuple[Unchecked, ...]]
+"""Warnings, and what could not be checked."""
+
+
+async def rule_out_copies(
+    backend: Backend, commands: Sequence[Command], actions: Sequence[Action]
+) -> Remarks:
+    """Compare the nodes with Pacemaker's records, for each VM that it is to start or to manage
+    again. Raises `Refused`."""
+    argvs = {command.argv for command in commands}
+    doubts = [
+        doubt
+        for node in backend.cluster.nodes
+        if build.confirm_fencing(node.name).argv in argvs
+        if (doubt := await _require_silence(backend, node.name)) is not None
+    ]
+    probed = {resource for resource, _ in build.probed_by(commands)}
+    released = set(_find_released(backend.cluster, commands)) - probed
+    started = {a.resource for a in actions if a.revives and backend.cluster.vm(a.resource)} - probed
+    if not released and not started:
+        return (), tuple(doubts)
+    await backend.settled()  # the names of the domains come after the first state
+    nodes = [node for node in backend.cluster.nodes if _is_worth_asking(node, bool(released))]
+    census = await take_census(backend, (node.name for node in nodes))
+    doubts += (
+        replace(gap, needs_consent=False) if node.state in LOST else gap
+        for node in nodes
+        if (gap := census.gaps.get(node.name)) is not None
+    )
+    vms = [vm for vm in backend.cluster.vms if vm.id in released or vm.id in started]
+    _require_as_recorded(backend.cluster, vms, census)
+    missing = [
+        vm
+        for vm in vms
+        if vm.id in released and vm.node in census.domains and not census.nodes_of(vm)
+    ]
+    doubts += (
+        Unchecked(f"where {vm.id} runs", "the name of its domain is not known")
+        for vm in missing
+        if vm.domain is None
+    )
+    warnings = (
+        f"{vm.id} no longer runs on {vm.node}: Pacemaker will count that as a failure, and start it"
+        for vm in missing
+        if vm.domain is not None
+    )
+    return tuple(warnings), tuple(doubts)
+
+
+def _is_worth_asking(node: Node, after_maintenance: bool) -> bool:
+    """A node that left the cluster during maintenance has kept its guests."""
+    if node.state not in LOST:
+        return node.kind is not NodeKind.GUEST
+    if node.hypervisor.state is not HypervisorState.UNKNOWN:
+        return True
+    return after_maintenance and node.kind is not NodeKind.GUEST and not node.hypervisor.is_silent
+
+
+def _require_as_recorded(cluster: Cluster, vms: Sequence[VM], census: Census) -> None:
+    located = (replace(vm, found_on=census.nodes_of(vm)) for vm in vms)
+    if misplaced := [vm for vm in located if contradicts(cluster, vm, vm.found_on)]:
+        raise Refused(
+            f"{'; '.join(map(describe_sighting, misplaced))}: two copies would write to one disk",
+            fix="; ".join(dict.fromkeys(advise_on_sighting(cluster, vm) for vm in misplaced)),
+        )
+
+
+async def _require_silence(backend: Backend, node: str) -> Unchecked | None:
+    """stonith_admin(8) requires that a node is down before its fencing is confirmed."""
+    facts = await backend.collect(node, (DOMAINS, PROCESSES))
+    if facts.error is not None:
+        return Unchecked(f"whether {node} is off", facts.error) if facts.denied else None
+    guests = list_guests(facts)
+    running = f", and runs {all_of(sorted(guests))}" if guests else ""
+    raise Refused(f"{node} is not powered off: it answers{running}", fix="cut its power first")
+
+
+def _find_released(cluster: Cluster, commands: Sequence[Command]) -> Iterator[str]:
+    """The VMs that Pacemaker leaves alone now, and manages again after these commands."""
+    argvs = {command.argv for command in commands}
+    everything = cluster.maintenance and build.delete_option("maintenance-mode").argv in argvs
+    if cluster.maintenance and not everything:
+        return
+    nodes = {n.name for n in cluster.nodes if build.end_node_maintenance(n.name).argv in argvs}
+    resources = set(map(_name_released, commands)) - {None}
+    for vm in cluster.vms:
+        if resources & {vm.id, vm.group}:
+            if vm.maintenance or not vm.managed:
+                yield vm.id
+        elif vm.own_maintenance != "true" and (everything or nodes & {*vm.nodes, *vm.found_on}):
+            yield vm.id
+
+
+def _name_released(command: Command) -> str | None:
+    match command.argv:
+        case ("crm_resource", "--resource", resource, "--meta", _, "maintenance", *value):
+            return None if "true" in value else resource
+        case ("crm_resource", "--resource", resource, "--meta", _, "is-managed", *value):
+            return None if "false" in value else resource
+    return None

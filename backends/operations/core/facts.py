@@ -1,0 +1,213 @@
+"""Judges what an operation would do by all that the nodes tell, the same for every operation.
+
+The scheduler knows neither the storage nor libvirt. `judge_actions` adds both to a plan,
+`confirm_facts` goes around its run, and `require_live` comes before each command that moves a VM.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import asynccontextmanager
+from weakref import WeakKeyDictionary
+
+from msgspec import Struct
+
+from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
+from backends.backend import Backend
+from backends.doctor.advice import (
+    adjust_verdict,
+    failures,
+    in_words,
+    list_unchecked,
+    remarks,
+    why_data_is_lost,
+)
+from backends.model.cluster import LOST, Cluster
+from backends.model.errors import Refused, VmferryError
+from backends.model.findings import Finding, Report, State, Topic
+from backends.model.plan import Action, ActionKind, Command, Unchecked, Verdict, VerdictKind
+from backends.model.replace import replace
+from backends.operations.core.copies import rule_out_copies
+from backends.operations.core.steps import Progress, ProgressCallback, Stage
+
+_consents: WeakKeyDictionary[Backend, list[frozenset[str]]] = WeakKeyDictionary()
+"""For each running operation with that consent, the VMs that it may move unchecked."""
+
+
+class Judgement(Struct, frozen=True):
+    """What the facts say about these commands and the actions that they cause."""
+
+    commands: tuple[Command, ...] = ()
+    actions: tuple[Action, ...] = ()
+    report: Report = Report(())
+    """The doctor's findings, up to date for these actions."""
+    refusal: str | None = None
+    warnings: tuple[str, ...] = ()
+    stopped: tuple[str, ...] = ()
+    """The guests that would be stopped because a migration is expected to fail."""
+    not_checked: tuple[Unchecked, ...] = ()
+
+    @property
+    def needs_consent(self) -> bool:
+        return any(each.needs_consent for each in self.not_checked)
+
+
+async def judge_actions(
+    backend: Backend,
+    commands: Sequence[Command],
+    actions: Sequence[Action],
+    report: Report | None = None,
+) -> Judgement:
+    """`report`: the last examination. Without one, the cluster is examined if a VM would move."""
+    judgement = Judgement(tuple(commands), tuple(actions), report or Report(()))
+    moves = find_moves(backend.cluster, actions)
+    try:
+        _require_in_place(backend.cluster, moves)
+        warnings, doubts = await rule_out_copies(backend, commands, actions)
+    except Refused as error:
+        return replace(judgement, refusal=str(error))
+    report = await _update_report(backend, moves, report) if moves else judgement.report
+    verdict = adjust_verdict(backend.cluster, Verdict((), "", VerdictKind.LIVE, (), moves), report)
+    if verdict.kind is VerdictKind.REFUSED:
+        return replace(judgement, report=report, refusal="; ".join(verdict.reasons))
+    return replace(
+        judgement,
+        report=report,
+        warnings=(
+            *warnings,
+            *verdict.reasons,
+            *_warn_of_starts(backend.cluster, report, actions),
+            *(f"the doctor: {remark}" for remark in remarks(verdict, report)),
+        ),
+        stopped=verdict.reboots,
+        not_checked=(*doubts, *verdict.not_checked),
+    )
+
+
+@asynccontextmanager
+async def confirm_facts(
+    backend: Backend, judgement: Judgement, *, allow_unchecked: bool = False
+) -> AsyncIterator[None]:
+    """Ask again where the guests run, and keep the consent while the operation lasts. If the plan
+    names no action, as that of a rolling reboot, the consent is for all VMs. Raises `Refused`."""
+    if judgement.refusal is not None:
+        raise Refused(judgement.refusal)
+    _, doubts = await rule_out_copies(backend, judgement.commands, judgement.actions)
+    vms: frozenset[str] = frozenset()
+    if allow_unchecked:
+        vms = frozenset(action.resource for action in judgement.actions)
+        vms = vms or frozenset(vm.id for vm in backend.cluster.vms)
+    else:
+        _require_checked((*judgement.not_checked, *doubts))
+    _consents.setdefault(backend, []).append(vms)
+    try:
+        yield
+    finally:
+        _consents[backend].remove(vms)
+
+
+async def require_live(
+    backend: Backend,
+    targets: Mapping[str, str | None],
+    report: ProgressCallback,
+    confirmed: Collection[str] = (),
+    *,
+    does_not_fit: Collection[str] = (),
+) -> None:
+    """Ask the nodes whether these moves would fail now, and report what could not be checked.
+
+    `confirmed`: the VMs that are refused only for the sake of their data.
+    `does_not_fit`: the VMs whose plan says that the target has too little memory. Raises `Refused`.
+    """
+    wanted = (Action(ActionKind.MIGRATE, vm, target=node) for vm, node in targets.items())
+    if not (moves := find_moves(backend.cluster, wanted)):
+        return
+    _require_in_place(backend.cluster, moves)
+    findings = await _update_report(backend, moves, Report(()))
+    for move in moves:
+        vm = move.resource
+        if (loss := why_data_is_lost(findings, move)) is not None:
+            raise Refused(loss, fix="repair the storage first: see `vmferry doctor`")
+        if vm not in confirmed:
+            _require_no_fault(findings, move, needs_room=vm not in does_not_fit)
+        doubts = list_unchecked(findings, [move])
+        if not any(vm in vms for vms in _consents.get(backend, ())):
+            _require_checked(doubts)
+        for doubt in doubts:
+            report(Progress(vm, Stage.PREPARING, f"not checked: {doubt}"))
+
+
+def find_moves(cluster: Cluster, actions: Iterable[Action]) -> tuple[Action, ...]:
+    """The actions that take a VM to another node: live, or by a stop here and a start there.
+
+    The recovery from a lost node is none: nothing can be asked there, and nothing kept.
+    """
+    lost = {node.name for node in cluster.nodes if node.state in LOST}
+    return tuple(
+        replace(action, source=source)
+        for action in actions
+        if action.target and not action.is_blocked and (vm := cluster.vm(action.resource))
+        if (source := action.source or vm.node) not in (None, action.target, *lost)
+    )
+
+
+async def _update_report(backend: Backend, moves: Sequence[Action], last: Report | None) -> Report:
+    """Ask for what changes quickly, and a second time if an answer about the data is missing."""
+    # Imported here, so that the board appears before the doctor is loaded.
+    from backends.doctor.examine import examine
+    from backends.doctor.recheck import check_migrations
+
+    targets = {move.resource: move.target or "" for move in reversed(moves)}
+    standby = any(node.standby and node.name in targets.values() for node in backend.cluster.nodes)
+    report = last or Report(())
+    try:
+        if last is None:
+            report = await examine(backend)
+        if last is not None or standby:
+            report = await check_migrations(backend, targets, report)
+        if any(each.needs_consent for each in list_unchecked(report, moves)):
+            report = await check_migrations(backend, targets, report, patience=2)
+    except VmferryError as error:
+        failure = Finding(Topic.NODE, "answers", State.UNKNOWN, error.what, concerns=tuple(targets))
+        return replace(report, findings=(failure, *report.findings))
+    return report
+
+
+def _require_in_place(cluster: Cluster, moves: Iterable[Action]) -> None:
+    for move in moves:
+        if (vm := cluster.vm(move.resource)) is not None and vm.found_on:
+            raise Refused(describe_sighting(vm), fix=advise_on_sighting(cluster, vm))
+
+
+def _require_checked(doubts: Iterable[Unchecked]) -> None:
+    if grave := dict.fromkeys(str(each) for each in doubts if each.needs_consent):
+        raise Refused(
+            f"a guest's data depends on what was not checked: {'; '.join(grave)}",
+            fix="try again, or go on without the answer: --allow-unchecked",
+        )
+
+
+def _require_no_fault(report: Report, move: Action, *, needs_room: bool) -> None:
+    vm = move.resource
+    faults = [each for each in failures(report, move) if each.topic is not Topic.MEMORY]
+    if needs_room:
+        of_memory = (each for each in report.affecting(vm) if each.topic is Topic.MEMORY)
+        faults += (each for each in of_memory if each.state in (State.WRONG, State.WARNING))
+    if faults:
+        fault = faults[0]
+        where = f" on {fault.node}" if fault.node else ""
+        fixes = [line for fix in report.fixes(fault) for line in fix.lines]
+        raise Refused(
+            f"the migration of {vm} to {move.target} would fail: {fault.seen}{where}; {fault.why}",
+            fix=fixes[0] if len(fixes) == 1 else f"see `vmferry doctor --vm {vm}`",
+        )
+
+
+def _warn_of_starts(cluster: Cluster, report: Report, actions: Sequence[Action]) -> Iterator[str]:
+    """Faults of the storage where a VM is restarted, unless Pacemaker starts resources for it."""
+    prepared = {action.target for action in actions if cluster.vm(action.resource) is None}
+    for move in find_moves(cluster, actions):
+        if move.kind is not ActionKind.MIGRATE and move.target not in prepared:
+            for fault in failures(report, move):
+                if fault.topic is Topic.STORAGE and fault.node == move.target:
+                    yield f"{move.resource} may not start on {move.target}: {in_words(fault)}"

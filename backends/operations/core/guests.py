@@ -1,0 +1,69 @@
+"""Asks the nodes themselves which guests they run."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+
+from msgspec import Struct
+
+from backends.backend import Backend
+from backends.model.cluster import VM
+from backends.model.findings import NO_ANSWER, Facts, Probe
+from backends.model.plan import Unchecked
+
+DOMAINS = Probe("running domains", "virsh -q -c qemu:///system list --name", limit_s=4)
+PROCESSES = Probe("running guests", "ps -e -ww -o pid= -o args=", limit_s=4)
+
+_XEN = re.compile(r"^(\S*/)?o?xenstored(\s|$)")
+_GUEST = re.compile(r"(?:guest=|-name (?!guest=))((?:,,|[^,])+?)(?=,(?!,)| -|\s*$)")
+
+
+class Census(Struct, frozen=True):
+    """The domains of each node that told them, and what is missing of the other nodes."""
+
+    domains: Mapping[str, frozenset[str]]
+    gaps: Mapping[str, Unchecked]
+
+    def nodes_of(self, vm: VM) -> tuple[str, ...]:
+        return tuple(node for node, names in self.domains.items() if (vm.domain or vm.id) in names)
+
+
+async def take_census(backend: Backend, nodes: Iterable[str]) -> Census:
+    """Ask these nodes, and those that are late a second time."""
+    answers = dict(await backend.examine(dict.fromkeys(nodes, (DOMAINS, PROCESSES))))
+    late = [node for node, facts in answers.items() if _is_late(facts)]
+    answers |= await backend.examine(dict.fromkeys(late, (DOMAINS, PROCESSES)))
+    domains: dict[str, frozenset[str]] = {}
+    gaps: dict[str, Unchecked] = {}
+    for node, facts in answers.items():
+        if (names := list_guests(facts)) is not None:
+            domains[node] = names
+        else:
+            why = facts.error or facts.outputs.get(DOMAINS.name, NO_ANSWER).said
+            what = f"which guests run on {node}"
+            gaps[node] = Unchecked(what, why or "no answer in time", _is_late(facts))
+    return Census(domains, gaps)
+
+
+def _is_late(facts: Facts) -> bool:
+    results = (facts.outputs.get(probe.name, NO_ANSWER) for probe in (DOMAINS, PROCESSES))
+    is_final = facts.denied or all(result.answered for result in results)
+    return not is_final and list_guests(facts) is None
+
+
+def list_guests(facts: Facts) -> frozenset[str] | None:
+    """The node's domains by libvirt, or else by its processes; `None` if neither tells.
+
+    If a login sees only its own processes, process 1 is missing or has no arguments. Such a list
+    proves nothing. Nor does that of a Xen host, whose guests need no process.
+    """
+    if (listing := facts.outputs.get(DOMAINS.name, NO_ANSWER)).ok:
+        return frozenset(line.strip() for line in listing.lines)
+    output = facts.outputs.get(PROCESSES.name, NO_ANSWER)
+    processes = dict(line.split(maxsplit=1) for line in output.lines if len(line.split()) > 1)
+    is_complete = output.ok and not processes.get("1", "[").startswith("[")
+    if not is_complete or any(map(_XEN.search, processes.values())):
+        return None
+    names = (name for line in processes.values() for name in _GUEST.findall(line))
+    return frozenset(name.replace(",,", ",") for name in names)
