@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Self
 from msgspec import Struct
 
 from backends.aio.latest import Latest
+from backends.aio.limits import stretch
 from backends.analysis.moves.risks import also_stopped, possible_failures
 from backends.analysis.moves.verdict import assess_move, make_plan, refusal
 from backends.command_log import CommandLog
@@ -240,6 +241,10 @@ class Backend(ABC):
             raise RuntimeError("the backend is not open")
         return cluster
 
+    def limit_s(self, usual_s: float) -> float:
+        """A time limit for this cluster: longer than usual if a node is slow."""
+        return stretch(usual_s)
+
     def states(self) -> AsyncIterator[Cluster]:
         """The newest state, then each one that differs; slow readers miss those in between."""
         return self._states.read()
@@ -247,6 +252,7 @@ class Backend(ABC):
     async def settled(self, *, within_s: float = 2.0) -> Cluster:
         """The state once every node's libvirt has answered or failed. After `within_s`, the newest
         state, which gives this as the reason on each node whose libvirt has not."""
+        within_s = self.limit_s(within_s)
         with suppress(TimeoutError):
             async with asyncio.timeout(within_s):
                 async for cluster in self.states():
@@ -266,7 +272,7 @@ class Backend(ABC):
             return self.cluster
         silent_s = max(0.0, self.cluster.taken_at - silence.since)
         with suppress(TimeoutError):
-            async with asyncio.timeout(within_s - silent_s):
+            async with asyncio.timeout(self.limit_s(within_s) - silent_s):
                 async for cluster in self.states():
                     if cluster.stale_pacemaker() is None:
                         break
@@ -349,14 +355,14 @@ class Backend(ABC):
             return ()
         sent = (*first, moves(dict.fromkeys(plan.vms, plan.node)))
         try:
-            async with asyncio.timeout(FAILURES_S):
+            async with asyncio.timeout(limit_s := self.limit_s(FAILURES_S)):
                 responses = await self.simulate_failures(sent, failures)
                 told = tuple(also_stopped(self.cluster, plan.verdict, responses))
                 if told:
                     anyway = await self.simulate(())
                     told = tuple(also_stopped(self.cluster, plan.verdict, responses, anyway))
         except TimeoutError:
-            return (f"{_NOT_KNOWN}: the scheduler did not answer within {FAILURES_S:g} s",)
+            return (f"{_NOT_KNOWN}: the scheduler did not answer within {limit_s:g} s",)
         except VmferryError as error:
             return (f"{_NOT_KNOWN}: {error.what}",)
         return told

@@ -28,11 +28,11 @@ async def audit_moves(
         return AuditChange()
     after = asyncio.create_task(audit(backend, planned=planned))
     try:
-        async with asyncio.timeout(WITHIN_S):
+        async with asyncio.timeout(limit_s := backend.limit_s(WITHIN_S)):
             before = before or await audit(backend)
             return audit_change(before, await after, backend.cluster.taken_at, when)
     except TimeoutError:
-        return AuditChange((f"{_NOT_KNOWN}: the scheduler did not answer within {WITHIN_S:g} s",))
+        return AuditChange((f"{_NOT_KNOWN}: the scheduler did not answer within {limit_s:g} s",))
     except VmferryError as error:
         return AuditChange((f"{_NOT_KNOWN}: {error.what}",))
     finally:

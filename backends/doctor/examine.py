@@ -137,7 +137,7 @@ async def _examine(backend: Backend) -> Report:
         for asks in (FIRST, SECOND):
             asked = await effort.of(partial(probes_by_node, context, asks))
             context = context.with_facts(await backend.examine(asked))
-        missing = await _missing(predicting)
+        missing = await _missing(predicting, backend.limit_s(PREDICTIONS_S))
         context = replace(context, predictions=predictions, not_predicted=missing)
         report = await effort.of(partial(judge, context))
         return replace(report, worked_s=effort.worked_s)
@@ -156,13 +156,13 @@ async def _predict(
         predictions[vm] = await backend.predict([vm], targets) if targets else {}
 
 
-async def _missing(predicting: asyncio.Task[None]) -> str:
+async def _missing(predicting: asyncio.Task[None], limit_s: float) -> str:
     """Wait for the predictions. Return why some are missing, or an empty text."""
     try:
-        async with asyncio.timeout(PREDICTIONS_S):
+        async with asyncio.timeout(limit_s):
             await predicting
     except TimeoutError:
-        return f"the scheduler did not answer within {PREDICTIONS_S:g} s of the node checks"
+        return f"the scheduler did not answer within {limit_s:g} s of the node checks"
     except VmferryError as error:
         return f"the scheduler did not answer: {error.what}"
     return ""

@@ -159,7 +159,9 @@ def memory_bytes(context: CheckContext, vm: VM) -> int | None:
 def unanswered(topic: Topic, check: str, node: str, what: str, output: ProbeResult) -> Finding:
     """An unknown finding, for a probe that did not answer or could not run."""
     if not output.answered:
-        seen = f"{what}: no answer in time"
+        seen = (
+            f"{what}: {output.said if output.said.startswith('not asked') else 'no answer in time'}"
+        )
     elif output.missing:
         seen = f"{what}: the command for it is not installed there"
     else:

@@ -1,8 +1,9 @@
 """Run all probes of a node in a single shell script, and parse its output. Pure.
 
-All probes run in parallel, each with its own time limit. One that hangs does not delay the others,
-even if no signal can end it. Their output is kept in a private directory in memory, which the
-script deletes at its end.
+A few probes run at a time, two for each CPU, and the time limit of each counts from its own start.
+Their number grows while time passes, so that probes that hang hold up the others only briefly, even
+if no signal can end them. Their output is kept in a private directory in memory, which the script
+deletes at its end.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Sequence
+from math import ceil
 
 from backends.model.findings import Probe, ProbeResult
 from backends.model.shell import TEMPORARY_DIRECTORY
@@ -17,6 +19,7 @@ from backends.model.shell import TEMPORARY_DIRECTORY
 MOST_BYTES = 4 << 20
 """The limit for each output stream of a probe."""
 _GRACE_S = 2
+_MORE_EACH_TICK = 2
 
 COMMAND = ("sh", "-s")
 
@@ -29,9 +32,18 @@ trap : ALRM
 ulimit -c 0; ulimit -f {MOST_BYTES // 512}
 """
 
-_EACH = r"""(
-  timeout -k 1 {limit} sh -c {script} >"$dir/{n}.out" 2>"$dir/{n}.err"
-  echo $? >"$dir/{n}.rc"
+# Each line in the pipe lets one probe start.
+_TURNS = r"""mkfifo "$dir/turns" && exec 8<>"$dir/turns" || exec 8<>/dev/null
+cpus=$(nproc 2>/dev/null) || cpus=2
+i=0
+while [ $i -lt $((2 * cpus + 2)) ]; do echo; i=$((i + 1)); done >&8
+(while sleep {tick} && [ -d "$dir" ]; do printf '{more}' >&8; done) </dev/null >/dev/null 2>&1 &
+"""
+
+_EACH = r"""read -r _ <&8
+(
+  timeout -k 1 {limit} sh -c {script} >"$dir/{n}.out" 2>"$dir/{n}.err" 8>&-
+  echo $? >"$dir/{n}.rc"; echo >&8
 ) </dev/null >/dev/null 2>&1 & all="$all $!"
 """
 
@@ -69,19 +81,22 @@ _TIMED_OUT = frozenset({124, 137})
 """Exit codes of timeout(1) after it ended the command, by SIGTERM or by SIGKILL."""
 
 
-def script(probes: Sequence[Probe]) -> bytes:
-    """The input for `COMMAND`."""
+def script(probes: Sequence[Probe], factor: float = 1.0) -> bytes:
+    """The input for `COMMAND`. `factor` stretches all limits, for a slow node."""
+    limits = [ceil(probe.limit_s * factor) for probe in probes]
+    turns = _TURNS.format(tick=int(factor), more=r"\n" * _MORE_EACH_TICK)
     parts = [
-        _EACH.format(limit=probe.limit_s, script=shlex.quote(probe.script), n=n)
+        _EACH.format(limit=limits[n], script=shlex.quote(probe.script), n=n)
         for n, probe in enumerate(probes)
     ]
-    longest = longest_s(probes)
-    return "".join((_HEAD, *parts, _TAIL.format(longest=longest, count=len(probes)))).encode()
+    tail = _TAIL.format(longest=max(limits, default=0) + _GRACE_S, count=len(probes))
+    return "".join((_HEAD, turns, *parts, tail)).encode()
 
 
 def longest_s(probes: Sequence[Probe]) -> int:
-    """Seconds after which the script ends, even if a probe hangs."""
-    return max((probe.limit_s for probe in probes), default=0) + _GRACE_S
+    """Seconds after which the script ends at the factor 1, even if all probes hang."""
+    last_start_s = len(probes) // _MORE_EACH_TICK
+    return last_start_s + max((probe.limit_s for probe in probes), default=0) + _GRACE_S
 
 
 def parse(answer: bytes, probes: Sequence[Probe]) -> dict[str, ProbeResult]:

@@ -106,6 +106,17 @@ class Effect(StrEnum):
     """The migration completes, but the guest crashes or its data is lost."""
 
 
+class Doubt(StrEnum):
+    """Why the result of a check is unknown."""
+
+    NO_ANSWER = "no answer"
+    """The answer was late, or not understood. Asking again may help."""
+    CANNOT_ASK = "cannot ask"
+    """A key, a permission or a program is missing."""
+    CANNOT_JUDGE = "cannot judge"
+    """The answers are complete, but do not decide it."""
+
+
 class MigrationPath(msgspec.Struct, frozen=True):
     """Live migrations from one node to another; `None` means any node."""
 
@@ -143,6 +154,8 @@ class Finding(msgspec.Struct, frozen=True):
     loses_data: bool = False
     """Whether the guest would find older data on the target, also after a restart. Such a move is
     refused, whatever the operator confirms."""
+    doubt: Doubt = Doubt.NO_ANSWER
+    """Has a meaning only in the state `UNKNOWN`."""
 
     def involves(self, nodes: Collection[str]) -> bool:
         """Whether it is about one of these nodes, or only about migrations from or to them."""
@@ -225,6 +238,8 @@ class Facts(msgspec.Struct, frozen=True):
     error: str | None = None
     asked_at: float = 0.0
     answered_at: float = 0.0
+    denied: bool = False
+    """Whether the error is that this login cannot ask the node at all."""
 
 
 @dataclass(frozen=True)
@@ -255,19 +270,34 @@ class Report:
         )
 
     @cached_property
+    def restricted_nodes(self) -> frozenset[str | None]:
+        """The nodes on which this login is not root's, or is not accepted."""
+        of_nodes = (each for each in self.findings if each.topic is Topic.NODE)
+        return frozenset(
+            each.node
+            for each in of_nodes
+            if each.check == "login" or each.doubt is Doubt.CANNOT_ASK
+        )
+
+    @cached_property
+    def unchecked(self) -> Report:
+        """The findings of checks that got no usable answer."""
+        unknown = (each for each in self.findings if each.state is State.UNKNOWN)
+        return Report(tuple(each for each in unknown if each.doubt is not Doubt.CANNOT_JUDGE))
+
+    @cached_property
     def harmful(self) -> Report:
         """The findings that make a live migration fail or that harm the guest.
 
         Findings from nodes with a login other than root's are left out: what such a login does not
         find may still exist. A loss of data that it does find counts.
         """
-        unsure = {finding.node for finding in self.findings if finding.check == "login"}
         return Report(
             tuple(
                 finding
                 for finding in self.findings
                 if finding.effect not in (None, Effect.RESTARTS)
-                if finding.loses_data or finding.node not in unsure
+                if finding.loses_data or finding.node not in self.restricted_nodes
             )
         )
 

@@ -96,6 +96,12 @@ _EVERYWHERE = (
     _option("--user", metavar="NAME", help="User to log in as."),
     _option("--sudo", is_flag=True, help="Run commands on the nodes with `sudo -n`."),
     _option(
+        "--timeout-factor",
+        type=click.IntRange(1, 100),
+        metavar="N",
+        help="Wait N times as long for slow nodes.",
+    ),
+    _option(
         "--read-only", is_flag=True, section=COMMON, help="Do not change anything on the cluster."
     ),
     _option(

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 import click
 from msgspec import Struct, field
 
+from backends.aio.limits import Pace
 from backends.model.replace import replace
 from tui.cli.config import Options, Target, resolve
 from tui.cli.logfile import log_to
@@ -28,7 +29,7 @@ class Session(Struct, frozen=True):
     is_demo: bool = False
 
     def prepare(self) -> Target:
-        """Read the configuration and start the log.
+        """Read the configuration, start the log, and set the time limits.
 
         Raises `BadConfiguration`, and `click.UsageError` for options that contradict each other.
         """
@@ -36,6 +37,7 @@ class Session(Struct, frozen=True):
             raise click.UsageError("the demo has its own cluster: it takes no HOST and no -c")
         target = resolve(self.options)
         log_to(target.log)
+        Pace.setting = target.timeout_factor
         # Nobody is paged for a simulated cluster.
         return replace(target, name="demo", hooks=()) if self.is_demo else target
 

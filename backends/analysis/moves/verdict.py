@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from backends.analysis.constraints import deliberate_bans, describe, removed_by_move, why_on_purpose
+from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
 from backends.analysis.hosts import why_cannot_host, why_no_libvirt
 from backends.analysis.moves.batches import move_commands
 from backends.analysis.moves.risks import automatic_protection, risks, unknown_libvirt
@@ -77,6 +78,8 @@ def _objections_anywhere(cluster: Cluster, vm: VM) -> Iterator[str]:
         yield f"{vm.id} is no longer in the configuration: Pacemaker would stop it, not move it"
     elif cluster.migration(vm.id) is not None:
         yield f"{vm.id} is already migrating"
+    elif vm.found_on:
+        yield f"{describe_sighting(vm)}: {advise_on_sighting(cluster, vm)}"
     elif vm.node is None:
         yield f"{vm.id} is not running ({vm.state.value})"
     elif len(places(vm)) > 1 or (len(vm.nodes) > 1 and vm.state is not VMState.BLOCKED):

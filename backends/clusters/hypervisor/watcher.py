@@ -13,7 +13,7 @@ import time
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from backends.aio.race import cancel, until_one_ends
 from backends.backend import Console
@@ -50,6 +50,8 @@ _SLOTS = 8
 """How many different moments there are in that time. Further nodes share them."""
 LATE_AFTER_S = 2.0
 """An answer that takes longer is late: the numbers of the last sample are no longer shown."""
+HUNG_AFTER_S = 5.0
+"""A libvirt that is this late gets no probes of the doctor."""
 VERSIONS_LATE_AFTER_S = 15.0
 """A libvirtd that has just started first runs each QEMU to learn its capabilities."""
 RATES_AFTER_S = SHORTEST_NS / 1e9 + 0.002
@@ -110,7 +112,7 @@ class Watcher:
         self._backoff = Backoff(first_s=1.0, longest_s=8.0)
         self._client: LibvirtClient | None = None
         self._jobs: dict[str, asyncio.Task[Job | None]] = {}
-        self._is_late = False
+        self._late_call: asyncio.Future[Any] | None = None
         self._spares_workers = False
         self._memory: NodeMemory | None = None
         self._sample: Sample | None = None
@@ -128,7 +130,7 @@ class Watcher:
         if asked is None:
             asked = self._jobs[domain] = asyncio.create_task(self._client.job(domain))
             asked.add_done_callback(lambda job: self._forget(domain, job))
-        await asyncio.wait({asked}, timeout=LATE_AFTER_S)
+        await asyncio.wait({asked}, timeout=LATE_AFTER_S * self._host.pace.factor)
         if not asked.done() or asked.cancelled():
             return None
         if asked.exception() is not None:
@@ -154,10 +156,14 @@ class Watcher:
         """Whether libvirt does not answer a call in time now. Without a connection no call is made:
         `True` if opening one is late or too many workers are busy, `False` if libvirt does not run
         or cannot be reached."""
+        limit_s = HUNG_AFTER_S * self._host.pace.factor
+        if self._client is None and self._late_call is not None:
+            await asyncio.wait({self._late_call}, timeout=limit_s)
         if self._client is None:
-            return self._is_late or self._spares_workers
+            is_late = self._late_call is not None and not self._late_call.done()
+            return is_late or self._spares_workers
         asked = asyncio.create_task(self._client.touch_domains())
-        done, _ = await asyncio.wait({asked}, timeout=LATE_AFTER_S)
+        done, _ = await asyncio.wait({asked}, timeout=limit_s)
         await cancel(asked)
         return not done
 
@@ -258,9 +264,9 @@ class Watcher:
         """Return libvirt's answer, however long it takes. If it is late, report that meanwhile."""
         asked = asyncio.ensure_future(call)
         try:
-            await asyncio.wait({asked}, timeout=within_s or LATE_AFTER_S)
+            await asyncio.wait({asked}, timeout=(within_s or LATE_AFTER_S) * self._host.pace.factor)
             if not asked.done():
-                self._is_late = True
+                self._late_call = asked
                 late = asyncio.create_task(self._report_late())
                 try:
                     await asyncio.wait({asked})
@@ -268,7 +274,7 @@ class Watcher:
                     await cancel(late)
             return asked.result()
         finally:
-            self._is_late = False
+            self._late_call = None
             asked.cancel()
 
     async def _report_late(self) -> None:

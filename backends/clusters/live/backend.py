@@ -142,6 +142,10 @@ class LiveBackend(Backend):
             self._later.cancel()
         await self._host_pool.close()
 
+    def limit_s(self, usual_s: float) -> float:
+        limits = (usual_s * self._host_pool.host(node).pace.factor for node in self._watchers)
+        return max(limits, default=super().limit_s(usual_s))
+
     async def refresh(self) -> None:
         for watcher in self._watchers.values():
             watcher.wake()

@@ -32,6 +32,7 @@ MOST_TOGETHER = 1000
 """The number of moves in one simulation. Each adds the history of its VM to the CIB."""
 LOSSES_AT_ONCE = 4
 """The number of losses that one command simulates."""
+_NOT_ASKED = ProbeResult(stderr="not asked, since an earlier call to libvirt has not returned")
 DOCTOR_GRACE_S = 5.0
 
 T = TypeVar("T")
@@ -218,15 +219,16 @@ class Queries:
         probes = [probe for probe in probes if probe not in unasked]
         asked_at = time.time()
         try:
-            answer = await self._host_pool.host(node).run(
+            host = self._host_pool.host(node)
+            answer = await host.run(
                 doctor_round.COMMAND,
-                stdin=doctor_round.script(probes),
+                stdin=doctor_round.script(probes, host.pace.factor),
                 timeout_s=doctor_round.longest_s(probes) + DOCTOR_GRACE_S,
             )
         except VmferryError as error:
             return Facts(node, {}, error.what, asked_at, time.time(), is_denial(error))
         outputs = await run_in_thread(doctor_round.parse, answer.stdout, probes)
-        outputs = {**outputs, **{probe.name: ProbeResult() for probe in unasked}}
+        outputs = {**outputs, **{probe.name: _NOT_ASKED for probe in unasked}}
         return Facts(node, outputs, None, asked_at, time.time())
 
 

@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from backends.aio.limits import stretch
 from backends.aio.race import cancel, first_success, until_one_ends
 from backends.clusters.live import polling
 from backends.clusters.live.fetch import fetch_state
@@ -82,7 +83,7 @@ class PacemakerWatcher:
 
         Raises `ClusterStopped`.
         """
-        end = time.monotonic() + FAILOVER_S
+        end = time.monotonic() + stretch(FAILOVER_S)
         while self._host is None and time.monotonic() < end:
             with suppress(TimeoutError):
                 async with asyncio.timeout(end - time.monotonic()):
@@ -173,7 +174,8 @@ class PacemakerWatcher:
     async def _read_if_silent(self, host: Host) -> None:
         missed, heard_at, answered_bytes = 0, self._heard_at, host.answered_bytes
         while True:
-            silent_in_s = self._heard_at + SILENT_AFTER_S - time.monotonic()
+            limit_s = SILENT_AFTER_S * host.pace.factor
+            silent_in_s = self._heard_at + limit_s - time.monotonic()
             if silent_in_s > 0 or self._heard_at != heard_at:
                 missed = 0
             elif host.answering and host.answered_bytes != answered_bytes:
@@ -186,14 +188,14 @@ class PacemakerWatcher:
             heard_at, answered_bytes = self._heard_at, host.answered_bytes
             if silent_in_s <= 0:
                 self._changed.set()
-                silent_in_s = SILENT_AFTER_S
+                silent_in_s = limit_s
                 self._say_how_old(host)
             await asyncio.sleep(silent_in_s)
 
     def _say_how_old(self, host: Host) -> None:
         """Report a node that is not given up, but has sent no whole line or answer for too long."""
         behind_s = time.monotonic() - max(self._heard_at, self._read_at)
-        if behind_s > (MOST_MISSED + 1) * SILENT_AFTER_S:
+        if behind_s > (MOST_MISSED + 1) * SILENT_AFTER_S * host.pace.factor:
             self._lost(TimedOut("its answer is still incomplete", where=host.name))
 
     async def _read_on_change(self, host: Host) -> None:
@@ -233,15 +235,15 @@ class PacemakerWatcher:
         """Read from this node, and wait as long as more of its answer arrives."""
         reading = asyncio.create_task(self._read(host))
         try:
-            answered_bytes = -1
+            answered_bytes, limit_s = -1, FAILOVER_S * host.pace.factor
             for _ in range(FAILOVER_MOST_TIMES):
                 if host.answered_bytes == answered_bytes:
                     break
                 answered_bytes = host.answered_bytes
-                if (await asyncio.wait({reading}, timeout=FAILOVER_S))[0]:
+                if (await asyncio.wait({reading}, timeout=limit_s))[0]:
                     break
             if not reading.done():
-                raise TimedOut(f"no answer within {FAILOVER_S:g} s", where=host.name)
+                raise TimedOut(f"no answer within {limit_s:g} s", where=host.name)
             return host, reading.result()
         finally:
             await cancel(reading)

@@ -190,6 +190,8 @@ def _clear(state: State, guest: Guest, options: dict[str, str]) -> CommandResult
 
 def _cleanup(state: State, guest: Guest, options: dict[str, str]) -> CommandResult:
     node = options.get("node")
+    if len(guest.found_on) == 1 and node in (None, *guest.found_on):
+        operations.find_moved_guest(state, guest)
     if node is not None and node != guest.host:
         operations.probe_on(state, guest, node)
         return CommandResult(OK)

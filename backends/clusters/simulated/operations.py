@@ -336,6 +336,12 @@ def forget(state: State, guest: Guest) -> None:
     guest.cannot_start_on = frozenset()
 
 
+def find_moved_guest(state: State, guest: Guest) -> None:
+    """Let Pacemaker learn where a guest runs that was moved or started by hand."""
+    guest.host, guest.found_on = guest.found_on[0], ()
+    state.touch(guest)
+
+
 def probe_on(state: State, guest: Guest, node: str) -> None:
     """Delete the VM's history on a node where it does not run, and probe it there."""
     op_history.delete_history(state, guest, node)

@@ -215,9 +215,13 @@ def _guest_sample(state: State, host: Host, probe: Probe) -> str:
 
 def _running_guests(state: State, host: Host, _probe: Probe) -> str:
     emulator = "/usr/bin/qemu-system-x86_64 -name guest={},debug-threads=on -S"
-    names = (guest.domain for guest in state.on(host.name))
+    names = state.domains_on(host.name)
     guests = (f"{pid:>7} {emulator.format(name)}" for pid, name in enumerate(names, 2000))
     return _lines(["      1 /sbin/init", "    700 sshd: /usr/sbin/sshd -D", *guests])
+
+
+def _running_domains(state: State, host: Host, _probe: Probe) -> str:
+    return _lines(state.domains_on(host.name))
 
 
 def _none_defined(_state: State, _host: Host, _probe: Probe) -> str:
@@ -344,7 +348,7 @@ _FROM_LIBVIRT = frozenset(
         _version,
         _compared,
     }
-    | {_one_domain, print_addresses, print_traffic}
+    | {_running_domains, _one_domain, print_addresses, print_traffic}
 )
 
 
@@ -394,6 +398,7 @@ _ANSWERS: Mapping[str, Answer] = {
     "completed": _completed_job,
     "pause": _allowed_pause,
     "guest sample": _guest_sample,
+    "running domains": _running_domains,
     "running guests": _running_guests,
     "link speeds": _link_speeds,
     "memory": _memory,

@@ -21,6 +21,7 @@ from backends.model.cluster import (
     Fencing,
     Operation,
     StaleSource,
+    UnmanagedDomain,
 )
 from backends.model.plan import ActionKind
 from backends.model.replace import replace
@@ -112,6 +113,7 @@ class Host(Struct):
     call_id: int = 10
     tells: dict[str, str] = field(default_factory=dict)
     """Output of the doctor's probes that differs from a healthy node's, by the probe's name."""
+    unmanaged_domains: tuple[UnmanagedDomain, ...] = ()
     clock_ahead_s: float = 0.0
     log_remarks: tuple[str, ...] = ()
     """What the script that reads its logs says besides, such as `denied corosync FILE`."""
@@ -177,6 +179,9 @@ class Guest(Struct):
     target_role: str | None = None
     host: str | None = None
     """Where the domain runs. During a migration, this is the target from the switch-over on."""
+    found_on: tuple[str, ...] = ()
+    """Where it really runs after `virsh migrate` or `virsh start`. Until a probe finds it, `host`
+    is only what Pacemaker has recorded."""
     paused: bool = False
     failed: bool = False
     blocked: bool = False
@@ -324,6 +329,11 @@ class State(Struct):
     def on(self, node: str) -> Iterator[Guest]:
         """The VMs whose domain is there."""
         return (guest for guest in self.guests.values() if guest.host == node)
+
+    def domains_on(self, node: str) -> Iterator[str]:
+        """The names of all domains that run there, whatever Pacemaker knows."""
+        yield from (g.domain for g in self.guests.values() if node in (g.found_on or (g.host,)))
+        yield from (domain.name for domain in self.hosts[node].unmanaged_domains)
 
     def touch(self, guest: Guest) -> None:
         """Note that the VM has changed, so that the next snapshot rebuilds it."""

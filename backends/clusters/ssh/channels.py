@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+import time
 from contextlib import suppress
 
 import asyncssh
@@ -51,6 +52,11 @@ class SshProcess:
     def group(self) -> int | None:
         """The remote process group; `None` until the command has printed it."""
         return self._stdout.group or self._stderr.group
+
+    @property
+    def started_at(self) -> float | None:
+        """When it printed its process group, on the monotonic clock."""
+        return self._stdout.announced_at
 
     @property
     def has_setpriv(self) -> bool:
@@ -141,6 +147,7 @@ class _Announced(_Reader):
 
     group: int | None = None
     has_setpriv = False
+    announced_at: float | None = None
     preface = b""
     """Everything received so far, until `group` is known."""
 
@@ -152,6 +159,7 @@ class _Announced(_Reader):
             self.preface += chunk
             if found := _ANNOUNCEMENT.search(self.preface):
                 self.group, self.has_setpriv = int(found[1]), found[2] is not None
+                self.announced_at = time.monotonic()
                 rest, self.preface = self.preface[found.end() :], b""
                 if rest:
                     return rest

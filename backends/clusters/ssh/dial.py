@@ -23,6 +23,7 @@ from backends.model.errors import (
     BadConfiguration,
     HostKeyChanged,
     HostKeyUnknown,
+    HostUnknown,
     LoginRefused,
     Unreachable,
 )
@@ -235,6 +236,7 @@ def no_connection(way: Route, error: Exception) -> Unreachable:
     elif isinstance(error, socket.gaierror):
         what = f"the name {way.host} cannot be resolved"
         fix = "check the spelling, or set its HostName in the SSH configuration"
+        return HostUnknown(what, where=way.address.host, fix=fix)
     elif isinstance(error, ConnectionRefusedError):
         what, fix = f"{where} refuses connections", "check that sshd is running there"
     elif isinstance(error, TimeoutError):

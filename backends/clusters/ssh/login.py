@@ -8,8 +8,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Self
 
-from msgspec import Struct
+from msgspec import Struct, field
 
+from backends.aio.limits import stretch
 from backends.model.errors import BadConfiguration
 
 _HOST = re.compile(r"[\w.:%\[\]][\w.:%\[\]-]*")
@@ -26,8 +27,8 @@ class Login(Struct, frozen=True):
     identity: Path | None = None
     sudo: bool = False
     """Whether every command starts with `sudo -n --`."""
-    connect_timeout_s: float = 10.0
-    keepalive_interval_s: float = 5.0
+    connect_timeout_s: float = field(default_factory=lambda: stretch(10.0))
+    keepalive_interval_s: float = field(default_factory=lambda: stretch(5.0))
 
 
 class Address(Struct, frozen=True):

@@ -134,7 +134,7 @@ class SshHost(Host):
     async def forward(self, remote_socket: str) -> AsyncIterator[Path]:
         connection = await self.connection()
         try:
-            async with asyncio.timeout(_OPEN_S):
+            async with asyncio.timeout(_OPEN_S * self.pace.factor):
                 there = SshSocket(*await connection.open_unix_connection(remote_socket))
         except (asyncssh.Error, OSError) as error:
             reason = error.reason if isinstance(error, asyncssh.Error) else str(error)
@@ -155,10 +155,13 @@ class SshHost(Host):
         connection = await self.connection()
         await self._slots.acquire()
         lifetime = replace(lifetime, setpriv_works=connection is self._setpriv_works_on)
+        sent_at = time.monotonic()
         starting = asyncio.ensure_future(_start(connection, command, lifetime))
         try:
             process = await asyncio.shield(starting)
             yield process
+            if process.started_at is not None and lifetime.limit_s:
+                self.pace.record(process.started_at - sent_at)
             if process.has_setpriv:
                 self._setpriv_works_on = connection
         except (asyncssh.Error, OSError) as error:

@@ -97,7 +97,7 @@ async def wait_for(
     Time in which no node answers does not count. With `queued`, time in which the cluster is busy
     does not count either. Raises `WorkflowFailed`, which names `what` was waited for.
     """
-    left_s = within_s
+    left_s = within_s = backend.limit_s(within_s)
     last = time.monotonic()
     async with aclosing(ticking(backend)) as states:
         async for cluster in states:

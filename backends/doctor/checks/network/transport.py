@@ -38,6 +38,7 @@ from backends.doctor.uris import (
     transport_of,
 )
 from backends.model.findings import (
+    Doubt,
     Effect,
     Family,
     Finding,
@@ -309,6 +310,7 @@ def _judge_ports(context: CheckContext, source: str) -> Iterator[Finding]:
             "migration ports",
             State.UNKNOWN,
             "not tried while a migration runs",
+            doubt=Doubt.CANNOT_JUDGE,
             node=source,
         )
         return
