@@ -39,7 +39,7 @@ class Sightings:
             for name, domain in sample.domains.items():
                 if (vm := owners.get(name)) is None:
                     unmanaged[node].append(domain)
-                elif vm.nodes != (node,) and vm.domain is not None:
+                elif vm.nodes != (node,):
                     suspects[vm.id] = vm
         if misplaced := self._confirm(cluster, suspects.values(), samples, previous):
             cluster = replace(cluster, vms=tuple(misplaced.get(vm.id, vm) for vm in cluster.vms))
