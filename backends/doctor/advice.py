@@ -20,21 +20,8 @@ FRESH_S = 180.0
 again when the report is needed."""
 _MOST_UNKNOWN = 3
 
-_ALREADY_IN_PLAN = frozenset(
-    {
-        "allow-migrate",
-        "dependencies",
-        "leftover constraints",
-        "on-fail",
-        "placement",
-        "target-role",
-        "timeout of migrate_to",
-        "timeout of migrate_from",
-        "utilization",
-    }
-)
-"""Checks that are left out of the remarks: verdict and plan already contain their warnings, from a
-newer cluster state."""
+_BESIDE_DATA = frozenset({"jobs", "secrets"})
+"""Findings on storage that decide whether a migration begins, not which data the guest finds."""
 
 _REMOVE_BANS = frozenset({"leftover constraints", "location"})
 """The checks whose fix removes the bans of a VM."""
@@ -97,7 +84,9 @@ def list_unchecked(report: Report, actions: Iterable[Action]) -> tuple[Unchecked
             continue
         can_ask = report.restricted_nodes.isdisjoint((action.source, action.target))
         for finding in _affecting(report.unchecked, action):
-            of_data = finding.topic in (Topic.STORAGE, Topic.NODE)
+            of_data = (
+                finding.topic in (Topic.STORAGE, Topic.NODE) and finding.check not in _BESIDE_DATA
+            )
             if not (of_data or (action.kind is ActionKind.MIGRATE and _is_news(finding))):
                 continue
             grave = of_data and can_ask and finding.doubt is Doubt.NO_ANSWER
@@ -107,7 +96,7 @@ def list_unchecked(report: Report, actions: Iterable[Action]) -> tuple[Unchecked
 
 
 def _is_news(finding: Finding) -> bool:
-    return finding.check not in _ALREADY_IN_PLAN and not _of_the_cluster(finding)
+    return not finding.in_plan and not _of_the_cluster(finding)
 
 
 def adjust_plan(cluster: Cluster, plan: Plan, report: Report, now: float) -> Plan:
@@ -257,7 +246,7 @@ def why_bans_protect(vm: VM, findings: Sequence[Finding]) -> Iterator[str]:
     for ban in vm.constraints:
         if ban.kind is not ConstraintKind.BAN or ban.node is None:
             continue
-        there = (each for each in findings if each.effect is not None and each.node == ban.node)
+        there = (each for each in findings if each.hinders and each.node == ban.node)
         fault = next((each for each in there if each.affects(vm.id, vm.node or "", ban.node)), None)
         if fault is not None:
             what = f"a fault on {ban.node}: {fault.seen}"
@@ -266,7 +255,7 @@ def why_bans_protect(vm: VM, findings: Sequence[Finding]) -> Iterator[str]:
 
 def keep_protective_bans(cluster: Cluster, findings: Sequence[Finding]) -> Iterator[Finding]:
     """The findings, without fixes that would remove such a ban."""
-    harmful = [each for each in findings if each.effect is not None]
+    harmful = [each for each in findings if each.hinders]
     for each in findings:
         vm = cluster.vm(each.vm) if each.vm and each.check in _REMOVE_BANS else None
         why = "; ".join(why_bans_protect(vm, harmful)) if vm is not None else ""

@@ -11,7 +11,7 @@ from weakref import WeakKeyDictionary
 from backends.analysis.constraints import deliberate_bans
 from backends.analysis.hosts import why_cannot_host
 from backends.doctor.resources import CibResources, Resource
-from backends.model.cluster import LOST, VM, Cluster, NodeKind
+from backends.model.cluster import LOST, VM, Cluster, Node, NodeKind
 from backends.model.findings import NO_ANSWER, Facts, Family, ProbeResult
 from backends.model.plan import Prediction
 from backends.model.replace import replace
@@ -39,6 +39,8 @@ class CheckContext:
     targets_asked: Mapping[str, str] = field(default_factory=dict)
     """The target of each VM, if only these migrations are examined. Empty: all possible
     migrations."""
+    sampled: Cluster | None = None
+    """The cluster state at the end of the examination, when libvirt has answered too."""
     _parsed: dict[tuple[object, Hashable], Any] = field(default_factory=dict, repr=False)
     """Shared with the copies that later rounds make."""
 
@@ -73,7 +75,9 @@ class CheckContext:
         The reason is a location constraint, a deliberate ban, or that the node cannot host any VM.
         """
         unfit_ = frozenset(
-            n.name for n in self.cluster.nodes if why_cannot_host(self.cluster, n.name)
+            n.name
+            for n in self.cluster.nodes
+            if why_cannot_host(self.cluster, n.name) or self.only_votes(n)
         )
         found = {
             vm.id: self.configuration.barred.get(vm.id, frozenset())
@@ -82,6 +86,10 @@ class CheckContext:
             for vm, _ in self.vms
         }
         return {vm: nodes for vm, nodes in found.items() if nodes}
+
+    def only_votes(self, node: Node) -> bool:
+        """Whether it is in standby, and has no libvirt installed."""
+        return node.standby and self.output(node.name, "capabilities").missing
 
     def hosts(self, vm: str) -> tuple[str, ...]:
         """The examined nodes on which a VM runs or may run."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import shlex
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import TypeVar
 
@@ -16,33 +16,25 @@ from backends.analysis.states import node_state_text
 from backends.backend import Backend
 from backends.doctor import probes as common_probes
 from backends.doctor.advice import keep_protective_bans
-from backends.doctor.checks.guest import blockers, cpu, definitions, devices, jobs, memory
-from backends.doctor.checks.network import certificates, hosts, listener, transport
+from backends.doctor.check import Check
 from backends.doctor.checks.resource import (
-    cluster,
-    config,
-    constraints,
     dependencies,
-    domain_file,
-    fencing,
-    on_fail,
-    parameters,
-    shutdown,
-    timeouts,
 )
-from backends.doctor.checks.storage import locking, suite
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import domains
+from backends.doctor.registry import CHECKS
 from backends.doctor.relevance import relevant
 from backends.doctor.resources import parse_configuration
 from backends.doctor.uris import LOCAL_QEMU, hypervisor_of
-from backends.model.errors import VmferryError
+from backends.model.errors import BadAnswer, VmferryError
 from backends.model.findings import (
+    NO_ANSWER,
     Doubt,
     Finding,
     GuestDevices,
     GuestDisk,
     GuestInterface,
+    MigrationPath,
     Probe,
     Report,
     State,
@@ -51,60 +43,8 @@ from backends.model.findings import (
 from backends.model.plan import Prediction
 from backends.model.replace import replace
 
-ProbeSource = Callable[[CheckContext, str], Iterable[Probe]]
-"""Yields the probes that a check needs on a node, given what is known so far."""
-Judges = Callable[[CheckContext], Iterator[Finding]]
-
-FIRST: tuple[ProbeSource, ...] = (
-    common_probes.probes,
-    listener.probes,
-    certificates.probes,
-    transport.probes,
-    hosts.probes,
-    parameters.probes,
-    domain_file.probes,
-    definitions.probes,
-    timeouts.probes,
-    jobs.probes,
-    memory.probes,
-    suite.probes,
-    locking.probes,
-)
-SECOND: tuple[ProbeSource, ...] = (
-    hosts.further_probes,
-    transport.further_probes,
-    cpu.further_probes,
-    devices.further_probes,
-    suite.further_probes,
-    locking.further_probes,
-)
-"""Probes that depend on the answers of the first round."""
-OF_ANY_NODE = (common_probes.probes, hosts.probes)
-"""Probes that also run on nodes where no VM may run, to learn the login and the time there."""
-TOPICS: tuple[Judges, ...] = (
-    listener.judge,
-    certificates.judge,
-    transport.judge,
-    hosts.judge,
-    cluster.judge,
-    fencing.judge,
-    config.judge,
-    constraints.judge,
-    parameters.judge,
-    domain_file.judge,
-    definitions.judge,
-    timeouts.judge,
-    on_fail.judge,
-    shutdown.judge,
-    dependencies.judge,
-    cpu.judge,
-    devices.judge,
-    blockers.judge,
-    jobs.judge,
-    memory.judge,
-    suite.judge,
-    locking.judge,
-)
+_COMMON = Check(Topic.NODE, "answers", lambda _: (), common_probes.probes, on_every_node=("login",))
+"""Probes whose answers several checks use."""
 PREDICTIONS_S = 5.0
 """Seconds to wait for the scheduler after all nodes have answered. It takes longer for a large or
 busy cluster; what it has not predicted by then is unknown."""
@@ -133,16 +73,42 @@ async def _examine(backend: Backend) -> Report:
     )
     predictions: dict[str, Mapping[str, Prediction]] = {}
     predicting = asyncio.create_task(_predict(backend, context, predictions))
+    sampling = asyncio.create_task(backend.settled())
     try:
-        for asks in (FIRST, SECOND):
-            asked = await effort.of(partial(probes_by_node, context, asks))
-            context = context.with_facts(await backend.examine(asked))
+        context = await probe_nodes(backend, context, (_COMMON, *CHECKS), effort)
         missing = await _missing(predicting, backend.limit_s(PREDICTIONS_S))
-        context = replace(context, predictions=predictions, not_predicted=missing)
+        await sampling
+        context = replace(
+            context, predictions=predictions, not_predicted=missing, sampled=backend.cluster
+        )
         report = await effort.of(partial(judge, context))
         return replace(report, worked_s=effort.worked_s)
     finally:
         predicting.cancel()
+        sampling.cancel()
+
+
+async def probe_nodes(
+    backend: Backend,
+    context: CheckContext,
+    checks: Sequence[Check],
+    effort: CpuMeter,
+    limit_s: int | None = None,
+) -> CheckContext:
+    """The context with the answers of both rounds. `limit_s` replaces the probes' own limits."""
+    for further in (False, True):
+        probes = await effort.of(partial(probes_by_node, context, checks, further=further))
+        if limit_s is not None:
+            probes = {
+                node: tuple(replace(probe, limit_s=limit_s) for probe in its)
+                for node, its in probes.items()
+            }
+        answers = dict(await backend.examine(probes))
+        for node, facts in answers.items():  # what was cut off counts as late
+            unanswered = {probe.name: NO_ANSWER for probe in probes[node]}
+            answers[node] = replace(facts, outputs={**unanswered, **facts.outputs})
+        context = context.with_facts(answers)
+    return context
 
 
 async def _predict(
@@ -169,17 +135,17 @@ async def _missing(predicting: asyncio.Task[None], limit_s: float) -> str:
 
 
 def probes_by_node(
-    context: CheckContext, asks: Sequence[ProbeSource]
+    context: CheckContext, checks: Sequence[Check], *, further: bool = False
 ) -> Mapping[str, tuple[Probe, ...]]:
     """The probes for each node, without duplicates. Nodes without probes are left out."""
     hosting = {node for vm, _ in context.vms for node in context.hosts(vm.id)}
-    of_any_node = [ask for ask in asks if ask in OF_ANY_NODE]
+    of_any_node = [check for check in checks if check.on_every_node and not further]
     asked = {
         node: tuple(
             {
                 probe.name: _with_own_hypervisor(context, probe)
-                for ask in (asks if node in hosting or not context.vms else of_any_node)
-                for probe in ask(context, node)
+                for check in (checks if node in hosting or not context.vms else of_any_node)
+                for probe in (check.further_probes if further else check.probes)(context, node)
             }.values()
         )
         for node in context.nodes
@@ -196,18 +162,74 @@ def _with_own_hypervisor(context: CheckContext, probe: Probe) -> Probe:
     return replace(probe, script=probe.script.replace(LOCAL_QEMU, shlex.quote(own)))
 
 
-def judge(context: CheckContext, topics: Sequence[Judges] = TOPICS) -> Report:
+def judge(context: CheckContext, checks: Sequence[Check] = CHECKS) -> Report:
     """The findings of all checks, the worst first, then in the order of topics. Pure."""
-    found = (finding for topic in topics for finding in topic(context))
+    late = {
+        node: names
+        for node, facts in context.facts.items()
+        if facts.error is None
+        if (names := {name for name, output in facts.outputs.items() if not output.answered})
+    }
+    results = (finding for check in checks for finding in _run_check(context, check, late))
+    everywhere = {name for check in checks for name in check.on_every_node}
     findings = [
         *_absent(context),
-        *keep_protective_bans(context.cluster, list(relevant(context, found))),
+        *keep_protective_bans(context.cluster, list(relevant(context, results, everywhere))),
     ]
     findings.sort(key=lambda finding: (finding.state.rank, finding.topic.rank))
     families = {node: family for node in context.nodes if (family := context.family(node))}
     answered = [facts.answered_at for facts in context.facts.values() if facts.error is None]
     answered_at = max(answered, default=None)
     return Report(tuple(findings), families, answered_at, guest_devices(context))
+
+
+def _run_check(
+    context: CheckContext, check: Check, late: Mapping[str, set[str]]
+) -> Iterator[Finding]:
+    """Its findings. Whatever a check overlooks, a missing answer never counts as a good one.
+
+    `late`: the names of the probes without an answer, by node.
+    """
+    findings: list[Finding] = []
+    try:
+        findings.extend(check.judge(context))
+    except BadAnswer as error:
+        vms = tuple(vm.id for vm, _ in context.vms)
+        findings.append(Finding(check.topic, check.name, State.UNKNOWN, error.what, concerns=vms))
+    for node, names in late.items():
+        probes = (*check.probes(context, node), *check.further_probes(context, node))
+        missing = ", ".join(sorted(names.intersection(probe.name for probe in probes)))
+        if missing and not any(_explains_silence(check, each, node) for each in findings):
+            seen = f"{missing}: no answer in time"
+            findings.append(Finding(check.topic, check.name, State.UNKNOWN, seen, node=node))
+    for finding in findings:
+        if finding.state is State.WRONG:
+            finding = _widen_scope(context, finding)
+        is_in_plan = finding.check in check.in_plan and finding.state is not State.OK
+        yield replace(finding, in_plan=True) if is_in_plan else finding
+
+
+def _explains_silence(check: Check, finding: Finding, node: str) -> bool:
+    """Where data is at stake, a finding about some VMs or some moves is not enough."""
+    if finding.node != node or finding.state not in (State.WRONG, State.UNKNOWN):
+        return False
+    return check.topic is not Topic.STORAGE or not (finding.vm or finding.concerns or finding.paths)
+
+
+def _widen_scope(context: CheckContext, finding: Finding) -> Finding:
+    """A name that Pacemaker does not know may mean any node, or any VM."""
+    cluster = context.sampled or context.cluster
+
+    def resolve(node: str | None) -> str | None:
+        return node if node and cluster.node(node) else None
+
+    paths = tuple(
+        MigrationPath(resolve(path.source), resolve(path.target)) for path in finding.paths
+    )
+    if not paths and finding.node != resolve(finding.node):
+        paths = (MigrationPath(),)
+    concerns = finding.concerns if all(map(context.cluster.vm, finding.concerns)) else ()
+    return replace(finding, paths=paths, concerns=concerns)
 
 
 def _absent(context: CheckContext) -> Iterator[Finding]:

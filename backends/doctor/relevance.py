@@ -6,27 +6,26 @@ may not run on a node is not affected by what that node lacks.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from backends.analysis.constraints import clearing_all
 from backends.doctor.context import CheckContext
 from backends.model.findings import Finding, Fix, MigrationPath, State, Topic
 from backends.model.replace import replace
 
-_OF_THE_NODE = frozenset({"answers", "login", "clock", "fencing", "utilization"})
-"""Checks that matter on every node, whether a VM may run there or not."""
 
-
-def relevant(context: CheckContext, findings: Iterable[Finding]) -> Iterator[Finding]:
+def relevant(
+    context: CheckContext, findings: Iterable[Finding], everywhere: Collection[str] = ()
+) -> Iterator[Finding]:
     """Leave out findings that affect no VM, because none may go there. Add what location
-    constraints prevent."""
+    constraints prevent. `everywhere`: the names of findings that matter on every node."""
     if not context.barred:
         yield from findings
         return
     hosts = {vm.id: context.hosts(vm.id) for vm, _ in context.vms}
     yield from _where_it_may_run(context, hosts)
     for finding in findings:
-        if finding.check in _OF_THE_NODE or not (finding.node or finding.paths):
+        if finding.check in everywhere or not (finding.node or finding.paths):
             yield finding
         elif finding.vm is not None:
             if finding.vm not in hosts or _affects_migration_between(finding, hosts[finding.vm]):
@@ -62,6 +61,10 @@ def _where_it_may_run(
         if hosts and not any(node in known for known in hosts.values()):
             seen = "no VM may run here: checks that only concern VMs are left out"
             yield Finding(Topic.NODE, "location", State.NOT_USED, seen, node=node)
+    for witness in filter(context.only_votes, context.cluster.nodes):
+        seen = "virsh is not installed: in its standby, this node only votes"
+        why = "if the standby ends, Pacemaker may send VMs there, and their migrations fail"
+        yield Finding(Topic.LIBVIRT, "daemon", State.WARNING, seen, why, witness.name)
     barred = context.barred
     for vm, known in hosts.items():
         allowed = [n.name for n in context.cluster.nodes if n.name not in barred.get(vm, ())]

@@ -154,8 +154,8 @@ def parse_configuration(
 
 
 def parse_vms(cib: bytes, vms: Collection[str], agents: Agents = KNOWN) -> CibResources:
-    """Parse only the settings of these VMs, which takes a fraction of the time. Raises
-    `BadAnswer`."""
+    """Parse only the settings of these VMs and of what is no VM, which takes a fraction of the
+    time. Raises `BadAnswer`."""
     configured = ResolvedConfig(parse(cib, "cibadmin"))
     resources = _resources(configured, agents, vms)
     return CibResources(resources={resource.id: resource for resource in resources})
@@ -169,7 +169,7 @@ def _resources(
     configured: ResolvedConfig, agents: Agents, only: Collection[str] | None = None
 ) -> Iterator[Resource]:
     for primitive in configured.primitives():
-        if only is not None and primitive.id not in only:
+        if only is not None and primitive.id not in only and agents.runs_a_domain(primitive.agent):
             continue
         agent, given = primitive.agent, primitive.parameters()
         is_vm = agents.runs_a_domain(agent)

@@ -118,7 +118,7 @@ def verdict(findings: Iterable[Finding], mobility: Mobility) -> str:
     The findings alone do not decide this: one node may be out of reach while others are not.
     """
     findings, kind = tuple(findings), mobility.kind
-    hindering = [each for each in findings if each.effect is not None and each.state in TROUBLE]
+    hindering = [each for each in findings if each.hinders and each.state in TROUBLE]
     said = _FITNESS[kind]
     checks = ", ".join(dict.fromkeys(each.check for each in hindering))
     if checks and kind is not MobilityKind.UNKNOWN:

@@ -96,6 +96,8 @@ class Fix(msgspec.Struct, frozen=True):
 class Effect(StrEnum):
     """What happens to a live migration that is affected by a finding."""
 
+    NONE = "none"
+    """The migration works. The harm comes at another time, such as the loss of a node."""
     RESTARTS = "restarts"
     """There is no live migration: Pacemaker stops the guest and starts it on another node."""
     SENDING_FAILS = "sending fails"
@@ -144,6 +146,7 @@ class Finding(msgspec.Struct, frozen=True):
     concerns: tuple[str, ...] = ()
     """The VMs that it affects, if that is neither a single VM (`vm`) nor all of them."""
     effect: Effect | None = None
+    """Required in the state `WRONG`."""
     paths: tuple[MigrationPath, ...] = ()
     """The migrations that it affects. If empty: those from and to its node, or all if it has no
     node."""
@@ -152,10 +155,22 @@ class Finding(msgspec.Struct, frozen=True):
     at_boot: bool = False
     """Whether it shows when its node goes down, or boots again."""
     loses_data: bool = False
-    """Whether the guest would find older data on the target, also after a restart. Such a move is
+    """Whether the guest would find older or other data on the target, also after a restart. Such a move is
     refused, whatever the operator confirms."""
     doubt: Doubt = Doubt.NO_ANSWER
     """Has a meaning only in the state `UNKNOWN`."""
+
+    in_plan: bool = False
+    """Whether a plan says this anyway; see `Check.in_plan`."""
+
+    def __post_init__(self) -> None:
+        if self.state is State.WRONG and self.effect is None:
+            raise TypeError(f"the finding {self.check!r} does not state what it does to a move")
+
+    @property
+    def hinders(self) -> bool:
+        """Whether the migrations that it affects are not live, or do harm."""
+        return self.effect not in (None, Effect.NONE)
 
     def involves(self, nodes: Collection[str]) -> bool:
         """Whether it is about one of these nodes, or only about migrations from or to them."""
@@ -296,7 +311,7 @@ class Report:
             tuple(
                 finding
                 for finding in self.findings
-                if finding.effect not in (None, Effect.RESTARTS)
+                if finding.hinders and finding.effect is not Effect.RESTARTS
                 if finding.loses_data or finding.node not in self.restricted_nodes
             )
         )

@@ -1,4 +1,4 @@
-"""One module per check: `probes` yields what to ask a node, `judge` yields the findings.
+"""One module per check: its `CHECK` names the `probes` for a node, and their `judge`.
 
 `judge` is pure: its `CheckContext` contains everything that is known. `docs/architecture.md` says
 how to add a check.

@@ -10,7 +10,7 @@ import pytest
 from backends.clusters.live.backend import LiveBackend
 from backends.clusters.ssh import Login
 from backends.doctor.examine import examine
-from backends.doctor.recheck import migration_blockers
+from backends.doctor.recheck import check_migrations
 from backends.model.findings import State
 from backends.model.plan import VerdictKind
 from lab import Lab, LabError
@@ -168,7 +168,7 @@ async def test_a_snapshot_and_a_backup_keep_a_guest_where_it_is(seeded_lab: Lab)
     login = Login(ssh_config=seeded_lab.ssh_config)
     targets = {"web1": "bravo", "web2": "charlie"}
     async with LiveBackend(["charlie"], login, read_only=True) as backend:
-        found = await migration_blockers(backend, targets)
+        found = (await check_migrations(backend, targets)).harmful.findings
         with pytest.raises(LabError, match="cannot migrate domain with 1 snapshots"):
             migrate(seeded_lab, "web1", "alpha", "qemu+tcp://bravo/system")
         seeded_lab.run("alpha", "virsh", "domjobabort", "web2")
@@ -176,7 +176,7 @@ async def test_a_snapshot_and_a_backup_keep_a_guest_where_it_is(seeded_lab: Lab)
         seeded_lab.run("alpha", "virsh", *merge)
         seeded_lab.run("alpha", "virsh", "snapshot-delete", "web1", "nightly", "--metadata")
         seeded_lab.run("alpha", "rm", "-f", "/srv/lab/images/web1.nightly", "/tmp/scratch.img")
-        after = await migration_blockers(backend, targets)
+        after = (await check_migrations(backend, targets)).harmful.findings
     assert [(each.vm, each.check) for each in found] == [("web1", "snapshots"), ("web2", "jobs")]
     assert after == ()
 

@@ -25,7 +25,7 @@ from backends.model.cluster import (
     StaleSource,
     VMState,
 )
-from backends.model.findings import Finding, Report, State, Topic
+from backends.model.findings import Effect, Finding, Report, State, Topic
 from backends.model.replace import replace
 from support.core.clusters import NODES, make_cluster, vm
 
@@ -109,8 +109,23 @@ def test_a_stalled_copy_is_an_error_until_it_is_guarded() -> None:
 
 def test_what_the_doctor_calls_wrong_reaches_whom_it_concerns() -> None:
     findings = (
-        Finding(Topic.NAMES, "node names", State.WRONG, "delta is 127.0.1.1", node="bravo"),
-        Finding(Topic.CPU, "cpu", State.WRONG, "incompatible", node="bravo", concerns=("web1",)),
+        Finding(
+            Topic.NAMES,
+            "node names",
+            State.WRONG,
+            "delta is 127.0.1.1",
+            node="bravo",
+            effect=Effect.NONE,
+        ),
+        Finding(
+            Topic.CPU,
+            "cpu",
+            State.WRONG,
+            "incompatible",
+            node="bravo",
+            concerns=("web1",),
+            effect=Effect.NONE,
+        ),
         Finding(Topic.RESOURCE, "on-fail", State.WARNING, "not set", vm="web1"),
     )
     found = health(WELL, HealthInputs(report=Report(findings)))
@@ -166,7 +181,11 @@ async def test_libvirt_that_is_silent_is_one_problem_whatever_it_touches() -> No
 def test_one_finding_for_many_vms_is_one_problem() -> None:
     vms = tuple(vm(f"web{number}") for number in range(9))
     names = tuple(each.id for each in vms)
-    findings = (Finding(Topic.MEMORY, "room", State.WRONG, "overcommitted", concerns=names),)
+    findings = (
+        Finding(
+            Topic.MEMORY, "room", State.WRONG, "overcommitted", concerns=names, effect=Effect.NONE
+        ),
+    )
     found = health(replace(make_cluster(*vms), fencing_enabled=True),
                    HealthInputs(report=Report(findings)))  # fmt: skip
     assert len(found.vms) == 9
@@ -224,4 +243,11 @@ async def test_who_judges_what_is_new_alone_comes_to_the_same_as_who_judges_all(
 
 
 def finding(number: int) -> Finding:
-    return Finding(Topic.CPU, f"check {number}", State.WRONG, "seen", concerns=("web1", "web2"))
+    return Finding(
+        Topic.CPU,
+        f"check {number}",
+        State.WRONG,
+        "seen",
+        concerns=("web1", "web2"),
+        effect=Effect.NONE,
+    )

@@ -8,7 +8,8 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.doctor.examine import examine
-from backends.doctor.recheck import check_migrations, migration_blockers
+from backends.doctor.recheck import check_migrations
+from backends.doctor.text import TROUBLE
 from backends.model.findings import State
 
 VM, SOURCE, TARGET = "web1", "alpha", "bravo"
@@ -21,8 +22,14 @@ async def backend() -> AsyncIterator[SimulatedBackend]:
 
 
 async def blocking(backend: SimulatedBackend, *vms: str) -> list[tuple[str, str, bool]]:
-    blockers = await migration_blockers(backend, dict.fromkeys(vms or (VM,), TARGET))
-    return [(each.vm, each.check, each.fails) for each in blockers]
+    vms = vms or (VM,)
+    report = await check_migrations(backend, dict.fromkeys(vms, TARGET))
+    return [
+        (vm, each.check, each.state is not State.UNKNOWN)
+        for vm in vms
+        for each in report.findings
+        if each.state in TROUBLE and each.affects(vm, SOURCE, TARGET)
+    ]
 
 
 async def test_nothing_stands_in_the_way_and_each_end_was_asked_once(
@@ -56,9 +63,8 @@ async def test_a_libvirt_that_does_not_answer_at_either_end(
     backend: SimulatedBackend, node: str
 ) -> None:
     backend.world.stop_libvirt(node)
-    found = await migration_blockers(backend, {VM: TARGET})
-    assert next(each.check for each in found if each.fails) == "daemon"
-    assert f"on {node}" in found[0].reason
+    first, *_ = (await check_migrations(backend, {VM: TARGET})).harmful.findings
+    assert (first.check, first.node) == ("daemon", node)
 
 
 async def test_a_node_that_cannot_be_asked_is_not_known_and_no_error(
@@ -84,5 +90,5 @@ async def test_two_that_go_together_need_room_together(backend: SimulatedBackend
 
 
 async def test_who_does_not_run_or_is_there_is_not_asked_about(backend: SimulatedBackend) -> None:
-    assert await migration_blockers(backend, {VM: SOURCE, "nobody": TARGET}) == ()
+    assert not (await check_migrations(backend, {VM: SOURCE, "nobody": TARGET})).findings
     assert not [sent for sent in backend.commands.sent if sent.command == "sh -s"]

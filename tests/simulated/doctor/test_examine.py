@@ -9,9 +9,10 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.doctor import examine as examining
-from backends.doctor.examine import TOPICS, examine, judge, probes_by_node
+from backends.doctor.check import Check
+from backends.doctor.examine import examine, judge, probes_by_node
 from backends.model.errors import CommandFailed
-from backends.model.findings import Facts, Family, Finding, Fix, Probe, Report, State, Topic
+from backends.model.findings import Effect, Facts, Family, Finding, Fix, Probe, Report, State, Topic
 from backends.model.plan import Command, Prediction
 from backends.model.replace import replace
 from support.doctor.cases import make
@@ -146,12 +147,16 @@ def test_a_login_that_is_not_root_is_said() -> None:
 def test_findings_come_the_worst_first() -> None:
     report = judge(make())
     ranks = [finding.state.rank for finding in report.findings]
-    assert ranks == sorted(ranks) and len(TOPICS) >= 8
+    assert ranks == sorted(ranks)
+
+
+def asking(probe: Probe) -> Check:
+    return Check(Topic.CPU, "test", lambda _: (), lambda *_: [probe])
 
 
 def test_a_probe_that_several_want_is_made_once() -> None:
     probe = Probe("same", "true")
-    asked = probes_by_node(make(), [lambda context, node: [probe], lambda context, node: [probe]])
+    asked = probes_by_node(make(), [asking(probe), asking(probe)])
     assert asked == {"alpha": (probe,), "bravo": (probe,)}
 
 
@@ -159,7 +164,7 @@ def test_a_node_that_answered_nothing_is_not_asked_again() -> None:
     context = make()
     lost = Facts("bravo", error="no route to host")
     context = replace(context, facts={**context.facts, "bravo": lost})
-    assert set(probes_by_node(context, [lambda context, node: [Probe("x", "true")]])) == {"alpha"}
+    assert set(probes_by_node(context, [asking(Probe("x", "true"))])) == {"alpha"}
 
 
 def test_fixes_are_those_for_the_node_s_distribution() -> None:
@@ -168,7 +173,9 @@ def test_fixes_are_those_for_the_node_s_distribution() -> None:
         Fix(("dnf",), family=Family.RHEL),
         Fix(("any",)),
     )
-    finding = Finding(Topic.LIBVIRT, "x", State.WRONG, "seen", node="alpha", fixes=fixes)
+    finding = Finding(
+        Topic.LIBVIRT, "x", State.WRONG, "seen", node="alpha", fixes=fixes, effect=Effect.NONE
+    )
     report = Report((finding,), {"alpha": Family.RHEL})
     assert [fix.lines for fix in report.fixes(finding)] == [("dnf",), ("any",)]
     assert len(Report((finding,)).fixes(finding)) == 3

@@ -13,7 +13,7 @@ from backends.journal.store import Journal, JournalEntry
 from backends.model import commands
 from backends.model.cluster import VMState
 from backends.model.errors import CommandFailed, Refused, WorkflowFailed
-from backends.model.findings import Finding, Fix, Report, State, Topic
+from backends.model.findings import Effect, Finding, Fix, Report, State, Topic
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.replace import replace
 from backends.operations.core.preflight import predict_side_effects
@@ -96,7 +96,14 @@ def test_harmless_fixes_of_a_vm_go_together_and_what_restarts_it_apart() -> None
             finding("leftover constraints", commands.clear("web1")),
             finding("allow-migrate", allow),
             finding("allow-migrate", commands.set_meta("db1", "allow-migrate", "true"), vm="db1"),
-            Finding(Topic.LIBVIRT, "sockets", State.WRONG, "", fixes=(Fix(("systemctl …",)),)),
+            Finding(
+                Topic.LIBVIRT,
+                "sockets",
+                State.WRONG,
+                "",
+                fixes=(Fix(("systemctl …",)),),
+                effect=Effect.NONE,
+            ),
         )
     )
     harmless, restarting = vm_fixes(report, "web1")

@@ -39,6 +39,7 @@ LISTENS = Finding(
         Fix(("apt-get install this",), family=Family.DEBIAN),
         Fix(("dnf install that",), family=Family.RHEL),
     ),
+    effect=Effect.NONE,
 )
 NOT_KNOWN = Finding(Topic.CPU, "cpu", State.UNKNOWN, "no answer", "it might crash", "bravo")
 FINE = Finding(Topic.NAMES, "clock", State.OK, "3 clocks agree")

@@ -49,7 +49,13 @@ OTHER_DISK = Finding(
     effect=Effect.HARMS,
 )
 OFF = Finding(
-    Topic.RESOURCE, "allow-migrate", State.WARNING, "not set", vm="web1", effect=Effect.RESTARTS
+    Topic.RESOURCE,
+    "allow-migrate",
+    State.WARNING,
+    "not set",
+    vm="web1",
+    in_plan=True,
+    effect=Effect.RESTARTS,
 )
 UNKNOWN = Finding(Topic.TRANSPORT, "ssh", State.UNKNOWN, "no answer in time", node="alpha")
 
@@ -274,8 +280,10 @@ def test_lesser_findings_on_the_way_are_remarks(finding: Finding, said: str) -> 
     [
         OFF,
         Finding(Topic.RESOURCE, "on-fail", State.WARNING, "not set", vm="web1"),
-        Finding(Topic.RESOURCE, "timeout of migrate_to", State.UNKNOWN, "?", vm="web1"),
-        Finding(Topic.RESOURCE, "fencing", State.WRONG, "fencing is off"),
+        Finding(
+            Topic.RESOURCE, "timeout of migrate_to", State.UNKNOWN, "?", vm="web1", in_plan=True
+        ),
+        Finding(Topic.RESOURCE, "fencing", State.WRONG, "fencing is off", effect=Effect.NONE),
         Finding(Topic.LIBVIRT, "authentication", State.WARNING, "none", node="bravo"),
         Finding(Topic.CPU, "cpu", State.OK, "fine", vm="web1"),
         replace(NO_CONFIG, effect=None, node="charlie"),

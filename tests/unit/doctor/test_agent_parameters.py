@@ -6,7 +6,8 @@ import pytest
 
 from backends.doctor.checks.resource import parameters as agent_parameters
 from backends.doctor.context import CheckContext
-from backends.doctor.examine import FIRST, probes_by_node
+from backends.doctor.examine import probes_by_node
+from backends.doctor.registry import CHECKS
 from backends.model.findings import Effect, Finding, State
 from support.doctor.cases import make, resource, vm
 
@@ -82,7 +83,7 @@ def test_what_is_passed_over_is_a_warning(check: str, parameters: dict[str, str]
 def test_another_libvirt_is_asked_by_its_own_name() -> None:
     scripts = {
         probe.script
-        for probe in probes_by_node(context(hypervisor="xen:///system"), FIRST)["alpha"]
+        for probe in probes_by_node(context(hypervisor="xen:///system"), CHECKS)["alpha"]
     }
     assert not any("qemu:///system" in script for script in scripts)
     assert "virsh -c xen:///system capabilities" in scripts

@@ -141,7 +141,9 @@ def kept(context: CheckContext, **barred: str) -> CheckContext:
 def test_a_node_that_only_votes_needs_nothing_that_vms_need() -> None:
     context = kept(make(nodes=NODES), web1="quorum")
     silent = [
-        Finding(Topic.LIBVIRT, "daemon", State.WRONG, "no libvirt", node="quorum"),
+        Finding(
+            Topic.LIBVIRT, "daemon", State.WRONG, "no libvirt", node="quorum", effect=Effect.NONE
+        ),
         Finding(
             Topic.TRANSPORT,
             "tcp",
@@ -153,7 +155,9 @@ def test_a_node_that_only_votes_needs_nothing_that_vms_need() -> None:
         ),
     ]
     others = [
-        Finding(Topic.LIBVIRT, "daemon", State.WRONG, "no libvirt", node="bravo"),
+        Finding(
+            Topic.LIBVIRT, "daemon", State.WRONG, "no libvirt", node="bravo", effect=Effect.NONE
+        ),
         Finding(Topic.NAMES, "clock", State.WARNING, "is behind", node="quorum"),
     ]
     told = list(relevant(context, [*silent, *others]))
@@ -164,7 +168,9 @@ def test_a_node_that_only_votes_needs_nothing_that_vms_need() -> None:
 def test_what_holds_up_one_vm_and_not_another_says_so() -> None:
     vms = [(vm(), resource()), (vm("web2"), resource("web2"))]
     context = kept(make(nodes=NODES, vms=vms), web1="quorum")
-    finding = Finding(Topic.LIBVIRT, "tcp listener", State.WRONG, "silent", node="quorum")
+    finding = Finding(
+        Topic.LIBVIRT, "tcp listener", State.WRONG, "silent", node="quorum", effect=Effect.NONE
+    )
     (told,) = relevant(context, [finding])
     assert told.concerns == ("web2",)
 

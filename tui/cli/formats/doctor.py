@@ -4,6 +4,8 @@
 - `concerns`: the VMs that the finding affects, if it is not about a single VM. Empty: all VMs.
 - `effect`: what happens to a live migration that the finding affects: `restarts`, `sending fails`,
   `arriving fails` or `harms`.
+- `loses_data`: whether a move that it affects is always refused.
+- `doubt`: why its state is unknown: `no answer`, `cannot ask` or `cannot judge`.
 - `ways`: the migrations that it affects; `null` is any node. Empty: those from and to its node, or
   all if it has no node.
 
@@ -49,7 +51,9 @@ def _finding(finding: Finding) -> Document:
         "concerns": list(finding.concerns),
         "seen": finding.seen,
         "why": finding.why or None,
-        "effect": finding.effect.value if finding.effect is not None else None,
+        "effect": finding.effect.value if finding.effect and finding.hinders else None,
+        "loses_data": finding.loses_data,
+        "doubt": finding.doubt.value if finding.state is State.UNKNOWN else None,
         "ways": [{"source": way.source, "target": way.target} for way in finding.paths],
         "cures": [_fix(fix, finding) for fix in finding.fixes],
     }

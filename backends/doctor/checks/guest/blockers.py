@@ -12,9 +12,10 @@ from collections.abc import Iterator
 from lxml import etree
 from msgspec import Struct
 
+from backends.doctor.check import Check, Recheck
 from backends.doctor.context import CheckContext, cached_per_context
-from backends.doctor.probes import Release, domain, libvirt_release
-from backends.model.findings import Effect, Finding, Fix, State, Topic
+from backends.doctor.probes import Release, domain, domains, libvirt_release
+from backends.model.findings import Doubt, Effect, Finding, Fix, State, Topic
 from backends.model.replace import replace
 
 _TOPICS = {"cpu": Topic.CPU, "transient disk": Topic.STORAGE, "disk format": Topic.STORAGE}
@@ -59,6 +60,28 @@ def judge(context: CheckContext) -> Iterator[Finding]:
     for vm, home, kept in _running(context):
         for each in kept:
             yield replace(_finding(each, libvirt_release(context, home)), vm=vm)
+    yield from _judge_emulated_tpms(context)
+
+
+def _judge_emulated_tpms(context: CheckContext) -> Iterator[Finding]:
+    """Source: swtpm's issue 525. Both ends of a migration count."""
+    for node in context.nodes:
+        if (release := libvirt_release(context, node)) not in ((6, 10), (7, 0)) or release is None:
+            continue
+        for vm, xml in domains(context).items():
+            if xml.find("devices/tpm/backend[@type='emulator']") is not None:
+                seen = f"it has an emulated TPM, and libvirt is {release[0]}.{release[1]}"
+                why = "libvirt 6.10 and 7.0 fail to migrate such a guest: update to 7.1 or newer"
+                yield Finding(
+                    Topic.DEVICES,
+                    "tpm",
+                    State.WRONG,
+                    seen,
+                    why,
+                    node,
+                    vm,
+                    effect=Effect.SENDING_FAILS,
+                )
 
 
 def _finding(kept: MigrationBlocker, libvirt: Release | None) -> Finding:
@@ -74,6 +97,7 @@ def _finding(kept: MigrationBlocker, libvirt: Release | None) -> Finding:
         kept.why,
         fixes=(Fix((kept.fix,)),),
         effect=Effect.SENDING_FAILS if wrong else None,
+        doubt=Doubt.CANNOT_JUDGE,
     )
 
 
@@ -218,3 +242,8 @@ def _by_devices(xml: etree._Element) -> Iterator[MigrationBlocker]:
                 "libvirt refuses to migrate it",
                 "without <shmem> it can be moved",
             )
+
+
+CHECK = Check(
+    Topic.DEVICES, "devices", judge, before_move=Recheck(("disk format", "transient disk"), judge)
+)

@@ -14,9 +14,11 @@ from itertools import filterfalse
 from lxml import etree
 from msgspec import Struct
 
+from backends.doctor.check import Check
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import DOMAINS, capabilities, domain, qemu_release, unanswered
 from backends.model.findings import (
+    Doubt,
     Effect,
     Finding,
     Fix,
@@ -261,7 +263,9 @@ def _judge_passthrough(context: CheckContext, vm: str, home: str, target: str) -
     ours, theirs = _host_cpu(context, home), _host_cpu(context, target)
     if ours is None or theirs is None:
         seen = "it uses its host's CPU, and the CPU of at least one of the nodes is not known"
-        yield Finding(Topic.CPU, "cpu", State.UNKNOWN, seen, node=target, vm=vm)
+        yield Finding(
+            Topic.CPU, "cpu", State.UNKNOWN, seen, node=target, vm=vm, doubt=Doubt.CANNOT_JUDGE
+        )
     elif ours != theirs:
         # Two releases of libvirt may name the same CPU differently, and its list of features
         # depends on the name.
@@ -302,3 +306,6 @@ def _host_cpu(context: CheckContext, node: str) -> tuple[str, frozenset[str]] | 
         return None
     name = f"{cpu.findtext('vendor', '')} {cpu.findtext('model', '')}".strip()
     return name, frozenset(each.get("name", "") for each in cpu.iterfind("feature"))
+
+
+CHECK = Check(Topic.CPU, "cpu", judge, further_probes=further_probes)

@@ -13,6 +13,7 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
+from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import domain, unanswered
 from backends.model.cluster import VM
@@ -98,6 +99,7 @@ def _judge_vm(
             node,
             vm.id,
             (Fix((shlex.join(words),)),),
+            effect=Effect.NONE,
         )
     if uuid is None or node == vm.node:
         return
@@ -116,3 +118,6 @@ def _judge_vm(
                 effect=Effect.SENDING_FAILS,
                 paths=(MigrationPath(target=node),),
             )
+
+
+CHECK = Check(Topic.RESOURCE, _CHECK, judge, probes)

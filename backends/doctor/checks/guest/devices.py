@@ -13,9 +13,10 @@ from collections.abc import Iterator, Mapping
 from lxml import etree
 from msgspec import Struct
 
+from backends.doctor.check import Check
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import Release, domain, libvirt_release, qemu_release, unanswered
-from backends.model.findings import Effect, Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.findings import Doubt, Effect, Finding, Fix, MigrationPath, Probe, State, Topic
 
 THINGS = "devices"
 NETWORKS = Probe("device networks", "virsh -q -c qemu:///system net-list --name")
@@ -198,4 +199,8 @@ def _judge_passed_through(
             else "it can be migrated only if the other node has such a device and QEMU supports it",
             vm=vm,
             effect=Effect.SENDING_FAILS if forbidden else None,
+            doubt=Doubt.CANNOT_JUDGE,
         )
+
+
+CHECK = Check(Topic.DEVICES, "devices", judge, further_probes=further_probes)

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping
 
 from msgspec import Struct
 
+from backends.doctor.check import Check, Recheck
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import name_of_domain, names_of_domains, unanswered
 from backends.model.cluster import VM
@@ -165,3 +166,8 @@ def _refused(vm: VM, seen: str, why: str, fix: str) -> Finding:
         fixes=(Fix((fix,), node=vm.node),),
         effect=Effect.SENDING_FAILS,
     )
+
+
+CHECK = Check(
+    Topic.STORAGE, "jobs", judge, probes, before_move=Recheck(("jobs", "snapshots"), judge, probes)
+)

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping
 from lxml import etree
 from msgspec import Struct, field
 
+from backends.doctor.check import Check, Recheck
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import domain, memory_bytes, unanswered
 from backends.model.cluster import VM
@@ -145,7 +146,7 @@ def _judge_vm(vm: VM, size: int | None, others: dict[str, int], *, huge: bool) -
             Fix(("move another VM away from there first, or give this one less memory",)),
             *([Fix(("vm.nr_hugepages = …",), "/etc/sysctl.conf")] if huge else []),
         ),
-        effect=Effect.SENDING_FAILS if huge else None,
+        effect=Effect.SENDING_FAILS if huge else Effect.NONE,
         paths=tuple(MigrationPath(target=node) for node in full),
     )
 
@@ -190,3 +191,8 @@ def _judge_loss(
         count = f"{len(unplaced)} VM{'s' if len(unplaced) > 1 else ''}"
         seen = f"the other nodes have room for its {count}"
         yield Finding(Topic.MEMORY, "loss of the node", State.OK, seen, node=lost)
+
+
+CHECK = Check(
+    Topic.MEMORY, "room", judge, probes, before_move=Recheck(("room",), judge_room, probes)
+)

@@ -16,12 +16,13 @@ from cryptography import x509
 from cryptography.exceptions import InvalidSignature
 from msgspec import Struct
 
+from backends.doctor.check import Check
 from backends.doctor.checks.network.listener import CERTIFICATES, daemon_of, used_transports
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import unanswered
 from backends.doctor.uris import SSH, TLS, host_of, remote_uri, routes, transport_of
 from backends.model import commands
-from backends.model.findings import Finding, Fix, Probe, ProbeResult, State, Topic
+from backends.model.findings import Effect, Finding, Fix, Probe, ProbeResult, State, Topic
 
 _FUNCTIONS = r"""
 set_to() {
@@ -140,6 +141,10 @@ def _judge(context: CheckContext, probe: Probe, vms: tuple[str, ...]) -> Iterato
                 node,
                 fixes=_fixes(daemon_of(context, node).name) if probe is PROBE else _QEMU_FIXES,
                 concerns=vms,
+                # Those of libvirt are tried by the check of the transport, which knows the direction.
+                effect=Effect.SENDING_FAILS
+                if state is State.WRONG and probe is not PROBE
+                else Effect.NONE,
             )
             for state, seen in found
         )
@@ -286,3 +291,6 @@ def _fixes(daemon: str) -> tuple[Fix, ...]:
             )
         ),
     )
+
+
+CHECK = Check(Topic.LIBVIRT, _CHECK, judge, probes)

@@ -14,6 +14,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import lru_cache
 
 from backends.analysis.clocks import CLOCK, ClockOffset, clock_offset
+from backends.doctor.check import Check
 from backends.doctor.checks.network.listener import daemon_of, migration_hosts, restart_of
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import CAPABILITIES, capabilities, unanswered
@@ -314,3 +315,6 @@ def _judge_clocks(context: CheckContext) -> Iterator[Finding]:
             )
     if good and len(ahead) > 1:
         yield Finding(Topic.NAMES, "clock", State.OK, f"{len(ahead)} clocks agree")
+
+
+CHECK = Check(Topic.NAMES, "node names", judge, probes, further_probes, on_every_node=("clock",))

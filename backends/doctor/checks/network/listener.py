@@ -12,13 +12,14 @@ from collections.abc import Collection, Iterator, Mapping
 
 from msgspec import Struct
 
+from backends.doctor.check import Check, Recheck
 from backends.doctor.checks.network.listener_fixes import (
     Daemon,
     fixes_for_conflict,
     fixes_for_silence,
 )
 from backends.doctor.context import CheckContext, cached_per_context
-from backends.doctor.probes import CAPABILITIES, PROCESSES, unanswered
+from backends.doctor.probes import CAPABILITIES, PROCESSES, VERSION, unanswered
 from backends.doctor.uris import TCP, TLS, remote_uri, routes, transport_of
 from backends.model.findings import (
     Effect,
@@ -105,6 +106,7 @@ def _judge_node(
             "with this combination, libvirtd will not start again once it is stopped",
             node,
             fixes=fixes_for_conflict(daemon, used),
+            effect=Effect.NONE,
         )
     for transport in (TCP, TLS):
         vms = used.get(transport, ())
@@ -182,7 +184,15 @@ def _judge_transport(
             fixes=fixes_for_silence(daemon, transport, used),
             concerns=vms,
             paths=(MigrationPath(target=node),),
+            effect=Effect.NONE if _is_reached(context, node, transport) else Effect.SENDING_FAILS,
         )
+
+
+def _is_reached(context: CheckContext, node: str, transport: str) -> bool:
+    """Whether another node connects all the same, as over a port that the URI names."""
+    uris = [remote_uri(route, node) for route, _ in routes(context)]
+    names = [f"transport {uri}" for uri in uris if transport_of(uri) == transport]
+    return any(context.output(other, name).ok for other in context.others(node) for name in names)
 
 
 def _judge_authentication(
@@ -340,3 +350,17 @@ def settings_of(lines: list[str], *, modular: bool = False) -> dict[str, str]:
             name, _, value = text.partition("=")
             settings[name.strip()] = value.partition("#")[0].strip().strip("\"'")
     return settings
+
+
+def _judge_daemons(context: CheckContext) -> Iterator[Finding]:
+    for node in filter(context.answered, context.nodes):
+        yield from judge_daemon(node, context.output(node, VERSION.name), daemon_of(context, node))
+
+
+CHECK = Check(
+    Topic.LIBVIRT,
+    "listener",
+    judge,
+    probes,
+    before_move=Recheck(("daemon",), _judge_daemons, lambda *_: (VERSION, SETTINGS)),
+)

@@ -13,6 +13,7 @@ from itertools import chain
 from msgspec import Struct
 
 from backends.analysis.hosts import why_no_libvirt
+from backends.doctor.check import Check, Recheck
 from backends.doctor.checks.network import ssh_keys
 from backends.doctor.checks.network.listener import (
     SETTINGS,
@@ -326,7 +327,7 @@ def _judge_ports(context: CheckContext, source: str) -> Iterator[Finding]:
             # The host itself refused: nothing is waiting on the port now, and no firewall blocks
             # it.
             reached.append(f"{first}–{last} of {target}")
-        elif asked and not output.answered:
+        elif asked and not output.answered and not _is_overloaded(context, source):
             yield _blocked(source, target, (first, last), "no answer", vms)
         elif "No route to host" in output.stderr or "timed out" in output.stderr:
             yield _blocked(source, target, (first, last), _last_error(output), vms)
@@ -359,3 +360,25 @@ def _blocked(
         effect=Effect.SENDING_FAILS,
         paths=(MigrationPath(source, target),),
     )
+
+
+def _judge_all_connections(context: CheckContext) -> Iterator[Finding]:
+    for node in filter(context.answered, context.nodes):
+        yield from judge_connections(context, node)
+
+
+def _is_overloaded(context: CheckContext, node: str) -> bool:
+    """Whether probes were late that need no network. Then silence is no sign of a firewall."""
+    outputs = context.facts[node].outputs if node in context.facts else {}
+    remote = ("migration port ", "transport ")
+    return any(not each.answered and not name.startswith(remote) for name, each in outputs.items())
+
+
+CHECK = Check(
+    Topic.TRANSPORT,
+    "transport",
+    judge,
+    probes,
+    further_probes,
+    before_move=Recheck(tuple(TRANSPORTS), _judge_all_connections, connection_probes),
+)

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from backends.analysis.quorum import without_quorum
+from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
-from backends.model.findings import Finding, Fix, State, Topic
+from backends.model.findings import Effect, Finding, Fix, State, Topic
 from backends.pacemaker.dates import parse_interval
 from backends.pacemaker.xml import truth
 
@@ -39,6 +40,7 @@ def _judge_quorum(context: CheckContext) -> Iterator[Finding]:
             without_quorum(context.cluster) or "it is not known whether the cluster has quorum",
             "only a partition with a majority of the nodes may decide what runs where",
             fixes=(Fix(("corosync-quorumtool -s",)),),
+            effect=Effect.NONE,
         )
     elif policy == "ignore":
         yield Finding(
@@ -85,3 +87,6 @@ def _judge_limit(context: CheckContext) -> Finding:
         "a standby moves all VMs of a node at once, and they have to share the bandwidth",
         fixes=(Fix((_LIMIT,)),),
     )
+
+
+CHECK = Check(Topic.RESOURCE, "cluster", judge)

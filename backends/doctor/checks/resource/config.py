@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
 from backends.doctor.resources import Resource
 from backends.doctor.uris import SSH, TRANSPORTS, remote_uri, transport_of
@@ -182,3 +183,12 @@ def _judge_utilization(context: CheckContext) -> Iterator[Finding]:
                 "Pacemaker assumes that it needs nothing, and may place it on a full node",
                 vm=vm.id,
             )
+
+
+CHECK = Check(
+    Topic.RESOURCE,
+    "configuration",
+    judge,
+    in_plan=("allow-migrate", "target-role", "utilization"),
+    on_every_node=("utilization",),
+)

@@ -18,6 +18,7 @@ from backends.analysis.constraints import (
     left_over,
     why_on_purpose,
 )
+from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
 from backends.model import commands
 from backends.model.cluster import VM, Constraint, ConstraintKind
@@ -107,3 +108,6 @@ def _renamed(vm: str, node: str) -> tuple[str, str]:
     )
     create = ("cibadmin", "--create", "--scope", "constraints", "--xml-text", wish)
     return shlex.join(create), str(commands.clear_move(vm, node))
+
+
+CHECK = Check(Topic.RESOURCE, "constraints", judge, in_plan=("leftover constraints", "placement"))

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
+from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
 from backends.model.cluster import VM, VMState
 from backends.model.findings import Effect, Finding, MigrationPath, State, Topic
@@ -81,3 +82,6 @@ def _to(targets: Iterable[str]) -> tuple[MigrationPath, ...]:
 
 def _own(vm: str, prediction: Prediction) -> Action | None:
     return next((action for action in prediction.moved if action.resource == vm), None)
+
+
+CHECK = Check(Topic.RESOURCE, _CHECK, judge, in_plan=("dependencies",))

@@ -7,16 +7,20 @@ arrived.
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections import Counter
 from collections.abc import Iterator
 from functools import cache
 
+from backends.doctor.check import Check
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import unanswered
 from backends.model.findings import Effect, Finding, Fix, MigrationPath, Probe, State, Topic
 
 _CHECK = "config file"
+_NAME_LINES = "name lines"
+_NAME_ALONE = re.compile(r"\s*<name>[^<]*</name>\s*")
 
 
 def probes(context: CheckContext, node: str) -> Iterator[Probe]:
@@ -28,7 +32,8 @@ def _probes(context: CheckContext) -> tuple[Probe, ...]:
     """Built once, because every node gets the same probe."""
     files = _files(context)
     script = f"sha256sum -- {shlex.join(files)}; true"
-    return (Probe("config files", script),) if files else ()
+    names = Probe.of(_NAME_LINES, "grep", "-asH", "-m1", "<name>", "--", *files)
+    return (Probe("config files", script), names) if files else ()
 
 
 def _files(context: CheckContext) -> list[str]:
@@ -47,7 +52,37 @@ def sums(text: str) -> dict[str, str]:
     return found
 
 
+def _judge_name_lines(context: CheckContext) -> Iterator[Finding]:
+    """VirtualDomain reads the domain's name with grep and sed, not with a parser of XML."""
+    owners = {
+        own.config: vm for vm, own in context.vms if own.agent == "ocf:heartbeat:VirtualDomain"
+    }
+    for node in context.nodes:
+        for file in context.parse_once(_find_crowded, context.output(node, _NAME_LINES).stdout):
+            if (vm := owners.get(file)) is not None:
+                seen = f"<name> has no line of its own in {file}"
+                why = "the agent cannot read the name, and neither starts nor finds the guest"
+                fix = Fix((shlex.join(("xmllint", "--format", "--output", file, file)),))
+                yield Finding(
+                    Topic.RESOURCE,
+                    _CHECK,
+                    State.WRONG,
+                    seen,
+                    why,
+                    node,
+                    vm.id,
+                    (fix,),
+                    effect=Effect.ARRIVING_FAILS,
+                )
+
+
+def _find_crowded(text: str) -> list[str]:
+    matches = (line.partition(":") for line in text.splitlines())
+    return [file for file, _, line in matches if not _NAME_ALONE.fullmatch(line)]
+
+
 def judge(context: CheckContext) -> Iterator[Finding]:
+    yield from _judge_name_lines(context)
     nodes = [node for node in context.nodes if context.answered(node)]
     known: dict[str, dict[str, str]] = {}
     parse = cache(sums)  # usually all nodes give the same answer
@@ -117,4 +152,8 @@ def _bad(vm: str, node: str, file: str, missing: bool, source: str | None) -> Fi
         vm,
         (Fix((f"diff {quoted} <(ssh {source} cat {quoted})",)), *copy) if source else (),
         paths=(MigrationPath(target=node),),
+        effect=Effect.NONE,
     )
+
+
+CHECK = Check(Topic.RESOURCE, _CHECK, judge, probes)

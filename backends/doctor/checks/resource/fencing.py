@@ -7,11 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
 from backends.doctor.resources import Resource
 from backends.model import commands
 from backends.model.cluster import NodeKind
-from backends.model.findings import Finding, Fix, State, Topic
+from backends.model.findings import Effect, Finding, Fix, State, Topic
 from backends.pacemaker.cib.fencing import by_watchdog, targets_of
 from backends.pacemaker.config.options import STARTS_UNFENCED
 from backends.pacemaker.xml import truth
@@ -37,18 +38,30 @@ def judge(context: CheckContext) -> Iterator[Finding]:
     elif context.configuration.fences is False:
         why = "the VMs of a lost node are started a second time while they may still run there"
         on = Fix(("crm_attribute --type crm_config --name stonith-enabled --update true",))
-        yield Finding(Topic.RESOURCE, _CHECK, State.WRONG, "fencing is off", why, fixes=(_ADD, on))
+        yield Finding(
+            Topic.RESOURCE,
+            _CHECK,
+            State.WRONG,
+            "fencing is off",
+            why,
+            fixes=(_ADD, on),
+            effect=Effect.NONE,
+        )
     elif by_watchdog(options):
         names = ", ".join(["by watchdog", *(device.id for device in used)])
         yield Finding(Topic.RESOURCE, _CHECK, State.OK, f"on: {names}")
     elif not devices:
         seen = "fencing is on, but no fence device is configured"
-        yield Finding(Topic.RESOURCE, _CHECK, State.WRONG, seen, _NEVER, fixes=(_ADD,))
+        yield Finding(
+            Topic.RESOURCE, _CHECK, State.WRONG, seen, _NEVER, fixes=(_ADD,), effect=Effect.NONE
+        )
     elif not used:
         names = ", ".join(device.id for device in devices)
         seen = f"no fence device is in use; disabled, or banned from every node: {names}"
         fixes = tuple(map(_enable, devices))
-        yield Finding(Topic.RESOURCE, _CHECK, State.WRONG, seen, _NEVER, fixes=fixes)
+        yield Finding(
+            Topic.RESOURCE, _CHECK, State.WRONG, seen, _NEVER, fixes=fixes, effect=Effect.NONE
+        )
     else:
         yield from _covered(context, used)
         idle = [device for device in devices if device not in used]
@@ -89,6 +102,7 @@ def _judge_requires(context: CheckContext) -> Iterator[Finding]:
                 "guests write to its disks",
                 vm=vm.id,
                 fixes=Fix.of(commands.set_meta(vm.id, "requires", "fencing")),
+                effect=Effect.NONE,
             )
 
 
@@ -109,6 +123,7 @@ def _covered(context: CheckContext, used: list[Resource]) -> Iterator[Finding]:
             "if it is lost, it cannot be fenced, and its VMs are never started again",
             node.name,
             fixes=(_ADD,),
+            effect=Effect.NONE,
         )
     if not alone:
         yield Finding(Topic.RESOURCE, _CHECK, State.OK, f"on: {', '.join(listed)}")
@@ -128,3 +143,6 @@ def _in_use(context: CheckContext, device: Resource) -> bool:
 
 def _enable(device: Resource) -> Fix:
     return Fix((f"crm_resource --resource {device.id} --meta --delete-parameter target-role",))
+
+
+CHECK = Check(Topic.RESOURCE, _CHECK, judge, on_every_node=(_CHECK,))

@@ -11,11 +11,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
+from backends.doctor.check import Check
 from backends.doctor.checks.resource.fixes import set_operation
 from backends.doctor.context import CheckContext
 from backends.doctor.resources import ConfiguredOperation, Resource
 from backends.model import commands
-from backends.model.findings import Finding, Fix, State, Topic
+from backends.model.findings import Effect, Finding, Fix, State, Topic
 from backends.pacemaker.config.options import on_fail
 from backends.pacemaker.dates import parse_interval
 
@@ -101,7 +102,7 @@ def _judge_vm(vm: str, resource: Resource, *, fencing: bool | None) -> Finding:
         return _judge_duration(vm, resource, seen)
     state, why = min(found.values(), key=lambda each: each[0].rank)
     fixes = _block(resource, found)
-    return Finding(Topic.RESOURCE, _CHECK, state, seen, why, vm=vm, fixes=fixes)
+    return Finding(Topic.RESOURCE, _CHECK, state, seen, why, vm=vm, fixes=fixes, effect=Effect.NONE)
 
 
 def _block(resource: Resource, names: Iterable[str]) -> tuple[Fix, ...]:
@@ -135,3 +136,6 @@ def _judge_duration(vm: str, resource: Resource, seen: str) -> Finding:
         vm=vm,
         fixes=_block(resource, forgotten),
     )
+
+
+CHECK = Check(Topic.RESOURCE, _CHECK, judge, in_plan=("on-fail",))

@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from backends.doctor.check import Check
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.resources import Resource
 from backends.doctor.uris import (
@@ -196,3 +197,6 @@ def _wrong(check: str, seen: str, why: str, *fixes: Fix) -> Finding:
     return Finding(
         Topic.RESOURCE, check, State.WRONG, seen, why, fixes=fixes, effect=Effect.SENDING_FAILS
     )
+
+
+CHECK = Check(Topic.RESOURCE, "parameters", judge, probes)

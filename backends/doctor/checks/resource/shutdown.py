@@ -10,6 +10,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator
 
+from backends.doctor.check import Check
 from backends.doctor.checks.resource.fixes import set_operation
 from backends.doctor.context import CheckContext
 from backends.doctor.resources import Resource
@@ -96,3 +97,6 @@ def _judge_mode(resource: Resource) -> Iterator[Finding]:
 def _delete(resource: Resource, name: str) -> Fix:
     words = ("crm_resource", "--resource", resource.id, "--delete-parameter", name)
     return Fix((shlex.join(words),), restarts=True)
+
+
+CHECK = Check(Topic.RESOURCE, "shutdown", judge)

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import cache, partial
 
 from backends.analysis.moves.verdict import DEFAULT_TIMEOUT_S
+from backends.doctor.check import Check
 from backends.doctor.checks.resource.fixes import set_operation
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import memory_bytes
@@ -188,3 +189,12 @@ def _judge_migrate_from(vm: VM, resource: Resource) -> Iterator[Finding]:
 
 
 _BY_RULE = "depends on a rule that only Pacemaker can evaluate"
+
+
+CHECK = Check(
+    Topic.RESOURCE,
+    "timeout of migrate_to",
+    judge,
+    probes,
+    in_plan=("timeout of migrate_to", "timeout of migrate_from"),
+)

@@ -19,7 +19,8 @@ from backends.doctor.resources import Resource
 from backends.model import commands
 from backends.model.cluster import VM
 from backends.model.errors import BadAnswer
-from backends.model.findings import Effect, Finding, Fix, MigrationPath, State, Topic
+from backends.model.findings import Doubt, Effect, Finding, Fix, MigrationPath, State, Topic
+from backends.model.replace import replace
 
 PLACES = "storage places"
 
@@ -133,7 +134,10 @@ def _of_disk(
         return
     if home is None or not home.exists or len(where) < 2:
         seen = f"{disk.target}: {disk.path} could not be checked on every node"
-        yield _finding(vm, State.UNKNOWN, seen, "only a disk that all nodes share can be migrated")
+        unknown = _finding(
+            vm, State.UNKNOWN, seen, "only a disk that all nodes share can be migrated"
+        )
+        yield unknown if home and not home.exists else replace(unknown, doubt=Doubt.NO_ANSWER)
         return
     missing = [node for node, place in where.items() if not place.exists]
     there = {node: place for node, place in where.items() if place.exists}
@@ -350,4 +354,6 @@ def _finding(
         tuple(fixes),
         effect=effect,
         paths=paths,
+        loses_data=effect is Effect.HARMS,
+        doubt=Doubt.CANNOT_JUDGE,
     )

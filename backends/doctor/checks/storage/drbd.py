@@ -17,7 +17,16 @@ from backends.doctor.checks.storage.filesystem_types import LOCAL
 from backends.doctor.checks.storage.paths import PathInfo, own_file_system
 from backends.doctor.context import CheckContext
 from backends.model.errors import BadAnswer
-from backends.model.findings import Effect, Family, Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.findings import (
+    Effect,
+    Family,
+    Finding,
+    Fix,
+    MigrationPath,
+    Probe,
+    State,
+    Topic,
+)
 from backends.model.replace import replace
 
 T = TypeVar("T")
@@ -221,11 +230,9 @@ def _of_view(context: CheckContext, node: str, use: _Use) -> Iterator[Finding]:
         passes: bool = False,
     ) -> None:
         text = f"{resource.name}: {seen}"
-        finding = Finding(Topic.STORAGE, "drbd", state, text, why, node, fixes=fixes)
+        finding = Finding(Topic.STORAGE, "drbd", state, text, why, node, fixes=fixes, effect=effect)
         loses = effect is Effect.HARMS
-        problems.append(
-            replace(finding, effect=effect, paths=paths, passes=passes, loses_data=loses)
-        )
+        problems.append(replace(finding, paths=paths, passes=passes, loses_data=loses))
 
     fails = Effect.SENDING_FAILS
     adjust = drbd_fixes.allow_two_primaries(view)
@@ -244,7 +251,7 @@ def _of_view(context: CheckContext, node: str, use: _Use) -> Iterator[Finding]:
         add(State.WRONG, "allow-two-primaries is off", both, *adjust, effect=fails)
     if net.protocol not in (None, "C") and not use.local_filesystem:
         why = "with two primaries, a write must be on both nodes before it is complete: protocol C"
-        add(State.WRONG, f"protocol {net.protocol}", why, *adjust)
+        add(State.WRONG, f"protocol {net.protocol}", why, *adjust, effect=fails)
     attach = Fix((f"drbdadm attach {name}    # once its disk works again",))
     if "Diskless" in resource.disks and view.series != "9":
         add(State.WARNING, "it has lost its local disk", "only one replica is left", attach)
@@ -332,7 +339,7 @@ def _of_pacemaker(context: CheckContext, name: str, use: _Use) -> Iterator[Findi
                     Fix((f"crm resource meta {clone} set promoted-max 2",), family=Family.DEBIAN),
                 ),
                 # DRBD 9 becomes primary automatically when the device is opened.
-                effect=None if auto_promotes else Effect.SENDING_FAILS,
+                effect=Effect.NONE if auto_promotes else Effect.SENDING_FAILS,
             )
 
 

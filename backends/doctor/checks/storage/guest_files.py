@@ -22,7 +22,7 @@ from backends.doctor.checks.storage.paths import Sharing
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.resources import Resource
 from backends.model.cluster import VM
-from backends.model.findings import Finding, Fix, Probe, State, Topic
+from backends.model.findings import Effect, Finding, Fix, Probe, State, Topic
 
 _CHECK = "guest state"
 _SWTPM = "/var/lib/libvirt/swtpm"
@@ -121,4 +121,5 @@ def _finding(vm: VM, it: GuestFile, how: Sharing, evidence: str) -> Iterator[Fin
             vm.node,
             vm.id,
             (Fix((f"use a file system that all nodes share for {it.path}",)),),
+            effect=Effect.NONE,
         )

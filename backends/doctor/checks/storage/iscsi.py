@@ -200,6 +200,7 @@ def _not_logged_in(node: str, session: Session, state: State) -> Finding:
                 )
             ),
         ),
+        effect=Effect.NONE,
     )
 
 

@@ -16,6 +16,7 @@ from functools import partial
 
 from msgspec import Struct, field
 
+from backends.doctor.check import Check
 from backends.doctor.checks.network.listener import restart_of
 from backends.doctor.checks.storage import disks, leases, providers, sanlock, virtlockd
 from backends.doctor.checks.storage import paths as path_info
@@ -23,7 +24,7 @@ from backends.doctor.checks.storage.paths import Sharing
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import unanswered
 from backends.model.errors import BadAnswer
-from backends.model.findings import Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.findings import Doubt, Effect, Finding, Fix, MigrationPath, Probe, State, Topic
 from backends.model.replace import replace
 
 _FILES = ("/etc/libvirt/qemu.conf", sanlock.CONF, virtlockd.CONF)
@@ -174,6 +175,7 @@ def _same(context: CheckContext, known: Mapping[str, Settings]) -> Iterator[Find
                     if theirs.manager != settings.manager
                     for way in (MigrationPath(node, other), MigrationPath(other, node))
                 ),
+                effect=Effect.SENDING_FAILS,
             )
 
 
@@ -224,11 +226,19 @@ def _shared_directories(context: CheckContext, known: Mapping[str, Settings]) ->
         for node in missing:
             if error := where[node].error:
                 seen, why = f"{path} cannot be read: {error}", "no disk can be locked there"
-                yield Finding(Topic.LOCKING, "directory", State.WRONG, seen, why, node)
+                yield Finding(
+                    Topic.LOCKING,
+                    "directory",
+                    State.WRONG,
+                    seen,
+                    why,
+                    node,
+                    effect=Effect.SENDING_FAILS,
+                )
                 continue
             fault = where[node].fault
             seen = f"{path} cannot be read: {fault}" if fault else f"there is no {path}"
-            finding = _bad_directory(node, seen, path)
+            finding = _bad_directory(node, seen, path, Effect.SENDING_FAILS)
             # Another mount there would hide the locks of the other nodes.
             managed = providers.filesystem(context, path_info.PathInfo(path))
             yield replace(finding, fixes=()) if fault or managed else finding
@@ -236,13 +246,15 @@ def _shared_directories(context: CheckContext, known: Mapping[str, Settings]) ->
             how, evidence = path_info.sharing(there, frozenset())
             if how is Sharing.UNKNOWN:
                 seen = f"{path} is {evidence}"
-                yield Finding(Topic.LOCKING, "directory", State.UNKNOWN, seen)
+                yield Finding(
+                    Topic.LOCKING, "directory", State.UNKNOWN, seen, doubt=Doubt.CANNOT_JUDGE
+                )
             elif how in (Sharing.LOCAL, Sharing.DIFFERENT):
                 for node in there:
-                    yield _bad_directory(node, f"{path} is {evidence}", path)
+                    yield _bad_directory(node, f"{path} is {evidence}", path, Effect.NONE)
 
 
-def _bad_directory(node: str, seen: str, path: str) -> Finding:
+def _bad_directory(node: str, seen: str, path: str, effect: Effect) -> Finding:
     why = "locks that only one node sees do not protect a disk from the other nodes"
     lines = (f"SERVER:/EXPORT {path} nfs hard,_netdev 0 0",)
     return Finding(
@@ -253,4 +265,8 @@ def _bad_directory(node: str, seen: str, path: str) -> Finding:
         why,
         node,
         fixes=(Fix(lines, "/etc/fstab"), Fix((f"mount {shlex.quote(path)}",))),
+        effect=effect,
     )
+
+
+CHECK = Check(Topic.LOCKING, "manager", judge, probes, further_probes)

@@ -164,7 +164,7 @@ def _judge(context: CheckContext, volumes: _Users) -> Iterator[Finding]:
 
 
 def _failing(finding: Finding, vms: list[str]) -> Finding:
-    return replace(finding, effect=Effect.SENDING_FAILS, concerns=tuple(dict.fromkeys(vms)))
+    return replace(finding, concerns=tuple(dict.fromkeys(vms)))
 
 
 def _of_node(node: str, name: str, view: View) -> Finding | None:
@@ -190,6 +190,7 @@ def _of_node(node: str, name: str, view: View) -> Finding | None:
                 Fix(("zypper install lvm2-lockd",), family=Family.SUSE),
                 Fix((f"vgchange --lock-start {group}", f"vgchange -asy {group}")),
             ),
+            effect=Effect.SENDING_FAILS,
         )
     return Finding(
         Topic.STORAGE,
@@ -199,6 +200,7 @@ def _of_node(node: str, name: str, view: View) -> Finding | None:
         "a guest with a disk in it cannot run on this node",
         node,
         fixes=(Fix(("pvscan --cache", f"vgs {group}")),),
+        effect=Effect.SENDING_FAILS,
     )
 
 
@@ -243,6 +245,7 @@ def _exclusively_active(node: str, volume: Volume, group: Group) -> Finding:
             Fix((f"lvchange -a{'s' if group.shared else ''}y {name}",)),
             *([Fix(agent, "the parameters of its LVM-activate resource")] if agent else []),
         ),
+        effect=Effect.SENDING_FAILS,
     )
 
 

@@ -204,4 +204,6 @@ def _blocks_migrations_to(finding: Finding) -> Finding:
 
 
 def _wrong(node: str, seen: str, why: str, *fixes: Fix) -> Finding:
-    return Finding(Topic.LOCKING, "sanlock", State.WRONG, seen, why, node, fixes=fixes)
+    return Finding(
+        Topic.LOCKING, "sanlock", State.WRONG, seen, why, node, fixes=fixes, effect=Effect.NONE
+    )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from backends.doctor.check import Check, Recheck
 from backends.doctor.checks.storage import (
     cluster_filesystems,
     constraints,
@@ -12,13 +13,15 @@ from backends.doctor.checks.storage import (
     guest_files,
     iscsi,
     lvm,
+    providers,
     secrets,
 )
 from backends.doctor.checks.storage import paths as path_info
 from backends.doctor.checks.storage.disks import Storage
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import VERSION
-from backends.model.findings import Finding, Probe, State, Topic
+from backends.model.findings import Doubt, Finding, Probe, State, Topic
+from backends.model.replace import replace
 
 _PARTS = (drbd, iscsi, lvm, cluster_filesystems)
 
@@ -42,12 +45,68 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         seen = "no VM runs, so no disk is in use"
         yield Finding(Topic.STORAGE, "disks", State.NOT_USED, seen)
         return
-    storage = Storage(
-        disks.known_disks(context), disks.known_places(context), lvm.same_groups(context)
-    )
+    storage = _survey(context)
     yield from disks.judge(context, storage)
     yield from secrets.judge(context)
     yield from constraints.judge(context, storage)
     yield from guest_files.judge(context, storage)
     for part in _PARTS:
         yield from part.judge(context, storage)
+
+
+def _survey(context: CheckContext) -> Storage:
+    return Storage(
+        disks.known_disks(context), disks.known_places(context), lvm.same_groups(context)
+    )
+
+
+def _state_probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    """Disks on the network, such as Ceph's, need none."""
+    if paths := disks.paths(context):
+        yield path_info.probe(disks.PLACES, paths)
+        for part in _PARTS:
+            yield from part.probes(context, node)
+
+
+def _judge_state(context: CheckContext) -> Iterator[Finding]:
+    storage = _survey(context)
+    for part in (disks, *_PARTS):
+        for finding in part.judge(context, storage):
+            yield from _allow_for_standby(context, storage, finding)
+
+
+def _allow_for_standby(
+    context: CheckContext, storage: Storage, finding: Finding
+) -> Iterator[Finding]:
+    """Storage that Pacemaker provides is stopped on a node in standby, and is started before a VM
+    arrives. What it will be like is not known, unless the replicas have parted for good."""
+    standby = {node.name for node in context.cluster.nodes if node.standby}
+    is_lasting = finding.loses_data and not finding.passes
+    if finding.state is State.OK or is_lasting or not standby:
+        yield finding
+        return
+    for vm, _ in context.vms:
+        if finding.may_affect(vm.id):
+            own, target = replace(finding, concerns=(vm.id,)), context.targets_asked[vm.id]
+            layers = (
+                providers.layers(context, vm.node or "", each) for each in storage.paths_of(vm)
+            )
+            if target in standby and any(layers):
+                seen = f"Pacemaker has yet to start the storage on {target}"
+                own = replace(own, state=State.UNKNOWN, seen=seen, doubt=Doubt.CANNOT_ASK)
+                own = replace(own, effect=None, loses_data=False, fixes=())
+            yield own
+
+
+CHECK = Check(
+    Topic.STORAGE,
+    "disks",
+    judge,
+    probes,
+    further_probes,
+    before_move=Recheck(
+        ("disks", "cache", "drbd", "iscsi", "lvm", "file system"),
+        _judge_state,
+        further_probes=_state_probes,
+    ),
+)

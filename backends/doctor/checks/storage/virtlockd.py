@@ -98,4 +98,6 @@ def _of_node(node: str, conf: Settings, listening: bool | None) -> Iterator[Find
 
 
 def _finding(node: str, state: State, seen: str, why: str, *fixes: Fix) -> Finding:
-    return Finding(Topic.LOCKING, "virtlockd", state, seen, why, node, fixes=fixes)
+    return Finding(
+        Topic.LOCKING, "virtlockd", state, seen, why, node, fixes=fixes, effect=Effect.NONE
+    )

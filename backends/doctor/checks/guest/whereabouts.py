@@ -1,0 +1,49 @@
+"""Whether each guest runs once, and where Pacemaker has recorded it."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator
+
+from backends.analysis.health.sightings import CHECK_NAME, advise_on_sighting, describe_sighting
+from backends.analysis.op_history import places
+from backends.doctor.check import Check
+from backends.doctor.context import CheckContext
+from backends.model.cluster import VM, Cluster, VMState
+from backends.model.findings import Effect, Finding, Fix, State, Topic
+from backends.model.text import all_of
+
+_AT_REST = (VMState.RUNNING, VMState.FAILED, VMState.BLOCKED)
+
+
+def judge(context: CheckContext) -> Iterator[Finding]:
+    cluster = context.sampled or context.cluster
+    for vm in cluster.vms:
+        if vm.found_on:
+            yield _report(cluster, vm, describe_sighting(vm), vm.found_on)
+        elif vm.state in _AT_REST and len(nodes := places(vm)) > 1 and not cluster.migration(vm.id):
+            yield _report(cluster, vm, f"Pacemaker reports it as active on {all_of(nodes)}", nodes)
+    for node in cluster.nodes:
+        if names := [domain.name for domain in node.unmanaged_domains]:
+            seen = f"Pacemaker does not manage {all_of(names)}"
+            why = "no evacuation moves such a guest, and it ends when its node goes down"
+            yield Finding(Topic.NODE, "unmanaged domains", State.WARNING, seen, why, node.name)
+
+
+def _report(cluster: Cluster, vm: VM, seen: str, nodes: tuple[str, ...]) -> Finding:
+    """It has no effect of its own: the cluster state already rules out any move."""
+    why = "two copies of a guest destroy its disk"
+    if len(nodes) == 1:
+        why = "Pacemaker may start a second copy on the same disk"
+    if vm.found_on:
+        why += f": {advise_on_sighting(cluster, vm)}"
+    look = shlex.join(("virsh", "-c", "qemu:///system", "dominfo", vm.domain or vm.id))
+    fixes = tuple(Fix((look,), node=node) for node in nodes if len(nodes) > 1)
+    return Finding(
+        Topic.NODE, CHECK_NAME, State.WRONG, seen, why, vm=vm.id, fixes=fixes, effect=Effect.NONE
+    )
+
+
+CHECK = Check(
+    Topic.NODE, CHECK_NAME, judge, in_plan=(CHECK_NAME,), on_every_node=("unmanaged domains",)
+)

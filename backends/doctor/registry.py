@@ -1,0 +1,51 @@
+"""All checks of the doctor."""
+
+from backends.doctor.checks.guest import (
+    blockers,
+    cpu,
+    definitions,
+    devices,
+    jobs,
+    memory,
+    whereabouts,
+)
+from backends.doctor.checks.network import certificates, hosts, listener, transport
+from backends.doctor.checks.resource import (
+    cluster,
+    config,
+    constraints,
+    dependencies,
+    domain_file,
+    fencing,
+    on_fail,
+    parameters,
+    shutdown,
+    timeouts,
+)
+from backends.doctor.checks.storage import locking, suite
+
+CHECKS = (
+    whereabouts.CHECK,
+    listener.CHECK,
+    certificates.CHECK,
+    transport.CHECK,
+    hosts.CHECK,
+    cluster.CHECK,
+    fencing.CHECK,
+    config.CHECK,
+    constraints.CHECK,
+    parameters.CHECK,
+    domain_file.CHECK,
+    definitions.CHECK,
+    timeouts.CHECK,
+    on_fail.CHECK,
+    shutdown.CHECK,
+    dependencies.CHECK,
+    cpu.CHECK,
+    devices.CHECK,
+    blockers.CHECK,
+    jobs.CHECK,
+    memory.CHECK,
+    suite.CHECK,
+    locking.CHECK,
+)
