@@ -71,7 +71,7 @@ def _is_lost(cluster: Cluster, name: str | None) -> bool:
 
 def _copies(cluster: Cluster, name: str) -> tuple[str, ...]:
     vm = cluster.vm(name)
-    return () if vm is None or cluster.migration(name) else places(vm)
+    return () if vm is None or cluster.migration(name) else vm.found_on or places(vm)
 
 
 def _cause(previous: Cluster, cluster: Cluster, before: VM, vm: VM) -> str | None:

@@ -39,7 +39,11 @@ def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdic
             return replace(
                 verdict, kind=VerdictKind.REFUSED, reasons=lost, reboots=(), returns_to=None
             )
-        if (unchecked := list_unchecked(report, verdict.actions)) != verdict.not_checked:
+        if (
+            unchecked := list_unchecked(
+                report, (a for a in verdict.actions if cluster.vm(a.resource))
+            )
+        ) != verdict.not_checked:
             verdict = replace(verdict, not_checked=unchecked)
     reasons: list[str] = []
     failing: list[str] = []

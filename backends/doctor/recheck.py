@@ -11,7 +11,6 @@ from functools import partial
 
 from backends.aio.threads import run_in_thread
 from backends.backend import Backend
-from backends.doctor.advice import migrations
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
 from backends.doctor.examine import CpuMeter, judge, probe_nodes
@@ -19,7 +18,6 @@ from backends.doctor.probes import USER, domain_probes
 from backends.doctor.registry import CHECKS
 from backends.doctor.resources import parse_vms
 from backends.model.findings import Doubt, Finding, Probe, Report, Topic
-from backends.model.plan import Plan
 from backends.model.replace import replace
 
 _LIMIT_S = 5
@@ -67,12 +65,6 @@ async def check_migrations(
     valid = (each for each in last.findings if not _is_superseded(each, context, report))
     findings = tuple(dict.fromkeys((*report.findings, *valid)))
     return replace(last, findings=findings, families={**last.families, **report.families})
-
-
-async def check_plan(backend: Backend, plan: Plan, last: Report | None) -> Report:
-    """Call `check_migrations` for the live migrations of a plan."""
-    actions = migrations(plan.verdict)
-    return await check_migrations(backend, {a.resource: a.target or "" for a in actions}, last)
 
 
 def _common_probes(context: CheckContext, node: str) -> Iterator[Probe]:

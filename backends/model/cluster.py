@@ -90,6 +90,14 @@ class LibvirtStatus(msgspec.Struct, frozen=True):
         return self.state is HypervisorState.DOWN
 
 
+class UnmanagedDomain(msgspec.Struct, frozen=True):
+    """A running domain for which Pacemaker has no resource. No standby moves it."""
+
+    name: str
+    memory_bytes: int | None = None
+    vcpus: int | None = None
+
+
 class Node(msgspec.Struct, frozen=True):
     name: str
     id: str
@@ -125,6 +133,7 @@ class Node(msgspec.Struct, frozen=True):
     free_huge_pages_bytes: int | None = None
     """Available only to guests that are configured for huge pages."""
     hypervisor: LibvirtStatus = LibvirtStatus()
+    unmanaged_domains: tuple[UnmanagedDomain, ...] = ()
 
     @property
     def can_host(self) -> bool:
@@ -257,6 +266,9 @@ class VM(msgspec.Struct, frozen=True):
     history: tuple[Operation, ...] = ()
     obstacles: tuple[Obstacle, ...] = ()
     settings: VMSettings = msgspec.field(default_factory=VMSettings)
+    found_on: tuple[str, ...] = ()
+    """The nodes on which libvirt runs its guest, if these are several, or not the one that
+    Pacemaker has recorded. Otherwise empty."""
 
     @property
     def blocks_on_failure(self) -> bool:

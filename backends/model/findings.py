@@ -155,11 +155,10 @@ class Finding(msgspec.Struct, frozen=True):
     at_boot: bool = False
     """Whether it shows when its node goes down, or boots again."""
     loses_data: bool = False
-    """Whether the guest would find older or other data on the target, also after a restart. Such a move is
-    refused, whatever the operator confirms."""
+    """Whether the guest would find older or other data on the target, also after a restart. Such
+    a move is refused, whatever the operator confirms."""
     doubt: Doubt = Doubt.NO_ANSWER
     """Has a meaning only in the state `UNKNOWN`."""
-
     in_plan: bool = False
     """Whether a plan says this anyway; see `Check.in_plan`."""
 

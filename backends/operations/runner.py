@@ -8,6 +8,7 @@ from contextlib import asynccontextmanager
 from backends.model.errors import Refused
 from backends.model.text import all_of
 from backends.operations.core.closing import ClosingCheck
+from backends.operations.core.facts import confirm_facts
 from backends.operations.core.proposal import AnyProposal, Consent
 from backends.operations.core.safeguards import Safeguards
 from backends.operations.core.steps import Progress, ProgressCallback, Stage, require_writer
@@ -45,7 +46,8 @@ async def safe_path(
     _require_consent(proposal, consent)
     check = ClosingCheck(backend, journal, consent.stopped, proposal.actions)
     safeguards = Safeguards() if proposal.in_turns else proposal.safeguards
-    async with check.watching(), supervise(backend, journal, safeguards, report):
+    facts = confirm_facts(backend, proposal.facts, allow_unchecked=consent.unchecked)
+    async with facts, check.watching(), supervise(backend, journal, safeguards, report):
         yield
         await check.settle()
 

@@ -17,6 +17,7 @@ The file is TOML. It is `vmferry/config.toml` in the user's configuration direct
     hosts = ["alpha", "beta"]   # any of its nodes, written as for ssh
     user = "operator"
     sudo = true
+    timeout_factor = 3          # for slow nodes: all time limits are three times as long
     identity = "~/.ssh/prod"
     ssh_config = "~/.ssh/config"
     known_hosts = "~/.ssh/known_hosts"
@@ -86,6 +87,7 @@ class ClusterEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     identity: str | None = None
     ssh_config: str | None = None
     known_hosts: str | None = None
+    timeout_factor: Annotated[float, msgspec.Meta(ge=1, le=100)] = 1.0
     read_only: bool = False
     protect: bool | None = None
     max_pause: str | int | None = None
@@ -124,6 +126,7 @@ class Target(msgspec.Struct, frozen=True):
     identity: Path | None = None
     ssh_config: Path | None = None
     known_hosts: Path | None = None
+    timeout_factor: float = 1.0
     log: Path | None = None
     theme: str | None = None
     agents: tuple[Agent, ...] = ()
@@ -186,6 +189,7 @@ def resolve(options: Options) -> Target:
         identity=file(options.identity, entry.identity if entry else None),
         ssh_config=file(options.ssh_config, entry.ssh_config if entry else None),
         known_hosts=file(options.known_hosts, entry.known_hosts if entry else None),
+        timeout_factor=options.timeout_factor or (entry.timeout_factor if entry else 1.0),
         log=file(options.log, configuration.log),
         theme=configuration.theme,
         agents=tuple(map(_agent, (*configuration.agents, *(entry.agents if entry else ())))),
@@ -318,6 +322,7 @@ _EXAMPLES = {
     "read_only": "read_only = true",
     "protect": "protect = false",
     "max_pause": 'max_pause = "800ms"',
+    "timeout_factor": "timeout_factor = 3",
     "sudo": "sudo = true",
     "clusters": "[clusters.prod]",
     "agents": 'agents = ["ocf:site:Domain"]',
@@ -352,6 +357,7 @@ class Options(Struct, frozen=True):
     identity: Path | None = None
     user: str | None = None
     sudo: bool = False
+    timeout_factor: int | None = None
     log: Path | None = None
     no_protect: bool = False
     max_pause_ms: int | None = None

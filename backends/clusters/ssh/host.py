@@ -10,6 +10,7 @@ from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanage
 from pathlib import Path
 from typing import ClassVar
 
+from backends.aio.limits import Pace
 from backends.backend import CommandResult, Console
 from backends.clusters.ssh import process_io, sudo
 from backends.clusters.ssh.process_io import Process, Reader, Tail, as_line, lines_of
@@ -43,6 +44,7 @@ class Host(ABC):
         self._log = log
         self._sudo = sudo
         self._background: set[asyncio.Task[None]] = set()
+        self.pace = Pace()
         self.answered_bytes = 0
         """The size of all answers so far, including incomplete ones."""
         self.answering = 0
@@ -114,6 +116,7 @@ class Host(ABC):
         `timeout_s` counts from the moment there is a connection. Each part of the answer restarts
         it, so that a large answer may take longer over a slow line, up to `LONGEST_TIMES` as long.
         With `writes` it is never restarted. `packs`: stdout may be compressed by xz.
+        On a slow node it is stretched by `pace`.
 
         Raises `Unreachable`, `TimedOut`, `NotPermitted` if sudo refuses, and `BadAnswer` if the
         answer is damaged or too long.
@@ -136,7 +139,7 @@ class Host(ABC):
         with self._log.record(self.name, command, writes=writes) as record:
             record.stdin = stdin
             self.answering += 1
-            patience = IdleTimeout(timeout_s, renewed=not writes)
+            patience = IdleTimeout(timeout_s * self.pace.factor, renewed=not writes)
             lifetime = Lifetime(patience.longest_s + LEEWAY_S, writes=writes)
             if through_sudo:
                 command = self._command(sudo.with_lifetime(argv, lifetime), through_sudo)
@@ -147,7 +150,7 @@ class Host(ABC):
                 raise TimedOut(
                     f"{argv[0]} {patience.exhausted()}",
                     where=self.name,
-                    fix="check the load of that machine, or try again",
+                    fix="check the load of that machine, or try again with --timeout-factor 3",
                 ) from None
             finally:
                 self.answering -= 1

@@ -20,7 +20,7 @@ from backends.model.errors import VmferryError
 from backends.model.findings import Finding, Report, State, Topic
 from backends.model.plan import ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
-from backends.operations.core.preflight import moved_vms
+from backends.operations.core.facts import Judgement, find_moves, judge_actions
 from backends.operations.core.proposal import AnyProposal, Context, Level, P, Proposal, Remark
 from backends.operations.core.protection import protections, with_on_fail_block
 from backends.operations.core.safeguards import plan_safeguards
@@ -35,12 +35,15 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
         return draft
     is_short = len(draft.commands) <= _MOST_MAIN_COMMANDS
     main_commands = draft.main_commands or (draft.commands if is_short else ())
-    context, losses, draft = await asyncio.gather(
+    facts, losses, draft = await asyncio.gather(
         _read_facts(draft), _audit(draft), _add_safeguards(draft)
+    )
+    context = replace(
+        draft.context, report=facts.report if facts.report.findings else draft.context.report
     )
     protected = (*draft.protected, *draft.safeguards.protected)
     cluster = with_on_fail_block(context.backend.cluster, protected)
-    proposal = _apply_findings(cluster, replace(draft, context=context))
+    proposal = _apply_findings(cluster, replace(draft, context=context, facts=facts))
     if proposal.refusal is not None:
         return proposal
     proposal = _add_risks(cluster, proposal)
@@ -76,16 +79,14 @@ def advise(context: Context, verdict: Verdict) -> Verdict:
     return adjust_verdict(context.backend.cluster, verdict, context.report or Report(()))
 
 
-async def _read_facts(draft: AnyProposal) -> Context:
-    from backends.doctor.recheck import check_migrations
-
-    targets = moved_vms(draft.context.backend, draft.actions[::-1])
-    if not targets:
-        return draft.context
-    context = await with_report(draft.context)
-    if context.is_fresh:
-        return context
-    return replace(context, report=await check_migrations(context.backend, targets, context.report))
+async def _read_facts(draft: AnyProposal) -> Judgement:
+    context = draft.context
+    if find_moves(context.backend.cluster, draft.actions):
+        context = await with_report(context)
+    report = context.report or Report(())
+    return await judge_actions(
+        context.backend, draft.commands, draft.actions, report, is_fresh=context.is_fresh
+    )
 
 
 async def _audit(draft: AnyProposal) -> AuditChange:
@@ -128,12 +129,16 @@ async def _add_safeguards(draft: Proposal[P]) -> Proposal[P]:
 
 def _apply_findings(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
     """Add the migrations that the doctor expects to fail, and the guests that stop."""
-    report = draft.context.report or Report(())
-    predicted = Verdict((), "", VerdictKind.LIVE, actions=draft.actions)
+    facts, report = draft.facts, draft.facts.report
+    predicted = Verdict((), "", VerdictKind.LIVE, actions=find_moves(cluster, draft.actions))
     whole = adjust_verdict(cluster, predicted, report)
     verdicts = tuple(adjust_verdict(cluster, verdict, report) for verdict in draft.verdicts)
-    if whole.kind is VerdictKind.REFUSED:
-        refusal = "; ".join(whole.reasons)
+    if (refusal := facts.refusal) is not None:
+        refused = (
+            replace(each, kind=VerdictKind.REFUSED, reasons=(refusal,), reboots=())
+            for each in verdicts
+        )
+        verdicts = tuple(refused)
         return replace(
             draft, verdicts=verdicts, refusal=refusal, commands=(), main_commands=(), forecast=()
         )
@@ -149,7 +154,9 @@ def _apply_findings(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
         draft,
         verdicts=verdicts,
         effects=(*failures, *draft.effects),
-        warnings=(*draft.warnings, *warnings),
+        warnings=(*draft.warnings, *facts.warnings, *warnings),
+        not_checked=(*draft.not_checked, *map(str, facts.not_checked)),
+        needs_unchecked=draft.needs_unchecked or facts.needs_consent,
         stopped=tuple(dict.fromkeys((*draft.stopped, *stopped))),
     )
 

@@ -15,17 +15,15 @@ from msgspec import Struct
 from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
 from backends.backend import Backend
 from backends.doctor.advice import (
-    adjust_verdict,
     failures,
     in_words,
     list_unchecked,
-    remarks,
     why_data_is_lost,
 )
 from backends.model.cluster import LOST, Cluster
 from backends.model.errors import Refused, VmferryError
 from backends.model.findings import Finding, Report, State, Topic
-from backends.model.plan import Action, ActionKind, Command, Unchecked, Verdict, VerdictKind
+from backends.model.plan import Action, ActionKind, Command, Unchecked
 from backends.model.replace import replace
 from backends.operations.core.copies import rule_out_copies
 from backends.operations.core.steps import Progress, ProgressCallback, Stage
@@ -43,8 +41,6 @@ class Judgement(Struct, frozen=True):
     """The doctor's findings, up to date for these actions."""
     refusal: str | None = None
     warnings: tuple[str, ...] = ()
-    stopped: tuple[str, ...] = ()
-    """The guests that would be stopped because a migration is expected to fail."""
     not_checked: tuple[Unchecked, ...] = ()
 
     @property
@@ -56,31 +52,27 @@ async def judge_actions(
     backend: Backend,
     commands: Sequence[Command],
     actions: Sequence[Action],
-    report: Report | None = None,
+    report: Report,
+    *,
+    is_fresh: bool = False,
 ) -> Judgement:
-    """`report`: the last examination. Without one, the cluster is examined if a VM would move."""
-    judgement = Judgement(tuple(commands), tuple(actions), report or Report(()))
+    """`report`: the last examination. `is_fresh`: whether it was made for this plan."""
+    judgement = Judgement(tuple(commands), tuple(actions), report)
     moves = find_moves(backend.cluster, actions)
     try:
         _require_in_place(backend.cluster, moves)
         warnings, doubts = await rule_out_copies(backend, commands, actions)
     except Refused as error:
         return replace(judgement, refusal=str(error))
-    report = await _update_report(backend, moves, report) if moves else judgement.report
-    verdict = adjust_verdict(backend.cluster, Verdict((), "", VerdictKind.LIVE, (), moves), report)
-    if verdict.kind is VerdictKind.REFUSED:
-        return replace(judgement, report=report, refusal="; ".join(verdict.reasons))
+    if moves:
+        report = await _update_report(backend, moves, report, is_fresh=is_fresh)
+    losses = filter(None, (why_data_is_lost(report, move) for move in moves))
     return replace(
         judgement,
         report=report,
-        warnings=(
-            *warnings,
-            *verdict.reasons,
-            *_warn_of_starts(backend.cluster, report, actions),
-            *(f"the doctor: {remark}" for remark in remarks(verdict, report)),
-        ),
-        stopped=verdict.reboots,
-        not_checked=(*doubts, *verdict.not_checked),
+        refusal="; ".join(losses) or None,
+        warnings=(*warnings, *_warn_of_starts(backend.cluster, report, actions)),
+        not_checked=(*doubts, *list_unchecked(report, moves)),
     )
 
 
@@ -88,17 +80,12 @@ async def judge_actions(
 async def confirm_facts(
     backend: Backend, judgement: Judgement, *, allow_unchecked: bool = False
 ) -> AsyncIterator[None]:
-    """Ask again where the guests run, and keep the consent while the operation lasts. If the plan
-    names no action, as that of a rolling reboot, the consent is for all VMs. Raises `Refused`."""
-    if judgement.refusal is not None:
-        raise Refused(judgement.refusal)
+    """Ask again where the guests run, and keep the consent while the operation lasts. Raises
+    `Refused`."""
     _, doubts = await rule_out_copies(backend, judgement.commands, judgement.actions)
-    vms: frozenset[str] = frozenset()
-    if allow_unchecked:
-        vms = frozenset(action.resource for action in judgement.actions)
-        vms = vms or frozenset(vm.id for vm in backend.cluster.vms)
-    else:
+    if not allow_unchecked:
         _require_checked((*judgement.not_checked, *doubts))
+    vms = frozenset(action.resource for action in judgement.actions if allow_unchecked)
     _consents.setdefault(backend, []).append(vms)
     try:
         yield
@@ -151,19 +138,17 @@ def find_moves(cluster: Cluster, actions: Iterable[Action]) -> tuple[Action, ...
     )
 
 
-async def _update_report(backend: Backend, moves: Sequence[Action], last: Report | None) -> Report:
+async def _update_report(
+    backend: Backend, moves: Sequence[Action], report: Report, *, is_fresh: bool = False
+) -> Report:
     """Ask for what changes quickly, and a second time if an answer about the data is missing."""
     # Imported here, so that the board appears before the doctor is loaded.
-    from backends.doctor.examine import examine
     from backends.doctor.recheck import check_migrations
 
     targets = {move.resource: move.target or "" for move in reversed(moves)}
     standby = any(node.standby and node.name in targets.values() for node in backend.cluster.nodes)
-    report = last or Report(())
     try:
-        if last is None:
-            report = await examine(backend)
-        if last is not None or standby:
+        if standby or not is_fresh:
             report = await check_migrations(backend, targets, report)
         if any(each.needs_consent for each in list_unchecked(report, moves)):
             report = await check_migrations(backend, targets, report, patience=2)

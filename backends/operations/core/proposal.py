@@ -17,12 +17,14 @@ from backends.model.findings import Report
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from backends.model.plan import Action, ActionKind, Command, Verdict
 from backends.model.text import some_of
+from backends.operations.core.facts import Judgement
 from backends.operations.core.safeguards import Safeguards
 from backends.operations.core.steps import ProgressCallback
 
 UNCHECKED = "UNCHECKED"
 """The word that accepts what could not be checked."""
 P = TypeVar("P")
+_NO_FACTS = Judgement()
 _NO_SAFEGUARDS = Safeguards()
 
 
@@ -87,6 +89,7 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     protected: tuple[str, ...] = ()
     """The VMs that get `on-fail=block` first, for good."""
     safeguards: Safeguards = _NO_SAFEGUARDS
+    facts: Judgement = _NO_FACTS
     in_turns: bool = False
     """Whether it reads facts and sets safeguards for each of its parts, when that is due."""
     audited: PlannedMoves | None = None

@@ -10,6 +10,7 @@ from statistics import median
 from msgspec import Struct
 
 from backends.analysis.constraints import clear_command
+from backends.analysis.health.sightings import describe_sighting
 from backends.analysis.hosts import why_no_libvirt, why_start_fails
 from backends.analysis.moves.batches import at_once, batches, needs_own_batch
 from backends.analysis.moves.queue import OVERHEAD_S, Move
@@ -231,6 +232,15 @@ def describe_leftovers(cluster: Cluster, name: str) -> Iterator[str]:
     for resource in active_resources(cluster, name):
         state = "has failed, and is" if resource.failed else "is"
         yield f"{resource.id} {state} still active on {name}"
+    yield from describe_strays(cluster, name)
+
+
+def describe_strays(cluster: Cluster, name: str) -> Iterator[str]:
+    """The guests on a node that Pacemaker does not know to be there. No standby moves them."""
+    node = cluster.node(name)
+    for domain in node.unmanaged_domains if node else ():
+        yield f"{domain.name} runs on {name}, and Pacemaker does not manage it"
+    yield from (describe_sighting(vm) for vm in cluster.vms if name in vm.found_on)
 
 
 def make_evacuation_plan(

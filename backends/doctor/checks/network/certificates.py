@@ -141,7 +141,7 @@ def _judge(context: CheckContext, probe: Probe, vms: tuple[str, ...]) -> Iterato
                 node,
                 fixes=_fixes(daemon_of(context, node).name) if probe is PROBE else _QEMU_FIXES,
                 concerns=vms,
-                # Those of libvirt are tried by the check of the transport, which knows the direction.
+                # The check of the transport tries libvirt's own, in each direction.
                 effect=Effect.SENDING_FAILS
                 if state is State.WRONG and probe is not PROBE
                 else Effect.NONE,
@@ -169,6 +169,7 @@ def _without_tls(context: CheckContext, vms: tuple[str, ...]) -> Finding:
         f"a migration over TLS fails at once: use SSH, or issue certificates ({_DOC})",
         fixes=Fix.of(*changes, restarts=True),
         concerns=vms,
+        effect=Effect.SENDING_FAILS,
     )
 
 

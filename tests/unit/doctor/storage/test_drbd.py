@@ -19,7 +19,7 @@ from backends.doctor.checks.storage.drbd_status import (
     series,
 )
 from backends.doctor.examine import examine
-from backends.doctor.recheck import check_plan
+from backends.doctor.recheck import check_migrations
 from backends.doctor.resources import Resource
 from backends.journal.store import Journal
 from backends.model.errors import Refused, WorkflowFailed
@@ -330,7 +330,9 @@ async def test_only_an_answer_of_drbd_lifts_the_refusal() -> None:
         old = await examine(backend)
         for proc, refused in (("?", True), (answer("proc-drbd-8.4"), False)):
             on_drbd(backend, "web1", proc)
-            new = adjust_plan(backend.cluster, plan, await check_plan(backend, plan, old), 0)
+            new = adjust_plan(
+                backend.cluster, plan, await check_migrations(backend, {"web1": "bravo"}, old), 0
+            )
             assert (new.verdict.kind is VerdictKind.REFUSED) is refused
 
 
