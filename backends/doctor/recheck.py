@@ -82,7 +82,7 @@ def _is_superseded(finding: Finding, context: CheckContext, report: Report) -> b
         doubt.affects(*move)
         for doubt in report.unchecked.findings
         if doubt.check == "answers"
-        or (doubt.topic is Topic.STORAGE and doubt.doubt is Doubt.NO_ANSWER)
+        or (doubt.check in (finding.check, "disks") and doubt.doubt is Doubt.NO_ANSWER)
         for move in moves
     )
     return bool(moves) and not is_open

@@ -112,9 +112,10 @@ async def require_live(
     _require_in_place(backend.cluster, moves)
     findings = await _update_report(backend, moves, Report(()))
     for move in moves:
-        vm = move.resource
         if (loss := why_data_is_lost(findings, move)) is not None:
             raise Refused(loss, fix="repair the storage first: see `vmferry doctor`")
+    for move in moves:
+        vm = move.resource
         if vm not in confirmed:
             _require_no_fault(findings, move, needs_room=vm not in does_not_fit)
         doubts = list_unchecked(findings, [move])

@@ -241,4 +241,4 @@ def _verdict(
     action = Action(ActionKind.MIGRATE, leaving.vm, source, target)
     live = Verdict((leaving.vm,), target, VerdictKind.LIVE, actions=(action,))
     advised = adjust_verdict(cluster, live, report)
-    return advised if advised != live else None
+    return advised if advised.kind is not VerdictKind.LIVE else None

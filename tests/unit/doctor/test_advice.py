@@ -10,7 +10,7 @@ from backends.analysis.moves.queue import Move, confirmed
 from backends.analysis.moves.verdict import make_plan
 from backends.doctor.advice import FRESH_S, adjust_plan, adjust_verdict, failures, remarks
 from backends.model.cluster import VM, Cluster
-from backends.model.findings import Effect, Finding, MigrationPath, Report, State, Topic
+from backends.model.findings import Doubt, Effect, Finding, MigrationPath, Report, State, Topic
 from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
 from support.doctor.cases import vm
@@ -142,8 +142,8 @@ def test_every_reason_is_told_and_the_harm_before_the_rest() -> None:
         replace(REFUSED_THERE, concerns=("web2",)),
         replace(NO_CONFIG, node="charlie"),
         replace(NO_CONFIG, vm="web2"),
-        replace(REFUSED_THERE, effect=None),
-        UNKNOWN,
+        replace(REFUSED_THERE, effect=Effect.NONE),
+        replace(UNKNOWN, doubt=Doubt.CANNOT_JUDGE),
         OFF,
     ],
     ids=[
@@ -179,7 +179,7 @@ def test_a_guest_that_has_arrived_hangs_on_the_on_fail_of_migrate_from(
 
 def test_what_another_login_than_root_did_not_find_proves_nothing() -> None:
     login = Finding(Topic.NODE, "login", State.UNKNOWN, "as user 1000", node="bravo")
-    assert advised(NO_CONFIG, login) == live()
+    assert advised(NO_CONFIG, login).title == "LIVE, NOT CHECKED"
     told = remarks(live(), Report((NO_CONFIG, login)))
     assert any("/vm/web1.xml is not there" in each for each in told)
 
@@ -231,7 +231,7 @@ FINDINGS = st.builds(
     st.just("seen"),
     node=st.sampled_from([None, "alpha", "bravo", "charlie"]),
     vm=st.sampled_from([None, "web1", "web2"]),
-    effect=st.sampled_from([None, *Effect]),
+    effect=st.sampled_from(Effect),
     paths=st.lists(
         st.builds(
             MigrationPath,
@@ -259,15 +259,20 @@ def test_an_advice_is_never_better_than_the_scheduler_s_word(
     assert set(after.reboots) >= set(before.reboots)
     assert after.reasons[len(after.reasons) - len(before.reasons) :] == before.reasons
     assert (after.actions, after.vms, after.node) == (before.actions, before.vms, before.node)
-    assert (after != before) == bool(failures(Report(tuple(findings)), migrate()))
+    assert (replace(after, not_checked=()) != before) == bool(
+        failures(Report(tuple(findings)), migrate())
+    )
 
 
 @pytest.mark.parametrize(
     ("finding", "said"),
     [
-        (replace(NO_CONFIG, effect=None, seen="it differs"), "config file on bravo: it differs"),
+        (
+            replace(NO_CONFIG, effect=Effect.NONE, seen="it differs"),
+            "config file on bravo: it differs",
+        ),
         (Finding(Topic.STORAGE, "cache", State.WARNING, "old", "w", vm="web1"), "cache: old; w"),
-        (UNKNOWN, "not known: ssh on alpha (no answer in time)"),
+        (replace(UNKNOWN, doubt=Doubt.CANNOT_JUDGE), "not known: ssh on alpha (no answer in time)"),
     ],
 )
 def test_lesser_findings_on_the_way_are_remarks(finding: Finding, said: str) -> None:
@@ -279,14 +284,14 @@ def test_lesser_findings_on_the_way_are_remarks(finding: Finding, said: str) -> 
     "finding",
     [
         OFF,
-        Finding(Topic.RESOURCE, "on-fail", State.WARNING, "not set", vm="web1"),
+        Finding(Topic.RESOURCE, "on-fail", State.WARNING, "not set", vm="web1", in_plan=True),
         Finding(
             Topic.RESOURCE, "timeout of migrate_to", State.UNKNOWN, "?", vm="web1", in_plan=True
         ),
         Finding(Topic.RESOURCE, "fencing", State.WRONG, "fencing is off", effect=Effect.NONE),
         Finding(Topic.LIBVIRT, "authentication", State.WARNING, "none", node="bravo"),
         Finding(Topic.CPU, "cpu", State.OK, "fine", vm="web1"),
-        replace(NO_CONFIG, effect=None, node="charlie"),
+        replace(NO_CONFIG, effect=Effect.NONE, node="charlie"),
     ],
 )
 def test_what_the_plan_says_or_what_is_not_about_the_move_is_no_remark(finding: Finding) -> None:
@@ -295,7 +300,12 @@ def test_what_the_plan_says_or_what_is_not_about_the_move_is_no_remark(finding: 
 
 def test_a_plan_has_the_doctor_s_words_behind_its_own() -> None:
     plan = make_plan(cluster(), live())
-    told = adjust_plan(cluster(), plan, Report((REFUSED_THERE, UNKNOWN), at=100.0), 101.0)
+    told = adjust_plan(
+        cluster(),
+        plan,
+        Report((REFUSED_THERE, replace(UNKNOWN, doubt=Doubt.CANNOT_JUDGE)), at=100.0),
+        101.0,
+    )
     assert (told.verdict.kind, told.commands) == (REBOOT, plan.commands)
     assert told.steps[0] == plan.steps[0] and "expected to fail" in told.steps[1]
     assert told.warnings == (

@@ -86,7 +86,7 @@ def test_another_libvirt_is_asked_by_its_own_name() -> None:
         for probe in probes_by_node(context(hypervisor="xen:///system"), CHECKS)["alpha"]
     }
     assert not any("qemu:///system" in script for script in scripts)
-    assert "virsh -c xen:///system capabilities" in scripts
+    assert "virsh -c xen:///system version" in scripts
     (finding,) = found(hypervisor="xen:///system")
     assert (finding.state, finding.seen) == (OK, "hypervisor is xen:///system")
 

@@ -48,7 +48,7 @@ findings = st.builds(
     Finding,
     st.just(Topic.CPU),
     st.text("abc", min_size=1, max_size=3),
-    st.just(State.WRONG),
+    st.just(State.WARNING),
     st.just(""),
     vm=st.sampled_from([None, *VMS]),
     concerns=st.lists(st.sampled_from(VMS), unique=True).map(tuple),

@@ -160,7 +160,7 @@ def test_a_node_that_only_votes_needs_nothing_that_vms_need() -> None:
         ),
         Finding(Topic.NAMES, "clock", State.WARNING, "is behind", node="quorum"),
     ]
-    told = list(relevant(context, [*silent, *others]))
+    told = list(relevant(context, [*silent, *others], {"clock"}))
     assert told[-2:] == others and not set(silent) & set(told)
     assert [(each.state, each.node) for each in told[:-2]] == [(State.NOT_USED, "quorum")]
 

@@ -175,7 +175,7 @@ def _same(context: CheckContext, known: Mapping[str, Settings]) -> Iterator[Find
                     if theirs.manager != settings.manager
                     for way in (MigrationPath(node, other), MigrationPath(other, node))
                 ),
-                effect=Effect.SENDING_FAILS,
+                effect=Effect.NONE,
             )
 
 

@@ -144,7 +144,7 @@ def test_a_vm_beside_drbd_makes_nobody_ask_for_two_primaries() -> None:
             State.WRONG,
             Effect.SENDING_FAILS,
         ),
-        ('"protocol": "C"', '"protocol": "A"', "protocol A", State.WRONG, None),
+        ('"protocol": "C"', '"protocol": "A"', "protocol A", State.WRONG, Effect.SENDING_FAILS),
         ("resource-and-stonith", "dont-care", "dont-care", State.WARNING, None),
     ],
 )
@@ -277,7 +277,7 @@ def test_pacemaker_must_promote_two() -> None:
     assert promoted("2") == []
     (finding,) = promoted("1")
     assert finding.state is State.WRONG and "ms-web" in finding.seen
-    assert finding.effect is None, "DRBD 9 promotes by itself"
+    assert finding.effect is Effect.NONE, "DRBD 9 promotes by itself"
 
 
 def test_an_agent_that_allows_two_primaries_by_itself_is_believed() -> None:
@@ -363,7 +363,10 @@ def on_drbd(backend: SimulatedBackend, vm: str, proc: str) -> None:
     hosts = backend.world.state.hosts
     for name, host in hosts.items():
         host.tells.update({drbd.PROC.name: proc, PLACES: places(name, BELOW)})
-    hosts["alpha"].tells["domains"] = domain(DISK, name=backend.world.guest(vm).domain)
+    hosts["alpha"].tells["domains"] = "".join(
+        domain(DISK if guest.id == vm else "", name=guest.domain)
+        for guest in backend.world.state.on("alpha")
+    )
 
 
 def nine() -> dict[str, str]:

@@ -57,7 +57,7 @@ def test_what_lies_on_the_nodes_own_disk_is_not_there_after_its_loss(
     (finding,) = found(path, here=LOCAL, domain=domain)
     assert brief([finding]) == {(State.WARNING, "alpha", "web")}
     assert path in finding.seen and "ext4" in finding.seen and said in finding.why
-    assert finding.effect is None, "a live migration carries it over"
+    assert not finding.hinders, "a live migration carries it over"
 
 
 def test_a_memory_saved_on_the_nodes_own_disk_damages_the_guest_when_it_returns() -> None:

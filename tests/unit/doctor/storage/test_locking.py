@@ -68,7 +68,7 @@ def test_lock_managers_that_differ_are_found_on_one_node(here: str, there: str) 
     different = [each for each in found(here, there) if each.check == "manager"]
     (finding,) = different
     assert finding.state is State.WRONG and finding.node is not None
-    assert finding.effect is None, "libvirt lets the guest go"
+    assert not finding.hinders, "libvirt lets the guest go"
     assert all(finding.affects("web", *way) for way in (("alpha", "bravo"), ("bravo", "alpha")))
 
 
