@@ -302,6 +302,10 @@ def _remove(root: etree._Element, resources: Collection[str]) -> None:
         parent = element.getparent()
         assert parent is not None
         parent.remove(element)
+    # The schema allows neither a tag without members, nor a permission for what is gone.
+    for tags in root.iterfind("configuration/tags"):
+        tags[:] = tags.findall("tag[obj_ref]")
+    etree.strip_elements(root, "acls")
 
 
 def mentions(root: etree._Element, resources: Collection[str]) -> Iterator[etree._Element]:

@@ -55,3 +55,20 @@ def test_the_scheduler_is_asked_about_one_vm_of_many(whole: bool) -> None:
     assert len(done.stdout) < 2_000
     scores = parse_scores(done.stdout, done.stderr, "vm0001")
     assert scores == {"node1": 0, "node2": 100, "node3": 5 if whole else 0}
+
+
+@pytest.mark.usefixtures("tools")
+@pytest.mark.parametrize(
+    "section",
+    [
+        b'<tags><tag id="t"><obj_ref id="vm0002"/></tag></tags>',
+        b'<acls><acl_role id="r"><acl_permission id="p" kind="read" reference="vm0002"/>'
+        b"</acl_role></acls>",
+    ],
+)
+def test_the_excerpt_refers_to_nothing_that_it_leaves_out(section: bytes) -> None:
+    text = at_rest(3, 6).replace(b"</configuration>", section + b"</configuration>")
+    argv, stdin = request(text, "vm0001")
+    assert b"vm0002" not in stdin
+    done = subprocess.run(argv, input=stdin, capture_output=True, check=True)
+    assert parse_scores(done.stdout, done.stderr, "vm0001")["node2"] == 100
