@@ -189,6 +189,12 @@ class Shutdown(Struct, frozen=True):
     waits_for_all: bool = False
     """Whether the other nodes get no quorum if they restart while it is down (`wait_for_all`)."""
 
+    @property
+    def remarks(self) -> tuple[str, ...]:
+        """For the plan of an operation that takes the node down."""
+        waits = (f"vmferry waits for this to clear: {text}" for text in self.waits)
+        return (*waits, *self.warnings)
+
 
 class AuditChange(Struct, frozen=True):
     """What a plan would break and what it would mend, as sentences."""

@@ -7,14 +7,18 @@ cuts nothing lets Pacemaker start the VMs of a lost node a second time.
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Iterator
+from contextlib import suppress
+
+from msgspec import Struct
 
 from backends.aio.threads import run_in_thread
 from backends.backend import Backend
 from backends.history.protocol import HasHistory
 from backends.journal.store import Intent, Journal, JournalEntry, Note
 from backends.model import commands
-from backends.model.cluster import Cluster
+from backends.model.audit import Shutdown
+from backends.model.cluster import Cluster, Fencing
 from backends.model.errors import (
     CommandFailed,
     Refused,
@@ -23,7 +27,10 @@ from backends.model.errors import (
     WorkflowFailed,
 )
 from backends.model.plan import Command
+from backends.model.resources import ChangedOption
+from backends.model.text import all_of
 from backends.operations.core.completion import complete
+from backends.operations.core.marks import why_reserved
 from backends.operations.core.preflight import require_permission
 from backends.operations.core.proposal import Context, Level, Proposal, Remark
 from backends.operations.core.steps import (
@@ -40,9 +47,10 @@ from backends.operations.reboot.boot_id import (
     boot_id,
     require_empty,
     wait_for_new_boot,
-    wait_until_joined,
 )
-from backends.operations.reboot.rules import why_not_now
+from backends.operations.reboot.readiness import ask_shutdown, let_pass, wait_until_dispensable
+from backends.operations.reboot.rejoin import has_libvirt, rejoin, wait_for_libvirt
+from backends.operations.reboot.rules import voters, why_not_now
 from backends.pacemaker.cib.resource_settings import parse_resource_settings
 from backends.pacemaker.config.defaults import RENAMED
 
@@ -51,60 +59,92 @@ PROVEN, DISPROVEN = "fencing proven", "fencing disproven"
 """The stages of the last note of a test."""
 CUT_WITHIN_S = 60.0
 """How long after its success a device may take to cut the power."""
+FENCED_WITHIN_S = 3600.0
+"""Long, because each level of a topology has a timeout and a delay of its own."""
+_ASK_EVERY_S = 2.0
 
 
-async def propose_fence_test(context: Context, node: str) -> Proposal[Command]:
+class FenceTest(Struct, frozen=True):
+    fence: Command
+    start: tuple[Command, ...] = ()
+    """Bring the node back into the cluster, if it does not join by itself."""
+    warnings: tuple[str, ...] = ()
+
+    @property
+    def commands(self) -> tuple[Command, ...]:
+        return (self.fence, *self.start)
+
+
+async def propose_fence_test(context: Context, node: str) -> Proposal[FenceTest]:
     """Raises what `plan_fence_test` raises."""
-    command = await plan_fence_test(context.backend, node)
+    plan = await plan_fence_test(context.backend, node)
     draft = Proposal(
         context=context,
-        plan=command,
+        plan=plan,
         run=_run,
         name=node,
         title=f"Cut the power to {node}",
         label="Cut the power",
         doing=f"testing the fence device of {node}",
-        commands=(command,),
+        commands=plan.commands,
+        warnings=plan.warnings,
         effects=(Remark(f"the power to {node} is cut, without a shutdown", Level.HARM),),
     )
     return await complete(draft)
 
 
-async def _run(proposal: Proposal[Command], report: ProgressCallback) -> None:
+async def _run(proposal: Proposal[FenceTest], report: ProgressCallback) -> None:
     backend, journal = proposal.context.backend, proposal.context.journal
     await prove_fencing(backend, proposal.name, proposal.plan, journal, report)
 
 
-async def plan_fence_test(backend: Backend, node: str) -> Command:
-    """The command that tests the fence device of this node. Raises `Unknown`, and `Refused` with
+async def plan_fence_test(backend: Backend, node: str) -> FenceTest:
+    """The commands that test the fence device of this node. Raises `Unknown`, and `Refused` with
     the reason why the node must not lose its power now."""
     cluster = await backend.settled()
     if (reason := objection(cluster, node)) is not None:
         raise Refused(reason, where=node)
-    await _require_no_panic(backend)
     # Imported here, so that the board appears before all this is loaded.
-    from backends.audit.run import audit
+    from backends.audit.fencing import why_no_power_cut
+    from backends.audit.survey import survey_nodes
 
-    for report in (await audit(backend)).reports:
-        if report.loss.nodes == (node,) and not report.loss.quorum:
-            raise Refused("without it the cluster has no quorum", where=node)
+    settings = await run_in_thread(parse_resource_settings, await backend.configuration())
+    options = {RENAMED.get(each.name, each.name): each for each in settings.options}
+    _require_no_panic(options.get("fence-reaction"))
+    survey, shutdown = await survey_nodes(backend, cluster), await ask_shutdown(backend, node)
+    if reason := "; ".join(shutdown.objections) or why_no_power_cut(survey.fencing, node):
+        raise Refused(reason, where=node)
     await require_empty(backend, node)
     others = [each.name for each in cluster.nodes if each.can_host and each.name != node]
     if not others:
         raise Refused("no other node could fence it", where=node)
-    return commands.fence(node, others[0])
+    start, sbd = shutdown.start, survey.sbd.get(node)
+    if sbd is not None and sbd.disks and sbd.starts_only_clean:
+        start = start or (commands.start_units(node, ["pacemaker"]),)
+        start = (commands.clear_sbd_slot(node, sbd.disks), *start)
+    warnings = tuple(_warnings(shutdown, options.get("stonith-action")))
+    return FenceTest(commands.fence(node, others[0]), start, warnings)
 
 
-async def _require_no_panic(backend: Backend) -> None:
+def _warnings(shutdown: Shutdown, action: ChangedOption | None) -> Iterator[str]:
+    yield from shutdown.remarks
+    if shutdown.cluster_filesystems:
+        yield (
+            f"it still has {all_of(shutdown.cluster_filesystems)} mounted: the disks of guests "
+            "there hang until another node has recovered its journal"
+        )
+    if action is not None:
+        yield f"this proves the action reboot, but the cluster uses {action.name}={action.value}"
+
+
+def _require_no_panic(reaction: ChangedOption | None) -> None:
     """Raises `Refused` if a device that cuts nothing would pass the test."""
-    settings = await run_in_thread(parse_resource_settings, await backend.configuration())
-    for each in settings.options:
-        if RENAMED.get(each.name, each.name) == "fence-reaction" and each.value.lower() == "panic":
-            raise Refused(
-                f"with {each.name}=panic a node reboots itself when it hears that it was fenced, "
-                "so a new boot id proves nothing",
-                fix=f"set {each.name}=stop during the test",
-            )
+    if reaction is not None and reaction.value.lower() == "panic":
+        raise Refused(
+            f"with {reaction.name}=panic a node reboots itself when it hears that it was fenced, "
+            "so a new boot id proves nothing",
+            fix=f"set {reaction.name}=stop during the test",
+        )
 
 
 def objection(cluster: Cluster, name: str) -> str | None:
@@ -114,11 +154,12 @@ def objection(cluster: Cluster, name: str) -> str | None:
         return f"it has to be empty and in standby first: `vmferry evacuate {name}`"
     if cluster.fencing_enabled is False:
         return "fencing is off (stonith-enabled=false)"
-    return why_not_now(cluster, name, node.rolling_reboot or "")
+    mark = node.rolling_reboot or ""
+    return why_reserved(node) or why_not_now(cluster, name, mark, voters(cluster))
 
 
 async def prove_fencing(
-    backend: Backend, node: str, command: Command, journal: Journal, report: ProgressCallback
+    backend: Backend, node: str, plan: FenceTest, journal: Journal, report: ProgressCallback
 ) -> None:
     """Have the node fenced, and wait until it has booted anew.
 
@@ -126,7 +167,8 @@ async def prove_fencing(
     the node does not come back.
     """
     require_writer(backend)
-    await require_permission(backend, "", [command], report)
+    await require_permission(backend, "", plan.commands, report)
+    await wait_until_dispensable(backend, node, report)
     if (reason := objection(backend.cluster, node)) is not None:
         raise Refused(reason, where=node)
     await require_empty(backend, node)
@@ -137,9 +179,11 @@ async def prove_fencing(
     intent = Intent(KIND, cluster.name, "", node, None, False, time.time())
     entry = journal.create_entry(intent, cluster)
     try:
-        await _fence(backend, entry, node, command, before, report)
+        await _fence(backend, entry, node, plan.fence, before, report)
         entry.write(Note(backend.cluster.taken_at, PROVEN, f"{node} has a new boot id", node=node))
-        await wait_until_joined(backend, node, report)
+        await rejoin(backend, entry, node, plan.start, report)
+        if has_libvirt(require_node(cluster, node)):
+            await wait_for_libvirt(backend, node, report)
         entry.close("proven")
     finally:
         entry.release()
@@ -162,20 +206,48 @@ async def _fence(
     report: ProgressCallback,
 ) -> None:
     report(sending("", Stage.MOVING, command))
+    earlier, status, reason = backend.cluster.fencing, "success", "the fencer reports a failure"
     try:
         await send(backend, entry, Stage.MOVING, command)
     except TimedOut:
-        pass  # the fencer goes on; the boot id will tell
-    except CommandFailed as error:
-        what = f"the fence device does not work: {error.what}"
-        raise _disproven(backend, entry, what) from error
+        status = await _follow_fencing(backend, node, earlier, report) or "unknown"
+    except CommandFailed as error:  # stonith_admin has a timeout of its own
+        status = await _follow_fencing(backend, node, earlier, report) or "failed"
+        reason = error.what
+    if status == "failed":
+        raise _disproven(backend, entry, f"the fence device does not work: {reason}")
     try:
         await wait_for_new_boot(backend, node, before, report, goes_down_within_s=CUT_WITHIN_S)
     except WorkflowFailed as error:
         if await boot_id(backend, node) != before:
             raise
+        if status != "success":
+            entry.close("no result")
+            raise WorkflowFailed(
+                "the fencer gave no result: nothing is proven, and it may still cut the power",
+                where=node,
+                fix=f"keep it in standby until `stonith_admin --history {node}` shows the end",
+            ) from error
         what = f"the fence device reports success, but does not cut the power: {error.what}"
         raise _disproven(backend, entry, what) from error
+
+
+async def _follow_fencing(
+    backend: Backend, node: str, earlier: Collection[Fencing], report: ProgressCallback
+) -> str | None:
+    """The fencer goes on without its client. Returns the last status in its history; `None` if this
+    fencing is not in it."""
+    report(Progress("", Stage.PROVING, f"waiting until the fencing of {node} has ended"))
+    end = backend.cluster.taken_at + FENCED_WITHIN_S
+    while backend.cluster.taken_at < end:
+        with suppress(VmferryError):
+            await backend.refresh()
+        cluster = backend.cluster
+        statuses = {e.status for e in cluster.fencing if e.node == node and e not in earlier}
+        if "pending" not in statuses and cluster.stale_pacemaker() is None:
+            return "success" if "success" in statuses else next(iter(statuses), None)
+        await let_pass(backend, _ASK_EVERY_S)
+    return "pending"
 
 
 def _disproven(backend: Backend, entry: JournalEntry, what: str) -> WorkflowFailed:

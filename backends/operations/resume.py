@@ -12,7 +12,7 @@ from backends.journal.store import Intent, Journal, JournalEntry, Note, NotResum
 from backends.model.change import ChangeKind
 from backends.model.cluster import Cluster
 from backends.operations import fence_test, unstandby
-from backends.operations.change.kinds import TEXTS
+from backends.operations.change.kinds import SPECS
 from backends.operations.change.run import finish_change
 from backends.operations.core.steps import Progress, ProgressCallback, Stage, require_vm
 from backends.operations.evacuation import run as evacuation
@@ -137,7 +137,7 @@ def _rank(entry: JournalEntry) -> int:
 def describe(intent: Intent) -> str:
     """The workflow in words, for messages."""
     if intent.kind in tuple(ChangeKind):
-        return TEXTS[ChangeKind(intent.kind)].doing.format(intent.vm or intent.source)
+        return SPECS[ChangeKind(intent.kind)].doing.format(intent.vm or intent.source)
     match intent.kind:
         case "move":
             return f"moving {intent.vm} from {intent.source} to {intent.target}"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import islice
 
 from msgspec import Struct
@@ -20,7 +20,7 @@ from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations import unstandby
 from backends.operations.change.bans import plan_again
-from backends.operations.change.kinds import TEXTS
+from backends.operations.change.kinds import SPECS
 from backends.operations.change.proofs import is_reached
 from backends.operations.change.proposal import propose_change
 from backends.operations.change.rules import plan_change
@@ -34,23 +34,6 @@ from backends.operations.rescue.recovery import SUPERVISION
 from backends.operations.resume import describe
 
 MOST = 10
-_OPPOSITE: Mapping[ChangeKind, ChangeKind] = {
-    ChangeKind.START: ChangeKind.STOP,
-    ChangeKind.STOP: ChangeKind.START,
-    ChangeKind.POWER_OFF: ChangeKind.START,
-    ChangeKind.MAINTENANCE: ChangeKind.END_MAINTENANCE,
-    ChangeKind.END_MAINTENANCE: ChangeKind.MAINTENANCE,
-    ChangeKind.UNMANAGE: ChangeKind.MANAGE,
-    ChangeKind.MANAGE: ChangeKind.UNMANAGE,
-    ChangeKind.NODE_MAINTENANCE: ChangeKind.END_NODE_MAINTENANCE,
-    ChangeKind.END_NODE_MAINTENANCE: ChangeKind.NODE_MAINTENANCE,
-    ChangeKind.CLUSTER_MAINTENANCE: ChangeKind.END_CLUSTER_MAINTENANCE,
-    ChangeKind.END_CLUSTER_MAINTENANCE: ChangeKind.CLUSTER_MAINTENANCE,
-    ChangeKind.BAN: ChangeKind.LIFT_BAN,
-    ChangeKind.LIFT_BAN: ChangeKind.BAN,
-    ChangeKind.PREFER: ChangeKind.LIFT_PREFERENCE,
-    ChangeKind.LIFT_PREFERENCE: ChangeKind.PREFER,
-}
 _NOT_ARRIVED = ("not sent", MoveOutcome.FAILED, MoveOutcome.CALLED_OFF)
 
 
@@ -200,10 +183,10 @@ def _past(cluster: Cluster, intent: Intent) -> PastAction:
 
 def _past_change(cluster: Cluster, intent: Intent, past: PastAction) -> PastAction:
     kind = ChangeKind(intent.kind)
-    opposite = _OPPOSITE.get(kind)
+    opposite = SPECS[kind].opposite
     left_s = None if intent.undo_until is None else intent.undo_until - cluster.taken_at
     if not intent.undo or opposite is None or (left_s is not None and left_s <= 0):
-        return replace(past, why_not=TEXTS[kind].no_undo or "vmferry cannot undo it")
+        return replace(past, why_not=SPECS[kind].no_undo or "vmferry cannot undo it")
     last, node = intent.undo[-1], intent.source or ""
     if is_reached(cluster, last.until, intent.vm, last.node or node):
         return replace(past, why_not="it has already been undone")

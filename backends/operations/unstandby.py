@@ -16,7 +16,9 @@ from backends.model.audit import PlannedMoves
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Action, Verdict
+from backends.model.text import some_of
 from backends.operations.core.completion import advise, complete, with_report
+from backends.operations.core.marks import why_reserved
 from backends.operations.core.preflight import (
     predict_side_effects,
     require_permission,
@@ -52,6 +54,8 @@ async def propose_unstandby(context: Context, node: str) -> Proposal[tuple[str, 
     `require_endable` raises."""
     cluster = context.backend.cluster
     require_endable(cluster, node)
+    if reason := why_reserved(require_node(cluster, node)):
+        raise Refused(reason)
     command = ending_standby(require_node(cluster, node))
     actions = await predict_end_of_standby(context.backend, node)
     returning = {action.resource for action in actions}
@@ -124,6 +128,8 @@ def require_endable(cluster: Cluster, node: str) -> None:
     known = require_node(cluster, node)
     if not known.standby:
         raise Refused("it is not in standby", where=node)
+    if any((each.node, each.status) == (node, "pending") for each in cluster.fencing):
+        raise Refused("it is being fenced", where=node, fix="wait until that has ended")
     if reason := standby_unended(cluster, known):
         raise Refused(reason.reason, fix=reason.fix)
     if migrating := [migration.vm for migration in cluster.migrations]:
@@ -171,6 +177,8 @@ async def finish_end_standby(
         report(sending("", Stage.MOVING, command))
         await send(backend, entry, Stage.MOVING, command)
         await _ended(backend, node)
+        if starting := sorted({action.primitive for action in predicted[-1]}):
+            report(Progress("", Stage.FOLLOWING, f"waiting for {some_of(starting)}"))
         await settled(backend, {action.resource for action in predicted[-1]})
         await wait_until_no_migration(backend)
     entry.close("taken back")

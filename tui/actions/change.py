@@ -13,7 +13,7 @@ from backends.model.cluster import Cluster
 from backends.model.errors import Unknown
 from backends.model.replace import replace
 from backends.model.text import some_of
-from backends.operations.change.kinds import TEXTS
+from backends.operations.change.kinds import SPECS
 from backends.operations.change.proposal import propose_change
 from backends.operations.change.rules import plan_change
 from backends.operations.core.proposal import Level, Proposal, Remark
@@ -54,11 +54,11 @@ def _spec(
 
     def label(cluster: Cluster, chosen: Selection) -> str | None:
         change = _meant(cluster, chosen, about, kinds)
-        return TEXTS[change.kind].label if isinstance(change, Change) else None
+        return SPECS[change.kind].label if isinstance(change, Change) else None
 
     return ActionSpec(
         name,
-        TEXTS[kinds[0]].label,
+        SPECS[kinds[0]].label,
         tooltip,
         about,
         key,
@@ -222,7 +222,7 @@ class ChangeAction:
                 variants=len(_LIFETIMES),
             )
 
-        self._runner.propose(TEXTS[kind].title.format(name), make)
+        self._runner.propose(SPECS[kind].title.format(name), make)
 
 
 def _mention_marks(proposal: Proposal[Change], chosen: Selection) -> Proposal[Change]:

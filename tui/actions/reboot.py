@@ -13,9 +13,10 @@ from backends.model.cluster import Cluster
 from backends.model.errors import Refused
 from backends.model.reboot import Pause
 from backends.model.replace import replace
+from backends.operations.core.marks import new_mark
 from backends.operations.core.protection import protections
 from backends.operations.reboot.outdated import outdated
-from backends.operations.reboot.plan import new_mark, plan_rolling_reboot
+from backends.operations.reboot.plan import plan_rolling_reboot
 from backends.operations.reboot.progress import unfinished_reboot
 from backends.operations.reboot.proposal import (
     RebootProposal,

@@ -53,7 +53,7 @@ class Controller:
         self.session_history = SessionHistory(runner, self.session_events, clock)
         self.migration_warnings = MigrationWarnings(runner)
         self.doctor = doctor = DoctorService(runner, clock, self._examined)
-        self.audits = AuditService(runner)
+        self.audits = AuditService(runner, last_report=lambda: doctor.report)
         runner.last_findings = lambda: (doctor.report, self.audits.audit)
         self.guests = GuestService(runner)
         self.logs = LogService(runner, clock)

@@ -12,13 +12,24 @@ from datetime import UTC, datetime
 from backends.model import commands
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
+from backends.operations.change.request import Request
+from backends.operations.change.vms import why_unmanaged
 
 _SET = {ConstraintKind.BAN: Outcome.AWAY, ConstraintKind.PREFER: Outcome.PREFERRED}
 _LIFTED = {ConstraintKind.BAN: Outcome.ALLOWED, ConstraintKind.PREFER: Outcome.NOT_PREFERRED}
 _UNITS = ((86400, "P{}D"), (3600, "PT{}H"), (60, "PT{}M"), (1, "PT{}S"))
 
 
-def plan_ban(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change | str:
+def plan_constraint(request: Request) -> Change | str:
+    """A ban or a preference. Its node is by default the one where the VM runs."""
+    vm = request.vm
+    if (node := request.node or vm.node) is None:
+        return f"{vm.id} is not running: name the node"
+    plan = _ban if request.kind is ChangeKind.BAN else _prefer
+    return why_unmanaged(vm) or plan(request.cluster, vm, node, request.lifetime_s)
+
+
+def _ban(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change | str:
     """Keep a VM from a node."""
     old = _having(vm, ConstraintKind.BAN, node)
     if any(_holds(cluster, each) for each in old):
@@ -29,7 +40,7 @@ def plan_ban(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Cha
     return Change(ChangeKind.BAN, steps, undo, vm.id, vm.node or "", lifetime_s=lifetime_s)
 
 
-def plan_preference(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change | str:
+def _prefer(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Change | str:
     """Have a VM run on a node whenever it can."""
     old = (*_having(vm, ConstraintKind.PREFER), *_having(vm, ConstraintKind.BAN, node))
     for each in old:
@@ -45,8 +56,9 @@ def plan_preference(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None)
     return Change(ChangeKind.PREFER, steps, undo, vm.id, vm.node or "", lifetime_s=lifetime_s)
 
 
-def plan_lift(cluster: Cluster, vm: VM, kind: ChangeKind, node: str | None) -> Change | str:
+def plan_lift(request: Request) -> Change | str:
     """Remove the ban or the preference for a node; without a node, the only one."""
+    cluster, vm, kind, node = request.cluster, request.vm, request.kind, request.node
     is_ban = kind is ChangeKind.LIFT_BAN
     found = _having(vm, ConstraintKind.BAN if is_ban else ConstraintKind.PREFER, node)
     if not found:

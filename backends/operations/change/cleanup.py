@@ -13,12 +13,14 @@ from backends.analysis.preconditions import unprotected
 from backends.model import commands
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import LOST, VM, Cluster, NodeKind
-from backends.model.resources import Resource, ResourceKind
+from backends.model.resources import ResourceKind
 from backends.model.text import all_of
+from backends.operations.change.request import Request
 
 
-def plan_cleanup(cluster: Cluster, name: str) -> Change | str:
+def plan_cleanup(request: Request) -> Change | str:
     """The cleanup of a VM or another resource, or why it is not possible now."""
+    cluster, name = request.cluster, request.name
     nodes = list(dict.fromkeys(each.node for each in cluster.failures if each.resource == name))
     if not nodes:
         return f"no failure of {name} is recorded"
@@ -30,19 +32,21 @@ def plan_cleanup(cluster: Cluster, name: str) -> Change | str:
     return _of_resource(cluster, ChangeKind.CLEANUP, name, nodes)
 
 
-def plan_refresh(cluster: Cluster, found: VM | Resource) -> Change | str:
+def plan_refresh(request: Request) -> Change | str:
     """The refresh on all nodes where Pacemaker runs, or why it is not possible now."""
+    cluster = request.cluster
+    resource = cluster.resource(request.name) or request.vm
     nodes = [n.name for n in cluster.nodes if n.state not in LOST and n.kind is not NodeKind.GUEST]
-    if isinstance(found, VM):
-        probed = {op.node for op in found.history} - {*found.settings.unprobed_nodes}
+    if isinstance(resource, VM):
+        probed = {op.node for op in resource.history} - {*resource.settings.unprobed_nodes}
         nodes = [node for node in nodes if node in probed]
-    elif found.kind is not ResourceKind.PRIMITIVE:
-        return f"{found.id} is a {found.kind}: refresh one of its members"
+    elif resource.kind is not ResourceKind.PRIMITIVE:
+        return f"{resource.id} is a {resource.kind}: refresh one of its members"
     if not nodes:
-        return f"there is no node on which Pacemaker would probe {found.id}"
-    if isinstance(found, VM):
-        return _of_vm(cluster, ChangeKind.REFRESH, found, nodes)
-    return _of_resource(cluster, ChangeKind.REFRESH, found.id, nodes)
+        return f"there is no node on which Pacemaker would probe {resource.id}"
+    if isinstance(resource, VM):
+        return _of_vm(cluster, ChangeKind.REFRESH, resource, nodes)
+    return _of_resource(cluster, ChangeKind.REFRESH, resource.id, nodes)
 
 
 def _of_resource(

@@ -11,13 +11,13 @@ from backends.analysis.hosts import why_no_libvirt, why_start_fails
 from backends.analysis.moves.risks import warnings
 from backends.analysis.stops import INTERRUPTING, stopped_guests, why_migration_fails
 from backends.backend import Backend
-from backends.model import commands
 from backends.model.change import Change, Hold, Outcome, Step
 from backends.model.cluster import VM, Cluster
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
 from backends.model.text import span_text
-from backends.operations.change.kinds import STOPPING
+from backends.operations.change.kinds import SPECS
+from backends.operations.change.nodes import BEGIN_CLUSTER_MAINTENANCE, END_CLUSTER_MAINTENANCE
 from backends.operations.change.proofs import with_members
 from backends.operations.core.bystanders import find_bystanders
 from backends.operations.core.simulation import predict_side_effects
@@ -56,10 +56,10 @@ async def predict_change(backend: Backend, change: Change) -> PredictedChange:
     migrating = [vm for vm in cluster.vms if vm.id in targets]
     objection = (
         _why_no_effect(
-            cluster, change, actions if change.kind in STOPPING else (*actions, *pending)
+            cluster, change, actions if SPECS[change.kind].stops_guest else (*actions, *pending)
         )
         or _why_too_short(change, migrating)
-        or (_why_fenced(cluster, stopped) if change.kind in STOPPING else None)
+        or (_why_fenced(cluster, stopped) if SPECS[change.kind].stops_guest else None)
     )
     risks = tuple(warnings(cluster, migrating, targets)) if migrating else ()
     failing = (
@@ -93,8 +93,8 @@ def _with_holds(change: Change, holds: Sequence[Hold]) -> Change:
 
 
 def _in_cluster_maintenance(change: Change) -> Change:
-    begin = Step(commands.set_option("maintenance-mode", "true"), Outcome.IN_MAINTENANCE, "", "")
-    end = Step(commands.delete_option("maintenance-mode"), Outcome.OUT_OF_MAINTENANCE, "", "")
+    begin = replace(BEGIN_CLUSTER_MAINTENANCE, bystander="")
+    end = replace(END_CLUSTER_MAINTENANCE, bystander="")
     probes = (step for step in change.steps if step.until == Outcome.PROBED)
     return replace(change, steps=(begin, *probes, end))
 
@@ -102,13 +102,13 @@ def _in_cluster_maintenance(change: Change) -> Change:
 def _why_no_effect(cluster: Cluster, change: Change, actions: Sequence[Action]) -> str | None:
     name, last, ids = change.vm, change.steps[-1], with_members(cluster, change.vm)
     own = [action for action in actions if action.primitive in ids]
-    if change.kind in STOPPING and not any(action.kind in INTERRUPTING for action in own):
+    if SPECS[change.kind].stops_guest and not any(action.kind in INTERRUPTING for action in own):
         return f"Pacemaker would not stop {name}"
     if last.until == Outcome.RUNNING:
         starts = [action for action in own if action.kind in (ActionKind.START, ActionKind.PROMOTE)]
         if all(action.is_blocked for action in starts):
             why = f": {starts[0].reason}" if starts else " on any node"
-            again = " again" if change.kind in STOPPING else ""
+            again = " again" if SPECS[change.kind].stops_guest else ""
             return f"Pacemaker would not start {name}{again}{why}"
     vm = cluster.vm(name)
     elsewhere = vm is not None and vm.node not in (None, last.node)

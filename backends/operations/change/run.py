@@ -16,7 +16,7 @@ from backends.model.cluster import Cluster, VMState
 from backends.model.errors import CommandFailed, NotPermitted, Refused, WorkflowFailed
 from backends.model.plan import Action
 from backends.model.resources import Resource
-from backends.operations.change.kinds import TEXTS
+from backends.operations.change.kinds import SPECS
 from backends.operations.change.plan import PredictedChange, predict_change
 from backends.operations.change.proofs import is_reached
 from backends.operations.core.preflight import require_permission, wait_until_safe
@@ -142,7 +142,7 @@ async def _carry_out(
             f"{', '.join(unconfirmed)} restarted unexpectedly during this change",
             fix=f"`vmferry why {unconfirmed[0]}` says what happened",
         )
-    done = TEXTS[ChangeKind(intent.kind)].done.format(intent.vm or intent.source)
+    done = SPECS[ChangeKind(intent.kind)].done.format(intent.vm or intent.source)
     report(Progress(intent.vm, Stage.DONE, done))
 
 

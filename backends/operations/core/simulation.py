@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import groupby
 
+from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.model.cluster import Cluster
-from backends.model.commands import SET_OPERATION, begins_maintenance, probed_by
-from backends.model.plan import Action, Command
+from backends.model.commands import SET_OPERATION, begins_maintenance, moves, probed_by
+from backends.model.plan import Action, Command, Verdict, VerdictKind
+from backends.model.replace import replace
 from backends.operations.core.unmounts import add_killed_guests
 
 _ABORT = ("virsh", "domjobabort")
@@ -20,6 +22,28 @@ async def predict_side_effects(backend: Backend, commands: Sequence[Command]) ->
     transitions = await backend.simulate_states(_group_steps(backend.cluster, commands))
     actions = await add_killed_guests(backend, transitions)
     return tuple({action.what: action for action in actions}.values())
+
+
+async def add_later_stops(backend: Backend, verdict: Verdict) -> Verdict:
+    """The verdict with the guests that end because other resources move along, and their agents
+    unmount a file system or change an attribute. Raises what `Backend.simulate` raises."""
+    cluster = backend.cluster
+    if verdict.kind is VerdictKind.REFUSED or all(cluster.vm(a.resource) for a in verdict.actions):
+        return verdict
+    actions = await predict_side_effects(backend, [moves(dict.fromkeys(verdict.vms, verdict.node))])
+    stops = [each for each in actions if {*stopped_guests(cluster, [each])} - {*verdict.reboots}]
+    if not stops:
+        return verdict
+    reasons = (
+        f"Pacemaker will {each}{f': {each.reason}' if each.reason else ''}" for each in stops
+    )
+    return replace(
+        verdict,
+        kind=VerdictKind.REBOOT,
+        reasons=(*reasons, *verdict.reasons),
+        actions=(*verdict.actions, *stops),
+        reboots=tuple(dict.fromkeys((*verdict.reboots, *stopped_guests(cluster, stops)))),
+    )
 
 
 def _group_steps(cluster: Cluster, commands: Sequence[Command]) -> list[list[Command]]:

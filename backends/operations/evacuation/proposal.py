@@ -8,14 +8,21 @@ from functools import partial
 
 from backends.analysis.moves.batches import needs_own_batch
 from backends.model import commands
-from backends.model.audit import PlannedMoves
+from backends.model.audit import PlannedMoves, Shutdown
 from backends.model.cluster import Cluster
 from backends.model.findings import Report
 from backends.model.replace import replace
 from backends.model.text import all_of, bytes_text, span_text
 from backends.operations.core.completion import advise, complete, expect_protection, with_report
+from backends.operations.core.marks import why_reserved
 from backends.operations.core.proposal import Context, Level, Proposal, Remark
-from backends.operations.core.steps import ProgressCallback, require_vm
+from backends.operations.core.steps import (
+    Progress,
+    ProgressCallback,
+    Stage,
+    require_node,
+    require_vm,
+)
 from backends.operations.evacuation.plan import plan_evacuation, without_harmful_moves
 from backends.operations.evacuation.rules import (
     EvacuatedVM,
@@ -50,6 +57,10 @@ async def propose_evacuation(
     raises."""
     context = await with_report(context)
     plan = await plan_evacuation(context.backend, node, context.report, protect=protect)
+    shutdown = await _judge_shutdown(context, node)
+    reserved = why_reserved(require_node(context.backend.cluster, node))
+    warnings = filter(None, (reserved, _why_stay_up(node, shutdown), *shutdown.warnings))
+    plan = replace(plan, warnings=(*plan.warnings, *warnings))
     cluster = expect_protection(context, (each.vm for each in plan.vms), for_good=protect)
     vms = (replace(each, alone=needs_own_batch(require_vm(cluster, each.vm))) for each in plan.vms)
     plan = replace(plan, vms=tuple(vms), at_once=at_once or plan.at_once)
@@ -63,6 +74,19 @@ async def propose_evacuation(
 
     proposal, fallback = await asyncio.gather(whole, others())
     return replace(proposal, fallback=fallback)
+
+
+async def _judge_shutdown(context: Context, node: str) -> Shutdown:
+    """Most nodes are emptied to be rebooted or switched off."""
+    # Imported here, so that the board appears before all this is loaded.
+    from backends.audit.shutdown import judge_shutdowns
+
+    return (await judge_shutdowns(context.backend, [node], context.report))[node]
+
+
+def _why_stay_up(node: str, shutdown: Shutdown) -> str | None:
+    reasons = "; ".join((*shutdown.objections, *shutdown.waits))
+    return f"do not reboot {node}, or switch it off: {reasons}" if reasons else None
 
 
 def _draft(
@@ -174,4 +198,16 @@ async def _run(
     )
     if evacuation.queue is not None and plan.moves:
         on_queue(evacuation.queue)
-    await evacuation.run(report)
+    results: list[Progress] = []
+
+    def hold_result(progress: Progress) -> None:
+        is_result = progress.stage is Stage.DONE and not progress.vm
+        (results.append if is_result else report)(progress)
+
+    await evacuation.run(hold_result)
+    shutdown = await _judge_shutdown(context, plan.node)
+    advice = _why_stay_up(plan.node, shutdown)
+    if advice is None and shutdown.waits_for_all:
+        advice = "while it is off, the rest must not restart: it would get no quorum (wait_for_all)"
+    for result in results:
+        report(replace(result, text=f"{result.text}; {advice}") if advice else result)

@@ -20,6 +20,7 @@ from backends.model.text import all_of, some_of
 from backends.operations.core.completion import advise, complete, expect_protection
 from backends.operations.core.proposal import Context, Proposal, Remark
 from backends.operations.core.protection import protections
+from backends.operations.core.simulation import add_later_stops
 from backends.operations.core.steps import ProgressCallback, require_vm
 from backends.operations.move.queue import MoveQueue
 
@@ -61,6 +62,7 @@ async def propose_moves(
     effects: Iterable[Remark] = (),
 ) -> MoveProposal:
     """`verdicts`: the scheduler's. If one of them is refused, all are."""
+    verdicts = [await add_later_stops(context.backend, verdict) for verdict in verdicts]
     proposal = await complete(_draft(context, title, verdicts, options, effects))
     cluster = context.backend.cluster
     plans = [make_plan(cluster, verdict, keep=options.keep) for verdict in proposal.verdicts]

@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 import re
-from contextlib import aclosing, suppress
 
-from backends.backend import Backend, ticking
-from backends.model.cluster import LOST, Cluster, HypervisorState
-from backends.model.errors import Refused, VmferryError, WorkflowFailed
+from backends.backend import Backend
+from backends.model.errors import Refused, WorkflowFailed
 from backends.model.findings import Probe, ProbeResult
 from backends.model.text import span_text
 from backends.operations.core.steps import Progress, ProgressCallback, Stage
-from backends.operations.evacuation.rules import on_node
+from backends.operations.evacuation.rules import describe_leftovers, on_node
 from backends.operations.reboot.readiness import let_pass
 from backends.operations.rescue.absence import PROCESSES
 
@@ -20,7 +18,6 @@ GOES_DOWN_WITHIN_S = 300.0
 """A node that still has its old boot id after this long is not being rebooted."""
 BOOTS_WITHIN_S = 1800.0
 """Servers with much memory need many minutes."""
-JOINS_WITHIN_S = 600.0
 _ASK_EVERY_S = 2.0
 _REPORT_EVERY_S = 60.0
 _GUEST = re.compile(r"^\s*\d+ \S*(?:qemu|kvm)\S* .*?(?:-name guest=|guest=|-name )([^,\s]+)")
@@ -47,6 +44,8 @@ async def require_empty(backend: Backend, node: str) -> None:
         here = [found[1] for found in map(_GUEST.match, output.lines) if found is not None]
     if here:
         raise Refused(f"still running on {node}: {', '.join(here)}")
+    if leftovers := "; ".join(describe_leftovers(backend.cluster, node)):
+        raise Refused(leftovers)
 
 
 async def wait_for_new_boot(
@@ -82,31 +81,3 @@ async def wait_for_new_boot(
             text = f"{node} {state} after {span_text(passed_s)}; vmferry waits up to {limit}"
             report(Progress("", Stage.PROVING, text))
         await let_pass(backend, _ASK_EVERY_S)
-
-
-async def wait_until_joined(backend: Backend, node: str, report: ProgressCallback) -> None:
-    """Wait until the node is a member of the cluster again, and its libvirt answers. Raises
-    `WorkflowFailed`."""
-    began = backend.cluster.taken_at
-    report(Progress("", Stage.PROVING, f"waiting until {node} has joined the cluster"))
-    with suppress(VmferryError):
-        await backend.refresh()  # the last state may be from before the reboot
-    async with aclosing(ticking(backend)) as states:
-        async for cluster in states:
-            missing = _missing(cluster, node)
-            if missing is None:
-                return
-            if cluster.taken_at - began > JOINS_WITHIN_S:
-                raise WorkflowFailed(
-                    f"{node} has booted, but {missing}",
-                    fix=f"start it there, and enable it, so that it starts when {node} boots",
-                )
-
-
-def _missing(cluster: Cluster, name: str) -> str | None:
-    """Why the node cannot run VMs yet, apart from its standby."""
-    node = cluster.node(name)
-    if node is None or node.state in LOST or cluster.stale_pacemaker() is not None:
-        return "Pacemaker is not running there"
-    answers = {each.name for each in cluster.nodes if each.hypervisor.state is HypervisorState.UP}
-    return "libvirt does not answer" if answers and name not in answers else None

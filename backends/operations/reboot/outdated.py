@@ -23,6 +23,7 @@ true
 )
 """Prints the release of the kernel that runs, the time of the boot, each installed kernel with the
 time of its installation, and the programs of guests that were replaced since these began."""
+_FLAVOUR = re.compile(r"(?:-(?:64kb?|686|[a-z]\w*))+$|\+[a-z0-9-]*[a-z]$|\.rt(?=\d)|uek")
 _KERNEL = re.compile(r"(\d+) (?:/boot/[^/-]+-|/usr/lib/modules/)(\d[^/]*)(?:/vmlinuz)?")
 
 
@@ -45,7 +46,8 @@ async def outdated(backend: Backend, nodes: Sequence[str]) -> dict[str, str]:
 
 def _reasons(running: str, booted_at: str, *rest: str) -> Iterator[str]:
     kernels = {found[2]: int(found[1]) for found in map(_KERNEL.fullmatch, rest) if found}
-    newest = max(kernels, key=_in_order, default=running)
+    alike = (each for each in kernels if _flavour(each) == _flavour(running))
+    newest = max(alike, key=_in_order, default=running)
     if _in_order(newest) > _in_order(running):
         yield f"kernel {newest} is installed, but {running} is running"
     elif kernels.get(running, 0) > int(booted_at):
@@ -54,6 +56,11 @@ def _reasons(running: str, booted_at: str, *rest: str) -> Iterator[str]:
         yield "guests run an older QEMU than is installed"
 
 
+def _flavour(release: str) -> list[str]:
+    """Such as `-rt-amd64`, `-default` or `+debug`."""
+    return _FLAVOUR.findall(release)
+
+
 def _in_order(release: str) -> list[tuple[int, str]]:
-    """Sorts 6.1.0-18 after 6.1.0-9."""
-    return [(int(part or -1), text) for part, text in re.findall(r"(\d+)|(\D+)", release)]
+    """As rpm compares: separators do not count, and digits rank above letters."""
+    return [(int(part or -1), text) for part, text in re.findall(r"(\d+)|([A-Za-z]+)", release)]

@@ -2,25 +2,26 @@
 
 from __future__ import annotations
 
-import getpass
-import socket
-import time
-from collections.abc import Collection, Mapping, Sequence
+import shlex
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from types import MappingProxyType
 
 from backends.backend import Backend
 from backends.model import commands
 from backends.model import findings as doctor
-from backends.model.cluster import Cluster
-from backends.model.errors import Refused, Unknown
-from backends.model.reboot import Pause, RollingReboot
+from backends.model.audit import Shutdown
+from backends.model.cluster import Cluster, NodeKind
+from backends.model.errors import BadConfiguration, Refused, Unknown
+from backends.model.reboot import Pause, Problem, RollingReboot
 from backends.model.replace import replace
+from backends.operations.core.marks import new_mark
 from backends.operations.core.protection import protections, with_on_fail_block
 from backends.operations.core.steps import require_node, require_vm
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationPlan
 from backends.operations.reboot.protection import unprotecting
 from backends.operations.reboot.readiness import Examination, find_problems
+from backends.operations.reboot.rejoin import has_libvirt
 from backends.operations.reboot.rules import (
     WAY,
     RollingRebootPlan,
@@ -28,18 +29,14 @@ from backends.operations.reboot.rules import (
     in_order,
     members,
     turn_commands,
+    voters,
     why_left_out,
+    why_needs_shell,
     why_not_now,
     without,
 )
 
 REBOOT = ("reboot",)
-
-
-def new_mark() -> str:
-    """Who reboots from where, and since when."""
-    since = time.strftime("%Y-%m-%d %H:%M:%S %z")
-    return f"{getpass.getuser()}@{socket.gethostname()} since {since}"
 
 
 async def plan_rolling_reboot(
@@ -60,13 +57,15 @@ async def plan_rolling_reboot(
     what becomes of the VMs that cannot migrate live; a node with any other such VM is left out.
     `protect`: set `on-fail=block` until the end, so that no failed migration restarts its guest.
     `mark`, `found`: of an earlier plan, so that another variant needs no new examination.
-    Raises `Unknown`, and `Refused` if no node may leave service now.
+    Raises `BadConfiguration`, `Unknown`, and `Refused` if no node may leave service now.
     """
+    if (reason := why_needs_shell(command)) is not None:
+        raise BadConfiguration(reason, fix=f"write it as: sh -c {shlex.quote(' '.join(command))}")
     cluster = await backend.settled()
     _require_known(cluster, nodes, (*restarted, *shut_down))
     order = in_order(cluster, dict.fromkeys(nodes) or members(cluster))
     mark = mark or new_mark()
-    if (reason := why_not_now(cluster, order[0], mark)) is not None:
+    if (reason := why_not_now(cluster, order[0], mark, voters(cluster))) is not None:
         raise Refused(reason)
     found = found or await find_problems(backend)
     turns: list[Turn] = []
@@ -82,10 +81,13 @@ async def plan_rolling_reboot(
         shut_down=tuple(shut_down),
         accepted=tuple(each.key for each in found.problems if not each.passes),
         protect=protect,
+        starts=tuple(start for each in found.shutdowns.values() for start in each.start),
+        voters=voters(cluster),
+        without_libvirt=tuple(node.name for node in cluster.nodes if not has_libvirt(node)),
     )
     for name in order:
-        if name in found.indispensable:
-            left_out[name] = "without it the cluster has no quorum"
+        if objections := found.shutdowns.get(name, Shutdown()).objections:
+            left_out[name] = "; ".join(objections)
             continue
         try:
             whole = await plan_evacuation(backend, name, found.report, protect=protect)
@@ -110,15 +112,28 @@ async def plan_rolling_reboot(
     )
     marks = tuple(commands.mark_for_reboot(node, mark) for node in reboot.nodes)
     sent = [command for turn in turns for command in turn.evacuation.protections]
+    warnings = dict.fromkeys(_warnings(cluster, reboot, found.shutdowns, of_all=not nodes))
     return RollingRebootPlan(
         reboot,
         tuple(turns),
         left_out,
         undecided,
-        found.problems,
+        (*found.problems, *(Problem(text, text) for text in warnings)),
         marks,
         last=await unprotecting(backend, None, sent),
     )
+
+
+def _warnings(
+    cluster: Cluster, reboot: RollingReboot, shutdowns: Mapping[str, Shutdown], *, of_all: bool
+) -> Iterator[str]:
+    for name in reboot.nodes:
+        yield from shutdowns.get(name, Shutdown()).remarks
+    for name in reboot.voters:
+        yield f"{name} is in standby, but its vote counts: it has to stay up"
+    for node in cluster.nodes:
+        if of_all and node.kind is NodeKind.REMOTE:
+            yield f"{node.name} is a remote node: it is rebooted only if you name it"
 
 
 def _require_known(cluster: Cluster, nodes: Sequence[str], vms: Sequence[str]) -> None:

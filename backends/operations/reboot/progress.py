@@ -26,6 +26,8 @@ class Mark(StrEnum):
     REBOOTING = "rebooting"
     """Its text is the boot id before the reboot."""
     REBOOTED = "rebooted"
+    OUTDATED = "still outdated"
+    """Its text says which kernel runs after the reboot, and which is installed."""
     PROTECTED = "on-fail=block"
     """Of no node: its `blocked` are the operations that have it until the end."""
     PAUSED = "paused"
@@ -78,7 +80,8 @@ def result_text(cluster: Cluster, entry: JournalEntry) -> str:
     begun = (each for each in entry.lines if isinstance(each, Note) and each.stage == Mark.BEGUN)
     away = ", ".join(away_from(cluster, next((dict(note.places) for note in begun), {})))
     vms = f"; now on different nodes: {away}" if away else ", and all VMs are back"
-    return f"{len(nodes)} node{'s' * (len(nodes) > 1)} done{vms}"
+    old = "".join(f"; {note.text}" for node in nodes for note in notes(entry, Mark.OUTDATED, node))
+    return f"{len(nodes)} node{'s' * (len(nodes) > 1)} done{vms}{old}"
 
 
 def reboot_of(entry: JournalEntry) -> RollingReboot:

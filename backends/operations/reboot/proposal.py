@@ -7,6 +7,7 @@ from contextlib import contextmanager
 
 from backends.journal.store import JournalEntry
 from backends.model.errors import Refused
+from backends.model.plan import ActionKind
 from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.operations.core.completion import complete
@@ -165,6 +166,9 @@ def _effects(plan: RollingRebootPlan) -> Iterator[Remark]:
             if vm.fate(WAY) is not Outcome.LIVE:
                 fate = describe_fate(replace(vm, why=None), WAY)
                 yield Remark(f"{fate.text}, and again when it returns", Level.HARM)
+    stops = (each for turn in plan.turns for each in turn.evacuation.also)
+    if others := sorted({each.primitive for each in stops if each.kind is ActionKind.STOP}):
+        yield Remark(f"also stopped on each node during its turn: {', '.join(others)}")
     for node, why in plan.left_out.items():
         yield Remark(f"{node} is left out: {why}", Level.CAUTION)
     if plan.later:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import aclosing
 
 from msgspec import Struct
@@ -12,9 +12,10 @@ from backends.audit.text import reasons
 from backends.backend import Backend, ticking
 from backends.doctor.advice import in_words
 from backends.model import findings as doctor
-from backends.model.audit import LossReport
+from backends.model.audit import LossReport, Shutdown
+from backends.model.cluster import LOST, NodeKind
 from backends.model.errors import Refused
-from backends.model.reboot import Problem
+from backends.model.reboot import Problem, RollingReboot
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
@@ -31,24 +32,26 @@ PASSED_WITHIN_S = 4 * 3600.0
 class Examination(Struct, frozen=True):
     report: doctor.Report
     problems: tuple[Problem, ...]
-    indispensable: frozenset[str]
-    """The nodes without which the others have no quorum."""
+    shutdowns: Mapping[str, Shutdown]
 
 
-async def find_problems(backend: Backend) -> Examination:
-    """What audit and doctor find wrong now. Raises what they raise."""
+async def find_problems(backend: Backend, node: str | None = None) -> Examination:
+    """What audit and doctor find wrong now. `node`: the only one that is to go down. Raises what
+    they raise."""
     # Imported here, so that the board appears before all this is loaded.
     from backends.audit.run import audit
+    from backends.audit.shutdown import judge_shutdowns
     from backends.doctor.examine import examine
 
     report = await examine(backend)
     losses = (await audit(backend)).reports
     problems = (
-        *(problem for loss in losses if loss.loss.quorum for problem in _of_loss(loss)),
+        *(problem for loss in losses if loss.collapse is None for problem in _of_loss(loss)),
         *_of_doctor(report),
     )
-    alone = (node for loss in losses if not loss.loss.quorum for node in loss.loss.nodes)
-    return Examination(report, problems, frozenset(alone))
+    hosts = (each for each in backend.cluster.nodes if each.kind is not NodeKind.GUEST)
+    nodes = [each.name for each in hosts if each.state not in LOST and node in (None, each.name)]
+    return Examination(report, problems, await judge_shutdowns(backend, nodes, report))
 
 
 def _of_loss(report: LossReport) -> Iterator[Problem]:
@@ -70,7 +73,11 @@ def _of_doctor(report: doctor.Report) -> Iterator[Problem]:
 
 
 async def require_ready(
-    backend: Backend, node: str, mark: str, accepted: Collection[str], report: ProgressCallback
+    backend: Backend,
+    node: str,
+    reboot: RollingReboot,
+    accepted: Collection[str],
+    report: ProgressCallback,
 ) -> doctor.Report:
     """Check that nothing speaks against taking this node out of service, and return the doctor's
     report. Waits for running migrations and for what passes by itself.
@@ -80,19 +87,42 @@ async def require_ready(
     began = backend.cluster.taken_at
     while True:
         await report_until_no_migration(backend, "", report)
-        require_in_service(backend, node, mark)
-        found = await find_problems(backend)
-        if node in found.indispensable:
-            raise Refused(f"without {node} the cluster has no quorum")
+        require_in_service(backend, node, reboot)
+        found = await find_problems(backend, node)
+        shutdown = found.shutdowns.get(node, Shutdown())
+        if shutdown.objections:
+            raise Refused("; ".join(shutdown.objections))
         new = [each for each in found.problems if each.passes or each.key not in accepted]
+        new += (Problem(text, text, passes=True) for text in shutdown.waits)
         if not new:
-            require_in_service(backend, node, mark)  # the examination has taken a while
+            require_in_service(backend, node, reboot)  # the examination has taken a while
             return found.report
         told = "; ".join(each.text for each in new)
         waited_s = backend.cluster.taken_at - began
         if not all(each.passes for each in new) or waited_s > PASSED_WITHIN_S:
             raise Refused(f"new since you confirmed the plan: {told}")
         report(Progress("", Stage.PREPARING, f"waiting for this to clear: {told}"))
+        await let_pass(backend, ASK_EVERY_S)
+
+
+async def ask_shutdown(backend: Backend, node: str) -> Shutdown:
+    """Whether the node may go down, by what the nodes answer now."""
+    # Imported here, so that the board appears before all this is loaded.
+    from backends.audit.shutdown import judge_shutdowns
+    from backends.doctor.examine import examine
+
+    return (await judge_shutdowns(backend, [node], await examine(backend)))[node]
+
+
+async def wait_until_dispensable(backend: Backend, node: str, report: ProgressCallback) -> None:
+    """The last check before an empty node goes down: hours may have passed since the plan. Raises
+    `Refused`."""
+    began = backend.cluster.taken_at
+    while (shutdown := await ask_shutdown(backend, node)).objections or shutdown.waits:
+        reasons = "; ".join(shutdown.objections or shutdown.waits)
+        if shutdown.objections or backend.cluster.taken_at - began > PASSED_WITHIN_S:
+            raise Refused(reasons)
+        report(Progress("", Stage.PREPARING, f"waiting for this to clear: {reasons}"))
         await let_pass(backend, ASK_EVERY_S)
 
 
@@ -114,9 +144,9 @@ async def examine_after_resync(backend: Backend, report: ProgressCallback) -> do
         await let_pass(backend, ASK_EVERY_S)
 
 
-def require_in_service(backend: Backend, node: str, mark: str) -> None:
+def require_in_service(backend: Backend, node: str, reboot: RollingReboot) -> None:
     """Raises `Refused` if another node is out of service, or the cluster is not healthy."""
-    if (reason := why_not_now(backend.cluster, node, mark)) is not None:
+    if (reason := why_not_now(backend.cluster, node, reboot.mark, reboot.voters)) is not None:
         raise Refused(reason)
 
 

@@ -98,9 +98,9 @@ async def plan_rest(backend: Backend, journal: Journal, entry: JournalEntry) -> 
         last = await unprotecting(backend, entry)
         return RollingRebootPlan(reboot, (), left_out, {}, last=last)
     node, known = left[0], accepted_problems(entry)
-    found = await find_problems(backend) if require_node(cluster, node).can_host else None
+    found = await find_problems(backend, node) if require_node(cluster, node).can_host else None
     if found is not None and not notes(entry, Mark.REBOOTED, node):
-        require_in_service(backend, node, reboot.mark)
+        require_in_service(backend, node, reboot)
         whole = await plan_turn(backend, node, reboot, found.report)
         done = [each for each in reboot.nodes if each not in left]
         turn = make_turn(cluster, whole, reboot, done, homes(entry, node))
@@ -130,6 +130,8 @@ async def _rest_of_turn(
         cluster = rebooted(cluster, node)
         if not done:
             yield commands.reboot(node, reboot.command)
+    for command in () if notes(entry, Mark.REBOOTED, node) else reboot.starts_on(node):
+        yield command
     if require_node(cluster, node).standby:
         yield commands.delete_standby(node)
     ended = {

@@ -3,6 +3,7 @@ commands. Pure."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from types import MappingProxyType
 
@@ -17,15 +18,16 @@ from backends.analysis.states import node_state_text
 from backends.model import commands as build_commands
 from backends.model.change import Change, ChangeKind, Step
 from backends.model.change import Outcome as Reached
-from backends.model.cluster import VM, Cluster, NodeKind
+from backends.model.cluster import VM, Cluster, NodeKind, NodeState
 from backends.model.plan import Command
 from backends.model.reboot import Problem, RollingReboot
 from backends.model.replace import replace
 from backends.model.text import span_text
-from backends.operations.change.rules import VM_CHANGES
-from backends.operations.evacuation.rules import EvacuationPlan, EvacuationWay, Outcome
+from backends.operations.change.vms import start_step, stop_step
+from backends.operations.evacuation.rules import EvacuationPlan, EvacuationWay, Outcome, on_node
 
 WAY = EvacuationWay.VM_BY_VM
+_SHELL_SYNTAX = re.compile(r"&&?|\|\|?|;|^\d?[<>]")
 
 
 class Turn(Struct, frozen=True):
@@ -89,6 +91,17 @@ class RollingRebootPlan(Struct, frozen=True):
         )
 
 
+def why_needs_shell(command: Sequence[str]) -> str | None:
+    """The command that reboots a node is run without a shell."""
+    words = command[: command.index("-c")] if "-c" in command else command
+    syntax = next(filter(None, (_SHELL_SYNTAX.search(w) for w in words if " " not in w)), None)
+    return (
+        None
+        if syntax is None
+        else f"no shell runs the reboot command, so `{syntax[0]}` has no effect in it"
+    )
+
+
 def in_order(cluster: Cluster, nodes: Collection[str]) -> tuple[str, ...]:
     """The nodes in the order of their turns: the DC comes last, so that it changes only once."""
     return tuple(sorted(nodes, key=lambda name: name == cluster.dc))
@@ -98,9 +111,19 @@ def members(cluster: Cluster) -> tuple[str, ...]:
     return tuple(node.name for node in cluster.nodes if node.kind is NodeKind.MEMBER)
 
 
-def why_not_now(cluster: Cluster, name: str, mark: str) -> str | None:
+def voters(cluster: Cluster) -> tuple[str, ...]:
+    """The members that are in standby and empty. They still vote."""
+    standby = (node.name for node in cluster.nodes if node.state is NodeState.STANDBY)
+    return tuple(
+        name for name in standby if name in members(cluster) and not on_node(cluster, name)
+    )
+
+
+def why_not_now(
+    cluster: Cluster, name: str, mark: str, standby: Collection[str] = ()
+) -> str | None:
     """Why this node must not leave service now; `None` if nothing speaks against it. `mark`: that
-    of the rolling reboot that asks."""
+    of the rolling reboot that asks. `standby`: the other nodes that may be in standby."""
     if (reason := why_unsupported(cluster)) is not None:
         return reason
     if (stale := cluster.stale_pacemaker()) is not None:
@@ -109,10 +132,10 @@ def why_not_now(cluster: Cluster, name: str, mark: str) -> str | None:
         return "the cluster is in maintenance mode"
     if (lost := without_quorum(cluster)) is not None:
         return lost
-    return next(_objections(cluster, name, mark), None)
+    return next(_objections(cluster, name, mark, standby), None)
 
 
-def _objections(cluster: Cluster, name: str, mark: str) -> Iterator[str]:
+def _objections(cluster: Cluster, name: str, mark: str, standby: Collection[str]) -> Iterator[str]:
     for node in cluster.nodes:
         if node.rolling_reboot not in (None, mark):
             yield (
@@ -120,7 +143,8 @@ def _objections(cluster: Cluster, name: str, mark: str) -> Iterator[str]:
                 f"that is over, remove its mark: {build_commands.unmark_for_reboot(node.name)}"
             )
     for node in cluster.nodes:
-        if node.name != name and node.kind is NodeKind.MEMBER and not node.can_host:
+        in_service = node.can_host or (node.name in standby and node.state is NodeState.STANDBY)
+        if node.name != name and node.kind is NodeKind.MEMBER and not in_service:
             state = node_state_text(node.state)
             yield f"{node.name} is {state}, and only one node may be out of service"
     for event in cluster.fencing:
@@ -163,10 +187,11 @@ def turn_commands(
     """The commands of one turn. VMs that prefer the node go home by themselves: then those for
     their way home are left out. `homes`: where the VMs return to that are away already."""
     for vm in shut_down:
-        yield from (step.command for step in VM_CHANGES[ChangeKind.STOP].steps(vm))
+        yield stop_step(vm).command
     yield from plan.commands(WAY, allow_reboot=True)
     if reboot.command:
         yield build_commands.reboot(plan.node, reboot.command)
+    yield from reboot.starts_on(plan.node)
     yield build_commands.delete_standby(plan.node)
     away = {each.vm: to for each in plan.vms if (to := each.goes_to(WAY)) is not None}
     after = _moved(cluster, away)
@@ -174,7 +199,7 @@ def turn_commands(
         rebooted(after, plan.node) if reboot.command else after,
         plan.node,
         {**homes, **dict.fromkeys(away, plan.node)},
-        {vm.id: VM_CHANGES[ChangeKind.STOP].undo(vm) for vm in shut_down},
+        {vm.id: [start_step(vm)] for vm in shut_down},
         plan.interrupted(WAY),
     )
 

@@ -56,9 +56,9 @@ from backends.operations.reboot.boot_id import (
     boot_id,
     require_empty,
     wait_for_new_boot,
-    wait_until_joined,
 )
 from backends.operations.reboot.failback import ReturnOfVMs
+from backends.operations.reboot.outdated import outdated
 from backends.operations.reboot.plan import plan_turn
 from backends.operations.reboot.progress import (
     GIVE_UP,
@@ -78,7 +78,9 @@ from backends.operations.reboot.readiness import (
     examine_after_resync,
     require_in_service,
     require_ready,
+    wait_until_dispensable,
 )
+from backends.operations.reboot.rejoin import manages_libvirt, rejoin, wait_for_libvirt
 from backends.operations.reboot.remaining import (
     boot_id_before,
     is_being_rebooted,
@@ -242,7 +244,7 @@ class _Run:
         cluster = self._backend.cluster
         steps = [error.fix] if error.fix else []
         if node and cluster.stale_pacemaker() is None:
-            first = why_not_now(cluster, node, self._reboot.mark)
+            first = why_not_now(cluster, node, self._reboot.mark, self._reboot.voters)
             steps += [first] if first is not None and first not in error.text else []
         before = "".join(f"{step}; then " for step in steps)
         raise WorkflowFailed(
@@ -282,7 +284,7 @@ class _Run:
                 await self._send_reboot(node)
             if (before := boot_id_before(self._entry, node)) is not None:
                 await wait_for_new_boot(self._backend, node, before, self._report)
-            await wait_until_joined(self._backend, node, self._report)
+            await self._rejoin(node)
             self._note(Mark.REBOOTED, node)
         if self._pauses(node, Pause.AFTER):
             return Pause.AFTER
@@ -290,6 +292,20 @@ class _Run:
         await _unmark(self._backend, self._entry, commands.unmark_for_reboot(node))
         self._note(Mark.DONE, node)
         return None
+
+    async def _rejoin(self, node: str) -> None:
+        backend = self._backend
+        await rejoin(backend, self._entry, node, self._reboot.starts_on(node), self._report)
+        if not manages_libvirt(backend.cluster):
+            await self._wait_for_libvirt(node)
+        with suppress(Refused):  # it does not tell its kernel
+            for reason in (await outdated(backend, [node])).values():
+                self._note(Mark.OUTDATED, node, text := f"{node} is still outdated: {reason}")
+                self._report(Progress("", Stage.PROVING, text))
+
+    async def _wait_for_libvirt(self, node: str) -> None:
+        if node not in self._reboot.without_libvirt:
+            await wait_for_libvirt(self._backend, node, self._report)
 
     def _pauses(self, node: str, pause: Pause) -> bool:
         """Whether to pause here; each pause is made once."""
@@ -305,7 +321,7 @@ class _Run:
         if is_emptied(backend.cluster, self._entry, node):
             return
         accepted = accepted_problems(self._entry)
-        found = await require_ready(backend, node, self._reboot.mark, accepted, self._report)
+        found = await require_ready(backend, node, self._reboot, accepted, self._report)
         plan = await plan_turn(backend, node, self._reboot, found)
         if not notes(self._entry, Mark.BEGUN, node):
             places = tuple((vm.id, vm.node) for vm in backend.cluster.vms if vm.node is not None)
@@ -322,7 +338,7 @@ class _Run:
             self._journal,
             allow_reboot=True,
             advised=advised,
-            before_standby=partial(require_in_service, backend, node, self._reboot.mark),
+            before_standby=partial(require_in_service, backend, node, self._reboot),
         )
         if evacuation.queue is not None:
             self._on_queue(evacuation.queue)
@@ -359,9 +375,10 @@ class _Run:
         if not self._reboot.command:
             return
         backend = self._backend
+        await wait_until_dispensable(backend, node, self._report)
         await wait_until_no_migration(backend)
         await backend.refresh()
-        require_in_service(backend, node, self._reboot.mark)
+        require_in_service(backend, node, self._reboot)
         await require_empty(backend, node)
         before = await boot_id(backend, node)
         if before is None:
@@ -382,6 +399,7 @@ class _Run:
         if require_node(backend.cluster, node).standby:
             async with self._supervise([commands.delete_standby(node)]):
                 await end_standby(backend, node, self._journal, self._report, confirmed=restarted)
+        await self._wait_for_libvirt(node)
         for vm in shut_down_there(backend.cluster, self._entry, node):
             undo = undo_of_shutdown(self._journal, backend.cluster, vm)
             await self._change(start_there(vm, node, undo))

@@ -114,15 +114,6 @@ def steps(
     )
 
 
-async def also_stopped(backend: Backend, vm: VM, way: RescueMode) -> tuple[str, ...]:
-    """The other VMs whose guests Pacemaker would stop because of the rescue.
-
-    Some depend on where this VM runs, and had to make room for its migration, for instance. Raises
-    what `Backend.simulate` raises.
-    """
-    return (await plan_rescue(backend, vm, way)).stopped
-
-
 class RescuePlan(Struct, frozen=True):
     commands: tuple[Command, ...]
     actions: tuple[Action, ...] = ()

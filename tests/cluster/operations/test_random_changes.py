@@ -18,7 +18,8 @@ from backends.journal.store import Journal
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import VMState
 from backends.model.plan import Plan, VerdictKind
-from backends.operations.change.rules import NODE_CHANGES, plan_change
+from backends.operations.change.kinds import SPECS
+from backends.operations.change.rules import plan_change
 from backends.operations.change.run import make_change, predict_change
 from backends.operations.core.proposal import Context
 from backends.operations.move.queue import MoveQueue
@@ -66,7 +67,7 @@ class Operators:
                 return None
             await carry_out(MoveQueue(self.backend, self.journal, confirmed(plan.verdict)).run)
         else:
-            name = node if kind in NODE_CHANGES else self.chance.choice(LIVE)
+            name = node if SPECS[kind].of_nodes else self.chance.choice(LIVE)
             if kind in (ChangeKind.MAINTENANCE, ChangeKind.UNMANAGE):
                 name = LIVE[0]  # the others can still move
             lifetime_s = self.chance.choice([None, 7200])

@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator
 from unittest.mock import AsyncMock
 
 import pytest
 
-from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated import SimulatedBackend, node_faults
 from backends.clusters.simulated.state import FenceDevice
 from backends.journal.store import Journal
 from backends.model import commands
-from backends.model.errors import Refused, WorkflowFailed
+from backends.model.cluster import Fencing
+from backends.model.errors import Refused, TimedOut, WorkflowFailed
 from backends.operations.fence_test import last_fencings, plan_fence_test, prove_fencing
+from backends.operations.reboot.readiness import let_pass
+from backends.operations.unstandby import require_endable
 from support.operations.scene import boots, living, rebooted, typed
+from support.waiting import until
 from support.workflow_helpers import carry_out, failure_of, unfinished
 
 
@@ -32,9 +37,9 @@ async def test_a_device_that_works_passes_and_the_audit_knows_since_when(
 ) -> None:
     guests = boots(backend)
     assert set((await last_fencings(backend, journal)).values()) == {None}
-    command = await plan_fence_test(backend, "charlie")
-    assert command.node != "charlie"
-    reports = await carry_out(prove_fencing, backend, "charlie", command, journal)
+    plan = await plan_fence_test(backend, "charlie")
+    assert plan.fence.node != "charlie"
+    reports = await carry_out(prove_fencing, backend, "charlie", plan, journal)
     assert "has cut the power to charlie" in reports[-1].text
     assert (rebooted(backend, guests), unfinished(journal)) == (set(), [])
     fenced = await last_fencings(backend, journal)
@@ -52,8 +57,8 @@ async def test_a_device_that_refuses_or_lies_fails(
     backend: SimulatedBackend, journal: Journal, device: FenceDevice, says: str
 ) -> None:
     backend.world.state.hosts["charlie"].fence_device = device
-    command = await plan_fence_test(backend, "charlie")
-    error = await failure_of(carry_out(prove_fencing, backend, "charlie", command, journal))
+    plan = await plan_fence_test(backend, "charlie")
+    error = await failure_of(carry_out(prove_fencing, backend, "charlie", plan, journal))
     assert isinstance(error, WorkflowFailed) and says in str(error)
     assert (await last_fencings(backend, journal))["charlie"] is None
     assert unfinished(journal) == []
@@ -78,3 +83,31 @@ async def test_it_is_refused_where_it_would_do_harm(backend: SimulatedBackend) -
     with pytest.raises(Refused, match=r"quorum|out of service"):
         await plan_fence_test(backend, "charlie")
     typed(backend, *commands.standby("charlie", on=False).argv)
+
+
+async def test_a_slow_fencing_is_followed_to_its_end(
+    backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    state, plan = backend.world.state, await plan_fence_test(backend, "charlie")
+
+    async def begin_fencing(_command: object) -> None:
+        state.fencing.insert(0, Fencing("charlie", "reboot", "pending"))
+        state.happened()
+        raise TimedOut("no answer")
+
+    monkeypatch.setattr(backend.writer, "send", begin_fencing)
+    test = asyncio.create_task(carry_out(prove_fencing, backend, "charlie", plan, journal))
+    await until(lambda: backend.cluster.fencing, "the fencing to begin")
+    await let_pass(backend, 200)
+    with pytest.raises(Refused, match="being fenced"):
+        require_endable(backend.cluster, "charlie")
+    del state.fencing[0]
+    node_faults.fence_on_request(state, "charlie")
+    assert "has cut the power" in (await test)[-1].text
+
+
+async def test_a_node_that_a_colleague_works_on_is_not_fenced(backend: SimulatedBackend) -> None:
+    typed(backend, *commands.mark_for_reboot("charlie", "other@elsewhere since noon").argv)
+    await backend.refresh()
+    with pytest.raises(Refused, match="rolling reboot of other@elsewhere"):
+        await plan_fence_test(backend, "charlie")

@@ -55,3 +55,22 @@ async def test_a_node_that_does_not_tell_is_not_left_out_in_silence() -> None:
             await outdated(backend, [])
         with pytest.raises(Unknown):
             await outdated(backend, ["nosuch"])
+
+
+@pytest.mark.parametrize(
+    ("running", "installed", "is_newer"),
+    [
+        ("4.18.0-553.el8_10.x86_64", "4.18.0-553.16.1.el8_10.x86_64", True),
+        ("4.18.0-553.16.1.el8_10.x86_64", "4.18.0-553.el8_10.x86_64", False),
+        ("5.14.0-427.el9.x86_64", "5.14.0-427.el9.x86_64+debug", False),
+        ("6.1.0-28-amd64", "6.1.0-28-rt-amd64", False),
+        ("6.1.0-28-amd64", "6.12.48+deb13-amd64", True),
+    ],
+)
+async def test_kernels_are_compared_as_packages_and_within_their_flavour(
+    running: str, installed: str, is_newer: bool
+) -> None:
+    async with calm() as backend:
+        answer = f"{running}\n{BOOTED}\n{OLD} /boot/vmlinuz-{installed}\n"
+        backend.world.state.hosts["bravo"].tells["installed and running"] = answer
+        assert bool(await outdated(backend, ["bravo"])) is is_newer

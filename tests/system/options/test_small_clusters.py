@@ -16,7 +16,7 @@ from backends.model.errors import Refused
 from backends.model.findings import Report
 from backends.model.plan import ActionKind, VerdictKind
 from backends.operations.evacuation.plan import plan_evacuation
-from backends.operations.rescue.run import also_stopped
+from backends.operations.rescue.run import plan_rescue
 from backends.operations.rescue.steps import RescueMode
 from backends.pacemaker.cib.parser import parse_cib
 from backends.pacemaker.dates import Clock
@@ -156,7 +156,7 @@ async def test_an_abort_names_the_guests_that_had_made_room_and_would_be_stopped
     async with RecordedCluster(tools, data) as backend:
         moving = backend.cluster.vm("vm1")
         assert moving is not None and backend.cluster.migration("vm1") is not None
-        assert await also_stopped(backend, moving, RescueMode.ABORT) == ("vm2",)
+        assert (await plan_rescue(backend, moving, RescueMode.ABORT)).stopped == ("vm2",)
 
 
 async def test_what_is_advised_against_a_stickiness_of_infinity_lets_the_vm_move(

@@ -1,0 +1,74 @@
+"""Bring a node that has booted back into the cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import aclosing, suppress
+
+from backends.backend import Backend, ticking
+from backends.journal.store import JournalEntry
+from backends.model.cluster import LOST, Cluster, HypervisorState, Node
+from backends.model.errors import TimedOut, VmferryError, WorkflowFailed
+from backends.model.plan import Command
+from backends.model.text import span_text
+from backends.operations.core.steps import Progress, ProgressCallback, Stage, send, sending
+
+JOINS_WITHIN_S = 600.0
+_REPORT_EVERY_S = 60.0
+
+
+def has_libvirt(node: Node) -> bool:
+    return node.hypervisor.state is HypervisorState.UP
+
+
+def manages_libvirt(cluster: Cluster) -> bool:
+    """Whether Pacemaker starts libvirt, which then does not run in a standby."""
+    return any("libvirtd" in each.agent or "virtqemud" in each.agent for each in cluster.resources)
+
+
+async def rejoin(
+    backend: Backend,
+    entry: JournalEntry,
+    node: str,
+    start: Sequence[Command],
+    report: ProgressCallback,
+) -> None:
+    """Send the confirmed commands that `start` the cluster there, and wait until the node is a
+    member. Raises `WorkflowFailed`, and what `Writer.send` raises."""
+    for command in start:
+        report(sending("", Stage.MOVING, command))
+        with suppress(TimedOut):  # systemd goes on, and SBD may delay the start
+            await send(backend, entry, Stage.MOVING, command)
+    report(Progress("", Stage.PROVING, f"waiting until {node} has joined the cluster"))
+    with suppress(VmferryError):
+        await backend.refresh()  # the last state may be from before the reboot
+    missing = "Pacemaker is not running there"
+    await _wait(backend, node, lambda each: each.state not in LOST, missing, report)
+
+
+async def wait_for_libvirt(backend: Backend, node: str, report: ProgressCallback) -> None:
+    """Raises `WorkflowFailed`."""
+    await _wait(backend, node, has_libvirt, "libvirt does not answer", report)
+
+
+async def _wait(
+    backend: Backend,
+    name: str,
+    is_ready: Callable[[Node], bool],
+    missing: str,
+    report: ProgressCallback,
+) -> None:
+    began = reported_at = backend.cluster.taken_at
+    problem = f"{name} has booted, but {missing}"
+    async with aclosing(ticking(backend)) as states:
+        async for cluster in states:
+            node = cluster.node(name)
+            if node is not None and cluster.stale_pacemaker() is None and is_ready(node):
+                return
+            if cluster.taken_at - began > JOINS_WITHIN_S:
+                fix = f"start it there, and enable it, so that it starts when {name} boots"
+                raise WorkflowFailed(problem, fix=fix)
+            if cluster.taken_at - reported_at > _REPORT_EVERY_S:
+                reported_at = cluster.taken_at
+                text = f"{problem}; vmferry waits up to {span_text(JOINS_WITHIN_S)}"
+                report(Progress("", Stage.PROVING, text))

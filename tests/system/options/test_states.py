@@ -1,0 +1,192 @@
+"""A plan names what the real scheduler does in every state, not only in the last one."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import pytest
+from lxml import etree
+
+from backends.analysis.stops import stopped_guests
+from backends.model import commands
+from backends.model.change import ChangeKind
+from backends.model.findings import Facts, Probe, ProbeResult
+from backends.model.plan import Command
+from backends.operations.change.plan import MOST_HOLDS, PredictedChange, predict_change
+from backends.operations.change.rules import plan_change
+from backends.operations.core.simulation import add_later_stops, predict_side_effects
+from backends.operations.rescue.run import plan_rescue
+from backends.operations.rescue.steps import RescueMode
+from support.options.recorded_cluster import RecordedCluster, Tools
+from support.options.scheduled import settled
+from support.pacemaker.cibs import cib, history, nvpairs, op, vm
+
+LIVE = {"allow-migrate": "true"}
+NODES = ("alpha", "bravo")
+STOPPED = {"target-role": "Stopped"}
+
+
+def at_rest(tools: Tools, resources: str, constraints: str = "", attributes=None, **more) -> bytes:
+    """`attributes`: what agents have set on each node that is not in standby."""
+    states = []
+    for number, name in enumerate(NODES, 1):
+        values = {} if name in more.get("standby", ()) else attributes or {}
+        pairs = nvpairs("instance_attributes", f"status-{number}", values)
+        transient = f'<transient_attributes id="{number}">{pairs}</transient_attributes>'
+        states.append(history(number, name).replace("<lrm ", f"{transient}<lrm "))
+    sticky = nvpairs("meta_attributes", "defaults", {"resource-stickiness": "100"})
+    more |= {"nodes": NODES, "schema": tools.schema, "rsc_defaults": sticky}
+    return settled(tools, cib(resources, constraints=constraints, status="".join(states), **more))
+
+
+def clone(agent: str, parameters=None, **meta: str) -> str:
+    kind = f'class="ocf" provider="heartbeat" type="{agent}"'
+    options = nvpairs("meta_attributes", "all", {"interleave": "true", **meta})
+    return f'<clone id="all">{options}{vm("one", None, "", parameters, kind)}</clone>'
+
+
+def together(name: str, other: str, more: str = "") -> str:
+    return (
+        f'<rsc_colocation id="c-{name}" rsc="{name}" with-rsc="{other}" score="INFINITY" {more}/>'
+    )
+
+
+def after(name: str, other: str) -> str:
+    return f'<rsc_order id="o-{name}" first="{other}" then="{name}"/>'
+
+
+def prefers(name: str, node: str) -> str:
+    return f'<rsc_location id="l-{name}" rsc="{name}" node="{node}" score="500"/>'
+
+
+def needs(attribute: str) -> str:
+    return (
+        '<rsc_location id="needs" rsc="db"><rule id="r" score="-INFINITY" boolean-op="or">'
+        f'<expression id="e1" attribute="{attribute}" operation="not_defined"/>'
+        f'<expression id="e2" attribute="{attribute}" operation="lt" value="1" type="integer"/>'
+        "</rule></rsc_location>"
+    )
+
+
+class WithDisks(RecordedCluster):
+    """Each guest has its disk in a directory of its name. libvirt does not describe `silent`."""
+
+    async def collect(self, node: str, probes: Sequence[Probe]) -> Facts:
+        xml = "<domain><devices><disk><source file='/srv/{}/disk'/></disk></devices></domain>"
+        names = {p.name: p.script.split()[-1] for p in probes if "dumpxml" in p.script}
+        described = {probe: name for probe, name in names.items() if name != "silent"}
+        return Facts(node, {p: ProbeResult(0, xml.format(n)) for p, n in described.items()})
+
+
+async def predict(tools: Tools, data: bytes, kind: ChangeKind, name: str) -> PredictedChange:
+    async with WithDisks(tools, data) as backend:
+        return await predict_change(backend, plan_change(backend.cluster, kind, name))
+
+
+async def stopped_by(tools: Tools, data: bytes, *sent: Command) -> set[str]:
+    async with WithDisks(tools, data) as backend:
+        return {*stopped_guests(backend.cluster, await predict_side_effects(backend, sent))}
+
+
+async def test_what_runs_with_a_probed_vm_is_held_meanwhile(tools: Tools) -> None:
+    vms = "".join(map(vm, ("db", "web", "cache", "other")))
+    data = at_rest(tools, vms, together("web", "db") + together("cache", "web"))
+    alone = commands.set_maintenance("db"), commands.reprobe("db")
+    assert await stopped_by(tools, data, *alone) == {"web", "cache"}
+    predicted = await predict(tools, data, ChangeKind.REFRESH, "db")
+    assert predicted.actions == ()
+    assert {step.bystander for step in predicted.change.steps} == {None, "web", "cache"}
+
+
+async def test_many_bystanders_are_held_by_one_command(tools: Tools) -> None:
+    names = [f"vm{number}" for number in range(MOST_HOLDS + 1)]
+    orders = "".join(after(name, "all") for name in names)
+    data = at_rest(tools, clone("Dummy") + "".join(map(vm, names)), orders)
+    predicted = await predict(tools, data, ChangeKind.REFRESH, "one")
+    first, *probes, last = predicted.change.commands
+    assert first == commands.set_option("maintenance-mode", "true")
+    assert last == commands.delete_option("maintenance-mode")
+    assert (len(probes), predicted.actions) == (len(NODES), ())
+
+
+@pytest.mark.parametrize("mode", [RescueMode.ABORT, RescueMode.GUARD])
+async def test_a_rescue_holds_the_vm_that_migrates_along(tools: Tools, mode: RescueMode) -> None:
+    move = '<rsc_location id="cli-prefer-db" rsc="db" node="bravo" score="INFINITY"/>'
+    data = at_rest(tools, vm("db", LIVE) + vm("web", LIVE), together("web", "db"))
+    root = etree.fromstring(data)
+    root.find("configuration/constraints").append(etree.fromstring(move))
+    for each in root.iterfind("status/node_state[@uname='alpha']//lrm_resource"):
+        copy = op(
+            each.get("id"), "migrate_to", 9, rc=193, status=-1, source="alpha", target="bravo"
+        )
+        each.append(etree.fromstring(copy))
+    async with RecordedCluster(tools, etree.tostring(root)) as backend:
+        plan = await plan_rescue(backend, backend.cluster.vm("db"), mode)
+    assert ([hold.resource for hold in plan.held], plan.stopped) == (["web"], ())
+    assert plan.objection is None
+    assert commands.reprobe("web") in plan.commands
+
+
+@pytest.mark.parametrize(
+    ("agent", "parameters", "attribute"),
+    [
+        ("ping", {"host_list": "gateway"}, "pingd"),
+        ("ethmonitor", {"interface": "br0"}, "ethmonitor-br0"),
+        ("attribute", {}, "opa-one"),
+        ("OfTheSite", {"attribute": "uplink"}, "uplink"),
+    ],
+)
+async def test_an_attribute_comes_and_goes_with_its_agent(
+    tools: Tools, agent: str, parameters: dict[str, str], attribute: str
+) -> None:
+    resources = clone(agent, parameters) + vm("db") + vm("other")
+    rules = needs(attribute) + prefers("db", "bravo")
+    data = at_rest(tools, resources, rules, {attribute: "1"}, standby=["bravo"])
+    assert (await predict(tools, data, ChangeKind.STOP, "one")).stopped == ("db",)
+    assert await stopped_by(tools, data, commands.delete_standby("bravo")) == {"db"}
+
+
+async def test_a_vm_follows_the_promotion_that_a_start_leads_to(tools: Tools) -> None:
+    resources = clone("Stateful", promotable="true", **{"promoted-max": "2"}) + vm("db")
+    rules = together("db", "all", 'with-rsc-role="Promoted"') + prefers("db", "bravo")
+    data = at_rest(tools, resources, rules, {"master-one": "10"}, standby=["bravo"])
+    assert await stopped_by(tools, data, commands.delete_standby("bravo")) == {"db"}
+    predicted = await predict(tools, data, ChangeKind.RESTART, "one")
+    assert (predicted.objection, str(predicted.actions[-1])) == (None, "start db on alpha")
+
+
+async def test_a_restart_says_where_the_vm_starts(tools: Tools) -> None:
+    data = at_rest(tools, vm("db"), prefers("db", "bravo"))
+    predicted = await predict(tools, data, ChangeKind.RESTART, "db")
+    assert [*map(str, predicted.actions)] == ["stop db on bravo", "start db on bravo"]
+
+
+@pytest.mark.parametrize("ordered", [False, True])
+async def test_an_unmount_kills_the_guests_that_no_order_protects(
+    tools: Tools, ordered: bool
+) -> None:
+    names = ("db", "elsewhere", "silent")
+    resources = clone("Filesystem", {"directory": "/srv/db"}) + "".join(vm(n, LIVE) for n in names)
+    rules = "".join(prefers(name, "alpha") + after(name, "all") * ordered for name in names)
+    stopped = await stopped_by(
+        tools, at_rest(tools, resources, rules), commands.standby("alpha", on=True)
+    )
+    assert stopped == (set() if ordered else {"db", "silent"})
+
+
+@pytest.mark.parametrize("name", ["service", "db"])
+async def test_a_stopped_member_of_a_stopped_group_can_be_started(tools: Tools, name: str) -> None:
+    address = vm("address", attributes='class="ocf" provider="heartbeat" type="IPaddr2"')
+    members = nvpairs("meta_attributes", "service", STOPPED) + address + vm("db", STOPPED)
+    data = at_rest(tools, f'<group id="service">{members}</group>')
+    predicted = await predict(tools, data, ChangeKind.START, name)
+    assert (predicted.objection, str(predicted.actions[-1])) == (None, "start db on alpha")
+
+
+async def test_a_move_names_the_guest_whose_attribute_moves_along(tools: Tools) -> None:
+    flag = vm("one", attributes='class="ocf" provider="pacemaker" type="attribute"')
+    rules = together("one", "web") + needs("opa-one") + prefers("db", "alpha")
+    data = at_rest(tools, vm("web", LIVE) + flag + vm("db"), rules, {"opa-one": "1"})
+    async with RecordedCluster(tools, data) as backend:
+        verdict = (await backend.plan(["web"], "bravo")).verdict
+        assert (await add_later_stops(backend, verdict)).reboots == ("db",)
