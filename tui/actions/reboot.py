@@ -129,6 +129,7 @@ class RollingRebootAction:
             nodes,
             pauses=(Pause.AFTER,) if "pause" in draft.options else (),
             protect="protect" in draft.options,
+            policy=self._runner.policy,
             mark=draft.mark,
             found=draft.examination,
         )

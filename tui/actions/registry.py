@@ -23,7 +23,7 @@ from tui.actions.reboot import ROLLING_REBOOT, RollingRebootAction
 from tui.actions.rescue import ABORT, GUARD, RescueAction
 from tui.actions.services import Services
 from tui.actions.shell import SHELL, ShellAction
-from tui.actions.tuning import DOWNTIME, SPEED, TuneAction, downtime_dialog, speed_dialog
+from tui.actions.tuning import DOWNTIME, SPEED, FinishAction, SpeedAction
 from tui.actions.undo import UNDO, UndoAction
 from tui.actions.unstandby import BRING_BACK, EndStandbyAction
 from tui.actions.why import WHY, ExplainAction
@@ -43,10 +43,8 @@ ACTIONS = (
     Registration(ABORT, lambda g: RescueAction(g.runner, g.queue, abort_or_recover)),
     Registration(EVACUATE, lambda g: EvacuateAction(g.runner, g.queue)),
     Registration(GUARD, lambda g: RescueAction(g.runner, g.queue, lambda _vm: RescueMode.GUARD)),
-    Registration(DOWNTIME, lambda g: TuneAction(g.runner, "Allow more downtime for {0}",
-                                                   downtime_dialog, copies=g.copies)),
-    Registration(SPEED, lambda g: TuneAction(g.runner, "Migrate {0} faster", speed_dialog,
-                                                copies=g.copies)),
+    Registration(DOWNTIME, lambda g: FinishAction(g.runner, g.queue)),
+    Registration(SPEED, lambda g: SpeedAction(g.runner)),
     Registration(BRING_BACK, lambda g: EndStandbyAction(g.runner, g.queue,
                                                         seen=g.session_events.before_standby)),
     Registration(BALANCE, lambda g: BalanceAction(g.runner, g.queue)),

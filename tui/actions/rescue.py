@@ -106,28 +106,27 @@ class RescueAction:
         return NO_VM if vm is None else why_no_rescue(self._runner.context, vm, self._way(vm))
 
     def begin(self, chosen: Selection) -> None:
-        selected = self._runner.vm_or_warn(chosen)
-        if selected is None:
-            return
-        vm, way = selected, self._way(selected)
+        vm = self._runner.vm_or_warn(chosen)
+        if vm is not None:
+            title = RESCUE_TEXTS[self._way(vm)].title.format(vm=vm.id)
+            self._runner.propose(title, lambda _: self.make_dialog(vm))
 
-        async def make(_variant: int) -> Confirmation:
-            if self._can_be_removed(vm):
-                return Confirmation(
-                    lines=(plain(f"The move of {vm.id} is queued, and has not started."),),
-                    enter=Answer("Remove from the queue", lambda: self._remove(vm)),
-                )
-            await self._until_it_copies(vm.id)
-            if self._is_about_to_copy(vm.id):
-                return refused(f"the copy of {vm.id} has not started yet: try again once it has")
-            context, cluster = self._runner.context, self._runner.backend.cluster
-            if reason := why_no_rescue(context, cluster.vm(vm.id) or vm, way):
-                dialog = refused(reason, *_other_ways(vm, cluster.migration(vm.id), reason))
-            else:
-                dialog = proposal_dialog(await propose_rescue(context, vm.id, way), self._rescue)
-            return following_migration(dialog, self._runner, vm.id)
-
-        self._runner.propose(RESCUE_TEXTS[way].title.format(vm=vm.id), make)
+    async def make_dialog(self, vm: VM) -> Confirmation:
+        way = self._way(vm)
+        if self._can_be_removed(vm):
+            return Confirmation(
+                lines=(plain(f"The move of {vm.id} is queued, and has not started."),),
+                enter=Answer("Remove from the queue", lambda: self._remove(vm)),
+            )
+        await self._until_it_copies(vm.id)
+        if self._is_about_to_copy(vm.id):
+            return refused(f"the copy of {vm.id} has not started yet: try again once it has")
+        context, cluster = self._runner.context, self._runner.backend.cluster
+        if reason := why_no_rescue(context, cluster.vm(vm.id) or vm, way):
+            dialog = refused(reason, *_other_ways(vm, cluster.migration(vm.id), reason))
+        else:
+            dialog = proposal_dialog(await propose_rescue(context, vm.id, way), self._rescue)
+        return following_migration(dialog, self._runner, vm.id)
 
     def _can_be_removed(self, vm: VM) -> bool:
         moves = self._runner.backend.cluster.migration(vm.id) is not None

@@ -11,7 +11,6 @@ from tui.actions.move import MoveAction
 from tui.session.audit import AuditService
 from tui.session.doctor import DoctorService
 from tui.session.events import SessionEvents
-from tui.session.forecasts import MigrationWarnings
 from tui.session.health import HealthMonitor
 from tui.session.history import SessionHistory
 from tui.session.logs import LogService, LogSubject
@@ -31,7 +30,6 @@ class Services(Struct, frozen=True):
     queue: QueueService
     moving: MoveAction
     fixing: FixAction
-    copies: MigrationWarnings
     session_events: SessionEvents
     session_history: SessionHistory
     health_monitor: HealthMonitor

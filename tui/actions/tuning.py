@@ -1,8 +1,9 @@
-"""Helps a migration that will not end before its timeout: with more downtime, or more speed."""
+"""Helps a migration that will not end before its timeout: with a choice of ends, or speed."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterator
 from functools import partial
 
 from backends.analysis.moves.forecast import (
@@ -16,10 +17,13 @@ from backends.model import commands
 from backends.model.cluster import VM, Cluster, Migration, Phase
 from backends.model.migration import pause_text
 from backends.model.plan import Command
+from backends.model.replace import replace
 from backends.model.text import rate_text
 from backends.operations.rescue.jobs import tune_migration
+from backends.operations.rescue.steps import RescueMode
 from tui.action import ActionSpec, Scope
 from tui.actions.live_dialog import following_migration
+from tui.actions.rescue import RescueAction
 from tui.dialogs.content import (
     Answer,
     Confirmation,
@@ -31,15 +35,15 @@ from tui.dialogs.content import (
     refused,
 )
 from tui.dialogs.content import warning as warning_line
-from tui.session.forecasts import MigrationWarnings
+from tui.session.queue import QueueService
 from tui.session.runner import NO_VM, ActionRunner, RunningAction
 from widgets.base.marks import Tone
 from widgets.base.selection import Selection
 
 DOWNTIME = ActionSpec(
     "downtime",
-    "Downtime",
-    "Allow the migrating guest to pause for longer",
+    "Finish",
+    "End a stalled migration: allow more downtime, abort it, or keep copying",
     Scope.VM,
     key="D",
     urgent=True,
@@ -53,20 +57,21 @@ SPEED = ActionSpec(
     urgent=True,
 )
 
-MakeTuningDialog = Callable[[VM, Migration | None, int, Callable[[Command], None]], Confirmation]
-"""Makes the proposal in the given variant, from what is known about the migration."""
+LIVE_MS = 1000
+"""Clients of a guest notice if it is paused for longer."""
+
+Then = Callable[[Command], None]
 
 
-class TuneAction:
-    """`title` is a format string that takes the VM's name."""
+class _TuneAction(ABC):
+    title: str
+    """A format string that takes the VM's name."""
 
-    def __init__(
-        self, runner: ActionRunner, title: str, spec: MakeTuningDialog, *, copies: MigrationWarnings
-    ) -> None:
+    def __init__(self, runner: ActionRunner) -> None:
         self._runner = runner
-        self._title = title
-        self._offer = spec
-        self._copies = copies
+
+    @abstractmethod
+    async def _make_dialog(self, vm: VM, variant: int) -> Confirmation: ...
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
         return chosen.vm is not None and cluster.migration(chosen.vm) is not None
@@ -78,19 +83,8 @@ class TuneAction:
         return None if is_migrating else f"{chosen.vm} is not being migrated"
 
     def begin(self, chosen: Selection) -> None:
-        selected = self._runner.vm_or_warn(chosen)
-        if selected is None:
-            return
-        known = selected
-
-        async def make(variant: int) -> Confirmation:
-            cluster = self._runner.backend.cluster
-            vm = cluster.vm(known.id) or known
-            migration = cluster.migration(vm.id)
-            dialog = self._offer(vm, migration, variant, lambda c: self._help(vm.id, c))
-            return following_migration(dialog, self._runner, vm.id)
-
-        self._runner.propose(self._title.format(known.id), make)
+        if (vm := self._runner.vm_or_warn(chosen)) is not None:
+            self._runner.propose(self.title.format(vm.id), partial(self._make_dialog, vm))
 
     def _help(self, vm: str, command: Command) -> None:
         action = RunningAction(
@@ -99,70 +93,80 @@ class TuneAction:
         self._runner.carry_out(action, partial(tune_migration, self._runner.backend, vm, command))
 
 
-Then = Callable[[Command], None]
+class SpeedAction(_TuneAction):
+    title = "Migrate {0} faster"
 
-LIVE_MS = 1000
-"""Clients of a guest notice if it is paused for longer."""
-_STEPS_MS = (10_000, 5_000, 2_000, 1_000, 500)
-
-
-def downtimes_ms(needed_ms: int) -> tuple[int, ...]:
-    """The downtime that the migration needs, and shorter ones that can be tried instead."""
-    return (needed_ms, *(step for step in _STEPS_MS if step < needed_ms))
+    async def _make_dialog(self, vm: VM, variant: int) -> Confirmation:
+        migration = self._runner.backend.cluster.migration(vm.id)
+        dialog = _speed_dialog(vm, migration, partial(self._help, vm.id))
+        return following_migration(dialog, self._runner, vm.id)
 
 
-def downtime_dialog(vm: VM, migration: Migration | None, variant: int, then: Then) -> Confirmation:
-    """Let the guest pause for longer at the end of its migration. `variant` selects how long."""
-    needed_ms = needed_downtime_ms(migration) if migration is not None else None
-    if (
-        migration is None
-        or migration.phase is not Phase.COPYING
-        or needed_ms is None
-        or needed_ms > LONGEST_DOWNTIME_MS
-    ):
-        return refused(_no_downtime(vm, migration))
-    steps = downtimes_ms(needed_ms)
-    shown = variant % len(steps)
-    chosen_ms = steps[shown]
-    command = commands.set_downtime(vm.domain or vm.id, migration.source, chosen_ms)
-    long = chosen_ms > LIVE_MS
-    lines = [
-        plain(f"{vm.id} may pause for up to {pause_text(chosen_ms)} during switch-over."),
-        plain(""),
-        _forecast(migration),
-    ]
-    if long:
-        lines.append(
-            warning_line(
-                f"the guest does not respond for {pause_text(chosen_ms)}: connections may drop, "
-                "and monitoring may report it as down"
-            )
+class FinishAction(_TuneAction):
+    """The three ways out of a copy that does not converge, whoever began it."""
+
+    title = "The migration of {0}"
+
+    def __init__(self, runner: ActionRunner, queue: QueueService) -> None:
+        super().__init__(runner)
+        self._rescues = (
+            RescueAction(runner, queue, lambda _: RescueMode.ABORT),
+            RescueAction(runner, queue, lambda _: RescueMode.GUARD),
         )
-    if chosen_ms < needed_ms:
-        text = f"at the current rate it needs {pause_text(needed_ms)}: with less it may not arrive"
-        lines.append(point(text, Tone.WARN, "⚠"))
+
+    async def _make_dialog(self, vm: VM, variant: int) -> Confirmation:
+        migration = self._runner.backend.cluster.migration(vm.id)
+        if migration is None:
+            return refused(f"{vm.id} is not being migrated")
+        if migration.phase is not Phase.COPYING:
+            return refused(_not_copying(vm, migration))
+        if variant:
+            dialog = await self._rescues[variant - 1].make_dialog(vm)
+        else:
+            dialog = _pause_dialog(vm, migration, partial(self._help, vm.id))
+            dialog = following_migration(dialog, self._runner, vm.id)
+        choices = tuple(_list_choices(migration, variant))
+        return replace(
+            dialog,
+            lines=(*choices, plain(""), *dialog.lines),
+            option="next choice",
+            variants=len(choices),
+            lists_variants=True,
+        )
+
+
+def _list_choices(migration: Migration, chosen: int) -> Iterator[Line]:
+    """Only the chosen pause is named: a figure that changes would look like a change of the plan
+    of an abort."""
+    needed_ms = None if chosen else needed_downtime_ms(migration)
+    texts = (
+        f"Finish with a pause{f' of {pause_text(needed_ms)}' if needed_ms else ''}",
+        f"Abort: the guest stays on {migration.source}",
+        "Keep copying: the timeout will not reboot the guest",
+    )
+    for number, text in enumerate(texts):
+        yield point(text, Tone.STRONG, "▸") if number == chosen else point(text, Tone.TEXT, " ")
+
+
+def _pause_dialog(vm: VM, migration: Migration, then: Then) -> Confirmation:
+    needed_ms = needed_downtime_ms(migration)
+    if needed_ms is None or needed_ms > LONGEST_DOWNTIME_MS:
+        return refused(_no_downtime(vm, migration))
+    command = commands.set_downtime(vm.domain or vm.id, migration.source, needed_ms)
+    pause, is_long = pause_text(needed_ms), needed_ms > LIVE_MS
+    effect = f"the guest does not respond for {pause} during switch-over"
     return Confirmation(
-        lines=(*lines, *_choice(steps, shown), *commands_lines([command])),
-        enter=Answer(f"Allow {pause_text(chosen_ms)}", lambda: then(command)),
-        option="another limit" if len(steps) > 1 else None,
-        variants=len(steps),
-        bad=long,
+        lines=(
+            _forecast(migration),
+            warning_line(f"{effect}: connections may drop") if is_long else point(effect),
+            *commands_lines([command]),
+        ),
+        enter=Answer(f"Allow {pause}", lambda: then(command)),
+        bad=is_long,
     )
 
 
-def _choice(steps_ms: Sequence[int], chosen: int) -> Iterator[Line]:
-    """List all downtimes and mark the selected one, so that the operator sees what the option key
-    does."""
-    if len(steps_ms) < 2:
-        return
-    yield heading("For how long")
-    for number, step_ms in enumerate(steps_ms):
-        tone, mark = (Tone.STRONG, "▸") if number == chosen else (Tone.MUTED, " ")
-        needed = ", enough at the current rate" if number == 0 else ""
-        yield point(f"{pause_text(step_ms)}{needed}", tone, mark)
-
-
-def speed_dialog(vm: VM, migration: Migration | None, _variant: int, then: Then) -> Confirmation:
+def _speed_dialog(vm: VM, migration: Migration | None, then: Then) -> Confirmation:
     """Let the migration run faster, if that is known to help."""
     if migration is None:
         return refused(f"{vm.id} is not being migrated")
@@ -209,12 +213,8 @@ def _forecast(migration: Migration) -> Line:
     return point(forecast.text, tone, "⚠" if forecast.bad else "•")
 
 
-def _no_downtime(vm: VM, migration: Migration | None) -> str:
-    if migration is None:
-        return f"{vm.id} is not being migrated"
-    if migration.phase is not Phase.COPYING:
-        return _not_copying(vm, migration)
-    if needed_downtime_ms(migration) is None and (migration.iteration or 1) <= 1:
+def _no_downtime(vm: VM, migration: Migration) -> str:
+    if not migration.pass_bytes:
         return (
             f"the first pass over the memory of {vm.id} is still running, so the pause that it "
             "needs is not known yet. Try again in a moment"

@@ -81,7 +81,6 @@ class Controller:
             queue=queue,
             moving=self.move_action,
             fixing=self.fix_action,
-            copies=self.migration_warnings,
             session_events=self.session_events,
             session_history=self.session_history,
             health_monitor=self.health_monitor,

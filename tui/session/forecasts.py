@@ -10,6 +10,7 @@ from backends.analysis.preconditions import unprotected
 from backends.model.cluster import Cluster
 from backends.model.text import clock_text
 from backends.model.timeline import Severity
+from backends.operations.rescue.recovery import is_protected
 from tui.session.runner import ActionRunner
 from widgets.base.text import escape_control
 
@@ -36,16 +37,18 @@ class MigrationWarnings:
         migration = cluster.migration(vm)
         if known is None or migration is None:
             return
+        if is_protected(self._runner.journal, cluster, vm):
+            return  # vmferry converges or aborts it by itself
         left_s = reboots_in_s(known, migration)
         end = "If the migration fails, the guest stays where it is"
         if left_s is not None:
             end = f"Pacemaker will REBOOT its guest at {clock_text(cluster.taken_at + left_s)}"
         barred = unprotected(cluster, known)
-        ways = "Press g to prevent that, or a to abort."
+        ways = "Press D to finish it with a longer pause, abort it, or keep copying."
         if barred is not None:
-            ways = f"It can be neither guarded nor aborted: {barred.option}."
+            ways = f"It can be neither guarded nor aborted: {barred.option}. D allows a pause."
         self._runner.ui.notify(
-            f"{end}. {ways} D allows a longer pause; S raises the speed limit.",
+            f"{end}. {ways}",
             f"The migration of {escape_control(vm)} is {forecast.kind.value}",
             severity="warning",
             timeout_s=20,

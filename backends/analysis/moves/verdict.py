@@ -311,7 +311,7 @@ def _steps(vm: VM, verdict: Verdict, *, keep: bool) -> Iterator[str]:
     if vm.id in verdict.expected_failures:
         yield f"Pacemaker tries to migrate {vm.id} live to {verdict.node}; that is expected to fail"
         if vm.id not in verdict.reboots:
-            yield f"{vm.id} keeps running, and is blocked until you recover it"
+            yield f"{vm.id} keeps running, and is blocked until it has been recovered"
             return
         yield f"wait until Pacemaker has stopped {vm.id} and has dealt with the failure"
     elif vm.id in verdict.reboots:

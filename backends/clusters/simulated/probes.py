@@ -191,7 +191,7 @@ def _job_of(state: State, host: Host, probe: Probe) -> str:
 def _completed_job(state: State, host: Host, probe: Probe) -> str:
     domain = probe.name.removeprefix("completed ")
     jobs = (guest.completed_job for guest in state.on(host.name) if guest.domain == domain)
-    return _lines(f"{name}={value}" for job in jobs for name, value in job.items())
+    return _lines(f"{name}: {value}" for job in jobs for name, value in job.items())
 
 
 def _allowed_pause(state: State, host: Host, probe: Probe) -> str:

@@ -155,6 +155,16 @@ def _stubborn(world: World) -> Script:
     yield from _move_first(world, guest)
 
 
+def _hot(world: World) -> Script:
+    """A guest converges only if it is slowed down, and has Pacemaker's default timeout."""
+    if (guest := _first_live(world)) is not None:
+        guest.dirty_rate_bytes_per_s = 1.3 * guest_link(world, guest)
+        guest.working_set_bytes = 0.25 * guest.memory_bytes
+        guest.migrate_to_timeout_s = None
+        world.state.touch(guest)
+    yield from ()
+
+
 def _failed(world: World) -> Script:
     """A migration has failed and its VM is blocked; a ban was left behind."""
     guest = _first_live(world)
@@ -354,6 +364,7 @@ _SCENARIOS: Mapping[str, _Scenario] = {
     "busy": _Scenario("now and then somebody moves a VM", _busy),
     "calm": _Scenario("nothing happens by itself", _calm),
     "stubborn": _Scenario("a copy never converges and times out", _stubborn),
+    "hot": _Scenario("web1 writes faster than the link carries: move it", _hot),
     "failed": _Scenario("a failed, blocked migration and constraints left behind", _failed),
     "arrival-fails": _Scenario("migrations fail on the target, after the copy", _arrival_fails),
     "stop-fails": _Scenario("after a migration, the source node is fenced", _stop_fails),

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import re
 import shlex
+import time
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from weakref import WeakKeyDictionary
 
 from backends.analysis.moves.batches import at_once
 from backends.analysis.moves.convergence import pause_budget_ms
@@ -46,24 +48,55 @@ _MEASURED = 2
 """`VIR_DOMAIN_DIRTYRATE_MEASURED`"""
 
 
+SAMPLE_HOLDS_S = 30.0
+_samples: WeakKeyDictionary[Backend, dict[tuple[str, ...], tuple[float, GuestSample]]] = (
+    WeakKeyDictionary()
+)
+"""With the time of each. A plan that is made again, as a dialog does for each of its choices, thus
+neither waits nor differs."""
+
+
 async def estimate_migrations(
     backend: Backend, journal: Journal, trips: Sequence[Trip], policy: MigrationPolicy
 ) -> tuple[Estimate, ...]:
     """The forecast for each trip. It takes a second to sample the dirty rates; a read-only backend
     does without them."""
+    oldest = time.monotonic() - SAMPLE_HOLDS_S
+    samples = {key: each for key, each in _samples.get(backend, {}).items() if each[0] > oldest}
+    missing = [trip for trip in trips if _key(*trip) not in samples]
+    for trip, sample in zip(missing, await _sample_guests(backend, missing), strict=True):
+        samples[_key(*trip)] = time.monotonic(), sample
+    _samples[backend] = samples
+    earlier, leaving = journal.results.read(backend.cluster), Counter(vm.node for vm, _ in trips)
+    return tuple(
+        estimate_migration(
+            vm,
+            target,
+            samples[_key(vm, target)][1],
+            earlier,
+            pause_budget_ms(vm, policy),
+            sharing=min(leaving[vm.node], max(1, at_once(backend.cluster))),
+        )
+        for vm, target in trips
+    )
+
+
+def _key(vm: VM, target: str) -> tuple[str, ...]:
+    return vm.id, vm.state, vm.node or "", target
+
+
+async def _sample_guests(backend: Backend, trips: Sequence[Trip]) -> list[GuestSample]:
     # Imported here, so that the board appears before the doctor is loaded.
     from backends.doctor.checks.resource.timeouts import link_bytes_per_s, link_probe
 
-    cluster, vms = backend.cluster, {vm.id: vm for vm, _ in trips}
-    leaving = Counter(vm.node or "" for vm in vms.values())
     links = link_probe({target for _, target in trips})
     facts = await backend.examine(
         {
-            node: (links, _guest_probe(backend, [vm for vm in vms.values() if vm.node == node]))
-            for node in leaving
+            node: (links, _guest_probe(backend, [vm for vm, _ in trips if vm.node == node]))
+            for node in {vm.node or "" for vm, _ in trips}
         }
     )
-    earlier, estimates = journal.results.read(cluster), []
+    samples = []
     for vm, target in trips:
         outputs = facts[vm.node or ""].outputs
         stats = _parse_domstats(outputs.get(_GUESTS, NO_ANSWER).stdout, vm.domain or vm.id)
@@ -74,10 +107,8 @@ async def estimate_migrations(
             stats.get("balloon.rss", 0) << 10 or None,
             link_bytes_per_s(outputs.get(links.name, NO_ANSWER).stdout).get(target),
         )
-        sharing = min(leaving[vm.node or ""], max(1, at_once(cluster)))
-        budget_ms = pause_budget_ms(vm, policy)
-        estimates.append(estimate_migration(vm, target, sample, earlier, budget_ms, sharing))
-    return tuple(estimates)
+        samples.append(sample)
+    return samples
 
 
 def _guest_probe(backend: Backend, vms: Sequence[VM]) -> Probe:

@@ -34,6 +34,7 @@ from backends.model.text import some_of
 from backends.operations.core.measurements import Trip, estimate_migrations
 from backends.operations.core.protection import BLOCK, protections
 
+_MOST_FORECASTS = 3
 _OPTION_TEXTS = {
     AUTO_CONVERGE: "auto-converge, which slows the guest down until the copy catches up",
     PARALLEL: "parallel streams",
@@ -75,7 +76,7 @@ class Safeguards(Struct, frozen=True):
 async def plan_safeguards(
     backend: Backend,
     journal: Journal,
-    actions: Iterable[Action],
+    actions: Sequence[Action],
     policy: MigrationPolicy = DEFAULT_POLICY,
     first: Sequence[Command] = (),
 ) -> Safeguards:
@@ -85,6 +86,9 @@ async def plan_safeguards(
     trips = _find_trips(cluster, actions)
     if not trips:
         return Safeguards()
+    if any(vm.memory_bytes is None or vm.domain is None for vm, _ in trips):
+        cluster = await backend.settled()  # libvirt's first answers may still be on their way
+        trips = _find_trips(cluster, actions)
     vms = [vm for vm, _ in trips]
     forecasts, (denied, doubt) = await asyncio.gather(
         estimate_migrations(backend, journal, trips, policy), _ask_permissions(backend, vms)
@@ -110,7 +114,7 @@ async def plan_safeguards(
         after=await _plan_restoring(backend, before, first),
         forecasts=forecasts,
         notes=(
-            *(estimate_text(each) for each in forecasts if each not in doubtful),
+            *_summarize([each for each in forecasts if each not in doubtful]),
             *_describe(planned, exposed),
         ),
         warnings=(
@@ -226,6 +230,13 @@ async def _plan_restoring(
     return await run_in_thread(
         lambda: restoring(cib, overridden_by(cib, overrides, first), (*first, *overrides))
     )
+
+
+def _summarize(forecasts: Sequence[Estimate]) -> list[str]:
+    if len(forecasts) <= _MOST_FORECASTS:
+        return [*map(estimate_text, forecasts)]
+    longest = max(forecasts, key=lambda each: each.duration_s[1] if each.duration_s else 0)
+    return [f"the longest of {len(forecasts)} migrations: {estimate_text(longest)}"]
 
 
 def _describe(planned: Sequence[Safeguard], exposed: Sequence[str]) -> Iterator[str]:

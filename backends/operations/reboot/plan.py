@@ -12,10 +12,12 @@ from backends.model import findings as doctor
 from backends.model.audit import Shutdown
 from backends.model.cluster import Cluster, NodeKind
 from backends.model.errors import BadConfiguration, Refused, Unknown
+from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from backends.model.reboot import Pause, Problem, RollingReboot
 from backends.model.replace import replace
 from backends.operations.core.marks import new_mark
 from backends.operations.core.protection import protections, with_on_fail_block
+from backends.operations.core.safeguards import can_protect
 from backends.operations.core.steps import require_node, require_vm
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationPlan
@@ -48,6 +50,7 @@ async def plan_rolling_reboot(
     restarted: Collection[str] = (),
     shut_down: Collection[str] = (),
     protect: bool = False,
+    policy: MigrationPolicy = DEFAULT_POLICY,
     mark: str | None = None,
     found: Examination | None = None,
 ) -> RollingRebootPlan:
@@ -56,6 +59,7 @@ async def plan_rolling_reboot(
     `command`: reboots a node; empty if the operator works on it by hand. `restarted`, `shut_down`:
     what becomes of the VMs that cannot migrate live; a node with any other such VM is left out.
     `protect`: set `on-fail=block` until the end, so that no failed migration restarts its guest.
+    The default `policy` does the same, where all VMs allow it.
     `mark`, `found`: of an earlier plan, so that another variant needs no new examination.
     Raises `BadConfiguration`, `Unknown`, and `Refused` if no node may leave service now.
     """
@@ -68,6 +72,8 @@ async def plan_rolling_reboot(
     if (reason := why_not_now(cluster, order[0], mark, voters(cluster))) is not None:
         raise Refused(reason)
     found = found or await find_problems(backend)
+    if policy.protect and not protect:
+        protect = await can_protect(backend, [vm for vm in cluster.vms if vm.node in order])
     turns: list[Turn] = []
     left_out: dict[str, str] = {}
     undecided: dict[str, tuple[str, ...]] = {}
@@ -81,6 +87,7 @@ async def plan_rolling_reboot(
         shut_down=tuple(shut_down),
         accepted=tuple(each.key for each in found.problems if not each.passes),
         protect=protect,
+        policy=policy,
         starts=tuple(start for each in found.shutdowns.values() for start in each.start),
         voters=voters(cluster),
         without_libvirt=tuple(node.name for node in cluster.nodes if not has_libvirt(node)),

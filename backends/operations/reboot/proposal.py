@@ -40,7 +40,9 @@ async def propose_reboot(
     """`plan`: as the operator's choices have made it."""
 
     async def run(_: RebootProposal, report: ProgressCallback) -> None:
-        await rolling_reboot(context.backend, plan, context.journal, report, on_queue)
+        await rolling_reboot(
+            context.backend, plan, context.journal, report, on_queue, policy=context.policy
+        )
 
     draft = _draft(context, plan, run)
     live = sum(len(turn.evacuation.having(WAY, Outcome.LIVE)) for turn in plan.turns)
@@ -70,7 +72,7 @@ async def propose_rest(
     async def run(_: RebootProposal, report: ProgressCallback) -> None:
         with lock_reboot(context) as entry:
             await continue_rolling_reboot(
-                backend, entry, journal, report, on_queue, accepted=accepted
+                backend, entry, journal, report, on_queue, accepted=accepted, policy=context.policy
             )
 
     draft = _draft(context, plan, run)

@@ -342,7 +342,7 @@ class _Pilot:
         if outcome is MoveOutcome.MOVED and not self._is_moved_to(target):
             result = await record_result(self._backend, self._journal, vm, source, target)
             if result is not None:
-                self._report(Progress(vm.id, Stage.PROVING, str(result), result=result))
+                self._report(Progress(vm.id, Stage.DONE, str(result), result=result))
 
     def _is_moved_to(self, target: str | None) -> bool:
         """Whether a move is taking the VM there, which sees to its end itself."""

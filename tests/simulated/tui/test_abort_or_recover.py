@@ -220,7 +220,7 @@ async def test_a_stalled_copy_is_named_once_and_more_downtime_lets_it_arrive(
         assert boots(operator) == before
 
 
-async def test_a_long_downtime_is_called_that_and_a_smaller_step_may_be_chosen(
+async def test_one_dialog_offers_to_finish_to_abort_or_to_keep_copying(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     async with at_the_app(backend, journal) as operator:
@@ -230,23 +230,22 @@ async def test_a_long_downtime_is_called_that_and_a_smaller_step_may_be_chosen(
         await operator.until_sees("REBOOT in")
         operator.board.select("web1")
         await operator.press("D")
-        await operator.until_sees("Allow more downtime for web1")
+        await operator.until_sees("Finish with a pause of")
         dialog = operator.app.screen
         label = str(dialog.query_one("#confirm", Button).label)
         seconds = float(label.removeprefix("Allow ").removesuffix(" s"))
         assert seconds > 1
         await operator.until_sees(f"the guest does not respond for {seconds:g} s")
         await operator.until_sees("connections")
-        await operator.until_sees(f"{seconds:g} s, enough at the current rate")
-        for step in ("5 s", "2 s", "1 s"):
-            if float(step.removesuffix(" s")) < seconds:
-                await operator.press("o")
-                await operator.until_sees(f"Allow {step}")
-        await operator.until_sees("with less it may still not arrive")
-        assert not operator.sees("does not respond")
+        before = boots(operator)
+        for key, choice in (("down", "Abort"), ("down", "Keep copying"), ("up", "Abort")):
+            await operator.press(key)
+            await operator.until(lambda c=choice: operator.sees(f"▸   {c}"), choice)
+        assert not writes(operator)
         await confirm(operator)
-        await operator.until(lambda: bool(writes(operator)), "sent")
-        assert writes(operator) == ["virsh migrate-setmaxdowntime web1 1000"]
+        await operator.until(lambda: "virsh domjobabort web1" in writes(operator), "aborted")
+        await operator.until(lambda: not operator.controller.runner.under_way, "recovered")
+        assert (vm_of(operator, "web1").node, boots(operator)) == ("alpha", before)
 
 
 async def test_speed_says_what_is_known_and_what_is_not(

@@ -20,9 +20,8 @@ from tui.actions.checklist import ChecklistAction
 from tui.actions.clear import ClearAction
 from tui.actions.evacuation import EvacuateAction
 from tui.actions.rescue import RescueAction
-from tui.actions.tuning import TuneAction, downtime_dialog
+from tui.actions.tuning import SpeedAction
 from tui.actions.unstandby import EndStandbyAction
-from tui.session.forecasts import MigrationWarnings
 from widgets.base.selection import Selection
 
 VM = Selection(vm="web1")
@@ -104,9 +103,7 @@ async def test_what_is_not_migrating_is_neither_rescued_nor_helped(
     table: Table, backend: SimulatedBackend
 ) -> None:
     guard = RescueAction(table.runner, table.queue, lambda _vm: RescueMode.GUARD)
-    help_it = TuneAction(
-        table.runner, "Help {0}", downtime_dialog, copies=MigrationWarnings(table.runner)
-    )
+    help_it = SpeedAction(table.runner)
     for act in (RescueAction(table.runner, table.queue, abort_or_recover), guard, help_it):
         assert not act.suits(backend.cluster, VM)
         reason = act.objection(VM)

@@ -14,7 +14,7 @@ from backends.journal.store import Journal
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.reboot import Pause
 from backends.model.replace import replace
-from backends.operations.core.proposal import Level, Remark
+from backends.operations.core.proposal import Context, Level, Remark
 from backends.operations.core.steps import Progress
 from backends.operations.reboot.outdated import outdated as outdated_nodes
 from backends.operations.reboot.plan import plan_rolling_reboot
@@ -186,7 +186,7 @@ async def _begin(requested: _RebootOptions, cli: Invocation) -> None:
             return
         requested = replace(requested, nodes=tuple(reasons))
     examination = await find_problems(backend)
-    make = partial(_plan, backend, examination)
+    make = partial(_plan, cli.context, examination)
     plan = await make(requested)
     if plan.undecided and given.allow_reboot:
         others = (vm for vms in plan.undecided.values() for vm in vms)
@@ -203,16 +203,17 @@ async def _begin(requested: _RebootOptions, cli: Invocation) -> None:
 
 
 async def _plan(
-    backend: Backend, examination: Examination, requested: _RebootOptions
+    context: Context, examination: Examination, requested: _RebootOptions
 ) -> RollingRebootPlan:
     return await plan_rolling_reboot(
-        backend,
+        context.backend,
         requested.nodes,
         command=requested.command,
         pauses=requested.pauses,
         restarted=requested.restarted,
         shut_down=requested.shut_down,
         protect=requested.protect,
+        policy=context.policy,
         found=examination,
     )
 
