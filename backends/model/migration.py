@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import re
-
 from msgspec import Struct
 
+from backends.model.durations import seconds_of
 from backends.model.text import bytes_text, span_text
 
 QEMU_PAUSE_MS = 300
@@ -68,9 +67,10 @@ def pause_text(pause_ms: int) -> str:
 
 
 def parse_pause_ms(text: str) -> int:
-    """`800ms`, `2.5s`, or milliseconds without a unit, as in libvirt. Raises `ValueError`."""
-    match = re.fullmatch(r"([0-9]{1,9}(?:\.[0-9]+(?= ?s))?) ?(ms|s|)", text.strip())
-    pause_ms = round(float(match[1]) * (1000 if match[2] == "s" else 1)) if match else 0
+    """A duration, or milliseconds without a unit, as in libvirt. Raises `ValueError`."""
+    words = f"{text}ms" if text.strip().isdecimal() else text.strip()
+    seconds = seconds_of(words) if words[-1:].isalpha() else None
+    pause_ms = round(min(1000 * (seconds or 0), LONGEST_PAUSE_MS + 1))
     if not 1 <= pause_ms <= LONGEST_PAUSE_MS:
         longest = pause_text(LONGEST_PAUSE_MS)
         raise ValueError(f"{text!r} is no pause between 1 ms and {longest}, such as 800ms or 2s")

@@ -14,7 +14,7 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 
-from bench import changes, far, migrations, past, verdicts, wire
+from bench import changes, far, logs, migrations, past, verdicts, wire
 from bench.board import VMFERRY, board, command_s
 from bench.result_row import Row
 from lab import Lab
@@ -30,6 +30,7 @@ PARTS = (
     "past",
     "wire",
     "changes",
+    "logs",
     "far",
     "forecast",
     "arrival",
@@ -61,6 +62,8 @@ def rows(parts: Sequence[str], rest_s: float) -> Iterator[Row]:
             yield from wire.rows(lab, home, rest_s)
         if "changes" in parts:
             yield from changes.rows(lab, home)
+        if "logs" in parts:
+            yield from logs.rows(lab, home)
         if "far" in parts:
             yield from far.rows(lab)
         if "forecast" in parts:

@@ -53,4 +53,6 @@ class OpenLogsAction:
         subject = chosen.vm or chosen.node
         own = (each for each in events if subject and (each.vm or each.node) == subject)
         times += [each.at for each in own if is_alarm(each)]
-        return max(times, default=self._session_events.marked_restarts.get(chosen.vm or ""))
+        restarts = self._session_events.read_restarts | self._session_events.marked_restarts
+        times += [at for vm, at in restarts.items() if vm == chosen.vm]
+        return max(times, default=None)

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from contextlib import suppress
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
 
+from backends.model.durations import seconds_of
 from backends.model.errors import BadConfiguration
-from tui.cli.durations import seconds_of
 
 _MINUS = str.maketrans("−–", "--")
 """Dashes that browsers and word processors put in place of a minus."""

@@ -175,7 +175,6 @@ class LogService:
             self._why_empty(),
             self.subject.vm,
             self.moment,
-            self.only != LogFilter(),
             self._clock(),
         )
 
@@ -198,6 +197,5 @@ class LogService:
             return "The logs are being read."
         since = moment_text(self._since, self._clock())
         period = f"since {since}" if self.moment is None else f"in this period, from {since}"
-        if self.only != LogFilter():
-            return f"No line matches {period}. Esc shows all, - reads further back."
-        return f"No line {period}. Press - to read further back."
+        lines = "No line" if self.only == LogFilter() else "No line matches"
+        return f"{lines} {period}. Press - to read further back."

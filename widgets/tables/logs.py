@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from msgspec import Struct
-from textual.actions import SkipAction
 from textual.binding import Binding, BindingType
 from textual.events import Click
 from textual.geometry import Size
@@ -41,8 +40,6 @@ class LogContents(Struct, frozen=True):
     vm: str | None = None
     near: float | None = None
     """The cursor goes to the line at this time (epoch seconds), until somebody moves it."""
-    filtered: bool = False
-    """Whether a filter hides lines. Esc removes it first."""
     now: float = 0.0
 
 
@@ -69,12 +66,7 @@ class LogView(PaintedList):
                 tooltip="Read four times as far back"),
         Binding("y", "copy", "Copy", show=False, id="log.copy",
                 tooltip="Copy the line, through the terminal (OSC 52)"),
-        Binding("escape", "back", "Back", show=False, id="log.back",
-                tooltip="Back to the view from which the log was opened"),
     ]  # fmt: skip
-
-    came_from: str | None = None
-    """The view from which the log was opened. Esc goes back there."""
 
     class Highlighted(Message):
         """The cursor is on another line."""
@@ -87,12 +79,6 @@ class LogView(PaintedList):
         """Show another `source`, `level` or `period`."""
 
         what: str
-
-    @dataclass
-    class Back(Message):
-        """Go back to the view from which the log was opened."""
-
-        view: str
 
     @dataclass
     class Watched(Message):
@@ -255,12 +241,6 @@ class LogView(PaintedList):
             text = escape_control(" ".join(words))
             self.app.copy_to_clipboard(text)
             self.notify(text, title="Copied", markup=False)
-
-    def action_back(self) -> None:
-        if self.came_from is None or self._shown.filtered:
-            raise SkipAction
-        self.post_message(self.Back(self.came_from))
-        self.came_from = None
 
     def on_click(self, event: Click) -> None:
         if event.y >= self._head:

@@ -118,6 +118,7 @@ def test_hosts_may_be_words_or_options(vmferry: Vmferry) -> None:
         ),
         ("[clusters.prod]\nhosts = []", ("clusters.prod.hosts: it is empty",)),
         ("[clusters.prod]\nhosts = ['a']\nhsots = 1", ("clusters.prod", "hsots")),
+        pytest.param("a = " + "[" * 2000, ("nested brackets",), id="nested"),
         ("clusters = 3", ("clusters: a table is needed",)),
         ("default = prod", ("not TOML", "line 1")),
         ("[clusters.other]\nhosts = ['a']", ("no cluster 'prod'", "other")),
@@ -133,6 +134,12 @@ def test_a_bad_configuration_says_file_key_and_what_was_expected(
     assert str(path) in ended.err
     for sentence in says:
         assert sentence in ended.err
+
+
+def test_a_path_in_the_home_of_nobody(vmferry: Vmferry, home: Path) -> None:
+    (home / "bad.toml").write_text("[clusters.prod]\nhosts = ['a']\nidentity = '~.ssh/prod'")
+    ended = vmferry("status", "--config", str(home / "bad.toml"), "-c", "prod")
+    assert ended.code == 2 and "'~.ssh/prod'" in ended.err
 
 
 def test_a_configuration_that_cannot_be_read(vmferry: Vmferry, home: Path) -> None:

@@ -73,9 +73,25 @@ async def test_the_logs_of_a_vm_and_then_all(backend: SimulatedBackend, journal:
         await operator.until_sees("web1 is named here")
         assert not operator.sees("and nobody here") and operator.sees("VM web1")
         await operator.press("escape")
-        await operator.until_sees("and nobody here")
-        await operator.press("escape")
         await operator.until(lambda: operator.main.switcher.current_name == "board", "back")
+        await operator.open("logs")
+        await operator.until_sees("and nobody here")
+
+
+async def test_after_a_quiet_time_earlier_lines_are_offered(journal: Journal) -> None:
+    async with at_the_app(SimulatedBackend(4, 24, 1, 0, "night"), journal) as operator:
+        await operator.open("logs")
+        await operator.until_sees("Press - to read further back")
+        await operator.press("minus", "minus", "minus")
+        await operator.until_sees("Result of start operation")
+
+
+async def test_the_logs_of_a_rebooted_vm_open_at_its_incident(journal: Journal) -> None:
+    async with at_the_app(SimulatedBackend(4, 24, 1, 0, "night"), journal) as operator:
+        await operator.until_sees("REBOOTED")
+        operator.board.select("web1")
+        await operator.press("L")
+        await operator.until_sees("Node bravo state is now lost")
 
 
 async def test_text_of_a_log_is_text_and_repeats_are_folded(

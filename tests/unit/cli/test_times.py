@@ -8,9 +8,9 @@ from datetime import UTC, datetime
 
 import pytest
 
+from backends.model.durations import duration_s
 from backends.model.errors import BadConfiguration
 from backends.model.text import duration_text, moment_text, span_text
-from tui.cli.durations import duration_s
 from tui.cli.formats import markdown
 from tui.cli.times import looks_like_time, parse_end, parse_time
 
