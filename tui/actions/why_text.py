@@ -11,6 +11,7 @@ from backends.analysis.health.events import Event
 from backends.analysis.health.problems import Problem, one_for_each_fault
 from backends.analysis.op_history import runs_on_after_failure
 from backends.analysis.placement import in_words
+from backends.analysis.states import is_down
 from backends.history.timeline.grouping import FENCED
 from backends.history.why.text import CASUALTIES, author, fixes, further_failures, outage_text
 from backends.model.cluster import Cluster, VMState
@@ -57,7 +58,7 @@ class KeyThatHelps(NamedTuple):
 
 
 def keys_that_help(cluster: Cluster, subject: str) -> tuple[KeyThatHelps, ...]:
-    """What to press for a VM that migrates, or whose migration has failed."""
+    """What to press for a VM that migrates, whose migration has failed, or that is stopped."""
     vm = cluster.vm(subject)
     if cluster.history_position is not None:
         return ()
@@ -69,6 +70,11 @@ def keys_that_help(cluster: Cluster, subject: str) -> tuple[KeyThatHelps, ...]:
     if vm is not None and vm.state is VMState.BLOCKED and runs_on_after_failure(vm) is not None:
         logs = KeyThatHelps(OPEN_LOGS.key, "show its logs, with the messages of libvirt")
         return KeyThatHelps(ABORT.key, "recover it without restarting the guest"), logs
+    if vm is not None and vm.state is VMState.STOPPED:
+        if not is_down(vm):
+            return (KeyThatHelps("P", "start it"),)
+        if any(failure.resource == subject for failure in cluster.failures):
+            return (KeyThatHelps("C", "clean up its failures, so that Pacemaker tries again"),)
     return ()
 
 
@@ -99,7 +105,7 @@ def _outcome(past: Explanation, at: float) -> Iterator[Content]:
         if each.key is not None:
             what = "remove its constraints" if each.constraints_of else "end the standby"
             yield keyed(each.key, f"{what} (shows a preview first)")
-    title, others = "Other outages (their causes are in the Events view, key 4)", past.others
+    title, others = "Other outages (their causes are in History, key 4)", past.others
     if past.event.vm != past.subject:
         title = CASUALTIES
         others = past.casualties or tuple(dict.fromkeys((*others, *outages([past.event]))))

@@ -51,6 +51,10 @@ async def test_it_teaches_the_drag_the_menu_and_what_a_stopped_vm_needs(journal)
         operator.board.select("staging")
         await operator.until_sees("P Start")
         assert not operator.sees("m Move")
+        await operator.press("w")
+        await operator.until_sees("P start it")
+        await operator.press("P")
+        await operator.until_sees("Start staging")
 
 
 async def test_no_name_of_a_tab_or_a_page_is_cut_at_80_columns(journal) -> None:

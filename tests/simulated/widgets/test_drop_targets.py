@@ -144,7 +144,7 @@ async def test_a_row_can_be_dropped_on_with_the_mouse() -> None:
     async with on_board(make_cluster(32, 64), size=(80, 24)) as hands:
         at = hands.where("web01")
         await hands.mouse_down(at)
-        await hands.hover((2, 10))
+        await hands.hover((2, 1))
         await hands.press("tab")
         await tell(hands, *(Verdict(("web01",), f"node{n:02}", VerdictKind.LIVE)
                             for n in range(2, 33)), best="node31")  # fmt: skip
