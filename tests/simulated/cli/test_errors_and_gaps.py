@@ -3,13 +3,15 @@
 import json
 
 from backends.clusters.simulated import SimulatedBackend
+from backends.model import commands
 
 
 def test_why_and_report_quote_the_real_error(vmferry):
     def failed():
-        backend = SimulatedBackend(3, 12, 1, 0, "failed")
-        for _ in range(120):
-            backend.world.step(0.5)
+        backend = SimulatedBackend(3, 12, 1, 0, "calm")
+        backend.world.fail_next_migration("web1")
+        backend.world.execute(commands.move("web1", "bravo").argv)
+        backend.world.advance(60)
         return backend
 
     entries = json.loads(vmferry("since", "--json", past=failed().record).out)["entries"]

@@ -12,6 +12,7 @@ from msgspec import Struct
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.errors import Refused, WorkflowFailed
+from backends.model.names import find_vm
 from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.operations.core.proposal import Context, Level, Remark
@@ -210,8 +211,8 @@ async def _plan(
         requested.nodes,
         command=requested.command,
         pauses=requested.pauses,
-        restarted=requested.restarted,
-        shut_down=requested.shut_down,
+        restarted=tuple(find_vm(context.backend.cluster, vm).id for vm in requested.restarted),
+        shut_down=tuple(find_vm(context.backend.cluster, vm).id for vm in requested.shut_down),
         protect=requested.protect,
         policy=context.policy,
         found=examination,
