@@ -75,10 +75,6 @@ def find_missing(
 ) -> Iterator[str]:
     """What guests need there, and nothing starts at boot. `disks`: the paths of theirs. `managed`:
     the directories that Pacemaker mounts."""
-    if not answers.get(_AUTOSTART.name, NO_ANSWER).ok:
-        yield f"not checked whether libvirt starts a VM when {node} boots"
-    if not answers.get(_ENABLED.name, NO_ANSWER).answered:
-        yield f"not checked whether the cluster starts when {node} boots"
     services = {
         each.agent.rpartition(":")[2].removesuffix(".service") for each in cluster.resources
     }
@@ -88,6 +84,13 @@ def find_missing(
         used = any(disk.startswith(f"{path}/") for disk in disks)
         if when == "manual" and used and path not in managed:
             yield f"nothing mounts {path} when {node} boots: no guest with a disk there can return"
+
+
+def find_doubts(node: str, answers: Answers) -> Iterator[str]:
+    if not answers.get(_AUTOSTART.name, NO_ANSWER).ok:
+        yield f"whether libvirt starts a VM when {node} boots"
+    if not all(answers.get(each.name, NO_ANSWER).answered for each in (_ENABLED, _MOUNTS)):
+        yield f"whether the cluster and its storage start when {node} boots"
 
 
 def cluster_filesystems(answers: Answers) -> tuple[str, ...]:

@@ -1,6 +1,7 @@
 """May this node go down, and will it come back? Changes nothing.
 
-The audit, the end of an evacuation, the rolling reboot and the fence test all rely on this answer.
+Evacuation, rolling reboot and fence test all ask this. It rests on the same survey and the same
+rules for storage as the audit.
 """
 
 from __future__ import annotations
@@ -76,10 +77,10 @@ def _judge(
         *(each.text for each in served if not each.passes),
         *boot.find_missing(cluster, node, own.outputs, disks, mounted),
         *_find_boot_faults(node, report),
-        *(f"not known: {doubt}" for doubt in survey.doubts),
     ]
+    doubts = [*survey.doubts, *boot.find_doubts(node, own.outputs)]
     if not own.daemons:
-        warnings.append(f"not checked whether {node} serves storage")
+        doubts.append(f"whether {node} serves storage")
     if unfenced := why_unfenced(cluster, survey.fencing, loss):
         warnings.append(f"if {node} hangs on its way down, the cluster waits: {unfenced}")
     return Shutdown(
@@ -90,6 +91,7 @@ def _judge(
         ),
         waits=tuple(each.text for each in (*stale, *served) if each.passes),
         warnings=tuple(warnings),
+        doubts=tuple(doubts),
         start=boot.start_commands(node, own.outputs),
         cluster_filesystems=boot.cluster_filesystems(own.outputs),
         waits_for_all=survey.votes.wait_for_all,

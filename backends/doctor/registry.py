@@ -9,7 +9,7 @@ from backends.doctor.checks.guest import (
     memory,
     whereabouts,
 )
-from backends.doctor.checks.network import certificates, hosts, listener, transport
+from backends.doctor.checks.network import certificates, hosts, listener, membership, transport
 from backends.doctor.checks.resource import (
     cluster,
     config,
@@ -30,6 +30,7 @@ CHECKS = (
     certificates.CHECK,
     transport.CHECK,
     hosts.CHECK,
+    membership.CHECK,
     cluster.CHECK,
     fencing.CHECK,
     config.CHECK,

@@ -182,7 +182,9 @@ class Shutdown(Struct, frozen=True):
     waits: tuple[str, ...] = ()
     """Objections that end by themselves, such as a resync."""
     warnings: tuple[str, ...] = ()
-    """What it will lack after its boot, and what could not be judged."""
+    """What it will lack after its boot, and the storage that it serves and vmferry cannot judge."""
+    doubts: tuple[str, ...] = ()
+    """What could not be asked."""
     start: tuple[Command, ...] = ()
     """Starts the cluster there, if that is not enabled at boot."""
     cluster_filesystems: tuple[str, ...] = ()
@@ -193,7 +195,7 @@ class Shutdown(Struct, frozen=True):
     def remarks(self) -> tuple[str, ...]:
         """For the plan of an operation that takes the node down."""
         waits = (f"vmferry waits for this to clear: {text}" for text in self.waits)
-        return (*waits, *self.warnings)
+        return (*waits, *self.warnings, *(f"not known: {doubt}" for doubt in self.doubts))
 
 
 class AuditChange(Struct, frozen=True):

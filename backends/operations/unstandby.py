@@ -19,11 +19,7 @@ from backends.model.plan import Action, Verdict
 from backends.model.text import some_of
 from backends.operations.core.completion import advise, complete, with_report
 from backends.operations.core.marks import why_reserved
-from backends.operations.core.preflight import (
-    predict_side_effects,
-    require_permission,
-    wait_until_safe,
-)
+from backends.operations.core.preflight import require_permission, wait_until_safe
 from backends.operations.core.proposal import (
     AnyProposal,
     Context,
@@ -31,6 +27,7 @@ from backends.operations.core.proposal import (
     Remark,
     describe_actions,
 )
+from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,

@@ -7,9 +7,8 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
-from backends.analysis.hosts import why_no_libvirt, why_start_fails
-from backends.analysis.moves.risks import warnings
-from backends.analysis.stops import INTERRUPTING, stopped_guests, why_migration_fails
+from backends.analysis.hosts import why_no_libvirt
+from backends.analysis.stops import INTERRUPTING, stopped_guests
 from backends.backend import Backend
 from backends.model.change import Change, Hold, Outcome, Step
 from backends.model.cluster import VM, Cluster
@@ -36,12 +35,6 @@ class PredictedChange(Struct, frozen=True):
     """The VMs whose guests are stopped, that of the change included."""
     objection: str | None = None
     """Why the change would not have its effect, or would do harm."""
-    risks: tuple[str, ...] = ()
-    """Of the starts and live migrations that it causes."""
-
-    def others(self, change: Change) -> tuple[str, ...]:
-        """The VMs that are stopped besides the one that the change is about."""
-        return tuple(name for name in self.stopped if name != change.vm)
 
 
 async def predict_change(backend: Backend, change: Change) -> PredictedChange:
@@ -61,14 +54,7 @@ async def predict_change(backend: Backend, change: Change) -> PredictedChange:
         or _why_too_short(change, migrating)
         or (_why_fenced(cluster, stopped) if SPECS[change.kind].stops_guest else None)
     )
-    risks = tuple(warnings(cluster, migrating, targets)) if migrating else ()
-    failing = (
-        f"the migration of {action.resource} is expected to fail: {why}"
-        for action in actions
-        if (why := why_migration_fails(cluster, action)) is not None
-    )
-    starts = filter(None, (why_start_fails(cluster, action) for action in actions))
-    return PredictedChange(change, actions, stopped, objection, (*starts, *failing, *risks))
+    return PredictedChange(change, actions, stopped, objection)
 
 
 async def _protect_bystanders(

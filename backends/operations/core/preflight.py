@@ -18,7 +18,7 @@ from backends.model.errors import Refused
 from backends.model.plan import Action, ActionKind, Command, Plan
 from backends.operations.core.facts import require_live as require_live
 from backends.operations.core.protection import protections
-from backends.operations.core.simulation import predict_side_effects as predict_side_effects
+from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,

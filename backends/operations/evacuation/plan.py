@@ -23,8 +23,8 @@ from backends.model.findings import Report
 from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.model.text import all_of
-from backends.operations.core.preflight import predict_side_effects
 from backends.operations.core.protection import protections, with_on_fail_block
+from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import require_node, require_vm
 from backends.operations.evacuation.rules import (
     EvacuatedVM,

@@ -315,6 +315,9 @@ def _leaving(
         why = f"its migration would fail, and it would stay there, blocked: {failing}"
     elif failing is not None:
         fate, why = Outcome.REBOOT, f"its migration would fail: {failing}"
+    elif action is not None and _fate(action) is Outcome.STOP:
+        obstacles = dict.fromkeys(each.reason for each in vm.obstacles if each.node != node)
+        fate, why = Outcome.STOP, "; ".join(obstacles) or action.reason or "no node can run it"
     elif action is not None:
         fate = _fate(action)
         why = vm.live_migration.reason or action.reason or "the scheduler gives no reason"

@@ -10,8 +10,8 @@ from backends.model.errors import Refused
 from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.core.completion import complete
-from backends.operations.core.preflight import predict_side_effects
 from backends.operations.core.proposal import Context, Level, Proposal, Remark, describe_actions
+from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import Progress, ProgressCallback, Stage
 from backends.operations.fixes.rules import VmFix, When, guests_stopped, in_short
 from backends.operations.fixes.run import apply_fix

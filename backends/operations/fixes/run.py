@@ -19,11 +19,8 @@ from backends.backend import Backend, ticking
 from backends.journal.store import Intent, Journal, JournalEntry
 from backends.model.errors import CommandFailed, NotPermitted, Refused, VmferryError, WorkflowFailed
 from backends.model.plan import Action, Command
-from backends.operations.core.preflight import (
-    predict_side_effects,
-    require_permission,
-    wait_until_safe,
-)
+from backends.operations.core.preflight import require_permission, wait_until_safe
+from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,

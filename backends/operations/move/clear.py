@@ -14,8 +14,8 @@ from backends.model.cluster import VM, ConstraintKind
 from backends.model.errors import Refused
 from backends.model.text import all_of, moment_text
 from backends.operations.core.completion import complete, with_report
-from backends.operations.core.preflight import predict_side_effects
 from backends.operations.core.proposal import Context, Level, Proposal, Remark, describe_actions
+from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import ProgressCallback, require_vm
 from backends.operations.move.run import clear
 

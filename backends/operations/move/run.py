@@ -28,7 +28,8 @@ from backends.model.cluster import VM, Cluster
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Action, ActionKind, Plan
 from backends.operations.core.measurements import record_result
-from backends.operations.core.preflight import predict_side_effects, wait_until_safe
+from backends.operations.core.preflight import wait_until_safe
+from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
     CLEARED_WITHIN_S,
     Progress,

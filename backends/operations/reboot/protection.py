@@ -10,7 +10,7 @@ from backends.backend import Backend
 from backends.journal.store import JournalEntry, Note
 from backends.model.errors import Refused
 from backends.model.plan import Command
-from backends.operations.core.preflight import predict_side_effects
+from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
     ProgressCallback,
     Stage,

@@ -1,9 +1,22 @@
 """No operation ends a guest that its plan does not name. The witnesses are those of the search:
 boot ids, and every stop that the scheduler has ordered, even one that the guest escaped."""
 
+import asyncio
+
 import pytest
 
+from backends.journal.store import Journal
+from backends.operations.rescue.run import rescue
+from backends.operations.rescue.steps import RescueMode
+from lab import Lab
+from lab.pace import ENDLESS_MIB_PER_S, UNLIMITED_MIB_PER_S, set_speed
+from search.oracle import find_faults, observe
 from search.trial import Script, replay
+from support.engine.acting import copied, foreign_move, modify
+from support.engine.aftermath import Aftermath
+from support.engine.fixtures import Connect
+from support.waiting import until
+from support.workflow_helpers import carry_out, found
 
 pytestmark = pytest.mark.lab
 TIED = "colocation db1 web2 INFINITY, order db1 web2, colocation web1 app1 INFINITY"
@@ -40,3 +53,30 @@ def test_bystanders_keep_running_or_are_named(script: str, codes: list[int]) -> 
     result = replay(Script.parse(script))
     assert result.faults == [], result.evidence
     assert [code for _, code, _ in result.operations] == codes, result.operations
+
+
+@pytest.mark.variant
+@pytest.mark.parametrize("mode", [RescueMode.ABORT, RescueMode.GUARD, RescueMode.RECOVER])
+async def test_a_rescue_spares_the_vm_that_migrates_along(
+    mode: RescueMode, lab: Lab, connect: Connect, aftermath: Aftermath, journal: Journal
+) -> None:
+    tie = '<rsc_colocation id="tie" rsc="web1" with-rsc="web2" score="INFINITY"/>'
+    modify(lab, f"<constraints>{tie}</constraints>")
+    modify(lab, '<op id="web2-migrate_to" on-fail="block"/>')
+    aftermath.begin()
+    before = observe(lab)
+    async with connect() as backend:
+        set_speed(lab, ENDLESS_MIB_PER_S, ["web1", "web2"])
+        foreign_move(lab, "web2", "bravo")
+        await copied(backend, "web1")
+        await copied(backend, "web2")
+        if mode is RescueMode.RECOVER:
+            lab.run("alpha", "virsh", "domjobabort", found(backend, "web2").domain)
+            await until(lambda: found(backend, "web2").failed, "the failure")
+        task = asyncio.create_task(carry_out(rescue, backend, "web2", mode, journal))
+        await until(lambda: task.done() or found(backend, "web1").maintenance, "the hold")
+        set_speed(lab, UNLIMITED_MIB_PER_S, ["web1", *["web2"] * (mode is RescueMode.GUARD)])
+        await task
+        assert found(backend, "web1").node == found(backend, "web2").node
+    aftermath.check()
+    assert [*find_faults(before, observe(lab), mode, ())] == []

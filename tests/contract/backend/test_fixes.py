@@ -14,7 +14,7 @@ from backends.model import commands
 from backends.model.cluster import Cluster, VMState
 from backends.model.errors import Refused
 from backends.model.plan import ActionKind
-from backends.operations.core.preflight import predict_side_effects
+from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import Stage as Step
 from backends.operations.fixes.deferred import due_fixes, waiting
 from backends.operations.fixes.rules import VmFix, When, guests_stopped, vm_fixes

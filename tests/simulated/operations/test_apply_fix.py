@@ -16,7 +16,7 @@ from backends.model.errors import CommandFailed, Refused, WorkflowFailed
 from backends.model.findings import Effect, Finding, Fix, Report, State, Topic
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.replace import replace
-from backends.operations.core.preflight import predict_side_effects
+from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import Stage
 from backends.operations.fixes.deferred import cancel, due_fixes, waiting
 from backends.operations.fixes.rules import VmFix, When, guests_stopped, vm_fixes

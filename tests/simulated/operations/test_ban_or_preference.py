@@ -11,9 +11,12 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.change import ChangeKind
+from backends.model.migration import MigrationPolicy
 from backends.model.replace import replace
+from backends.operations.change.proposal import propose_change
 from backends.operations.change.rules import plan_change
 from backends.operations.change.run import predict_change
+from backends.operations.core.proposal import Context
 from backends.operations.undo import past_actions
 from simulated.operations.test_changes import make, planned
 from simulated.operations.test_undo import undo
@@ -72,8 +75,9 @@ async def test_a_preference_that_would_move_nothing_is_refused() -> None:
 
 async def test_a_migration_that_fails_was_warned_of_and_is_no_success(journal: Journal) -> None:
     async with calm() as backend:
-        predicted = await predict_change(backend, planned(backend, ChangeKind.BAN, "web1"))
-        assert any("restarts the guest" in risk for risk in predicted.risks)
+        context = Context(backend, journal, policy=MigrationPolicy(protect=False))
+        proposal = await propose_change(context, planned(backend, ChangeKind.BAN, "web1"))
+        assert any("restarts the guest" in warning for warning in proposal.warnings)
         backend.world.fail_next_migration("web1")
         error = await failure_of(make(backend, ChangeKind.BAN, "web1", journal))
         assert "web1 restarted unexpectedly" in error.what
@@ -95,11 +99,12 @@ async def test_the_migration_is_guarded_if_its_target_goes_into_standby(journal:
         assert (backend.world.guest("web1").boots, unfinished(journal)) == (1, [])
 
 
-async def test_the_plan_says_why_a_migration_would_stop_the_guest() -> None:
+async def test_the_plan_says_why_a_migration_would_stop_the_guest(journal: Journal) -> None:
     async with calm() as backend:
         backend.world.stop_libvirt("bravo")
         await backend.refresh()
-        predicted = await predict_change(
-            backend, planned(backend, ChangeKind.PREFER, "web1", node="bravo")
-        )
-        assert predicted.stopped == ("web1",) and "libvirt" in predicted.risks[0]
+        context = Context(backend, journal, policy=MigrationPolicy(protect=False))
+        change = planned(backend, ChangeKind.PREFER, "web1", node="bravo")
+        proposal = await propose_change(context, change)
+        assert proposal.stopped == ("web1",)
+        assert any("libvirt is down on bravo" in warning for warning in proposal.warnings)

@@ -86,7 +86,7 @@ async def test_who_depends_on_it_is_named_and_must_be_confirmed(journal: Journal
         backend.world.guest("web2").after = ("web1",)
         change = planned(backend, ChangeKind.STOP, "web1")
         predicted = await predict_change(backend, change)
-        assert predicted.others(change) == ("web2",)
+        assert {*predicted.stopped} == {change.vm, "web2"}
         error = await failure_of(
             carry_out(make_change, backend, change, journal, confirmed=("web1",))
         )

@@ -11,8 +11,8 @@ from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.errors import Refused, Unknown, WorkflowFailed
 from backends.model.plan import Action
-from backends.operations.core.preflight import predict_side_effects
 from backends.operations.core.proposal import Context
+from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.move.clear import propose_clear
 from backends.operations.move.run import clear, migrate

@@ -11,7 +11,7 @@ from backends.analysis.stops import stopped_guests
 from backends.model import commands as build_commands
 from backends.model.errors import Refused
 from backends.model.plan import Command
-from backends.operations.core.preflight import predict_side_effects
+from backends.operations.core.simulation import predict_side_effects
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
 from backends.pacemaker.cib.edits import apply_commands

@@ -18,7 +18,7 @@ def audit_document(
         "cluster": cluster,
         "survives": audit.is_survived,
         "losses": [_loss(report) for report in audit.reports],
-        "not_known": list(audit.doubts),
+        "not_known": [*audit.caveats, *audit.doubts],
         "fencing": [{"node": node, "proven_at": at} for node, at in fenced.items()],
     }
 

@@ -107,7 +107,7 @@ def _judge_requires(context: CheckContext) -> Iterator[Finding]:
 
 
 def _covered(context: CheckContext, used: list[Resource]) -> Iterator[Finding]:
-    listed = {device.id: targets_of(device.parameters) for device in used}
+    listed = {device.id: targets_of(device.parameters, device.agent) for device in used}
     alone = False
     for node in context.cluster.nodes:
         if node.kind is NodeKind.GUEST or any(
@@ -130,7 +130,7 @@ def _covered(context: CheckContext, used: list[Resource]) -> Iterator[Finding]:
 
 
 def _named(device: Resource) -> str:
-    targets = ", ".join(sorted(targets_of(device.parameters) or ())) or "no node"
+    targets = ", ".join(sorted(targets_of(device.parameters, device.agent) or ())) or "no node"
     return f"{device.id} covers {targets}"
 
 
