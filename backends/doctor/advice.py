@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from backends.analysis.moves.estimate import can_fit_timeout
 from backends.analysis.moves.verdict import make_plan
 from backends.analysis.stops import shutdown_warnings
 from backends.model.cluster import VM, Cluster, ConstraintKind
@@ -19,6 +20,7 @@ FRESH_S = 180.0
 """Seconds after which a report is old: plans then mention its age, and vmferry examines the cluster
 again when the report is needed."""
 _MOST_UNKNOWN = 3
+_TIMEOUT = "timeout of migrate_to"
 
 _BESIDE_DATA = frozenset({"jobs", "secrets"})
 """Findings on storage that decide whether a migration begins, not which data the guest finds."""
@@ -27,11 +29,14 @@ _REMOVE_BANS = frozenset({"leftover constraints", "location"})
 """The checks whose fix removes the bans of a VM."""
 
 
-def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdict:
+def adjust_verdict(
+    cluster: Cluster, verdict: Verdict, report: Report, *, as_configured: bool = False
+) -> Verdict:
     """If a live migration in a verdict is expected to fail, add why, and which guests would reboot.
 
     The actions stay as the scheduler predicted them. What the doctor could not find out is marked
     as not checked. A move that would lose data is refused, be it live or with a restart.
+    `as_configured`: for a migration that is not vmferry's, and so gets no longer timeout.
     """
     if verdict.kind is not VerdictKind.REFUSED:
         lost = tuple(filter(None, (why_data_is_lost(report, each) for each in verdict.actions)))
@@ -50,6 +55,8 @@ def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdic
     stopped: list[str] = []
     for action in migrations(verdict):
         vm, bad = cluster.vm(action.resource), failures(report, action)
+        if vm is not None and not as_configured and can_fit_timeout(vm):
+            bad = tuple(finding for finding in bad if finding.check != _TIMEOUT)
         if vm is not None and bad:
             reasons += _reasons(vm, action, bad)
             failing.append(vm.id)

@@ -48,7 +48,7 @@ async def assess_mobility(backend: Backend, report: Report) -> Mapping[str, Mobi
 def mobility_of(cluster: Cluster, verdict: Verdict, report: Report) -> Mobility:
     """What a verdict means for the VM's mobility, given the doctor's findings."""
     fails = any(failures(report, action) for action in _migrations(verdict))
-    return of_verdict(adjust_verdict(cluster, verdict, report), fails=fails)
+    return of_verdict(adjust_verdict(cluster, verdict, report, as_configured=True), fails=fails)
 
 
 def best_mobility(cluster: Cluster, verdicts: Iterable[Verdict], report: Report) -> Mobility:

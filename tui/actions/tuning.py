@@ -229,10 +229,12 @@ def _no_downtime(vm: VM, migration: Migration) -> str:
 
 def _no_speed(vm: VM, migration: Migration) -> str:
     limit, needed = vm.migration_speed_bytes_per_s, needed_rate_bytes_per_s(migration)
-    if needed is None and migration.rate_bytes_per_s is not None and migration.deadline_s:
+    if needed is None and migration.eta_s is not None and migration.deadline_s:
         return f"{vm.id} migrates fast enough as it is"
     if not limit:
         return f"no speed limit is set for {vm.id}, so there is none to raise"
+    if needed is None:
+        return f"nothing shows so far that {vm.id} needs a higher limit"
     return (
         f"{vm.id} migrates well below its limit of {rate_text(limit)}: a higher one would change "
         "nothing"

@@ -167,6 +167,11 @@ def _is_busy(estimate: Estimate) -> bool:
     return dirty is not None and rates is not None and dirty > rates[0] / 2
 
 
+def can_fit_timeout(vm: VM) -> bool:
+    """Whether a move gives the VM the timeout that it needs."""
+    return vm.settings.migrate_to is not None and vm.memory_bytes is not None
+
+
 def fit_timeout_s(vm: VM, estimate: Estimate) -> int | None:
     """A longer timeout of `migrate_to`, in whole minutes; `None` if the VM's own leaves room."""
     if estimate.first_pass_s is None:

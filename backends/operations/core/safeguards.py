@@ -32,7 +32,7 @@ from backends.model.plan import Action, ActionKind, Command
 from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.core.measurements import Trip, estimate_migrations
-from backends.operations.core.protection import BLOCK, protections
+from backends.operations.core.protection import BLOCK, protections, with_on_fail_block
 
 _MOST_FORECASTS = 3
 _OPTION_TEXTS = {
@@ -62,6 +62,8 @@ class Safeguards(Struct, frozen=True):
     vms: tuple[Safeguard, ...] = ()
     permanent: tuple[str, ...] = ()
     """The VMs that keep `on-fail=block`, as the operator has asked."""
+    denied: tuple[str, ...] = ()
+    """The VMs whose operations this login may not change."""
     before: tuple[Command, ...] = ()
     after: tuple[Command, ...] = ()
     forecasts: tuple[Estimate, ...] = ()
@@ -71,6 +73,19 @@ class Safeguards(Struct, frozen=True):
     @property
     def protected(self) -> tuple[str, ...]:
         return tuple(each.vm for each in self.vms if each.protect)
+
+    def apply_to(self, cluster: Cluster) -> Cluster:
+        """The cluster by which the risks of the operation are judged."""
+        timeouts = {each.vm: each.timeout_s for each in self.vms if each.timeout_s}
+
+        def fit(vm: VM) -> VM:
+            if vm.id in self.denied:
+                return replace(vm, settings=replace(vm.settings, migrate_to=None))
+            return replace(vm, migrate_to_timeout_s=timeouts[vm.id]) if vm.id in timeouts else vm
+
+        return replace(
+            cluster, vms=tuple(map(fit, with_on_fail_block(cluster, self.protected).vms))
+        )
 
 
 async def plan_safeguards(
@@ -110,12 +125,13 @@ async def plan_safeguards(
     return Safeguards(
         vms=tuple(planned),
         permanent=permanent,
+        denied=tuple(denied),
         before=tuple(before),
         after=await _plan_restoring(backend, before, first),
         forecasts=forecasts,
         notes=(
             *_summarize([each for each in forecasts if each not in doubtful]),
-            *_describe(planned, exposed),
+            *_describe(planned, exposed, obstacles),
         ),
         warnings=(
             *map(estimate_text, doubtful),
@@ -239,7 +255,9 @@ def _summarize(forecasts: Sequence[Estimate]) -> list[str]:
     return [f"the longest of {len(forecasts)} migrations: {estimate_text(longest)}"]
 
 
-def _describe(planned: Sequence[Safeguard], exposed: Sequence[str]) -> Iterator[str]:
+def _describe(
+    planned: Sequence[Safeguard], exposed: Sequence[str], obstacles: Mapping[str, str]
+) -> Iterator[str]:
     for text, names in _group({each.vm: _tuning_text(each) for each in planned}):
         if text:
             yield f"{names}, for this move alone: {text}"
@@ -252,7 +270,10 @@ def _describe(planned: Sequence[Safeguard], exposed: Sequence[str]) -> Iterator[
         )
     budgets = list(_group({each.vm: pause_text(each.max_pause_ms) for each in planned}))
     limits = ", ".join(f"{text} ({names})" if budgets[1:] else text for text, names in budgets)
-    yield f"the allowed pause rises up to {limits}; a copy that cannot finish is aborted in time"
+    abort = (
+        "; a copy that cannot finish is aborted in time" if len(obstacles) < len(planned) else ""
+    )
+    yield f"the allowed pause rises up to {limits}{abort}"
 
 
 def _tuning_text(safeguard: Safeguard) -> str:

@@ -58,7 +58,9 @@ def plan_of(result: Result) -> dict:
 
 
 @pytest.mark.parametrize(
-    "options", [RESTART, MIXED, (*RESTART, "--protect")], ids=["restart", "shut down", "protect"]
+    "options",
+    [RESTART, MIXED, (*RESTART, "--no-protect")],
+    ids=["restart", "shut down", "unprotected"],
 )
 def test_three_nodes_are_rebooted_by_the_commands_of_the_plan(
     vmferry: CommandLine, aftermath: Aftermath, lab: Lab, options: tuple[str, ...]
@@ -68,7 +70,8 @@ def test_three_nodes_are_rebooted_by_the_commands_of_the_plan(
         done = vmferry.run(*BEGIN, *options)
     plan = plan_of(done)
     assert order == [each["node"] for each in plan["nodes"]] and order[-1] == last
-    assert done.sent == [each["command"] for each in plan["commands"]]
+    sent = [each for each in done.sent if "migrate-setmaxdowntime" not in each]
+    assert sent == [each["command"] for each in plan["commands"]]
     assert not any(each["due"] for each in done.documents[-1]["nodes"])
 
 
@@ -160,10 +163,8 @@ def test_a_copy_that_fails_stops_the_round_and_its_guest_keeps_running(
 
     with nothing_left(vmferry, aftermath, "alpha"):
         at = "after cli-prefer-web1|--move.*web1"
-        stopped = vmferry.run(*BEGIN, "alpha", "--protect", at=at, then=fail_copy, code=FAILED)
-        assert "vmferry abort web1" in stopped.said and "reboot" not in stopped.sent
-        assert "would now stop web1" in vmferry.run(*BEGIN, "--end", code=REFUSED).said
-        vmferry.run("abort", "web1", "--yes")
+        stopped = vmferry.run(*BEGIN, "alpha", at=at, then=fail_copy, code=FAILED)
+        assert "keeps running on alpha" in stopped.said and "reboot" not in stopped.sent
         vmferry.run(*CONTINUE)
     assert plan_of(vmferry.run(*BEGIN, "--dry-run"))["eta_s"], "migrations have been measured"
 

@@ -17,11 +17,17 @@ from backends.model import commands
 from backends.model.cluster import VMState
 from backends.model.errors import NotPermitted, WorkflowFailed
 from backends.model.migration import MigrationPolicy
+from backends.model.plan import VerdictKind
+from backends.operations.core.completion import with_report
+from backends.operations.core.proposal import Consent, Context
 from backends.operations.core.protection import protections
 from backends.operations.core.safeguards import plan_safeguards
+from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.move.proposal import propose_move
 from backends.operations.move.run import migrate
 from backends.operations.rescue.supervision import supervise
 from backends.operations.resume import find_interrupted, resume
+from backends.operations.runner import run_proposal
 from support.workflow_helpers import (
     carry_out,
     cut_short,
@@ -252,3 +258,14 @@ async def test_a_read_only_vmferry_takes_no_sample(scene):
     scene.backend.writer = None
     [forecast] = (await scene.plan()).forecasts
     assert forecast.duration_s and forecast.dirty_rate_bytes_per_s is None
+
+
+async def test_a_timeout_that_the_doctor_finds_too_short_is_no_obstacle(scene):
+    await scene.given(memory_bytes=4000 * MiB, migrate_to_timeout_s=None)
+    context = await with_report(Context(scene.backend, scene.journal))
+    plan = await plan_evacuation(scene.backend, SOURCE, context.report)
+    assert VM in [move.vm for move in plan.moves]
+    proposal = await propose_move(context, [VM], TARGET)
+    assert (proposal.verdicts[0].kind, proposal.warnings) == (VerdictKind.LIVE, ())
+    await carry_out(run_proposal, proposal, Consent())
+    await scene.check(TARGET)

@@ -1,0 +1,66 @@
+"""The tuning that a forecast calls for, and the operator's budget for the pause."""
+
+from __future__ import annotations
+
+import pytest
+
+from backends.analysis.moves.estimate import GuestSample, estimate_migration, fit_options
+from backends.model.cluster import VM, VMState
+from backends.model.errors import BadConfiguration
+from backends.model.migration import MigrationPolicy, MigrationResult, parse_pause_ms
+from backends.model.vm_settings import VMSettings
+from tui.cli.config import Options, resolve
+
+GiB = 1 << 30
+
+
+def large_vm(options=""):
+    settings = VMSettings(migrate_options=options)
+    return VM("db", VMState.RUNNING, node="alpha", memory_bytes=256 * GiB, settings=settings)
+
+
+@pytest.mark.parametrize(
+    ("own", "link_gib", "dirty_gib", "added"),
+    [
+        ("", 1, 0, []),
+        ("", 1, 1, ["--auto-converge"]),
+        ("", 12, 0, ["--parallel"]),
+        ("--p2p --tunnelled", 12, 0, []),
+        ("--bandwidth 500", 12, 0, []),
+        ("--postcopy", 12, 2, []),
+        (None, 12, 2, []),
+    ],
+)
+def test_options_are_added_only_where_they_help_and_fit(own, link_gib, dirty_gib, added):
+    sample = GuestSample(dirty_gib * GiB, link_bytes_per_s=link_gib * GiB)
+    estimate = estimate_migration(large_vm(own), "bravo", sample, [], 500)
+    assert [each.split()[0] for each in fit_options(large_vm(own), estimate)] == added
+
+
+@pytest.mark.parametrize(
+    ("source", "limit", "counts"),
+    [("bravo", None, True), ("bravo", GiB // 10, False), ("delta", None, False)],
+)
+def test_only_an_unlimited_copy_between_the_same_nodes_measures_the_link(source, limit, counts):
+    slow = MigrationResult("web", source, "alpha", 100, 10 * GiB, speed_limit_bytes_per_s=limit)
+    estimate = estimate_migration(large_vm(), "bravo", GuestSample(0, None, GiB), [slow], 500)
+    assert (estimate.duration_s[0] > 1000) is counts
+
+
+@pytest.mark.parametrize("text", ["", "0", "-1", "1.5", "2 ticks", "nan", "3000s"])
+def test_what_is_no_pause_is_refused(text):
+    with pytest.raises(ValueError, match="800ms"):
+        parse_pause_ms(text)
+
+
+def test_options_override_the_cluster_and_that_the_whole_file(tmp_path):
+    file = tmp_path / "config.toml"
+    cluster = '[clusters.a]\nhosts = ["a"]\nprotect = true\nmax_pause = "2.5s"'
+    file.write_text(f"protect = false\nmax_pause = 800\n{cluster}")
+    assert resolve(Options(config=file)).policy == MigrationPolicy(False, 800)
+    assert resolve(Options(config=file, cluster="a")).policy == MigrationPolicy(True, 2500)
+    given = Options(config=file, cluster="a", no_protect=True, max_pause_ms=50)
+    assert resolve(given).policy == MigrationPolicy(False, 50)
+    file.write_text('max_pause = "soon"')
+    with pytest.raises(BadConfiguration, match="max_pause"):
+        resolve(Options(config=file))
