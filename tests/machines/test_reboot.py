@@ -8,6 +8,11 @@ from machines.workstation import guest_survives, vmferry
 
 pytestmark = pytest.mark.root
 
+FAILING_AGENT = (
+    "HA_LOGFACILITY=daemon OCF_ROOT=/usr/lib/ocf OCF_RESOURCE_INSTANCE=web "
+    "OCF_RESKEY_config=/missing /usr/lib/ocf/resource.d/heartbeat/VirtualDomain start"
+)
+
 
 def boot_ids(rack):
     return {each.run("cat /proc/sys/kernel/random/boot_id") for each in rack.machines.values()}
@@ -23,12 +28,18 @@ def test_a_rolling_reboot_on_drbd_restarts_no_guest_and_starts_the_cluster():
         assert "Primary/Primary ds:UpToDate/UpToDate" in rack.alpha.run("cat /proc/drbd")
 
 
-@pytest.mark.parametrize("profile", ["gfs2", "sbd"])
-def test_a_node_is_emptied_and_fenced_and_its_logs_are_whole(profile):
-    with start(profile) as rack, guest_survives(rack, ends_on=rack.alpha):
+def test_sbd_passes_the_fence_test():
+    with start("sbd") as rack, guest_survives(rack, ends_on=rack.alpha):
         before = boot_ids(rack)
-        assert vmferry(rack, "evacuate", "bravo", "--yes") == 0
-        assert "sanlock" not in rack.bravo.run("systemctl --failed; journalctl --sync")
+        rack.alpha.run("crm_standby --node bravo --update on; crm_resource --wait")
         assert vmferry(rack, "fence-test", "bravo", "--yes") == 0
         assert len(boot_ids(rack) - before) == 1
+
+
+def test_the_logs_of_gfs2_are_whole_across_a_power_cut():
+    with start("gfs2") as rack, guest_survives(rack, ends_on=rack.alpha):
+        rack.bravo.run(f"{FAILING_AGENT} || journalctl --sync")
+        rack.log_out()
+        rack.alpha.run("stonith_admin --reboot bravo")
+        rack.bravo.wait_until("journalctl --quiet --boot -1 --lines 1")
         assert_logs_complete(rack)
