@@ -46,23 +46,19 @@ def test_a_guest_migrates_live_and_its_disk_keeps_what_it_wrote(profile):
 
 
 @pytest.mark.parametrize("profile", PROFILES)
-def test_a_healthy_cluster_raises_no_alarm(profile):
-    with start(profile) as rack:
-        findings = problems(rack)
-    assert [
-        each["seen"]
-        for each in findings
-        if each["state"] != "warning" or not re.search(TRUE_WARNINGS, each["check"] + each["seen"])
-    ] == []
-
-
-@pytest.mark.parametrize("profile", PROFILES)
-def test_a_fault_of_the_storage_is_named_and_stops_the_move(profile, capfd):
+def test_there_is_no_alarm_until_a_fault_which_stops_the_move(profile, capfd):
     with start(profile) as rack, guest_survives(rack, ends_on=rack.alpha):
+        alarms = [each["seen"] for each in problems(rack) if not is_true_warning(each)]
         for fault in FAULTS[profile]:
             fault.cause(rack)
         assert vmferry(rack, "migrate", "web", "bravo", "--yes") == REFUSED
         assert "cli-prefer" not in rack.alpha.run("cibadmin --query --scope constraints")
-    refusal = "".join(capfd.readouterr())
-    print(refusal)
-    assert re.search(f"(would fail|would harm web|also):.*{fault.finding}", refusal)
+    printed = "".join(capfd.readouterr())
+    print(printed)
+    assert alarms == []
+    assert re.search(f"(would fail|would lose data|also:).*{fault.finding}", printed)
+
+
+def is_true_warning(finding):
+    text = f"{finding['check']} {finding['seen']}"
+    return finding["state"] == "warning" and re.search(TRUE_WARNINGS, text)
