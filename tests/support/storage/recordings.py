@@ -45,6 +45,10 @@ def results(profile: str, state: str = HEALTHY, node: str = "alpha") -> dict[str
     }
 
 
+def recorded(profile: str, probe: Probe, state: str = HEALTHY, node: str = "alpha") -> str:
+    return results(profile, state, node)[probe.name].stdout
+
+
 def replay(profile: str, state: str = HEALTHY) -> CheckContext:
     cib = "\n".join(load(profile, state)["cib"]).encode()
     answers = context({node: results(profile, state, node) for node in NODES})

@@ -10,6 +10,7 @@ from backends.doctor.checks.storage.disks import PLACES
 from backends.doctor.checks.storage.lvm import parse_groups, parse_locks, parse_volumes
 from backends.model.findings import Effect, Finding, ProbeResult, State
 from support.storage.cases import Outputs, answer, bad, block, context, disk, places
+from support.storage.recordings import recorded, replay
 
 LSBLK = answer("lsblk-iscsi.json").replace('"0x600140573a2f0c1d"', "null").replace("iscsi", "fc")
 VOLUME = block("/dev/vg-vm/web", LSBLK)
@@ -37,9 +38,9 @@ def test_exclusive_activation_is_understood() -> None:
 
 
 def test_exclusive_locks_are_understood() -> None:
-    (volume,) = parse_volumes(answer("lvs-exclusive.json"))
-    assert parse_locks(answer("lvmlockctl-exclusive")) == {volume.lv_uuid}
-    assert parse_locks(answer("lvmlockctl-shared")) == frozenset()
+    (volume,) = parse_volumes(recorded("lvmlockd", lvm.VOLUMES))
+    assert parse_locks(recorded("lvmlockd", lvm.LOCKS, "exclusive")) == {volume.lv_uuid}
+    assert parse_locks(recorded("lvmlockd", lvm.LOCKS)) == frozenset()
 
 
 @pytest.mark.parametrize(
@@ -76,21 +77,18 @@ def test_a_group_that_is_not_there_is_wrong() -> None:
     assert (State.WRONG, "bravo") in {(each.state, each.node) for each in findings}
 
 
-@pytest.mark.parametrize(
-    ("groups", "volumes", "locks", "fix"),
-    [
-        ("vgs-shared.json", "lvs-shared.json", "lvmlockctl-exclusive", "lvchange -asy vg-vm/web"),
-        ("vgs-clvmd.json", "lvs-exclusive.json", "lvmlockctl-shared", "lvchange -ay vg-vm/web"),
-    ],
-    ids=["lvmlockd", "clvmd"],
-)
-def test_a_volume_that_one_node_keeps_to_itself_is_wrong(
-    groups: str, volumes: str, locks: str, fix: str
-) -> None:
-    hog = seeing(answer(groups), volumes=answer(volumes), locks=locks)
-    (finding,) = bad(found(hog, seeing(answer(groups))))
+def test_a_volume_of_clvmd_that_one_node_keeps_to_itself_is_wrong() -> None:
+    groups = answer("vgs-clvmd.json")
+    (finding,) = bad(found(seeing(groups, volumes=answer("lvs-exclusive.json")), seeing(groups)))
     assert (finding.state, finding.node) == (State.WRONG, "alpha")
-    assert finding.fixes[0].lines == (fix,)
+    assert finding.fixes[0].lines == ("lvchange -ay vg-vm/web",)
+
+
+def test_a_volume_of_lvmlockd_that_one_node_keeps_to_itself_is_wrong() -> None:
+    findings = bad(suite.judge(replay("lvmlockd", "exclusive")))
+    (finding,) = [each for each in findings if each.check == "lvm"]
+    assert (finding.state, finding.node) == (State.WRONG, "alpha")
+    assert finding.fixes[0].lines == ("lvchange -asy vg-san/web-disk",)
 
 
 def test_what_is_not_below_a_guest_may_be_exclusive() -> None:
@@ -128,13 +126,12 @@ def seeing(
     groups: str,
     shared: str | None = None,
     volumes: str | None = None,
-    locks: str = "lvmlockctl-shared",
 ) -> Outputs:
     return {
         lvm.GROUPS.name: groups,
         lvm.SHARED.name: groups if shared is None else shared,
         lvm.VOLUMES.name: volumes or answer("lvs-shared.json"),
-        lvm.LOCKS.name: answer(locks),
+        lvm.LOCKS.name: recorded("lvmlockd", lvm.LOCKS),
     }
 
 

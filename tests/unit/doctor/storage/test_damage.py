@@ -25,6 +25,7 @@ from backends.model.errors import BadAnswer
 from backends.model.findings import ProbeResult
 from support.storage.cases import Outputs, answer, block, context, disk, place
 from support.storage.cases import places as made_places
+from support.storage.recordings import recorded
 
 Parser = Callable[[str], object]
 
@@ -54,10 +55,13 @@ ANSWERS: list[tuple[Parser, str]] = [
     (partial(of_output, iscsi.parse_records), answer("iscsiadm-records")),
     (lvm.parse_groups, answer("vgs-shared.json")),
     (lvm.parse_volumes, answer("lvs-exclusive.json")),
-    (partial(of_output, cluster_filesystems.parse_cluster_mounts), answer("findmnt-gfs2.json")),
+    (
+        partial(of_output, cluster_filesystems.parse_cluster_mounts),
+        recorded("gfs2", cluster_filesystems.MOUNTS),
+    ),
     (cluster_filesystems.parse_lockspaces, answer("dlm-ls-stopped")),
-    (cluster_filesystems.parse_dlm, answer("dlm-status")),
-    (cluster_filesystems.parse_o2cb, answer("o2cb-online")),
+    (cluster_filesystems.parse_dlm, recorded("gfs2", cluster_filesystems.DLM)),
+    (cluster_filesystems.parse_o2cb, recorded("ocfs2", cluster_filesystems.O2CB)),
     (partial(of_output, sanlock.parse_status), answer("sanlock-status")),
     (sanlock.parse_hosts, answer("sanlock-hosts")),
     (locking.parse_settings, SETTINGS),
@@ -126,17 +130,17 @@ def test_the_examination_outlives_any_answer(
         lvm.GROUPS.name: answer("vgs-shared.json"),
         lvm.SHARED.name: answer("vgs-shared.json"),
         lvm.VOLUMES.name: answer("lvs-exclusive.json"),
-        cluster_filesystems.MOUNTS.name: answer("findmnt-gfs2.json"),
-        cluster_filesystems.DLM.name: answer("dlm-status"),
-        cluster_filesystems.LOCKSPACES.name: answer("dlm-ls"),
-        cluster_filesystems.O2CB.name: answer("o2cb-online"),
+        cluster_filesystems.MOUNTS.name: recorded("gfs2", cluster_filesystems.MOUNTS),
+        cluster_filesystems.DLM.name: recorded("gfs2", cluster_filesystems.DLM),
+        cluster_filesystems.LOCKSPACES.name: recorded("gfs2", cluster_filesystems.LOCKSPACES),
+        cluster_filesystems.O2CB.name: recorded("ocfs2", cluster_filesystems.O2CB),
         locking.SETTINGS.name: SETTINGS,
         sanlock.STATUS.name: answer("sanlock-status"),
         sanlock.HOSTS.name: answer("sanlock-hosts"),
     }
     below = answer("lsblk-drbd.json"), answer("lsblk-iscsi.json")
     look = made_places("x", block("/dev/drbd1", below[0]), block("/dev/vg-vm/web", below[1]))
-    gfs2 = place("/srv/vm/a.img", mount=("/dev/drbd1", "gfs2", "/srv/vm"))
+    gfs2 = place("/srv/vms/a.img", mount=("/dev/drbd1", "gfs2", "/srv/vms"))
     outputs: dict[str, Outputs] = {
         node: {
             PLACES: ProbeResult(0, look + gfs2),
@@ -147,7 +151,7 @@ def test_the_examination_outlives_any_answer(
     devices = (
         disk("/dev/drbd1", kind="block"),
         disk("/dev/vg-vm/web", kind="block"),
-        disk("/srv/vm/a.img"),
+        disk("/srv/vms/a.img"),
     )
     made = context(outputs, *devices)
     for finding in (*suite.judge(made), *locking.judge(made)):
