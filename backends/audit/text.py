@@ -90,7 +90,8 @@ def _barriers(barriers: Sequence[Barrier], now: float) -> Iterator[str]:
     others = [each for each in barriers if each.constraint is None]
     for each in others:
         everywhere = {other.node for other in others if other.reason == each.reason} == nodes
-        yield each.reason if everywhere else f"{each.node}: {each.reason}"
+        is_of_node = each.reason.startswith("it is ")
+        yield each.reason if everywhere and not is_of_node else f"{each.node}: {each.reason}"
 
 
 def _author(barrier: Barrier, now: float) -> str:

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.cluster import VM
+from backends.model.migration import MigrationPolicy
 from support.app_operator import STRIDE_S, Operator
 from support.operations import scene
 from support.operations.scene import typed
@@ -96,3 +97,13 @@ async def confirm(operator: Operator) -> None:
 async def at_the_doctor(operator: Operator) -> None:
     await operator.open("doctor")
     await operator.until_sees("examined")
+
+
+async def open_details(operator: Operator) -> None:
+    await operator.until_sees("d Details")
+    await operator.press("ctrl+d")
+
+
+def switch_off_protection(operator: Operator) -> None:
+    """As `--no-protect` does."""
+    operator.controller.runner.policy = MigrationPolicy(protect=False)

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
 
 from backends.backend import Backend
@@ -13,9 +15,10 @@ from backends.model.cluster import VM, Phase
 from backends.model.errors import VmferryError, WorkflowFailed
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from backends.model.plan import Plan
-from backends.operations.core.proposal import AnyProposal
+from backends.operations.core.proposal import AnyProposal, Context
 from backends.operations.core.safeguards import plan_safeguards
 from backends.operations.core.steps import Progress, ProgressCallback, Stage
+from backends.operations.move.proposal import plan_of, propose_move
 from backends.operations.move.run import migrate
 from backends.operations.reboot.progress import unfinished_reboot
 from backends.operations.reboot.run import continue_rolling_reboot
@@ -126,3 +129,15 @@ async def go_on(backend: Backend, journal: Journal) -> None:
 
 async def confirm_and_run(proposal: AnyProposal) -> list[Progress]:
     return await carry_out(run_proposal, proposal, proposal.full_consent)
+
+
+def without_safeguards(commands: Iterable[str]) -> list[str]:
+    """Leave out what sets the operations of a VM for its migration, and takes that back."""
+    return [command for command in commands if "<op " not in command]
+
+
+async def preview_plan(backend: Backend, vm: str, node: str) -> Plan:
+    """What `vmferry preview --no-protect` says."""
+    with TemporaryDirectory() as directory:
+        context = Context(backend, Journal(Path(directory)), policy=MigrationPolicy(protect=False))
+        return plan_of(await propose_move(context, [vm], node))

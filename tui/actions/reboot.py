@@ -13,6 +13,7 @@ from backends.model.cluster import Cluster
 from backends.model.errors import Refused
 from backends.model.reboot import Pause
 from backends.model.replace import replace
+from backends.model.text import some_of
 from backends.operations.core.marks import new_mark
 from backends.operations.core.protection import protections
 from backends.operations.reboot.outdated import outdated
@@ -48,12 +49,6 @@ ROLLING_REBOOT = ActionSpec(
     help="Rolling reboot; their VMs keep running",
     command="rolling-reboot",
 )
-_LEAVE_OUT, _RESTART, _SHUT_DOWN = range(3)
-_OPTIONS = {
-    _LEAVE_OUT: "not live: skip node",
-    _RESTART: "not live: restart VM",
-    _SHUT_DOWN: "not live: shut VM down",
-}
 
 
 @dataclass(slots=True)
@@ -67,12 +62,26 @@ class _Draft:
     needing: Mapping[str, str] = field(default_factory=dict)
     """The nodes that need a reboot, and why."""
 
-    def switches(self, cluster: Cluster, turns: Sequence[Turn]) -> Iterator[Switch]:
+    def switches(
+        self, cluster: Cluster, turns: Sequence[Turn], undecided: Sequence[str] = ()
+    ) -> Iterator[Switch]:
         live = {turn.node: f"{len(turn.evacuation.moves)} live" for turn in turns}
-        nodes = members(cluster)
+        nodes, chosen = members(cluster), self.chosen_nodes(cluster)
         for node, key in zip(nodes, chain("123456789", repeat("")), strict=False):
-            notes = "; ".join(filter(None, (live.get(node, "left out"), self.needing.get(node))))
-            yield self.nodes.switch(node, key, f"{node:<{max(map(len, nodes))}}  {notes}")
+            notes = "; ".join(
+                filter(
+                    None,
+                    (
+                        live.get(node, "not possible" if node in chosen else ""),
+                        self.needing.get(node),
+                    ),
+                )
+            )
+            switch = self.nodes.switch(node, key, f"{node:<{max(map(len, nodes))}}  {notes}")
+            yield replace(switch, on=node in live)
+        if undecided:
+            yield self.options.switch("restart", "r", f"restart {some_of(undecided)} elsewhere")
+            yield self.options.switch("shut down", "w", "or shut down while the node is away")
         if 0 < len(self.needing) < len(nodes):
             yield self.options.switch("outdated", "n", "only outdated nodes")
         yield self.options.switch("pause", "t", "pause each time a node is back")
@@ -113,7 +122,7 @@ class RollingRebootAction:
             )
             runner.propose("Reboot the nodes one after the other", make)
 
-    async def _make(self, draft: _Draft, variant: int) -> Confirmation:
+    async def _make(self, draft: _Draft, _variant: int) -> Confirmation:
         self._queue.require_free(alone=True)
         backend = self._runner.backend
         if draft.examination is None:  # it takes seconds
@@ -135,16 +144,14 @@ class RollingRebootAction:
         )
         plan = await make()
         undecided = [vm for vms in plan.undecided.values() for vm in vms]
-        if undecided and variant != _LEAVE_OUT:
-            plan = await make(
-                restarted=undecided if variant == _RESTART else (),
-                shut_down=undecided if variant == _SHUT_DOWN else (),
-            )
+        if undecided and "shut down" in draft.options:
+            plan = await make(shut_down=undecided)
+        elif undecided and "restart" in draft.options:
+            plan = await make(restarted=undecided)
         context = replace(self._runner.context, report=draft.examination.report)
         proposal = await propose_reboot(context, plan, self._queue.watch)
-        dialog = proposal_dialog(proposal, self._start, draft.switches(backend.cluster, plan.turns))
-        option = _OPTIONS[variant] if undecided else None
-        return replace(dialog, option=option, variants=len(_OPTIONS))
+        switches = tuple(draft.switches(backend.cluster, plan.turns, undecided))
+        return proposal_dialog(proposal, self._start, switches)
 
     async def _make_rest(self, choices: Choices, _variant: int) -> Confirmation:
         self._queue.require_free(alone=True)

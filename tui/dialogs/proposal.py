@@ -106,5 +106,5 @@ def _details(proposal: AnyProposal) -> Iterator[Line]:
     if proposal.commands != proposal.main_commands:
         yield from commands_lines(proposal.commands)
     if proposal.risks:
-        yield heading("With every live migration")
+        yield heading("Good to know")
         yield from map(point, proposal.risks)

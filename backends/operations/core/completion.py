@@ -16,14 +16,15 @@ from backends.audit.impact import audit_moves
 from backends.doctor.advice import adjust_verdict, age_in_words, remarks
 from backends.model.audit import AuditChange
 from backends.model.cluster import Cluster
-from backends.model.errors import VmferryError
+from backends.model.commands import standby
+from backends.model.errors import CommandFailed, VmferryError
 from backends.model.findings import Finding, Report, State, Topic
 from backends.model.plan import ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.operations.core.facts import Judgement, find_moves, judge_actions
 from backends.operations.core.proposal import AnyProposal, Context, Level, P, Proposal, Remark
 from backends.operations.core.protection import protections, with_on_fail_block
-from backends.operations.core.safeguards import plan_safeguards
+from backends.operations.core.safeguards import Safeguards, plan_safeguards
 from backends.operations.core.steps import require_vm
 
 _MOST_MAIN_COMMANDS = 3
@@ -92,7 +93,9 @@ async def _read_facts(draft: AnyProposal) -> Judgement:
 async def _audit(draft: AnyProposal) -> AuditChange:
     if draft.audited is None:
         return AuditChange()
-    return await audit_moves(draft.context.backend, draft.audited, draft.context.audit)
+    in_standby = standby(draft.name, on=True) in draft.commands
+    when = f"with {draft.name} in standby" if in_standby else "afterwards"
+    return await audit_moves(draft.context.backend, draft.audited, draft.context.audit, when)
 
 
 def expect_protection(context: Context, vms: Iterable[str], *, for_good: bool) -> Cluster:
@@ -112,17 +115,22 @@ async def _add_safeguards(draft: Proposal[P]) -> Proposal[P]:
     context, backend = draft.context, draft.context.backend
     first = protections([require_vm(backend.cluster, name) for name in draft.protected])
     live = [action for action in draft.actions if action.resource not in draft.stopped]
-    safeguards = await plan_safeguards(backend, context.journal, live, context.policy, first)
+    try:
+        safeguards = await plan_safeguards(backend, context.journal, live, context.policy, first)
+    except CommandFailed as error:
+        safeguards = Safeguards(warnings=(f"no migration can be protected: {error.text}",))
     before = (*first, *safeguards.before)
     plans = [make_plan(backend.cluster, verdict) for verdict in draft.verdicts]
     failures = await asyncio.gather(*(backend.stopped_by_failures(plan, before) for plan in plans))
+    # The last note holds for every migration. Those of many VMs would hide the warnings.
+    shown = -1 if len(safeguards.vms) == 1 else 0
     own = (command for command in draft.commands if command not in first)
     return replace(
         draft,
         safeguards=safeguards,
         commands=draft.commands if draft.in_turns else (*before, *own, *safeguards.after),
-        forecast=(*draft.forecast, *safeguards.notes[:-1]),
-        risks=(*draft.risks, *safeguards.notes[-1:]),
+        forecast=(*draft.forecast, *safeguards.notes[:shown]),
+        risks=(*draft.risks, *safeguards.notes[shown:]),
         warnings=(*draft.warnings, *safeguards.warnings, *chain.from_iterable(failures)),
     )
 

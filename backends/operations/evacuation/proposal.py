@@ -123,6 +123,7 @@ def _draft(
         forecast=(f"the live migrations take about {span_text(plan.eta_s)}",) if plan.eta_s else (),
         warnings=(
             *plan.warnings,
+            *_unmanaged(cluster, node),
             *(_describe_load(load) for load in loads if not load.fits),
             *_fixable(context.report, plan.interrupted(way)),
         ),
@@ -173,6 +174,11 @@ def _describe_load(load: Load) -> str:
     if load.free_bytes is None:
         return f"{needed}; how much is free is not known"
     return f"{needed}, {bytes_text(load.free_bytes)} free"
+
+
+def _unmanaged(cluster: Cluster, node: str) -> Iterator[str]:
+    if names := [domain.name for domain in require_node(cluster, node).unmanaged_domains]:
+        yield f"{node} will not be empty: Pacemaker does not manage {all_of(names)}"
 
 
 def _fixable(report: Report | None, stopped: Collection[str]) -> Iterator[str]:

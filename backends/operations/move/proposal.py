@@ -14,7 +14,7 @@ from backends.analysis.moves.verdict import how_to_keep, make_plan
 from backends.model import commands
 from backends.model.audit import PlannedMoves
 from backends.model.errors import Refused, WorkflowFailed
-from backends.model.plan import Verdict, VerdictKind
+from backends.model.plan import Plan, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.model.text import all_of, some_of
 from backends.operations.core.completion import advise, complete, expect_protection
@@ -118,6 +118,21 @@ def _draft(
             *(text for vm in vms for text in describe(vm, targets[vm.id], keep=options.keep)),
         ),
         steps=tuple(command.purpose for command in first),
+    )
+
+
+def plan_of(proposal: MoveProposal) -> Plan:
+    """Of a move to one node."""
+    [verdict] = proposal.verdicts
+    plan = make_plan(proposal.context.backend.cluster, verdict, keep=proposal.plan.keep)
+    timeouts = (each.timeout_s for each in proposal.safeguards.vms if each.vm in plan.vms)
+    return replace(
+        plan,
+        steps=proposal.steps,
+        warnings=(*proposal.warnings, *proposal.risks),
+        commands=proposal.commands,
+        improvements=proposal.improvements,
+        deadline_s=next(timeouts, None) or plan.deadline_s,
     )
 
 

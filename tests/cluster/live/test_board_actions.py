@@ -107,20 +107,20 @@ async def test_a_copy_is_aborted_another_guarded_and_a_leftover_cleared(
             await operator.sees("web2 is on alpha; its guest was not restarted")
 
         await operator.select("web1")
-        await operator.drop("web1", "charlie")
-        with held(lab, "web1"):
-            await operator.confirm(f"Pacemaker allows {TIMEOUT_S} s")
+        await until(lambda: not operator.app.screen.controller.runner.under_way, "the move ended")
+        with held(lab, "web1"):  # a colleague's move: vmferry would abort its own in time
+            lab.run("bravo", "crm_resource", "--move", "--resource", "web1", "--node", "charlie")
             await operator.copying("web1")
             await operator.sees(r"⚠ (late|stalled|REBOOT in)")
             await operator.press("g")
-            await operator.confirm("put web1 into maintenance mode")
+            await operator.confirm("web1 stays in maintenance mode")
             await operator.sees("web1 is on alpha; its guest was not restarted")
 
         lab.run("bravo", "crm_resource", "--ban", "--resource", "app1", "--node", "alpha")
         await operator.sees(r"● app1 .*⚑")
         await operator.select("app1")
         await operator.press("c")
-        await operator.confirm("cli-ban-app1-on-alpha", "nothing moves, and nothing stops")
+        await operator.confirm("cli-ban-app1-on-alpha", "nothing stops, and nothing moves")
         await operator.sees("app1 has no leftover constraints")
 
         await operator.press("4")
@@ -128,14 +128,10 @@ async def test_a_copy_is_aborted_another_guarded_and_a_leftover_cleared(
         await operator.press("slash", *"web", "enter")
         await operator.sees("migrate_to of web1 failed on alpha")
         log = operator.app.screen.controller.session_events.log
-        for vm in BOTH:
-            said = f"the move was called off: {vm} is running on alpha"
-            await until(
-                lambda said=said: any(
-                    said in each.text and each.severity is Severity.NEUTRAL for each in log.events
-                ),
-                said,
-            )
+        text = "the move was called off: web2 is running on alpha"
+        await until(
+            lambda: any(text in e.text and e.severity is Severity.NEUTRAL for e in log.events), text
+        )
         stopped = re.compile(r"web\d (is stopped|runs is not known)")
         assert not any(stopped.search(each.text) for each in log.events), "they ran throughout"
     assert not list(journal.interrupted())
@@ -154,8 +150,8 @@ async def test_two_go_side_by_side_a_node_is_emptied_and_its_vms_come_home(
             await operator.select(vm)
             await operator.press("x")
         await operator.drop("2 VMs", "charlie")
-        await operator.sees("if the migration of web1 or web2 fails")
-        await operator.press("o")
+        await operator.sees("The moves are queued")
+        await operator.press("d")
         with held(lab, *BOTH):
             await operator.confirm(*(rf'id="{vm}-migrate_to".*on-fail="block"' for vm in BOTH))
             await operator.press("t")
@@ -179,7 +175,7 @@ async def test_two_go_side_by_side_a_node_is_emptied_and_its_vms_come_home(
         await operator.press("b")
         with hurried(lab):
             home = ("app1", *BOTH)
-            await operator.confirm(*(rf"✔ +{vm} → charlie" for vm in home))
+            await operator.confirm(*(rf"LIVE +{vm} → charlie" for vm in home))
             await operator.press("t")
             await operator.sees("✔ finished.*3 of 3 done")
         assert {vm: lab.where(vm) for vm in home} == dict.fromkeys(home, "charlie")

@@ -23,8 +23,7 @@ from lab.pace import held
 from support.engine.acting import copied, move, moving
 from support.engine.aftermath import Aftermath
 from support.upgrade.fixtures import Connect
-from support.workflow_helpers import carry_out, failure_of
-from tui.cli.commands.preview import plan_with_advice
+from support.workflow_helpers import carry_out, failure_of, preview_plan
 
 pytestmark = [pytest.mark.lab, pytest.mark.upgrade]
 OLD, NEW = "alpha", "charlie"
@@ -68,7 +67,8 @@ async def test_what_the_old_release_cannot_take_is_said_beforehand(
     machine = described.partition("machine='")[2].partition("'")[0]
     async with connect(NEW) as backend:
         report = await examine(backend)
-        plan, advised = await plan_with_advice(backend, FROM_NEW, OLD)
+        plan = await backend.plan([FROM_NEW], OLD)
+        advised = await preview_plan(backend, FROM_NEW, OLD)
     told = [
         each
         for each in report.of_vm(FROM_NEW)

@@ -10,19 +10,17 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.model import commands as build_commands
 from support.cli.fixtures import Vmferry
 from support.cli.scene import calm, copying, end_of
-from support.cli.schema import CommandSchema, ProgressLine, Strict, VMStateSchema
+from support.cli.schema import ProgressLine, ProposalSchema, Strict, VMStateSchema
 from support.workflow_helpers import written
 
 
-class AbortPlan(Strict, tag="plan", tag_field="event"):
+class AbortPlan(ProposalSchema, tag="plan", tag_field="event"):
     schema: Literal[1]
     vm: str
     way: Literal["abort", "recover"]
     source: str | None
     target: str | None
     endangered: list[str]
-    stopped: list[str]
-    commands: list[CommandSchema]
 
 
 class AbortEnd(Strict, tag="done", tag_field="event"):

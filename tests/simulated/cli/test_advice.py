@@ -26,14 +26,14 @@ REASON = (
 
 
 def test_a_preview_says_reboot_where_the_doctor_expects_a_failure(vmferry: Vmferry) -> None:
-    ended = vmferry("preview", "web1", "bravo", on=Faulty())
+    ended = vmferry("preview", "web1", "bravo", "--no-protect", on=Faulty())
     assert ended.code == 0
     assert ended.out.startswith(f"web1 → bravo: REBOOT\n  {REASON}\n")
-    assert "\n  REBOOTS: web1\n" in ended.out
+    assert "\n  STOPS OR REBOOTS: web1\n" in ended.out
 
 
 def test_json_has_the_advised_kind_and_the_doctor_s_words(vmferry: Vmferry) -> None:
-    ended = vmferry("preview", "web1", "bravo", "--json", on=Faulty())
+    ended = vmferry("preview", "web1", "bravo", "--json", "--no-protect", on=Faulty())
     plan = msgspec.json.decode(ended.out, type=PreviewSchema)
     assert (plan.verdict, plan.reasons, plan.reboots) == ("REBOOT", [REASON], ["web1"])
     assert [action.kind for action in plan.actions] == ["migrate"]
@@ -57,7 +57,7 @@ def test_yes_alone_does_not_start_a_migration_that_would_fail(vmferry: Vmferry) 
     backend = Faulty(speed=100)
     ended = vmferry("migrate", "web1", "bravo", "--yes", on=backend)
     assert ended.code == 4
-    assert REASON in ended.err and "--allow-reboot" in ended.err
+    assert "the migration of web1 would fail" in ended.err and "--allow-reboot" in ended.err
     assert written(backend) == []
 
 

@@ -152,7 +152,7 @@ def test_a_plan_warns_that_it_takes_the_memory_for_a_loss(vmferry: Vmferry) -> N
 def test_an_evacuation_warns_which_node_must_not_fail_meanwhile(vmferry: Vmferry) -> None:
     backend = healthy()
     backend.world.execute(("crm_resource", "--ban", "--resource", "web2", "--node", "charlie"))
-    said = vmferry("evacuate", "alpha", "--dry-run", on=backend).out
+    said = vmferry("evacuate", "alpha", "--dry-run", "--allow-reboot", on=backend).out
     assert "warning: with alpha in standby the cluster cannot lose bravo" in said
     assert "(banned from charlie; alpha: it is in standby)" in said
 

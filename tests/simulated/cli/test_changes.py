@@ -11,8 +11,8 @@ import pytest
 from backends.model import commands as build_commands
 from support.cli.fixtures import Vmferry
 from support.cli.scene import calm, end_of
-from support.cli.schema import ActionSchema, CommandSchema, ProgressLine, Strict
-from support.workflow_helpers import written
+from support.cli.schema import ActionSchema, ProgressLine, ProposalSchema, Strict
+from support.workflow_helpers import without_safeguards, written
 from tui.cli.group import SECTIONS
 from tui.cli.group import vmferry as group
 
@@ -21,14 +21,12 @@ STOPPED = (
 )
 
 
-class ChangePlan(Strict, tag="plan", tag_field="event"):
+class ChangePlan(ProposalSchema, tag="plan", tag_field="event"):
     schema: Literal[1]
     change: str
     vm: str | None
     node: str | None
     actions: list[ActionSchema]
-    stopped: list[str]
-    commands: list[CommandSchema]
 
 
 class ChangeEnd(Strict, tag="done", tag_field="event"):
@@ -107,7 +105,7 @@ def test_each_command_does_what_it_shows(
     backend = calm()
     ended = vmferry(*args, "--yes", on=backend)
     assert ended.code == 0, ended.err
-    assert sent in written(backend)[-1]
+    assert sent in without_safeguards(written(backend))[-1]
     assert f"$ {written(backend)[-1]}" in ended.err
 
 

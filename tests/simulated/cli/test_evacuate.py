@@ -11,9 +11,15 @@ import pytest
 from backends.model import commands as build_commands
 from support.cli.fixtures import Vmferry
 from support.cli.scene import calm, on
-from support.cli.schema import ActionSchema, CommandSchema, ProgressLine, Strict, VMStateSchema
+from support.cli.schema import (
+    ActionSchema,
+    ProgressLine,
+    ProposalSchema,
+    Strict,
+    VMStateSchema,
+)
 from support.cli.terminal import on_terminal
-from support.workflow_helpers import written
+from support.workflow_helpers import without_safeguards, written
 
 
 class Leaving(Strict):
@@ -29,16 +35,15 @@ class Memory(Strict):
     free_bytes: int | None
 
 
-class EvacuationPlan(Strict, tag="plan", tag_field="event"):
+class EvacuationPlan(ProposalSchema, tag="plan", tag_field="event"):
     schema: Literal[1]
     node: str
     way: Literal["VM by VM", "by standby"]
     vms: list[Leaving]
+    actions: list[ActionSchema]
     also: list[ActionSchema]
     memory: list[Memory]
-    warnings: list[str]
     eta_s: float | None
-    commands: list[CommandSchema]
 
 
 class Place(Strict):
@@ -72,7 +77,7 @@ def test_evacuate_empties_the_node_and_its_json_is_the_contract(vmferry: Vmferry
     lines = [msgspec.json.decode(line, type=EvacuateLine) for line in ended.out.splitlines()]
     first, last = lines[0], lines[-1]
     assert isinstance(first, EvacuationPlan) and isinstance(last, EvacuationEnd)
-    assert [command.command for command in first.commands] == written(backend)
+    assert sorted(command.command for command in first.commands) == sorted(written(backend))
     assert {leaving.fate for leaving in first.vms} == {"moves live"}
     assert last.state == "standby" and on(backend, "charlie") == set()
     assert {place.vm: place.node for place in last.vms} == {
@@ -93,7 +98,9 @@ def test_protected_they_leave_as_many_at_once_as_was_asked(vmferry: Vmferry) -> 
     assert sorted(told) == sorted(written(backend))
     [together, *_] = [command for command in told if "rsc_location" in command]
     assert together.count("cli-prefer-") == 3
-    assert sum("on-fail" in command for command in told) == 3, "db-primary has it already"
+    assert sum("on-fail" in command and "--modify" in command for command in told) == 3, (
+        "db-primary has it already"
+    )
     assert not any("restarts the guest" in warning for warning in first.warnings)
 
 
@@ -104,7 +111,7 @@ def test_yes_leaves_who_would_be_rebooted_and_names_them(vmferry: Vmferry) -> No
     last = msgspec.json.decode(ended.out.splitlines()[-1], type=EvacuateLine)
     assert isinstance(last, EvacuationFailed) and "mail stays on bravo" in last.reason
     assert on(backend, "bravo") == {"mail"} and backend.world.guest("mail").boots == 1
-    assert "unless you confirm the restart of mail, it stays" in ended.err
+    assert "unless you confirm the stop of mail" in ended.err
 
 
 def test_allow_reboot_takes_them_along(vmferry: Vmferry) -> None:
@@ -123,7 +130,7 @@ def test_by_standby_nothing_is_rebooted_unless_allowed(vmferry: Vmferry) -> None
     again = calm()
     ended = vmferry("evacuate", "bravo", "--standby", "--yes", "--allow-reboot", on=again)
     assert ended.code == 0, ended.err
-    assert written(again) == ["crm_standby --node bravo --update on"]
+    assert without_safeguards(written(again)) == ["crm_standby --node bravo --update on"]
 
 
 def test_a_node_that_is_empty_in_standby_is_just_what_was_wanted(vmferry: Vmferry) -> None:
@@ -149,7 +156,7 @@ def test_a_reboot_is_confirmed_on_its_own_by_the_name_of_the_node(
     with on_terminal(home, "evacuate", "bravo") as terminal:
         terminal.until_writes("Evacuate bravo VM by VM? [y/N] ")
         terminal.type("y\n")
-        terminal.until_writes("Type bravo to accept that, or Enter to leave it there: ")
+        terminal.until_writes("Type bravo to accept the stop of mail, or Enter to do without: ")
         terminal.type(typed)
         assert terminal.end() == code
     assert says in terminal.written

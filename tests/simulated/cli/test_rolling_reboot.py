@@ -12,7 +12,7 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import MiB
 from support.cli.fixtures import Vmferry
-from support.cli.schema import CommandSchema, ProgressLine, Strict
+from support.cli.schema import ProgressLine, ProposalSchema, Strict
 from support.workflow_helpers import written
 
 
@@ -36,15 +36,13 @@ class LeftOut(Strict):
     undecided: list[str]
 
 
-class Plan(Strict, tag="plan", tag_field="event"):
+class Plan(ProposalSchema, tag="plan", tag_field="event"):
     schema: Literal[1]
     nodes: list[Turn]
     left_out: list[LeftOut]
     later: list[str]
-    stopped: list[str]
     problems: list[str]
     eta_s: float | None
-    commands: list[CommandSchema]
 
 
 class NodeLine(Strict):
@@ -120,7 +118,7 @@ def test_what_protect_sets_is_taken_back_by_commands_that_are_shown_before(
     words = ("rolling-reboot", "charlie", "--protect", "--pause", "after")
     ended = vmferry(*words, "--dry-run", on=backend)
     assert ended.code == 0 and written(backend) == []
-    _, last = ended.out.split("at the end, on-fail is restored")
+    _, last = ended.out.split("At the end, on-fail is restored")
     assert "cibadmin --replace" in last
     assert vmferry(*words, "--yes", on=again(backend)).code == 0
     assert on_fail(backend) != before
@@ -151,7 +149,7 @@ def test_only_nodes_with_something_newer_are_rebooted_if_asked(vmferry: Vmferry)
         ended.code == 0
         and "charlie: kernel 6.1.0-18 is installed, but 6.1.0-9 is running" in ended.out
     )
-    assert "rolling reboot: charlie\n" in ended.out
+    assert "Reboot charlie\n" in ended.out
 
 
 def test_a_node_whose_vm_is_not_decided_about_is_left_out(vmferry: Vmferry) -> None:

@@ -11,7 +11,13 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.model import commands as build_commands
 from support.cli.fixtures import Vmferry
 from support.cli.scene import calm, end_of, on
-from support.cli.schema import ActionSchema, CommandSchema, ProgressLine, Strict, VMStateSchema
+from support.cli.schema import (
+    ActionSchema,
+    ProgressLine,
+    ProposalSchema,
+    Strict,
+    VMStateSchema,
+)
 from support.workflow_helpers import written
 
 ENDED = str(build_commands.delete_standby("charlie"))
@@ -23,13 +29,12 @@ class Place(Strict):
     node: str | None
 
 
-class UnstandbyPlan(Strict, tag="plan", tag_field="event"):
+class UnstandbyPlan(ProposalSchema, tag="plan", tag_field="event"):
     schema: Literal[1]
     node: str
     actions: list[ActionSchema]
     reboots: list[str]
     were_here: list[str]
-    commands: list[CommandSchema]
 
 
 class _End(Strict):

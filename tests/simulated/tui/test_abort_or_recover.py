@@ -16,7 +16,9 @@ from support.app_scene import (
     colleague_moves,
     confirm,
     left_behind,
+    open_details,
     simulated,
+    switch_off_protection,
     until_copying,
     vm_of,
     writes,
@@ -41,6 +43,7 @@ async def test_a_colleagues_migration_is_aborted_and_its_guest_not_restarted(
         operator.board.select("web1")
         await operator.press("a")
         await operator.until_sees(f"virsh domjobabort {vm_of(operator, 'web1').domain}")
+        await open_details(operator)
         await operator.until_sees("crm_resource --refresh --resource web1 --force")
         assert not writes(operator)
         await confirm(operator)
@@ -132,6 +135,7 @@ async def test_a_failed_blocked_vm_is_recovered_with_the_same_key(journal: Journ
         operator.board.select(vm.id)
         await operator.press("a")
         await operator.until_sees(f"Recover {vm.id}")
+        await open_details(operator)
         await operator.until_sees(f"crm_resource --clear --resource {vm.id}")
         await confirm(operator)
         await operator.until(
@@ -155,7 +159,7 @@ async def test_a_guarded_migration_survives_its_timeout(
         await until_copying(operator, "web1")
         operator.board.select("web1")
         await operator.press("g")
-        await operator.until_sees("the migration finishes or stops")
+        await operator.until_sees("stays in maintenance mode until")
         await confirm(operator)
         await operator.until_sees("‖ guarded")
         await operator.press("g")
@@ -177,7 +181,7 @@ async def test_an_abort_of_a_guarded_migration_only_ends_the_copy(
         await until_copying(operator, "web1")
         operator.board.select("web1")
         await operator.press("g")
-        await operator.until_sees("the migration finishes or stops")
+        await operator.until_sees("stays in maintenance mode until")
         await confirm(operator)
         await operator.until_sees("‖ guarded")
         sent = len(writes(operator))
@@ -287,14 +291,15 @@ async def test_the_plan_sets_on_fail_block_in_the_same_confirmation(
     async with at_the_app(backend, journal) as operator:
         before = boots(operator)
         simulated(operator).world.fail_next_migration("web1")
+        switch_off_protection(operator)
         await operator.drag("web1", "bravo")
         await operator.until_sees("if the migration of web1 fails or takes longer")
-        await operator.press("o")
-        await operator.until_sees("set on-fail=block on migrate_to and migrate_from")
+        await operator.press("f")
+        await operator.until_sees("protected by on-fail=block")
         assert not operator.sees("if the migration of web1 fails or takes longer")
         await confirm(operator)
         await operator.until_sees("the move has failed")
-        assert vm_of(operator, "web1").state.value == "blocked"
+        assert vm_of(operator, "web1").blocks_on_failure
         assert boots(operator) == before
         assert writes(operator)[0].startswith("cibadmin --modify")
 

@@ -199,8 +199,6 @@ async def test_the_nodes_are_evened_by_moves_that_restart_nothing(
     assert balancing.objection(Selection()) is None
     balancing.begin(Selection())
     proposed = text(await table.confirm())
-    moved = [
-        vm.id for vm in backend.cluster.vms if f"--resource {vm.id} --node {vm.node}" in proposed
-    ]
+    moved = [vm.id for vm in backend.cluster.vms if f"{vm.id} → {vm.node}" in proposed]
     assert moved and boots(backend) == before
     assert not table.ui.alarms

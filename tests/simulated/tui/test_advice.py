@@ -7,7 +7,7 @@ import pytest
 
 from backends.journal.store import Journal
 from support.app_operator import Operator, at_the_app
-from support.app_scene import arrived, boots, writes
+from support.app_scene import arrived, boots, switch_off_protection, writes
 from support.faulty_cluster import Faulty
 
 SEEN = "qemu+ssh://bravo/system"
@@ -19,6 +19,7 @@ def backend() -> Faulty:
 
 
 async def examined(operator: Operator) -> None:
+    switch_off_protection(operator)
     await operator.until(lambda: operator.controller.doctor.report is not None, "examined")
 
 
@@ -38,9 +39,9 @@ async def test_nobody_waits_for_the_doctor(backend: Faulty, journal: Journal) ->
     async with at_the_app(backend, journal) as operator:
         await operator.pick_up("web1")
         await operator.until_sees("LIVE")
-        assert operator.controller.doctor.report is None and not operator.sees("REBOOT")
+        assert operator.controller.doctor.report is None and not operator.sees("WILL FAIL")
         backend.answers.set()
-        await operator.until_sees("REBOOT")
+        await operator.until_sees("WILL FAIL")
 
 
 async def test_a_word_that_comes_late_reaches_the_vms_in_hand(
@@ -63,7 +64,7 @@ async def test_the_plan_says_it_and_enter_alone_does_not_confirm_it(
     async with at_the_app(backend, journal) as operator:
         await examined(operator)
         await operator.drag("web1", "bravo")
-        await operator.until_sees("that is expected to fail")
+        await operator.until_sees("is expected to fail")
         assert operator.sees("REBOOT") and operator.sees(SEEN)
         await operator.press("enter", "enter")
         assert not writes(operator)
@@ -75,8 +76,8 @@ async def test_on_fail_block_takes_the_reboot_out_of_the_plan(
     async with at_the_app(backend, journal) as operator:
         await examined(operator)
         await operator.drag("web1", "bravo")
-        await operator.until_sees("set on-fail=block first")
-        await operator.press("ctrl+o")
+        await operator.until_sees("on-fail=block for good")
+        await operator.press("ctrl+f")
         await operator.until_sees("WILL FAIL")
         assert operator.sees("it would then be blocked")
         before = boots(operator)
@@ -93,7 +94,7 @@ async def test_a_confirmed_failure_that_does_not_come_is_a_live_migration(
         await examined(operator)
         before = boots(operator)
         await operator.drag("web1", "bravo")
-        await operator.until_sees("that is expected to fail")
+        await operator.until_sees("is expected to fail")
         await operator.type("web1")
         await operator.press("enter")
         await operator.until(lambda: bool(operator.controller.runner.under_way), "under way")
@@ -108,7 +109,5 @@ async def test_the_nodes_are_not_evened_by_a_move_that_is_expected_to_fail(
     async with at_the_app(backend, journal) as operator:
         await examined(operator)
         await operator.press("B")
-        await operator.until_sees("What the scheduler predicts")
-        assert operator.sees("build-7 → bravo  REBOOT: the migration of build-7 would fail")
-        commands = [line for line in operator.lines() if "--move" in line]
-        assert not any("build-7" in line for line in commands), "it is left out"
+        await operator.until(lambda: operator.sees("d Details") or operator.sees("No live"), "plan")
+        assert not operator.sees("build-7 →"), "it is left out"

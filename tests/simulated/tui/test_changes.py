@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from backends.analysis.moves.queue import Move
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.cluster import VMState
+from backends.operations.move.proposal import propose_move
 from support.app_operator import at_the_app
 from support.workflow_helpers import found, written
 from tui.actions.change import CHANGES
@@ -49,7 +49,7 @@ async def test_maintenance_needs_no_word_because_nothing_stops(
     async with at_the_app(backend, journal) as operator:
         operator.board.select("web1")
         await operator.press("H")
-        await operator.until_sees("nothing moves, and nothing stops")
+        await operator.until_sees("nothing stops, and nothing moves")
         await operator.press("enter")
         await operator.until(lambda: found(backend, "web1").maintenance, "maintenance")
 
@@ -78,10 +78,11 @@ async def test_one_undo_moves_back_all_that_were_moved_together(
 ) -> None:
     async with at_the_app(backend, journal) as operator:
         homes = {vm: found(backend, vm).node for vm in ("web1", "web2")}
-        operator.controller.queue.enqueue([Move(vm, "charlie") for vm in homes])
+        context = operator.controller.runner.context
+        operator.controller.queue.enqueue(await propose_move(context, [*homes], "charlie"))
         await operator.until(lambda: not operator.controller.runner.under_way, "they have moved")
         await operator.press("u")
-        await operator.until_sees(f"web2 → {homes['web2']}  LIVE")
+        await operator.until_sees(f"LIVE  web2 → {homes['web2']}")
         await operator.press("enter")
         await operator.until(lambda: homes == {vm: found(backend, vm).node for vm in homes}, "back")
 

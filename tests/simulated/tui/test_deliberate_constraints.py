@@ -7,6 +7,7 @@ from backends.journal.store import Journal
 from backends.model.cluster import ConstraintKind, Operation
 from support.app_operator import Operator, at_the_app
 from support.app_scene import vm_of, writes
+from support.workflow_helpers import without_safeguards
 
 KEPT_FROM = ("delta", "echo")
 MOVE = "crm_resource --move --resource web1 --node charlie"
@@ -36,7 +37,7 @@ def banned(operator: Operator) -> set[str | None]:
 async def proposed(operator: Operator) -> None:
     await operator.until(lambda: vm_of(operator, "web1").node == "bravo", "placed")
     await operator.drag("web1", "charlie")
-    await operator.until_sees("keep: off")
+    await operator.until_sees("[ ] k  keep")
     assert operator.sees("cli-prefer-web1 seems to be intentional")
 
 
@@ -55,16 +56,14 @@ async def test_what_is_to_be_kept_names_the_new_node_and_stays(journal: Journal)
     async with at_the_app(backend, journal, size=(120, 50)) as operator:
         await placed(backend)
         await proposed(operator)
-        await operator.press("o")
-        await operator.until_sees("on-fail=block: on")
-        await operator.press("o")
-        await operator.until_sees("keep: on")
+        await operator.press("k", "d")
+        await operator.until_sees("[x] k  keep")
         await operator.until_sees("cli-prefer-web1 will point to charlie")
         await operator.until(lambda: not operator.sees("--clear"), "no command to clear it")
         assert not writes(operator)
         await operator.press("enter")
         await there(operator)
-        assert writes(operator) == [MOVE]
+        assert without_safeguards(writes(operator)) == [MOVE]
         assert (preferred(operator), banned(operator)) == (["charlie"], set(KEPT_FROM))
 
 
@@ -75,7 +74,10 @@ async def test_by_default_the_preference_goes_and_the_bans_stay(journal: Journal
         await proposed(operator)
         await operator.press("enter")
         await there(operator)
-        assert writes(operator) == [MOVE, "crm_resource --clear --resource web1 --node charlie"]
+        assert without_safeguards(writes(operator)) == [
+            MOVE,
+            "crm_resource --clear --resource web1 --node charlie",
+        ]
         assert (preferred(operator), banned(operator)) == ([], set(KEPT_FROM))
 
 
@@ -84,5 +86,5 @@ async def test_nothing_is_offered_to_be_kept_where_nothing_is_on_purpose(
 ) -> None:
     async with at_the_app(backend, journal) as operator:
         await operator.drag("web1", "bravo")
-        await operator.until_sees("on-fail=block: off")
-        assert not operator.sees("keep:")
+        await operator.until_sees("[ ] f  on-fail")
+        assert not operator.sees("keep the constraint")

@@ -6,12 +6,11 @@ import asyncio
 
 from textual.containers import VerticalScroll
 from textual.content import Content
-from textual.widgets import Static
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from support.app_operator import at_the_app
-from support.app_scene import writes
+from support.app_scene import open_details, writes
 from tui.dialogs.confirm import ConfirmDialog
 from tui.dialogs.content import Answer, Confirmation, Switch, plain
 from tui.dialogs.modal import Modal
@@ -22,21 +21,22 @@ async def test_a_dialog_says_how_much_of_it_is_below_its_edge(
 ) -> None:
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
         await operator.drag("web1", "bravo")
+        await open_details(operator)
         await operator.until_sees("What will happen")
         await operator.until_sees("more lines below")
-        assert operator.sees("$   crm_resource --clear --resource web1")
-        assert not operator.sees("remains."), "the last word"
-        await operator.press("pagedown", "pagedown")
-        await operator.until_sees("remains.")
+        assert not operator.sees("if the DC"), "the last word"
+        await operator.press("end")
+        await operator.until_sees("if the DC")
         assert not operator.sees("below")
 
 
 async def test_a_dialog_of_which_all_is_seen_says_of_nothing_that_it_is_below(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    async with at_the_app(backend, journal, size=(100, 50)) as operator:
+    async with at_the_app(backend, journal, size=(100, 60)) as operator:
         await operator.drag("web1", "bravo")
-        await operator.until_sees("remains.")
+        await open_details(operator)
+        await operator.until_sees("if the DC")
         await operator.until(lambda: not operator.sees("below"), "all of it seen")
         await operator.pilot.resize_terminal(100, 24)
         await operator.until_sees("below")
@@ -47,6 +47,7 @@ async def test_a_key_held_down_scrolls_a_dialog_line_by_line(
 ) -> None:
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
         await operator.drag("web1", "bravo")
+        await open_details(operator)
         await operator.until_sees("more lines below")
         dialog = operator.app.screen
         assert isinstance(dialog, Modal)
@@ -60,6 +61,7 @@ async def test_no_notice_covers_a_dialog_and_none_is_lost(
 ) -> None:
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
         await operator.drag("web1", "bravo")
+        await open_details(operator)
         await operator.until_sees("more lines below")
         operator.app.notify("it will not arrive", title="stalled: web2", timeout=60)
         await operator.pilot.pause()
@@ -100,16 +102,13 @@ async def test_all_buttons_fit_at_eighty_columns(
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
         await operator.press("e")
         await operator.until_sees("Evacuate alpha")
-        titles = set[str]()
-        for _ in range(4):
-            before = operator.lines()
-            await operator.press("ctrl+o")
-            await operator.until(lambda before=before: operator.lines() != before, "another")
-            await operator.until_sees("method:")
-            await operator.until_sees("Cancel")
-            first = operator.app.screen.query_one("#lines").query(Static).first()
-            titles.add(str(first.content))
-        assert len(titles) == 4, "each method has its own title"
+        await operator.until_sees("^d Details")
+        await operator.until_sees("Move the others")
+        await operator.until_sees("Cancel")
+        await operator.press("ctrl+e")
+        await operator.until_sees("Evacuate and stop guests")
+        await operator.until_sees("^d Details")
+        await operator.until_sees("Cancel")
 
 
 async def test_a_switch_is_turned_by_its_key_or_a_click_also_while_a_word_is_typed(
@@ -125,13 +124,13 @@ async def test_a_switch_is_turned_by_its_key_or_a_click_also_while_a_word_is_typ
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
         dialog = ConfirmDialog("Reboot", make, lambda: None, read_only=False)
         await operator.app.push_screen(dialog)
-        await operator.until_sees("^t pause: off")
+        await operator.until_sees("[ ] ^t pause")
         await operator.press("a", "t")
         assert states == [False], "letters are part of the word"
         await operator.press("ctrl+t")
-        await operator.until_sees("^t pause: on")
+        await operator.until_sees("[x] ^t pause")
         await operator.pilot.click(offset=operator.at("pause"))
-        await operator.until_sees("^t pause: off")
+        await operator.until_sees("[ ] ^t pause")
 
 
 async def test_an_enter_before_the_plan_is_answered_and_confirms_nothing(
@@ -148,3 +147,26 @@ async def test_an_enter_before_the_plan_is_answered_and_confirms_nothing(
         answers.set()
         await operator.until_sees("VMs on alpha")
         assert not writes(operator)
+
+
+async def test_a_routine_move_has_seventy_words_at_most_and_needs_no_scrolling(backend, journal):
+    async with at_the_app(backend, journal, (80, 24)) as operator:
+        await operator.drag("web1", "bravo")
+        await operator.until_sees("crm_resource --move --resource web1 --node bravo")
+        await operator.until_sees("d Details")
+        dialog = operator.app.screen
+        area = dialog.query_one("#dialog").region
+        text = " ".join(
+            line[area.x : area.right] for line in operator.lines()[area.y : area.bottom]
+        )
+        assert sum(any(map(str.isalnum, word)) for word in text.split()) <= 70, text
+        assert "LIVE" in text and "pauses" in text and "⚠" not in text
+        assert dialog.query_one(VerticalScroll).max_scroll_y == 0
+
+
+async def test_a_change_says_that_it_ignores_the_marks(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        operator.board.toggle("vpn")
+        operator.board.select("web1")
+        await operator.press("P")
+        await operator.until_sees("Only web1. The marks on vpn")

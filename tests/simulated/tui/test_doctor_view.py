@@ -89,7 +89,7 @@ async def test_a_fix_is_shown_before_it_is_sent_and_afterwards_the_finding_is_go
         await at_the_doctor(operator)
         await propose(operator, "resource: allow-migrate", "Fix legacy-erp: allow-migrate")
         assert operator.sees(ALLOW)
-        assert operator.sees("nothing moves, and nothing stops")
+        assert operator.sees("nothing stops, and nothing moves")
         assert not writes(operator)
         await confirm(operator)
         await until_fixed(operator, "resource: allow-migrate")

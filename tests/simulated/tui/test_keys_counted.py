@@ -58,7 +58,7 @@ async def test_a_mistaken_move_is_stopped_with_three_keys_from_anywhere(
         operator.app.query_one(Board).select("web2")
         await operator.press(*keys_of_view(tab.NAME))
         await operator.press("a")
-        await operator.until_sees("crm_resource --refresh --resource web1 --force")
+        await operator.until_sees("virsh domjobabort web1")
         await operator.press("enter")
         await operator.until(lambda: arrived(operator, "web1", str(home)), "back at rest")
         assert boots(operator) == before
@@ -70,7 +70,7 @@ async def test_a_node_is_emptied_with_a_reboot_by_the_word_and_three_keys(journa
         node = next(vm.node for vm in operator.main.cluster.vms if vm.id == "mail")
         operator.board.select(None, node)
         await operator.press("e")
-        await operator.until_sees("Type REBOOT")
+        await operator.until_sees("or REBOOT to")
         await operator.type("REBOOT")
         await operator.press("enter")
         await operator.until(

@@ -13,6 +13,7 @@ from backends.journal.store import Journal
 from backends.model.plan import Prediction
 from support.app_operator import BARS, at_the_app
 from support.app_scene import arrived, confirm, vm_of, writes
+from support.workflow_helpers import without_safeguards
 
 
 async def test_a_vm_dragged_with_the_mouse_arrives_and_leaves_no_constraint(
@@ -26,7 +27,7 @@ async def test_a_vm_dragged_with_the_mouse_arrives_and_leaves_no_constraint(
         await operator.press("enter")
         await operator.until(lambda: bool(backend.cluster.migrations), "migrating")
         await operator.until(lambda: arrived(operator, "web1", "bravo"), "arrived")
-        assert writes(operator) == [
+        assert without_safeguards(writes(operator)) == [
             "crm_resource --move --resource web1 --node bravo",
             "crm_resource --clear --resource web1",
         ]
@@ -261,7 +262,7 @@ async def test_leftover_constraints_are_removed_when_confirmed(
         assert not writes(operator)
         await operator.press("enter")
         await operator.until(lambda: arrived(operator, "web1", "bravo"), "cleared")
-        assert writes(operator) == ["crm_resource --clear --resource web1"]
+        assert without_safeguards(writes(operator)) == ["crm_resource --clear --resource web1"]
 
 
 async def test_quitting_disturbs_no_migration_and_the_next_start_finishes_it(
@@ -282,14 +283,16 @@ async def test_quitting_disturbs_no_migration_and_the_next_start_finishes_it(
         await operator.until_sees("Quit vmferry?")
         await operator.press("q")
         await operator.until(lambda: not operator.app.is_running, "left")
-        assert writes(operator) == ["crm_resource --move --resource web1 --node bravo"]
+        assert without_safeguards(writes(operator)) == [
+            "crm_resource --move --resource web1 --node bravo"
+        ]
     first.world.advance(60)
 
     again = SimulatedBackend(nodes=3, vms=12, seed=1, speed=0, scenario="calm")
     again.world = first.world
     async with at_the_app(again, Journal(tmp_path)) as operator:
         await operator.until(lambda: arrived(operator, "web1", "bravo"), "finished")
-        assert writes(operator) == ["crm_resource --clear --resource web1"]
+        assert without_safeguards(writes(operator)) == ["crm_resource --clear --resource web1"]
 
 
 class Slowly(SimulatedBackend):

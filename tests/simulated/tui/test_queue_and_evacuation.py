@@ -11,11 +11,14 @@ from support.app_scene import (
     colleague_moves,
     confirm,
     left_behind,
+    open_details,
+    switch_off_protection,
     tell,
     until_arrived,
     vm_of,
     writes,
 )
+from support.workflow_helpers import without_safeguards
 
 FOUR = ("build-7", "gitlab", "db-replica", "web1")
 """Each goes to bravo by itself."""
@@ -47,9 +50,11 @@ async def test_vms_dropped_together_become_a_queue_that_can_be_changed(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     async with at_the_app(backend, journal, size=(120, 50)) as operator:
+        switch_off_protection(operator)
         await drop_together(operator, FOUR, "bravo")
+        await open_details(operator)
         for vm in FOUR:
-            assert operator.sees(f"{vm} moves to bravo, live")
+            await operator.until_sees(f"Pacemaker migrates {vm} live")
         assert not writes(operator)
         await confirm(operator)
         await operator.press("t")
@@ -75,8 +80,7 @@ async def test_those_that_no_failure_restarts_go_side_by_side_as_many_as_the_ope
     idle(backend)
     async with at_the_app(backend, journal, size=(120, 80)) as operator:
         await drop_together(operator, FOUR, "bravo")
-        assert not operator.sees("rsc_location")
-        await operator.press("o")
+        await open_details(operator)
         await operator.until_sees("cli-prefer-db-replica")
         await confirm(operator)
         await operator.press("t")
@@ -85,7 +89,7 @@ async def test_those_that_no_failure_restarts_go_side_by_side_as_many_as_the_ope
         await operator.until_sees("up to 1 at once")
         await operator.until_sees("1 running, 1 waiting")
         await operator.until_sees("✔ finished", step_s=STRIDE_S)
-        await operator.until_sees("moving 4 VMs to bravo")
+        await operator.until_sees("finished moving")
         await until_arrived(operator, FOUR, "bravo")
         assert not left_behind(operator)
 
@@ -95,15 +99,16 @@ async def test_an_evacuation_can_protect_the_guests_in_the_same_confirmation(
 ) -> None:
     idle(backend)
     async with at_the_app(backend, journal, size=(120, 70)) as operator:
+        switch_off_protection(operator)
         before = boots(operator)
         operator.board.select(None, "charlie")
         await operator.press("e")
         await operator.until_sees("one after the other")
         await operator.until_sees("if the migration of")
-        await operator.press("o")
+        await operator.press("f", "d")
         await operator.until_sees("up to 2 at once")
         assert not operator.sees("if the migration of")
-        assert operator.sees('on-fail="block"')
+        await operator.until_sees('on-fail="block"')
         assert not writes(operator)
         await confirm(operator)
         await operator.until_sees("charlie is in standby and empty", step_s=STRIDE_S)
@@ -116,6 +121,7 @@ async def test_a_failure_stops_the_queue_and_says_so(
 ) -> None:
     backend.world.fail_next_migration("vpn")
     async with at_the_app(backend, journal) as operator:
+        switch_off_protection(operator)  # so they move one by one
         await drop_together(operator, ("vpn", "web1"), "bravo")
         await confirm(operator)
         await operator.until_sees("The queue stopped")
@@ -130,6 +136,7 @@ async def test_an_abort_of_one_move_does_not_stop_the_others(
 ) -> None:
     async with at_the_app(backend, journal) as operator:
         before = boots(operator)
+        switch_off_protection(operator)  # so they move one by one
         await drop_together(operator, ("vpn", "web1", "gitlab"), "bravo")
         await confirm(operator)
         await operator.until(lambda: bool(backend.cluster.migrations), "under way", step_s=0.5)
@@ -151,6 +158,7 @@ async def test_a_queue_that_is_stopped_begins_no_more(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     async with at_the_app(backend, journal) as operator:
+        switch_off_protection(operator)  # so they move one by one
         await drop_together(operator, ("vpn", "web1"), "bravo")
         await confirm(operator)
         await operator.press("t")
@@ -174,13 +182,13 @@ async def test_a_node_is_emptied_taken_back_and_its_vms_come_home(
         operator.board.select(None, "charlie")
         await operator.press("e")
         await operator.until_sees("Evacuate charlie")
-        await operator.until_sees("Is there enough memory?")
+        await operator.until_sees("VMs on charlie")
         for vm in home:
-            assert operator.sees(f"{vm} (")
-        await operator.press("o", "o")
+            assert operator.sees(f"{vm} moves live")
+        await operator.press("e")
         await operator.until_sees("Pacemaker moves all VMs at once")
-        await operator.press("ctrl+o", "ctrl+o")
-        await operator.until_sees("one after the other")
+        await operator.press("e")
+        await operator.until_sees("up to 2 at once")
         assert not writes(operator)
         await confirm(operator)
         await operator.until_sees("being emptied")
@@ -198,8 +206,7 @@ async def test_a_node_is_emptied_taken_back_and_its_vms_come_home(
         operator.board.select("web1")
         await operator.press("b")
         await operator.until_sees("Move VMs back to charlie")
-        await operator.until_sees("if the migration of")
-        await operator.until_sees("crm_resource --move")
+        await operator.until_sees("The moves are queued")
         await confirm(operator)
         await operator.until(
             lambda: (
@@ -222,9 +229,7 @@ async def test_who_would_be_rebooted_by_an_evacuation_needs_the_word(
         await operator.press("e")
         await operator.until_sees("legacy-erp")
         await operator.until_sees("allow-migrate")
-        await operator.press("ctrl+o")
-        await operator.until_sees("VM by VM, with on-fail=block")
-        await operator.press("ctrl+o")
+        await operator.press("ctrl+e")
         await operator.until_sees("Pacemaker moves all VMs at once")
         await operator.press("enter", "enter")
         assert not writes(operator)
@@ -234,7 +239,7 @@ async def test_who_would_be_rebooted_by_an_evacuation_needs_the_word(
             lambda: not operator.controller.runner.under_way, "emptied", step_s=STRIDE_S
         )
         assert not any(vm.node == home for vm in backend.cluster.vms)
-        assert writes(operator)[0] == f"crm_standby --node {home} --update on"
+        assert without_safeguards(writes(operator))[0] == f"crm_standby --node {home} --update on"
         await operator.press("b")
         await operator.until_sees(f"crm_standby --node {home} --delete")
         await confirm(operator)
@@ -251,7 +256,7 @@ async def test_without_the_word_the_others_move_and_that_is_a_good_end(
         operator.board.select(None, home)
         await operator.press("e")
         await operator.until_sees("Move the others")
-        await operator.until_sees("legacy-erp has")  # how long it would have to shut down
+        await operator.until_sees("legacy-erp stays")
         await operator.until_sees("legacy-erp could move live, but is not allowed to")
         await confirm(operator)
         await operator.until_sees("legacy-erp stays on", step_s=STRIDE_S)
@@ -295,11 +300,9 @@ async def test_balance_previews_each_move_and_carries_out_none_without_confirmat
         await operator.type("balance")
         await operator.until_sees("Propose a few live moves")
         await operator.press("enter")
-        await operator.until_sees("What the scheduler predicts")
+        await operator.until_sees("d Details")
         assert operator.sees("LIVE")
-        assert operator.sees("Memory and CPU, before and after")
         assert any("→" in line and "GiB" in line for line in operator.lines())
-        await operator.until_sees("if the migration of")
         await operator.press("escape")
         await operator.until(lambda: operator.app.screen is operator.main, "closed")
         assert not writes(operator)
@@ -331,7 +334,8 @@ async def test_the_word_is_taken_wherever_the_focus_is_and_the_commands_are_thos
         await operator.until_sees("Move the others")
         assert not operator.sees("crm_standby --node")
         await operator.type("REBOOT")
-        await operator.until_sees("Evacuate and reboot guests")
+        await operator.until_sees("Evacuate and stop guests")
+        await operator.until_sees("legacy-erp has")
         await operator.until_sees("crm_standby --node")
         assert not writes(operator)
 

@@ -35,7 +35,7 @@ async def test_maintenance_of_a_clone_has_the_same_plan_as_that_of_a_vm(
     async with at_the_app(backend, journal, size=(140, 60)) as operator:
         await select(operator, "shared-storage")
         await operator.press("H")
-        await operator.until_sees("nothing moves, and nothing stops")
+        await operator.until_sees("nothing stops, and nothing moves")
         await operator.press("enter")
         await operator.until_sees("in maintenance mode")
         clone = backend.cluster.resource("shared-storage")

@@ -36,16 +36,16 @@ async def test_each_option_is_turned_on_by_itself_and_the_plan_follows(
     action = RollingRebootAction(table.runner, table.queue)
     action.begin(Selection())
     keys = [each.key for each in (await table.proposal()).switches]
-    assert keys == ["b", "t"], "no node needs a reboot"
+    assert keys == [*"123rwtf"], "no node needs a reboot"
     charlie.tells["installed and running"] = (
         "6.1.0-9\n1700000000\n1690000000 /boot/vmlinuz-6.1.0-18\n"
     )
     action.begin(Selection())
     proposal = await table.proposal()
-    assert "kernel 6.1.0-18 is installed" in text(proposal)
+    assert "kernel 6.1.0-18 is installed" in proposal.switches[2].text
     for key, said in {
         "n": "--node charlie",
-        "b": "At the end, on-fail is restored",
+        "f": "At the end, on-fail is restored",
         "t": "vmferry pauses each time a node is back",
     }.items():
         [switch] = [each for each in proposal.switches if each.key == key]
@@ -54,8 +54,8 @@ async def test_each_option_is_turned_on_by_itself_and_the_plan_follows(
         proposal = await table.proposal()
         assert said in text(proposal)
         assert "--node alpha --update on" not in text(proposal)
-    assert all(each.on for each in proposal.switches)
-    await table.confirm()
+    assert [each.key for each in proposal.switches if each.on] == [*"3ntf"]
+    await table.confirm(typed=True)
     assert "paused: charlie is back" in table.ui.said[-1]
     action.begin(Selection())
     assert "cibadmin --replace" in text(await table.proposal())
@@ -72,11 +72,19 @@ async def test_it_is_confirmed_once_and_goes_on_after_a_node_that_stayed_off(
     table = Table(backend, journal)
     action = RollingRebootAction(table.runner, table.queue)
     action.begin(Selection())
-    assert "bravo: mail cannot migrate live" in text(await table.proposal())
-    restarting = await table.proposal(1)
+    assert "bravo is left out: mail cannot migrate live" in text(await table.proposal())
+    first = await table.proposal()
+    assert text(first).startswith("Reboots 2 of 3 nodes") and first.enter is None
+    switches = {each.key: each for each in first.switches}
+    switches["1"].turn()
+    assert "Reboots 1 of 3 nodes" in text(await table.proposal())
+    switches["1"].turn()
+    switches["r"].turn()
+    restarting = await table.proposal()
+    switches["r"].turn()
     assert restarting.enter is None and restarting.typed is not None
     assert "mail is restarted elsewhere" in text(restarting)
-    await table.confirm()
+    await table.confirm(typed=True)
     [alarm] = table.ui.alarms
     assert "The rolling reboot has stopped" in alarm and "charlie has not come back" in alarm
     backend.world.boot("charlie")

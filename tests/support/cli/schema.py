@@ -170,7 +170,19 @@ class CommandSchema(Strict):
     purpose: str
 
 
-class _Plan(Strict):
+class ProposalSchema(Strict):
+    """What every plan has."""
+
+    stopped: list[str]
+    warnings: list[str]
+    not_checked: list[str]
+    needs_allow_unchecked: bool
+    refusal: str | None
+    forecasts: list[ForecastSchema]
+    commands: list[CommandSchema]
+
+
+class _Plan(ProposalSchema):
     schema: Literal[1]
     vm: str
     vms: list[str]
@@ -180,8 +192,6 @@ class _Plan(Strict):
     actions: list[ActionSchema]
     reboots: list[str]
     steps: list[str]
-    warnings: list[str]
-    commands: list[CommandSchema]
     deadline_s: float | None
     returns_to: str | None
     expected_failures: list[str]
@@ -278,7 +288,7 @@ class LogLineSchema(Strict):
     vms: list[str]
 
 
-class ClearPlanLine(Strict, tag="plan", tag_field="event"):
+class ClearPlanLine(ProposalSchema, tag="plan", tag_field="event"):
     schema: Literal[1]
     vm: str
     constraints: list[ConstraintSchema]

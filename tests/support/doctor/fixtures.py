@@ -12,7 +12,7 @@ from backends.model.findings import Report
 from backends.model.plan import Plan
 from lab import Lab, inquest
 from support.doctor_report import examined
-from tui.cli.commands.preview import plan_with_advice
+from support.workflow_helpers import preview_plan
 
 Doctor = Callable[[], Awaitable[Report]]
 Preview = Callable[[str, str], Awaitable[Plan]]
@@ -45,7 +45,6 @@ def preview(seeded_lab: Lab) -> Preview:
     async def call(vm: str, node: str) -> Plan:
         login = Login(ssh_config=seeded_lab.ssh_config)
         async with LiveBackend(["charlie"], login, read_only=True) as backend:
-            _, advised = await plan_with_advice(backend, vm, node)
-            return advised
+            return await preview_plan(backend, vm, node)
 
     return call

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backends.analysis.moves.verdict import make_plan
 from backends.model.plan import VerdictKind
-from backends.model.replace import replace
 from backends.operations.core.proposal import AnyProposal, Level
-from backends.operations.move.proposal import MoveProposal
+from backends.operations.move.proposal import MoveProposal, plan_of
 from tui.cli.formats.cluster import (
     action_document,
     command_document,
@@ -50,7 +48,7 @@ def _lines(proposal: AnyProposal) -> Iterator[tuple[str, Tone | None]]:
     yield from ((f"{n}. {step}", Tone.QUIET) for n, step in enumerate(proposal.steps, start=1))
     yield from ((f"note: {text}", Tone.QUIET) for text in proposal.risks)
     for command in proposal.commands:
-        yield f"$ {command}{f'  (on {command.node})' if command.node else ''}", Tone.QUIET
+        yield f"$ {command}{f' (on {command.node})' if command.node else ''}", Tone.QUIET
 
 
 def proposal_document(proposal: AnyProposal) -> dict[str, object]:
@@ -68,13 +66,7 @@ def proposal_document(proposal: AnyProposal) -> dict[str, object]:
 
 def move_document(proposal: MoveProposal) -> dict[str, object]:
     """What `preview` and `migrate` print."""
-    plan = make_plan(proposal.context.backend.cluster, proposal.verdicts[0])
-    timeouts = (each.timeout_s for each in proposal.safeguards.vms if each.vm in plan.vms)
-    deadline_s = next(timeouts, None) or plan.deadline_s
-    plan = replace(
-        plan, steps=proposal.steps, improvements=proposal.improvements, deadline_s=deadline_s
-    )
-    return {**plan_document(plan), **proposal_document(proposal)}
+    return {**plan_document(plan_of(proposal)), **proposal_document(proposal)}
 
 
 def actions_document(proposal: AnyProposal) -> dict[str, object]:
