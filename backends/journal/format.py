@@ -85,6 +85,12 @@ class Intent(msgspec.Struct, frozen=True, tag="intent"):
     rolling_reboot: RollingReboot | None = None
 
     @property
+    def consented(self) -> tuple[str, ...]:
+        """All guests whose stop the operator has confirmed."""
+        own = self.confirmed or ((self.vm,) if self.reboot and self.vm else ())
+        return (*own, *(each.vm for each in self.evacuees if each.reboot))
+
+    @property
     def recorded(self) -> tuple[Recorded, ...]:
         """The complete operation histories of the VMs concerned, when the workflow began."""
         histories = ((self.vm, self.calls), *((each.vm, each.calls) for each in self.evacuees))

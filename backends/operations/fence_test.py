@@ -33,6 +33,7 @@ from backends.operations.core.completion import complete
 from backends.operations.core.marks import why_reserved
 from backends.operations.core.preflight import require_permission
 from backends.operations.core.proposal import Context, Level, Proposal, Remark
+from backends.operations.core.spec import OperationSpec, Order
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
@@ -296,3 +297,11 @@ def _newest(found: Iterable[tuple[str | None, float]]) -> dict[str, float]:
     for node, at in found:
         newest[node or ""] = max(at, newest.get(node or "", 0.0))
     return newest
+
+
+FENCE_TEST = OperationSpec(
+    (KIND,),
+    lambda intent: f"testing the fence device of {intent.source}",
+    finish_fence_test,
+    Order.NODES,
+)

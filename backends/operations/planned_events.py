@@ -24,7 +24,7 @@ _NEWEST = 10
 def is_planned(event: Event, cluster: Cluster, journal: Journal) -> bool:
     """`cluster`: the state in which the event was seen."""
     if event.kind == RESTARTED:
-        stopped = {vm for each in _current(cluster, journal) for vm in _confirmed(each)}
+        stopped = {vm for each in _current(cluster, journal) for vm in each.consented}
         return event.cause is None and event.vm in stopped
     node = cluster.node(event.node or "")
     if node is None or not node.standby or any(node.name in vm.nodes for vm in cluster.vms):
@@ -43,7 +43,3 @@ def _current(cluster: Cluster, journal: Journal) -> Iterator[Intent]:
     for intent, lines in islice(journal.finished_entries(cluster), _NEWEST):
         if lines[-1].at > time.time() - _LATE_S:
             yield intent
-
-
-def _confirmed(intent: Intent) -> tuple[str, ...]:
-    return (*intent.confirmed, *(each.vm for each in intent.evacuees if each.reboot))

@@ -2,119 +2,134 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Sequence
 
 from msgspec import Struct
 
 from backends.analysis.op_history import Call, calls
 from backends.backend import Backend
 from backends.journal.store import Intent, Journal, JournalEntry, Note, NotResumable, recognizes
-from backends.model.change import ChangeKind
 from backends.model.cluster import Cluster
-from backends.operations import fence_test, unstandby
-from backends.operations.change.kinds import SPECS
-from backends.operations.change.run import finish_change
+from backends.model.errors import Refused
+from backends.operations.change.proposal import CHANGE
+from backends.operations.core.closing import ClosingCheck
+from backends.operations.core.spec import OperationSpec
 from backends.operations.core.steps import Progress, ProgressCallback, Stage, require_vm
-from backends.operations.evacuation import run as evacuation
-from backends.operations.fixes import run
+from backends.operations.evacuation.proposal import EVACUATION
+from backends.operations.fence_test import FENCE_TEST
 from backends.operations.fixes.deferred import is_due, waits
-from backends.operations.fixes.rules import in_short
-from backends.operations.move.run import complete_migration, finish_clear
-from backends.operations.reboot.progress import GO_ON, is_marked
-from backends.operations.reboot.progress import KIND as ROLLING_REBOOT
-from backends.operations.rescue.recovery import SUPERVISION
-from backends.operations.rescue.steps import RescueMode, finish_rescue, rests
-from backends.operations.rescue.supervision import finish_supervision
+from backends.operations.fixes.proposal import FIX
+from backends.operations.move.clear import CLEAR
+from backends.operations.move.proposal import MOVE
+from backends.operations.reboot.progress import is_marked
+from backends.operations.reboot.proposal import ROLLING_REBOOT
+from backends.operations.rescue.proposal import RESCUE
+from backends.operations.rescue.supervision import SUPERVISE
+from backends.operations.unstandby import UNSTANDBY
 
-_OF_NODES = frozenset({evacuation.KIND, unstandby.KIND, fence_test.KIND})
-_RESUMED_UNSENT = _OF_NODES | {run.KIND, SUPERVISION, *ChangeKind}
-"""Workflows that continue even if nothing was sent yet: they check what is left to do."""
-_FINISH: Mapping[str, Callable[[Backend, JournalEntry, ProgressCallback], Awaitable[None]]] = {
-    evacuation.KIND: evacuation.finish_evacuation,
-    unstandby.KIND: unstandby.finish_end_standby,
-    fence_test.KIND: fence_test.finish_fence_test,
-    run.KIND: run.finish_fix,
-    "move": complete_migration,
-    "clear": finish_clear,
-    SUPERVISION: finish_supervision,
-    **dict.fromkeys(RescueMode, finish_rescue),
-    **dict.fromkeys(ChangeKind, finish_change),
-}
-KINDS = frozenset(_FINISH)
-"""The kinds of workflow that this version can finish, as in `Intent.kind`."""
+OPERATIONS = (
+    CHANGE,
+    MOVE,
+    CLEAR,
+    RESCUE,
+    SUPERVISE,
+    FIX,
+    EVACUATION,
+    UNSTANDBY,
+    ROLLING_REBOOT,
+    FENCE_TEST,
+)
+_BY_KIND = {kind: spec for spec in OPERATIONS for kind in spec.kinds}
+_SAME_TIME_S = 3600.0
+"""How far from an entry's last line the operations that it caused may be dated."""
 
 
 class Interrupted(Struct, frozen=True):
     """The workflows that earlier runs left unfinished."""
 
     entries: tuple[JournalEntry, ...]
-    """To be finished now; each is locked. Rescues come first, because a move cannot end while its
-    VM is in maintenance. Work on whole nodes comes last, because the moves of an evacuation have
-    their own entries."""
+    """To be finished now, in this order; each is locked."""
     left_alone: tuple[NotResumable, ...]
     """To be reported only: they began on another cluster, this version does not know them, or only
     the operator may continue them."""
+    unproven: tuple[JournalEntry, ...] = ()
+    """Those of `entries` that may belong to a twin of this cluster."""
 
 
-def find_interrupted(backend: Backend, journal: Journal) -> Interrupted:
-    """Find the unfinished workflows that no process runs any more.
+def spec_of(intent: Intent) -> OperationSpec:
+    what = f"'{intent.kind}' of {intent.vm or intent.source}"
+    unknown = OperationSpec((), lambda _: what, f"this version cannot finish {what}")
+    return _BY_KIND.get(intent.kind, unknown)
 
-    A fix that waits until its VM is stopped is left out until then: see `deferred_fixes.waiting`.
+
+def describe(intent: Intent) -> str:
+    """The workflow in words, for messages."""
+    return spec_of(intent).describe(intent)
+
+
+def find_interrupted(backend: Backend, journal: Journal, *, can_ask: bool = False) -> Interrupted:
+    """Find the unfinished workflows that no process runs any more. `can_ask`: whether the operator
+    will be asked about the unproven ones; otherwise they are left alone.
+
+    A fix that waits until its VM is stopped is left out until then: see `fixes.deferred.waiting`.
     """
-    entries, left_alone = journal.lock_interrupted()
-    found: list[JournalEntry] = []
-    for entry in entries:
-        why = _why_not_here(backend.cluster, entry.intent)
-        if why is None and (not waits(entry.intent) or is_due(backend.cluster, entry.intent)):
-            found.append(entry)
+    locked, left_alone = journal.lock_interrupted()
+    cluster, entries, unproven = backend.cluster, [], []
+    for entry in locked:
+        intent, began_here = entry.intent, _began_here(cluster, entry)
+        why = _why_left_alone(intent, True if began_here is None and can_ask else began_here)
+        if why is None and (not waits(intent) or is_due(cluster, intent)):
+            entries.append(entry)
+            if began_here is None:
+                unproven.append(entry)
             continue
         entry.release()
-        if why is not None and not waits(entry.intent):
+        if why is not None and not waits(intent):
             left_alone.append(NotResumable(entry.path, why))
-    return Interrupted(tuple(sorted(found, key=_rank)), tuple(left_alone))
+    entries.sort(key=lambda entry: spec_of(entry.intent).order)
+    return Interrupted(tuple(entries), tuple(left_alone), tuple(unproven))
 
 
-def interrupted(backend: Backend, journal: Journal) -> tuple[JournalEntry, ...]:
-    """The unfinished workflows that can be finished here."""
-    return find_interrupted(backend, journal).entries
+def _why_left_alone(intent: Intent, began_here: bool | None) -> str | None:
+    if began_here is False:
+        nodes = intent.fingerprint.nodes if intent.fingerprint is not None else ()
+        which = ": ".join(filter(None, (intent.cluster, ", ".join(nodes))))
+        where = f"another cluster ({which})" if which else "another cluster"
+        return f"{describe(intent)}, on {where}: run vmferry there to finish it"
+    if isinstance(finish := spec_of(intent).finish, str):
+        return finish
+    if began_here is None:
+        return (
+            f"{describe(intent)}, perhaps on another cluster with the same names. On a terminal, "
+            "any command that changes the cluster asks whether to finish it here"
+        )
+    return None
 
 
-def _why_not_here(cluster: Cluster, intent: Intent) -> str | None:
-    """Why it cannot be finished here: it began on another cluster, or this version does not know
-    its kind. `None` if it can."""
-    if intent.kind == ROLLING_REBOOT and _is_of(cluster, intent):
-        return f"a rolling reboot has stopped, and `{GO_ON}` resumes it"
-    if intent.kind not in {*KINDS, ROLLING_REBOOT}:
-        return f"this version cannot finish '{intent.kind}' of {intent.vm or intent.source}"
-    if _is_of(cluster, intent):
-        return None
-    nodes = intent.fingerprint.nodes if intent.fingerprint is not None else ()
-    which = ": ".join(filter(None, (intent.cluster, ", ".join(nodes))))
-    where = f"another cluster ({which})" if which else "another cluster"
-    return f"{describe(intent)}, on {where}: run vmferry there to finish it"
-
-
-def _is_of(cluster: Cluster, intent: Intent) -> bool:
-    """Whether it began on this cluster. If this is not certain, it must have left a trace here."""
-    same = recognizes(intent, cluster)
-    if same is not None:
+def _began_here(cluster: Cluster, entry: JournalEntry) -> bool | None:
+    """`None` if the names fit, but neither a recorded operation nor one of its time proves it."""
+    intent = entry.intent
+    if (same := recognizes(intent, cluster)) is not None:
         return same
     if waits(intent):  # perhaps for months: every recorded operation may be gone
         return cluster.vm(intent.vm) is not None
+    if intent.rolling_reboot is not None:
+        return is_marked(cluster, intent)
     if intent.fingerprint is not None and intent.fingerprint.operations:
-        return _left_a_trace(cluster, intent)
-    # Format 1 recorded no more than the VMs concerned.
-    node, vm = intent.source, intent.vm
-    return (node is None or cluster.node(node) is not None) and (
-        not vm or cluster.vm(vm) is not None
-    )
+        fits = _left_a_trace(cluster, intent)
+    else:  # format 1 recorded no more than the VMs concerned
+        has_node = intent.source is None or cluster.node(intent.source) is not None
+        fits = has_node and (not intent.vm or cluster.vm(intent.vm) is not None)
+    if not fits or not intent.recorded:
+        return fits
+    vms = filter(None, map(cluster.vm, {each[0] for each in intent.recorded}))
+    times = (operation.at or 0.0 for vm in vms for operation in vm.history)
+    return any(abs(at - entry.lines[-1].at) < _SAME_TIME_S for at in times) or None
 
 
 def _left_a_trace(cluster: Cluster, intent: Intent) -> bool:
     """Whether one of its VMs was moved to its target, has a constraint for that node, or has a
-    maintenance attribute that this workflow may have set. A rolling reboot has marked its nodes."""
-    if intent.rolling_reboot is not None:
-        return is_marked(cluster, intent)
+    maintenance attribute that this workflow may have set."""
     targets = {intent.vm: intent.target, **{each.vm: each.target for each in intent.evacuees}}
     for name, target in targets.items():
         vm = cluster.vm(name)
@@ -127,73 +142,24 @@ def _left_a_trace(cluster: Cluster, intent: Intent) -> bool:
     return False
 
 
-def _rank(entry: JournalEntry) -> int:
-    kind = entry.intent.kind
-    if kind == SUPERVISION:
-        return 3  # what the others still migrate stays protected
-    return 2 if kind in _OF_NODES else int(kind == "move")
-
-
-def describe(intent: Intent) -> str:
-    """The workflow in words, for messages."""
-    if intent.kind in tuple(ChangeKind):
-        return SPECS[ChangeKind(intent.kind)].doing.format(intent.vm or intent.source)
-    match intent.kind:
-        case "move":
-            return f"moving {intent.vm} from {intent.source} to {intent.target}"
-        case "clear":
-            return f"removing the constraints of {intent.vm}"
-        case run.KIND:
-            when = f" {intent.way}" if waits(intent) else ""
-            return f"fixing {intent.vm}{when} ({in_short(intent.commands)})"
-        case evacuation.KIND:
-            return f"evacuating {intent.source}"
-        case unstandby.KIND:
-            return f"ending the standby of {intent.source}"
-        case fence_test.KIND:
-            return f"testing the fence device of {intent.source}"
-        case _ if intent.rolling_reboot is not None:
-            return f"rebooting {', '.join(intent.rolling_reboot.nodes)} one after the other"
-        case _ if intent.kind == SUPERVISION:
-            names = ", ".join(each.vm for each in intent.evacuees)
-            return f"taking back the migration settings{f' of {names}' if names else ''}"
-        case RescueMode.ABORT:
-            return f"aborting the migration of {intent.vm} to {intent.target}"
-        case RescueMode.GUARD:
-            return f"guarding the migration of {intent.vm} to {intent.target}"
-        case _:
-            return f"recovering {intent.vm} on {intent.source}"
-
-
 async def resume(backend: Backend, entry: JournalEntry, report: ProgressCallback) -> None:
-    """Finish one workflow and release its entry. Raises what the workflow itself raises."""
-    kind, vm = entry.intent.kind, entry.intent.vm
+    """Finish one workflow, check all guests, and release the entry. Raises `VmferryError`."""
+    spec, vm, cluster = spec_of(entry.intent), entry.intent.vm, backend.cluster
     try:
-        is_resource = kind in tuple(ChangeKind) and backend.cluster.resource(vm) is not None
-        if vm and backend.cluster.vm(vm) is None and not is_resource:
+        if isinstance(spec.finish, str):
+            raise Refused(spec.finish)
+        if vm and cluster.vm(vm) is None and cluster.resource(vm) is None:
             entry.close("the VM is gone")
             report(Progress(vm, Stage.DONE, f"{vm} is no longer in the configuration"))
-        elif kind not in _RESUMED_UNSENT and _nothing_happened(backend, entry):
+        elif not spec.resumes_unsent and _nothing_happened(backend, entry):
             entry.close("nothing was sent")
             report(Progress(vm, Stage.DONE, f"{vm}: nothing had been sent, nothing is left to do"))
-        elif kind in tuple(RescueMode) and _is_rescued(backend, vm):
-            entry.close("nothing left to do")
-            place = require_vm(backend.cluster, vm).node
-            report(Progress(vm, Stage.DONE, f"{vm} is on {place}, and nothing is left to do"))
         else:
-            await _FINISH[kind](backend, entry, report)
+            journal = Journal(entry.path.parent)
+            async with ClosingCheck(backend, journal, entry.intent.consented).watching():
+                await spec.finish(backend, entry, report)
     finally:
         entry.release()
-
-
-def _is_rescued(backend: Backend, vm: str) -> bool:
-    """Whether a VM that was to be rescued is stable and managed by Pacemaker again, for whatever
-    reason.
-
-    Constraints are ignored: whoever moved the VM will remove them.
-    """
-    known = require_vm(backend.cluster, vm)
-    return not known.maintenance and rests(known) and backend.cluster.migration(vm) is None
 
 
 def _nothing_happened(backend: Backend, entry: JournalEntry) -> bool:

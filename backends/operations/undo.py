@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from itertools import islice
@@ -12,53 +11,26 @@ from msgspec import Struct
 from backends.analysis.moves.outcome import MoveOutcome
 from backends.journal.format import Closed, Entry, Note, Trip
 from backends.journal.store import Intent, Journal
-from backends.model.change import Change, ChangeKind
+from backends.model.change import Change
 from backends.model.cluster import Cluster, ConstraintKind
-from backends.model.errors import Refused, Unknown
+from backends.model.errors import Refused
 from backends.model.plan import VerdictKind
 from backends.model.replace import replace
 from backends.model.text import all_of
-from backends.operations import unstandby
 from backends.operations.change.bans import plan_again
-from backends.operations.change.kinds import SPECS
-from backends.operations.change.proofs import is_reached
 from backends.operations.change.proposal import propose_change
-from backends.operations.change.rules import plan_change
 from backends.operations.change.run import REJECTED
 from backends.operations.core.completion import advise, with_report
 from backends.operations.core.proposal import AnyProposal, Context, Level, Remark
+from backends.operations.core.spec import PastAction
 from backends.operations.core.steps import Stage
 from backends.operations.evacuation import run
 from backends.operations.move.proposal import MoveOptions, MoveProposal, propose_moves
 from backends.operations.rescue.recovery import SUPERVISION
-from backends.operations.resume import describe
+from backends.operations.resume import describe, spec_of
 
 MOST = 10
 _NOT_ARRIVED = ("not sent", MoveOutcome.FAILED, MoveOutcome.CALLED_OFF)
-
-
-class PastAction(Struct, frozen=True):
-    """Something that vmferry has done, and how it is taken back. Only one of `change`, `moves`,
-    `standby` and `why_not` is set."""
-
-    at: float
-    what: str
-    """Such as `shutting down web1`."""
-    change: Change | None = None
-    """Takes it back."""
-    moves: tuple[tuple[str, str], ...] = ()
-    """The VMs that have to move back, each with its node."""
-    standby: str | None = None
-    """The node whose standby has to end."""
-    why_not: str = ""
-    """Why it cannot be taken back."""
-
-    @property
-    def command(self) -> str | None:
-        """Another command line than `vmferry undo` that takes it back, if there is one."""
-        if self.moves:
-            return " && ".join(shlex.join(("vmferry", "migrate", *each)) for each in self.moves)
-        return None if self.standby is None else shlex.join(("vmferry", "unstandby", self.standby))
 
 
 class _Done(Struct, frozen=True):
@@ -163,41 +135,8 @@ def rest_of_undo(journal: Journal, cluster: Cluster, at: float | None) -> str | 
 
 
 def _past(cluster: Cluster, intent: Intent) -> PastAction:
-    past = PastAction(intent.at, describe(intent))
-    if intent.kind in tuple(ChangeKind):
-        return _past_change(cluster, intent, past)
-    match intent.kind:
-        case run.KIND if intent.source is not None:
-            node = cluster.node(intent.source)
-            if node is None or not node.standby:
-                why = f"{intent.source} is not in standby; b on the board moves its VMs back"
-                return replace(past, why_not=why)
-            return replace(past, standby=intent.source)
-        case unstandby.KIND:
-            return replace(past, why_not=f"evacuate {intent.source} again instead")
-        case "clear":
-            return replace(past, why_not="vmferry did not record the constraints that it removed")
-        case _:
-            return replace(past, why_not="vmferry cannot undo this kind of action")
-
-
-def _past_change(cluster: Cluster, intent: Intent, past: PastAction) -> PastAction:
-    kind = ChangeKind(intent.kind)
-    opposite = SPECS[kind].opposite
-    left_s = None if intent.undo_until is None else intent.undo_until - cluster.taken_at
-    if not intent.undo or opposite is None or (left_s is not None and left_s <= 0):
-        return replace(past, why_not=SPECS[kind].no_undo or "vmferry cannot undo it")
-    last, node = intent.undo[-1], intent.source or ""
-    if is_reached(cluster, last.until, intent.vm, last.node or node):
-        return replace(past, why_not="it has already been undone")
-    try:
-        planned = plan_change(cluster, opposite, intent.vm or node, last.node or None)
-    except Unknown as error:
-        return replace(past, why_not=error.what)
-    if isinstance(planned, str):
-        return replace(past, why_not=planned)
-    undo = replace(planned, steps=intent.undo, undoes=intent.at, lifetime_s=left_s)
-    return replace(past, change=undo)
+    past, undo = PastAction(intent.at, describe(intent)), spec_of(intent).undo
+    return replace(past, why_not=undo) if isinstance(undo, str) else undo(cluster, intent, past)
 
 
 async def propose_undo(context: Context, past: PastAction) -> AnyProposal:

@@ -28,6 +28,7 @@ from backends.operations.core.proposal import (
     describe_actions,
 )
 from backends.operations.core.simulation import predict_side_effects
+from backends.operations.core.spec import OperationSpec, Order
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
@@ -112,7 +113,8 @@ async def end_standby(
     await require_permission(backend, "", needed, report)
     reboot = bool(confirmed)
     entry = journal.create_entry(
-        Intent(KIND, cluster.name, "", node, None, reboot, time.time()), cluster
+        Intent(KIND, cluster.name, "", node, None, reboot, time.time(), confirmed=tuple(confirmed)),
+        cluster,
     )
     try:
         await finish_end_standby(backend, entry, report, confirmed)
@@ -236,3 +238,12 @@ async def propose_return(context: Context, node: str, also: Sequence[str] = ()) 
     )
     title = f"Move VMs back to {node}"
     return await propose_moves(context, title, [*verdicts.values()], effects=staying)
+
+
+UNSTANDBY = OperationSpec(
+    (KIND,),
+    lambda intent: f"ending the standby of {intent.source}",
+    finish_end_standby,
+    Order.NODES,
+    undo="evacuate the node again instead",
+)

@@ -9,8 +9,8 @@ from backends.model.cluster import Cluster
 from backends.model.errors import Refused
 from backends.model.replace import replace
 from backends.model.text import moment_text
+from backends.operations.core.spec import PastAction
 from backends.operations.undo import (
-    PastAction,
     past_actions,
     propose_undo,
     rest_of_undo,

@@ -3,14 +3,20 @@
 from __future__ import annotations
 
 from backends.analysis.moves.batches import with_history_cleared
+from backends.journal.store import Intent
 from backends.model.audit import PlannedMoves
 from backends.model.change import Change, ChangeKind
-from backends.model.errors import Refused
+from backends.model.cluster import Cluster
+from backends.model.errors import Refused, Unknown
+from backends.model.replace import replace
 from backends.operations.change.kinds import SPECS, warning_of
 from backends.operations.change.plan import predict_change
-from backends.operations.change.run import make_change
+from backends.operations.change.proofs import is_reached
+from backends.operations.change.rules import plan_change
+from backends.operations.change.run import finish_change, make_change
 from backends.operations.core.completion import complete
 from backends.operations.core.proposal import Context, Level, Proposal, Remark, describe_actions
+from backends.operations.core.spec import OperationSpec, PastAction
 from backends.operations.core.steps import ProgressCallback
 
 
@@ -54,3 +60,30 @@ async def propose_change(context: Context, change: Change | str) -> Proposal[Cha
 async def _run(proposal: Proposal[Change], report: ProgressCallback) -> None:
     backend, journal = proposal.context.backend, proposal.context.journal
     await make_change(backend, proposal.plan, journal, report, confirmed=proposal.stopped)
+
+
+def _undo(cluster: Cluster, intent: Intent, past: PastAction) -> PastAction:
+    kind = ChangeKind(intent.kind)
+    opposite = SPECS[kind].opposite
+    left_s = None if intent.undo_until is None else intent.undo_until - cluster.taken_at
+    if not intent.undo or opposite is None or (left_s is not None and left_s <= 0):
+        return replace(past, why_not=SPECS[kind].no_undo or "vmferry cannot undo it")
+    last, node = intent.undo[-1], intent.source or ""
+    if is_reached(cluster, last.until, intent.vm, last.node or node):
+        return replace(past, why_not="it has already been undone")
+    try:
+        planned = plan_change(cluster, opposite, intent.vm or node, last.node or None)
+    except Unknown as error:
+        return replace(past, why_not=error.what)
+    if isinstance(planned, str):
+        return replace(past, why_not=planned)
+    undo = replace(planned, steps=intent.undo, undoes=intent.at, lifetime_s=left_s)
+    return replace(past, change=undo)
+
+
+CHANGE = OperationSpec(
+    tuple(ChangeKind),
+    lambda intent: SPECS[ChangeKind(intent.kind)].doing.format(intent.vm or intent.source),
+    finish_change,
+    undo=_undo,
+)

@@ -147,8 +147,7 @@ class ClosingCheck:
         closed = self._journal.finished_entries(cluster)
         recent = (intent for intent, lines in closed if lines[-1].at >= self._began)
         for intent in (*self._journal.running(cluster), *recent):
-            yield from intent.confirmed or ([intent.vm] if intent.reboot else ())
-            yield from (each.vm for each in intent.evacuees if each.reboot)
+            yield from intent.consented
 
 
 def _resource(instance: str) -> str:

@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Iterator
 from functools import partial
 
 from backends.analysis.moves.batches import needs_own_batch
+from backends.journal.store import Intent
 from backends.model import commands
 from backends.model.audit import PlannedMoves, Shutdown
 from backends.model.cluster import Cluster
@@ -16,6 +17,7 @@ from backends.model.text import all_of, bytes_text, span_text
 from backends.operations.core.completion import advise, complete, expect_protection, with_report
 from backends.operations.core.marks import why_reserved
 from backends.operations.core.proposal import Context, Level, Proposal, Remark
+from backends.operations.core.spec import OperationSpec, Order, PastAction
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
@@ -31,7 +33,7 @@ from backends.operations.evacuation.rules import (
     Load,
     Outcome,
 )
-from backends.operations.evacuation.run import Evacuation
+from backends.operations.evacuation.run import KIND, Evacuation, finish_evacuation
 from backends.operations.evacuation.steps import describe_remaining
 from backends.operations.fixes.rules import vm_fixes
 from backends.operations.move.queue import MoveQueue
@@ -217,3 +219,20 @@ async def _run(
         advice = "while it is off, the rest must not restart: it would get no quorum (wait_for_all)"
     for result in results:
         report(replace(result, text=f"{result.text}; {advice}") if advice else result)
+
+
+def _undo(cluster: Cluster, intent: Intent, past: PastAction) -> PastAction:
+    node = cluster.node(intent.source or "")
+    if node is None or not node.standby:
+        why = f"{intent.source} is not in standby; b on the board moves its VMs back"
+        return replace(past, why_not=why)
+    return replace(past, standby=node.name)
+
+
+EVACUATION = OperationSpec(
+    (KIND,),
+    lambda intent: f"evacuating {intent.source}",
+    finish_evacuation,
+    Order.NODES,
+    undo=_undo,
+)

@@ -6,15 +6,18 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
+from backends.journal.store import Intent
 from backends.model.errors import Refused
 from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.core.completion import complete
 from backends.operations.core.proposal import Context, Level, Proposal, Remark, describe_actions
 from backends.operations.core.simulation import predict_side_effects
+from backends.operations.core.spec import OperationSpec
 from backends.operations.core.steps import Progress, ProgressCallback, Stage
+from backends.operations.fixes.deferred import waits
 from backends.operations.fixes.rules import VmFix, When, guests_stopped, in_short
-from backends.operations.fixes.run import apply_fix
+from backends.operations.fixes.run import KIND, apply_fix, finish_fix
 
 _MOST_LISTED = 3
 _LATER = (
@@ -90,3 +93,11 @@ async def _run(proposal: Proposal[Fixes], report: ProgressCallback) -> None:
     if len(fixes) > 1:
         result = "fixed" if when is When.NOW else "will be fixed at their next stop"
         report(Progress("", Stage.DONE, f"{len(fixes)} VMs {result}"))
+
+
+def _describe(intent: Intent) -> str:
+    when = f" {intent.way}" if waits(intent) else ""
+    return f"fixing {intent.vm}{when} ({in_short(intent.commands)})"
+
+
+FIX = OperationSpec((KIND,), _describe, finish_fix)

@@ -16,8 +16,9 @@ from backends.model.text import all_of, moment_text
 from backends.operations.core.completion import complete, with_report
 from backends.operations.core.proposal import Context, Level, Proposal, Remark, describe_actions
 from backends.operations.core.simulation import predict_side_effects
+from backends.operations.core.spec import OperationSpec
 from backends.operations.core.steps import ProgressCallback, require_vm
-from backends.operations.move.run import clear
+from backends.operations.move.run import clear, finish_clear
 
 
 async def propose_clear(context: Context, name: str) -> Proposal[VM]:
@@ -94,3 +95,12 @@ def _deliberate(vm: VM) -> Iterator[str]:
 async def _run(proposal: Proposal[VM], report: ProgressCallback) -> None:
     context = proposal.context
     await clear(context.backend, proposal.name, context.journal, report, shown=proposal.actions)
+
+
+CLEAR = OperationSpec(
+    ("clear",),
+    lambda intent: f"removing the constraints of {intent.vm}",
+    finish_clear,
+    resumes_unsent=False,
+    undo="vmferry did not record the constraints that it removed",
+)

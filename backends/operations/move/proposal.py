@@ -21,8 +21,10 @@ from backends.operations.core.completion import advise, complete, expect_protect
 from backends.operations.core.proposal import Context, Proposal, Remark
 from backends.operations.core.protection import protections
 from backends.operations.core.simulation import add_later_stops
+from backends.operations.core.spec import OperationSpec, Order
 from backends.operations.core.steps import ProgressCallback, require_vm
 from backends.operations.move.queue import MoveQueue
+from backends.operations.move.run import complete_migration
 
 
 class MoveOptions(Struct, frozen=True):
@@ -154,3 +156,12 @@ async def _run(proposal: MoveProposal, report: ProgressCallback) -> None:
         if require_vm(context.backend.cluster, item.vm).node != item.move.node:
             error = WorkflowFailed if queue.state.having(ItemState.DONE) else Refused
             raise error(f"{item.vm} was not moved: {item.text}")
+
+
+MOVE = OperationSpec(
+    ("move",),
+    lambda intent: f"moving {intent.vm} from {intent.source} to {intent.target}",
+    complete_migration,
+    Order.MOVES,
+    resumes_unsent=False,
+)

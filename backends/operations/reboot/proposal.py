@@ -5,17 +5,18 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 
-from backends.journal.store import JournalEntry
+from backends.journal.store import Intent, JournalEntry
 from backends.model.errors import Refused
 from backends.model.plan import ActionKind
 from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.operations.core.completion import complete
 from backends.operations.core.proposal import Context, Level, Proposal, Remark
+from backends.operations.core.spec import OperationSpec
 from backends.operations.core.steps import ProgressCallback
 from backends.operations.evacuation.proposal import describe_fate
 from backends.operations.evacuation.rules import Outcome
-from backends.operations.reboot.progress import reboot_of, standing, unfinished_reboot
+from backends.operations.reboot.progress import GO_ON, KIND, reboot_of, standing, unfinished_reboot
 from backends.operations.reboot.remaining import commands_to_end, plan_rest
 from backends.operations.reboot.rules import WAY, RollingRebootPlan, members
 from backends.operations.reboot.run import (
@@ -178,3 +179,13 @@ def _effects(plan: RollingRebootPlan) -> Iterator[Remark]:
     yield from (Remark(text) for pause, text in _PAUSES.items() if pause in plan.reboot.pauses)
     if plan.last:
         yield Remark("No failed migration restarts its guest. At the end, on-fail is restored.")
+
+
+def _describe(intent: Intent) -> str:
+    nodes = intent.rolling_reboot.nodes if intent.rolling_reboot else ()
+    return f"rebooting {', '.join(nodes)} one after the other"
+
+
+ROLLING_REBOOT = OperationSpec(
+    (KIND,), _describe, f"a rolling reboot has stopped, and `{GO_ON}` resumes it"
+)

@@ -6,14 +6,17 @@ from msgspec import Struct
 
 from backends.analysis.moves.outcome import endangered
 from backends.analysis.op_history import runs_on_after_failure
+from backends.backend import Backend
+from backends.journal.store import Intent, JournalEntry
 from backends.model.cluster import VM, VMState
 from backends.model.errors import Refused
 from backends.model.replace import replace
 from backends.operations.core.completion import complete
 from backends.operations.core.proposal import Context, Level, Proposal, Remark
-from backends.operations.core.steps import ProgressCallback, require_vm
+from backends.operations.core.spec import OperationSpec
+from backends.operations.core.steps import Progress, ProgressCallback, Stage, require_vm
 from backends.operations.rescue.run import effective_mode, objection, plan_rescue, rescue
-from backends.operations.rescue.steps import RescueMode
+from backends.operations.rescue.steps import RescueMode, finish_rescue, rests
 
 
 class RescueTexts(Struct, frozen=True):
@@ -117,3 +120,22 @@ async def propose_rescue(context: Context, name: str, mode: RescueMode) -> Propo
 async def _run(proposal: Proposal[Rescue], report: ProgressCallback) -> None:
     backend, journal = proposal.context.backend, proposal.context.journal
     await rescue(backend, proposal.name, proposal.plan.mode, journal, report, proposal.stopped)
+
+
+def _describe(intent: Intent) -> str:
+    where = f"on {intent.source}" if intent.kind == RescueMode.RECOVER else f"to {intent.target}"
+    return f"{RESCUE_TEXTS[RescueMode(intent.kind)].doing.format(vm=intent.vm)} {where}"
+
+
+async def _finish(backend: Backend, entry: JournalEntry, report: ProgressCallback) -> None:
+    """Nothing is left to do for a VM that is at rest and managed again, for whatever reason.
+    Whoever moved it removes its constraints."""
+    vm = require_vm(backend.cluster, entry.intent.vm)
+    if vm.maintenance or not rests(vm) or backend.cluster.migration(vm.id):
+        await finish_rescue(backend, entry, report)
+    else:
+        entry.close("nothing left to do")
+        report(Progress(vm.id, Stage.DONE, f"{vm.id} is on {vm.node}, and nothing is left to do"))
+
+
+RESCUE = OperationSpec(tuple(RescueMode), _describe, _finish, resumes_unsent=False)

@@ -34,6 +34,7 @@ from backends.model.text import all_of
 from backends.operations.core.measurements import read_pause_ms, record_result
 from backends.operations.core.protection import NOTICED_WITHIN_S, set_on_fail_block
 from backends.operations.core.safeguards import Safeguard, Safeguards, override_command
+from backends.operations.core.spec import OperationSpec, Order
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
@@ -118,7 +119,7 @@ def _make_intent(backend: Backend, safeguards: Safeguards) -> Intent:
 
 
 def _join(errors: Sequence[VmferryError]) -> VmferryError:
-    if len(errors) == 1:
+    if len({error.text for error in errors}) == 1:
         return errors[0]
     fixes = dict.fromkeys(error.fix for error in errors if error.fix)
     return WorkflowFailed("; ".join(error.text for error in errors), fix="; ".join(fixes) or None)
@@ -348,3 +349,12 @@ class _Pilot:
         """Whether a move is taking the VM there, which sees to its end itself."""
         intents = self._journal.running(self._backend.cluster)
         return any((i.kind, i.vm, i.target) == ("move", self.vm, target) for i in intents)
+
+
+def _describe(intent: Intent) -> str:
+    names = ", ".join(each.vm for each in intent.evacuees)
+    return f"taking back the migration settings{f' of {names}' if names else ''}"
+
+
+SUPERVISE = OperationSpec((SUPERVISION,), _describe, finish_supervision, Order.LAST)
+"""Last, so that what the others still migrate stays protected."""

@@ -10,10 +10,10 @@ from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.text import all_of, moment_text
+from backends.operations.core.spec import PastAction
 from backends.operations.move.proposal import MoveProposal, moves_of
 from backends.operations.undo import (
     MOST,
-    PastAction,
     past_actions,
     propose_undo,
     rest_of_undo,

@@ -34,7 +34,7 @@ async def finish_interrupted(
     if backend.writer is None:
         return ()
     spared: list[JournalEntry] = []
-    found = find_interrupted(backend, journal)
+    found = find_interrupted(backend, journal, can_ask=can_ask() and not dry_run)
     for each in found.left_alone:
         printer.print_text(str(each))
     for entry in found.entries:
@@ -44,6 +44,8 @@ async def finish_interrupted(
             printer.print_text(
                 f"cut short earlier: {what}; a run without --dry-run finishes it first"
             )
+        elif entry in found.unproven and not await _is_of_this_cluster(what):
+            entry.release()
         elif except_moves_of and (entry.intent.kind, entry.intent.vm) in (
             ("move", except_moves_of),
             (SUPERVISION, ""),
@@ -58,6 +60,12 @@ async def finish_interrupted(
     for fix in waiting(journal, backend.cluster):
         printer.print_text(str(fix))
     return tuple(spared)
+
+
+async def _is_of_this_cluster(what: str) -> bool:
+    """--yes does not answer this: a wrong guess would leave the other cluster's work undone."""
+    question = f"An earlier run was {what}, but only the names fit. Was it on this cluster? [y/N] "
+    return (await ask(question)).lower() in ("y", "yes")
 
 
 async def _granted(what: str, printer: ProgressPrinter, *, yes: bool) -> bool:

@@ -1,0 +1,68 @@
+"""What an operation declares: how its journal entries are worded, finished and undone."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Awaitable, Callable
+from enum import IntEnum, auto
+
+from msgspec import Struct
+
+from backends.backend import Backend
+from backends.journal.store import Intent, JournalEntry
+from backends.model.change import Change
+from backends.model.cluster import Cluster
+from backends.operations.core.steps import ProgressCallback
+
+
+class Order(IntEnum):
+    """In which order interrupted operations are finished."""
+
+    FIRST = auto()
+    """Rescues among them, because a move cannot end while its VM is in maintenance."""
+    MOVES = auto()
+    NODES = auto()
+    """The moves of an evacuation have their own entries."""
+    LAST = auto()
+
+
+class PastAction(Struct, frozen=True):
+    """Something that vmferry has done, and how it is taken back. Only one of `change`, `moves`,
+    `standby` and `why_not` is set."""
+
+    at: float
+    what: str
+    """Such as `shutting down web1`."""
+    change: Change | None = None
+    """Takes it back."""
+    moves: tuple[tuple[str, str], ...] = ()
+    """The VMs that have to move back, each with its node."""
+    standby: str | None = None
+    """The node whose standby has to end."""
+    why_not: str = ""
+    """Why it cannot be taken back."""
+
+    @property
+    def command(self) -> str | None:
+        """Another command line than `vmferry undo` that takes it back, if there is one."""
+        if self.moves:
+            return " && ".join(shlex.join(("vmferry", "migrate", *each)) for each in self.moves)
+        return None if self.standby is None else shlex.join(("vmferry", "unstandby", self.standby))
+
+
+class OperationSpec(Struct, frozen=True):
+    """Each one is listed in `resume.OPERATIONS`."""
+
+    kinds: tuple[str, ...]
+    """The journal's words for it."""
+    describe: Callable[[Intent], str]
+    """Such as `evacuating alpha`."""
+    finish: Callable[[Backend, JournalEntry, ProgressCallback], Awaitable[None]] | str
+    """Finishes an interrupted entry; or says how the operator does."""
+    order: Order = Order.FIRST
+    resumes_unsent: bool = True
+    """Whether `finish` is called even if the VM shows no trace of a command."""
+    undo: Callable[[Cluster, Intent, PastAction], PastAction] | str = (
+        "vmferry cannot undo this kind of action"
+    )
+    """Adds what takes it back; or says why nothing does."""
