@@ -141,3 +141,8 @@ async def preview_plan(backend: Backend, vm: str, node: str) -> Plan:
     with TemporaryDirectory() as directory:
         context = Context(backend, Journal(Path(directory)), policy=MigrationPolicy(protect=False))
         return plan_of(await propose_move(context, [vm], node))
+
+
+def interrupted(backend: Backend, journal: Journal) -> tuple[JournalEntry, ...]:
+    """The unfinished workflows that can be finished here."""
+    return find_interrupted(backend, journal).entries

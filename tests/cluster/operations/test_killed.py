@@ -8,13 +8,13 @@ import pytest
 
 from backends.journal.store import Journal
 from backends.model.errors import WorkflowFailed
-from backends.operations.resume import interrupted, resume
+from backends.operations.resume import resume
 from lab import Lab
 from lab.pace import hurried, slowed
 from support.engine.acting import foreign_move, killed
 from support.engine.aftermath import Aftermath
 from support.engine.fixtures import Connect
-from support.workflow_helpers import carry_out, found
+from support.workflow_helpers import carry_out, found, interrupted
 
 
 @pytest.mark.parametrize(

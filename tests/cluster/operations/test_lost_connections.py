@@ -18,7 +18,7 @@ from backends.operations.core.protection import set_on_fail_block
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
-from backends.operations.resume import interrupted, resume
+from backends.operations.resume import resume
 from lab import VMS, Lab
 from lab.pace import held
 from support.engine.acting import copied, is_warned, moving, recover
@@ -26,7 +26,7 @@ from support.engine.aftermath import Aftermath
 from support.engine.fixtures import Connect
 from support.engine.tally import Cause
 from support.waiting import until
-from support.workflow_helpers import carry_out, found
+from support.workflow_helpers import carry_out, found, interrupted
 
 CUT_S = 20
 

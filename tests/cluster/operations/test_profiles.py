@@ -21,7 +21,7 @@ from backends.operations.core.protection import with_on_fail_block
 from backends.operations.move.run import clear
 from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
-from backends.operations.resume import interrupted, resume
+from backends.operations.resume import resume
 from cluster.operations.test_killed import killed
 from cluster.operations.test_lost_connections import fenced, how_it_ended, kill_controller
 from lab import VMS, Lab
@@ -34,7 +34,7 @@ from support.engine.aftermath import Aftermath
 from support.engine.fixtures import Connect
 from support.engine.tally import Cause
 from support.waiting import until
-from support.workflow_helpers import carry_out, found, migrate_supervised
+from support.workflow_helpers import carry_out, found, interrupted, migrate_supervised
 
 SOURCE, TARGET = "alpha", "bravo"
 """The nodes that every lab has; web2 is at home on the first."""

@@ -22,8 +22,9 @@ from backends.operations.change.kinds import SPECS
 from backends.operations.change.rules import plan_change
 from backends.operations.change.run import make_change, predict_change
 from backends.operations.core.proposal import Context
+from backends.operations.core.spec import PastAction
 from backends.operations.move.queue import MoveQueue
-from backends.operations.undo import PastAction, past_actions, propose_undo
+from backends.operations.undo import past_actions, propose_undo
 from lab import VMS, Lab
 from support.engine.acting import to_and_fro
 from support.engine.aftermath import Aftermath, configuration

@@ -14,12 +14,12 @@ from backends.model.cluster import VMState
 from backends.model.errors import WorkflowFailed
 from backends.operations.core.steps import Stage
 from backends.operations.rescue import location
-from backends.operations.resume import interrupted, resume
+from backends.operations.resume import resume
 from lab import Lab
 from support.engine.aftermath import Aftermath
 from support.engine.fixtures import Connect
 from support.waiting import until
-from support.workflow_helpers import carry_out, found
+from support.workflow_helpers import carry_out, found, interrupted
 
 
 @pytest.mark.long

@@ -19,9 +19,9 @@ from backends.operations.core.steps import Stage as Step
 from backends.operations.fixes.deferred import due_fixes, waiting
 from backends.operations.fixes.rules import VmFix, When, guests_stopped, vm_fixes
 from backends.operations.fixes.run import apply_fix
-from backends.operations.resume import interrupted, resume
+from backends.operations.resume import resume
 from support.stages.stage import Stage
-from support.workflow_helpers import carry_out, written
+from support.workflow_helpers import carry_out, interrupted, written
 
 
 async def diagnosis(stage: Stage, vm: str) -> tuple[VmFix, ...]:

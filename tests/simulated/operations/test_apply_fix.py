@@ -21,7 +21,7 @@ from backends.operations.core.steps import Stage
 from backends.operations.fixes.deferred import cancel, due_fixes, waiting
 from backends.operations.fixes.rules import VmFix, When, guests_stopped, vm_fixes
 from backends.operations.fixes.run import apply_fix
-from backends.operations.resume import describe, interrupted, resume
+from backends.operations.resume import describe, resume
 from support.operations.scene import boots, typed
 from support.waiting import until
 from support.workflow_helpers import (
@@ -30,6 +30,7 @@ from support.workflow_helpers import (
     cut_short,
     failure_of,
     found,
+    interrupted,
     unfinished,
     written,
 )

@@ -17,7 +17,7 @@ from backends.operations.change.proofs import is_reached
 from backends.operations.change.rules import plan_change
 from backends.operations.change.run import make_change, predict_change
 from backends.operations.core.steps import Progress, Stage
-from backends.operations.resume import interrupted, resume
+from backends.operations.resume import resume
 from support.operations.scene import boots, calm, rebooted, running_on
 from support.workflow_helpers import (
     at,
@@ -25,6 +25,7 @@ from support.workflow_helpers import (
     cut_short,
     failure_of,
     found,
+    interrupted,
     unfinished,
     written,
 )

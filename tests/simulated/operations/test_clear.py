@@ -16,7 +16,7 @@ from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.move.clear import propose_clear
 from backends.operations.move.run import clear, migrate
-from backends.operations.resume import interrupted, resume
+from backends.operations.resume import resume
 from support.operations.scene import boots, calm, place, rebooted, typed
 from support.waiting import until
 from support.workflow_helpers import (
@@ -25,6 +25,7 @@ from support.workflow_helpers import (
     cut_short,
     failure_of,
     found,
+    interrupted,
     is_copying,
     unfinished,
     written,

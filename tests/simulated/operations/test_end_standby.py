@@ -18,7 +18,7 @@ from backends.operations.core.steps import Progress, Stage
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
 from backends.operations.evacuation.run import evacuate
-from backends.operations.resume import interrupted, resume
+from backends.operations.resume import resume
 from backends.operations.unstandby import (
     end_standby,
     find_returns,
@@ -27,7 +27,15 @@ from backends.operations.unstandby import (
 )
 from support.operations.scene import boots, place, rebooted, typed
 from support.waiting import until
-from support.workflow_helpers import at, carry_out, cut_short, failure_of, unfinished, written
+from support.workflow_helpers import (
+    at,
+    carry_out,
+    cut_short,
+    failure_of,
+    interrupted,
+    unfinished,
+    written,
+)
 
 ENDED = str(commands.delete_standby("charlie"))
 

@@ -19,7 +19,7 @@ from backends.operations.core.steps import Progress, Stage
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay, Outcome
 from backends.operations.evacuation.run import Evacuation, evacuate
-from backends.operations.resume import describe, interrupted, resume
+from backends.operations.resume import describe, resume
 from backends.operations.unstandby import (
     end_standby,
     find_returns,
@@ -35,6 +35,7 @@ from support.workflow_helpers import (
     cut_short,
     failure_of,
     found,
+    interrupted,
     unfinished,
     written,
 )

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.journal.store import Intent, Journal, recognizes
+from backends.journal.store import Intent, Journal, Note, recognizes
 from backends.model import commands
 from backends.model.replace import replace
 from backends.operations.resume import find_interrupted
@@ -34,7 +34,7 @@ def leave_a_move_open(backend: SimulatedBackend, journal: Journal) -> Path:
     intent = Intent("move", cluster.name, "web1", vm.node, "bravo", False, 1.8e9, calls)
     entry = journal.create_entry(intent, cluster)
     command = commands.move("web1", "bravo")
-    entry.note("moving", command.purpose, command=str(command))
+    entry.write(Note(cluster.taken_at, "moving", command.purpose, str(command)))
     entry.release()
     backend.world.execute(command.argv)
     return entry.path
@@ -106,6 +106,23 @@ async def test_two_nodes_with_one_vm_are_recognized_by_what_the_move_left(journa
     async with living(backend):
         (entry,) = find_interrupted(backend, journal).entries
         assert recognizes(entry.intent, backend.cluster) is not False
+        entry.release()
+
+
+@pytest.mark.parametrize("first_format", [False, True])
+async def test_a_twin_that_made_the_same_move_later_finishes_it_only_after_asking(
+    journal: Journal, first_format: bool
+) -> None:
+    path = leave_a_move_open(cluster_of(400), journal)
+    if first_format:
+        without_fingerprint(path)
+    twin = cluster_of(1)
+    twin.world.execute(commands.move("web1", "bravo").argv)
+    twin.world.advance(600)
+    async with twin:
+        unasked = find_interrupted(twin, journal)
+        assert unasked.entries == () and "perhaps on another cluster" in str(unasked.left_alone[0])
+        (entry,) = find_interrupted(twin, journal, can_ask=True).unproven
         entry.release()
 
 

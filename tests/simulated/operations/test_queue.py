@@ -20,7 +20,7 @@ from backends.model.replace import replace
 from backends.operations.core.protection import with_on_fail_block
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.move.queue import ABORTING, STOPPED, MoveQueue
-from backends.operations.resume import interrupted, resume
+from backends.operations.resume import resume
 from support.operations.scene import boots, left_behind, place, rebooted
 from support.waiting import until
 from support.workflow_helpers import (
@@ -28,6 +28,7 @@ from support.workflow_helpers import (
     cut_short,
     failure_of,
     found,
+    interrupted,
     is_copying,
     unfinished,
     written,

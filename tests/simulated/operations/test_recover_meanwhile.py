@@ -25,10 +25,10 @@ from backends.operations.move.run import migrate
 from backends.operations.rescue import steps
 from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
-from backends.operations.resume import interrupted, resume
+from backends.operations.resume import resume
 from support.operations.scene import HookedWriter, boots, left_behind, place, rebooted
 from support.waiting import until
-from support.workflow_helpers import carry_out, found, unfinished, written
+from support.workflow_helpers import carry_out, found, interrupted, unfinished, written
 
 VM = "web1"
 

@@ -20,11 +20,11 @@ from backends.operations.core.steps import Progress
 from backends.operations.move.run import migrate
 from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
-from backends.operations.resume import interrupted, resume
+from backends.operations.resume import resume
 from lab import Lab
 from support.paths import ROOT
 from support.waiting import PATIENCE_S, until
-from support.workflow_helpers import Workflow, carry_out, found
+from support.workflow_helpers import Workflow, carry_out, found, interrupted
 
 
 async def killed(lab: Lab, directory: Path, act: str, point: str, what: str = "web2") -> None:

@@ -25,7 +25,7 @@ from backends.model.errors import BadConfiguration
 from backends.model.reboot import RollingReboot
 from backends.model.vm_settings import BlockedOperation
 from backends.operations.fixes.rules import When
-from backends.operations.resume import KINDS
+from backends.operations.resume import OPERATIONS
 
 INTENT = Intent(
     kind="move",
@@ -358,7 +358,7 @@ def test_names_on_disk_stay() -> None:
     ]
     assert fields(Closed) == ["at", "outcome"]
     assert fields(Fingerprint) == ["nodes", "operations"]
-    assert set(KINDS) == {
+    assert {kind for spec in OPERATIONS if callable(spec.finish) for kind in spec.kinds} == {
         *("move", "clear", "cure", "evacuate", "bring back"),
         *("abort", "guard", "recover", "cut"),
         *("start", "stop", "restart", "power off", "cleanup", "ban", "lift ban"),

@@ -1,0 +1,75 @@
+"""Journals that earlier versions left on a real cluster open whole, and are finished."""
+
+from __future__ import annotations
+
+import shlex
+import shutil
+from pathlib import Path
+
+import pytest
+
+from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.state import Guest, MiB
+from backends.journal.format import read
+from backends.journal.store import Intent, Journal, Note
+from backends.model.errors import WorkflowFailed
+from backends.operations.core.proposal import Context
+from backends.operations.reboot.proposal import propose_rest
+from backends.operations.resume import describe, find_interrupted, resume
+from backends.pacemaker.cib.parser import parse_cib
+from support.operations.scene import boots, left_behind, living, typed
+from support.paths import TESTS
+from support.workflow_helpers import carry_out, confirm_and_run
+
+SAMPLES = TESTS / "samples" / "journals-of-the-lab"
+
+
+@pytest.mark.parametrize("path", sorted(SAMPLES.glob("*/*.jsonl")), ids=lambda path: path.stem)
+def test_every_line_is_read(path: Path) -> None:
+    lines = [line for line in path.read_text().splitlines() if '"type":"journal"' not in line]
+    contents = read(path.read_bytes())
+    assert (len(contents.entries), contents.trouble) == (len(lines), None)
+    assert contents.has_ended == (path.parent.name == "closed")
+    assert "ing " in describe(contents.entries[0])
+
+
+def rebuild(folder: Path) -> SimulatedBackend:
+    """The VMs of the recorded CIB, after the journal's commands. They keep the real records of
+    their probes."""
+    lines = [
+        line for path in sorted(folder.glob("*.jsonl")) for line in read(path.read_bytes()).entries
+    ]
+    intents = [line for line in lines if isinstance(line, Intent)]
+    sources = {each.vm: intent.source for intent in intents for each in (intent, *intent.evacuees)}
+    cib = parse_cib((folder / "cib.xml").read_bytes())
+    backend = SimulatedBackend(3, 0, 1, 0, "calm", clock=lambda: lines[-1].at)
+    state = backend.world.state
+    state.name = cib.cluster_name
+    for name in (vm.id for vm in cib.vms):
+        guest = Guest(name, name, 1, 64 * MiB, 1.0, 0.0, 0.0, host=sources.get(name, "bravo"))
+        probes = (op for op in cib.history[name] if op.task == "monitor" and not op.interval_ms)
+        guest.history = {(op.node, "last"): op for op in probes}
+        state.guests[name] = guest
+        state.touch(guest)
+    for note in lines:
+        if isinstance(note, Note) and note.command:
+            backend.world.advance(10)
+            typed(backend, *shlex.split(note.command))
+    return backend
+
+
+@pytest.mark.parametrize("case", sorted(path.parent.name for path in SAMPLES.glob("*/cib.xml")))
+async def test_an_interrupted_one_is_finished(case: str, tmp_path: Path) -> None:
+    journal = Journal(shutil.copytree(SAMPLES / case, tmp_path / "acts"))
+    async with living(rebuild(SAMPLES / case)) as backend:
+        before = boots(backend)
+        for entry in find_interrupted(backend, journal).entries:
+            try:
+                await carry_out(resume, backend, entry)
+            except WorkflowFailed as error:
+                assert "the evacuation ended early" in str(error)
+        if case.startswith("rolling-reboot"):
+            await confirm_and_run(await propose_rest(Context(backend, journal)))
+            assert backend.world.state.hosts["alpha"].boots == 2
+        assert not list((tmp_path / "acts").glob("*.jsonl"))
+        assert (left_behind(backend), boots(backend)) == ([], before)
