@@ -19,7 +19,7 @@ python = $(shell for each in python$(1) $(HOME)/.pyenv/versions/$(1).*/bin/pytho
 # Compiled once, as where pip has installed it, and not at each start.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help demo test test-system test-lab test-search prepare check format lab lab-down bench screenshots man pythons update clean
+.PHONY: help demo test test-system test-lab test-search prepare check format lab lab-down bench screenshots man dist pythons update clean
 
 help:
 	@echo 'make demo         the board on a simulated cluster'
@@ -37,6 +37,7 @@ help:
 	@echo '                  RELEASE=; BENCH="--only standby"'
 	@echo 'make screenshots  draw the pictures of the documentation again'
 	@echo 'make man          write the man page again, from the texts of the help'
+	@echo 'make dist         the wheel, a self-contained archive, a .deb and an .rpm, in dist/'
 	@echo 'make pythons      an environment for each Python that is installed: .venv-3.12, …'
 	@echo 'make update       move the locked versions to the newest, for all of them'
 
@@ -54,11 +55,11 @@ test-system: $(STAMP)
 	$(PYTEST) --prepare -m 'not variant' tests/system
 
 # The suites of the lab, as arguments of pytest. docs/testing.md says what each is for.
-SUITES  := usual main long short all operations upgrade incidents losses profiles options moves install
+SUITES  := usual main long short all operations upgrade incidents losses profiles options moves install dist
 SUITE   ?= usual
 CLUSTER := tests/cluster tests/contract
 TOOLS   := tests/system/options tests/system/pacemaker/test_scheduler.py tests/system/doctor
-REGULAR := lab and not (upgrade or incident or profile or loss)
+REGULAR := lab and not (dist or upgrade or incident or profile or loss)
 USUAL   := $(REGULAR) and not (variant or install)
 suite.usual      := -m '$(USUAL)' $(CLUSTER)
 suite.main       := -m '$(USUAL) and not long' $(CLUSTER)
@@ -73,7 +74,8 @@ suite.profiles   := --dist loadgroup tests/cluster/operations/test_profiles.py
 suite.options    := --dist load tests/system/options
 suite.moves      := --dist load tests/system/pacemaker/test_simulate_excerpt.py \
   $(if $(INPUTS),tests/support/pacemaker/moves_of_inputs.py tests/support/history/reasons_of_inputs.py)
-suite.install    := tests/cluster/install
+suite.install    := -m install tests/cluster/install
+suite.dist       := -m dist tests/cluster/install
 size.incidents   := VMFERRY_INCIDENTS=$(or $(INCIDENTS),1)
 size.losses      := VMFERRY_LOSSES=$(or $(LOSSES),24)
 size.options     := VMFERRY_OPTION_CLUSTERS=2000
@@ -84,7 +86,7 @@ size.moves       := VMFERRY_MOVE_CLUSTERS=5000 VMFERRY_SCHEDULER_INPUTS=$(INPUTS
 LAB_TESTS = VMFERRY_LAB_RELEASE=$(RELEASE) $(size.$(SUITE)) $(PYTEST) --prepare \
   -o cache_dir=.pytest_cache/$(SUITE)-$(RELEASE) \
   $(or $(suite.$(SUITE)),$(error SUITE=$(SUITE) is none of: $(SUITES)))
-test-lab: $(STAMP)
+test-lab: $(STAMP) $(filter dist,$(SUITE))
 	$(LAB_TESTS); status=$$?; [ $$status = 1 ] || exit $$status; \
 	  echo 'SECOND TRY of what failed:'; \
 	  $(LAB_TESTS) -n 0 --last-failed --last-failed-no-failures none --maxfail 1 -v
@@ -122,8 +124,11 @@ screenshots: $(STAMP)
 man: $(STAMP)
 	$(BIN)/python -m tui.cli.man_page >docs/vmferry.1
 
+dist: $(STAMP)
+	$(BIN)/python packaging/make.py
+
 clean:
-	rm -rf $(VENV) .venv-* .mypy_cache .ruff_cache .pytest_cache .import_linter_cache .hypothesis
+	rm -rf build dist $(VENV) .venv-* .mypy_cache .ruff_cache .pytest_cache .import_linter_cache .hypothesis
 
 # What is installed is what was tried: versions and hashes stand in requirements/.
 LOCKS := requirements/dev.txt requirements/libvirt.txt
