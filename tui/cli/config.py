@@ -134,6 +134,8 @@ class Target(msgspec.Struct, frozen=True):
     hooks: tuple[tuple[str, ...], ...] = ()
     """Commands that are run when something has gone wrong."""
     policy: MigrationPolicy = DEFAULT_POLICY
+    may_ask: bool = True
+    """Whether a login may ask for a password on the terminal."""
 
     @property
     def title(self) -> str | None:
@@ -193,7 +195,7 @@ def resolve(options: Options) -> Target:
         log=file(options.log, configuration.log),
         theme=configuration.theme,
         agents=tuple(map(_agent, (*configuration.agents, *(entry.agents if entry else ())))),
-        hooks=tuple(map(_hook, configuration.hooks)),
+        hooks=tuple(_hook(each, path) for each in configuration.hooks),
         policy=_resolve_policy(options, configuration, entry, path),
     )
 
@@ -211,9 +213,13 @@ def _resolve_policy(
     return MigrationPolicy(protect and not options.no_protect, options.max_pause_ms or pause_ms)
 
 
-def _hook(written: HookEntry) -> tuple[str, ...]:
+def _hook(written: HookEntry, file: Path) -> tuple[str, ...]:
+    """A program without a slash is looked up in PATH."""
     program, *arguments = written.command
-    return (str(_expanded(program)), *arguments)
+    return (
+        str(file.absolute().parent / _expanded(program)) if "/" in program else program,
+        *arguments,
+    )
 
 
 def _agent(written: AgentEntry | str) -> Agent:

@@ -21,7 +21,7 @@ from tui.cli.suggestions import corrected, intended_command, is_known_host
 SECTIONS = {
     "Commands that change nothing": (
         *("status", "resources", "watch", "since", "why", "logs"),
-        *("report", "preview", "doctor", "audit"),
+        *("report", "preview", "doctor", "audit", "check"),
     ),
     "Commands that change a VM": (
         *("migrate", "abort", "start", "stop", "restart", "ban", "prefer"),

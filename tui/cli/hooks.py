@@ -3,13 +3,31 @@
 from __future__ import annotations
 
 import json
+import shlex
+import shutil
 import subprocess
 import tempfile
 from collections.abc import Callable, Sequence
+from pathlib import Path
 from threading import Thread
 
 from backends.analysis.health.events import Event
+from backends.model.errors import BadConfiguration
 from tui.cli.formats.cluster import event_document
+
+
+def hook_errors(commands: Sequence[Sequence[str]]) -> list[BadConfiguration]:
+    """Why hooks could not be started. The first incident is too late to find that out."""
+    return [_explain(program) for program, *_ in commands if shutil.which(program) is None]
+
+
+def _explain(program: str) -> BadConfiguration:
+    what, fix = "was not found", "correct `command` of [[hooks]] in the configuration"
+    if "/" in program and Path(program).is_file():
+        what, fix = "is not executable", f"chmod +x {shlex.quote(program)}"
+    elif " " in program:
+        fix = f"there is no shell: write command = {json.dumps(program.split())}"
+    return BadConfiguration(f"the hook {program!r} {what}", fix=fix)
 
 
 class Hooks:

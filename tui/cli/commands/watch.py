@@ -25,7 +25,7 @@ from backends.operations.planned_events import is_planned
 from tui.cli.commands.status import headline, staleness
 from tui.cli.context import run, takes_hosts
 from tui.cli.formats.cluster import event_document, summary_document
-from tui.cli.hooks import Hooks
+from tui.cli.hooks import Hooks, hook_errors
 from tui.cli.options import Command
 from tui.cli.output import Tone, emit, say
 from tui.cli.session import Session
@@ -50,6 +50,8 @@ _TONE = {
 def watch(session: Session, as_json: bool) -> int:
     """Print a line for each event, until Ctrl-C."""
     target = session.prepare()
+    for error in hook_errors(target.hooks):
+        say(f"! {error}", Tone.WARNING, err=True)
     hooks = Hooks(target.hooks, target.title, lambda what: say(f"! {what}", Tone.WARNING, err=True))
     run(_watch(session.connect(target), as_json, hooks))
     return 0

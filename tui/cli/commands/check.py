@@ -1,0 +1,124 @@
+"""`vmferry check`: the board's judgement, as a monitoring plugin."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+
+import click
+
+from backends.analysis.health.assessment import judge_health
+from backends.analysis.health.problems import Grade, HealthInputs, Problem, ProblemKind
+from backends.backend import Backend
+from backends.doctor.examine import examine
+from backends.doctor.mobility import assess_mobility
+from backends.model.errors import BadConfiguration, VmferryError
+from backends.model.replace import replace
+from tui.cli.config import known_clusters
+from tui.cli.context import run, takes_hosts
+from tui.cli.formats.plugin import Result, State, format_lines, summarize, worst_first
+from tui.cli.hooks import hook_errors
+from tui.cli.options import Command
+from tui.cli.output import say
+from tui.cli.session import Session
+
+
+class PluginCommand(Command):
+    """A wrong option is UNKNOWN. Its usual exit code would mean CRITICAL."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        try:
+            return super().parse_args(ctx, args)
+        except click.UsageError as error:
+            ctx.exit(_print([_unknown(None, error.format_message())]))
+
+
+@click.command(
+    cls=PluginCommand,
+    short_help="Judge the cluster for Nagios, Icinga or Checkmk.",
+    examples={
+        "vmferry check alpha bravo": "One line; bravo is asked if alpha does not answer",
+        "vmferry check --all": "A line for each cluster of the configuration, the worst first",
+    },
+)
+@click.option("--all", "every", is_flag=True, help="Check each cluster of the configuration.")
+@click.option("--quick", is_flag=True, help="Do not ask the doctor and the scheduler.")
+@click.option(
+    "-t",
+    "--timeout",
+    "timeout_s",
+    type=click.IntRange(1, 3600),
+    default=50,
+    metavar="SECONDS",
+    help="Give up after this time; 50 by default.",
+)
+@takes_hosts
+def check(session: Session, every: bool, quick: bool, timeout_s: int) -> int:
+    """Print what the board counts as problems in one line, with performance data.
+
+    The exit codes are those of monitoring plugins: 0 OK, 1 WARNING, 2 CRITICAL, 3 UNKNOWN.
+    """
+    try:
+        sessions = _each_cluster(session) if every and not session.is_demo else [session]
+    except BadConfiguration as error:
+        return _print([_unknown(None, str(error))])
+
+    async def check_all() -> list[Result]:
+        return await asyncio.gather(*(_check(each, timeout_s, quick=quick) for each in sessions))
+
+    return _print(worst_first(run(check_all())), prefixed=every)
+
+
+def _each_cluster(session: Session) -> list[Session]:
+    options = session.options
+    if options.hosts or options.cluster:
+        raise BadConfiguration("--all takes no HOST and no -c")
+    if not (names := known_clusters(options.config)):
+        raise BadConfiguration("no cluster is configured", fix="add [clusters.NAME] to config.toml")
+    return [replace(session, options=replace(options, cluster=name)) for name in names]
+
+
+async def _check(session: Session, timeout_s: int, *, quick: bool) -> Result:
+    name = session.options.cluster
+    deadline = asyncio.get_running_loop().time() + timeout_s
+    try:
+        target = replace(session.prepare(), read_only=True, may_ask=False)
+        name = target.title
+        gaps = [error.text for error in hook_errors(target.hooks)]
+        async with asyncio.timeout_at(deadline) as connecting, session.connect(target) as backend:
+            connecting.reschedule(None)
+            cluster = await backend.settled(within_s=timeout_s / 5)
+            inputs = HealthInputs()
+            try:
+                if not quick:
+                    async with asyncio.timeout_at(deadline):
+                        inputs = await _examine(backend)
+            except (VmferryError, TimeoutError) as error:  # a VM that is down must still be told
+                gaps.append(f"not known which VMs can migrate live: {str(error) or 'timed out'}")
+        warnings = [Problem(Grade.WARNING, ProblemKind.SOURCE, gap) for gap in gaps]
+        problems = [*judge_health(cluster, inputs).urgent, *warnings]
+        return summarize(target.name or cluster.name or name or "cluster", cluster, problems)
+    except TimeoutError:
+        return _unknown(name, f"no answer within {timeout_s} s")
+    except (VmferryError, click.UsageError) as error:
+        return _unknown(name, str(error))
+    except Exception as error:
+        logging.exception("a bug in vmferry")
+        return _unknown(name, f"a bug in vmferry: {type(error).__name__}: {error}")
+
+
+async def _examine(backend: Backend) -> HealthInputs:
+    report = await examine(backend)
+    if backend.cluster.migrations:  # the scheduler would leave everything where it is
+        return HealthInputs(report)
+    return HealthInputs(report, await assess_mobility(backend, report))
+
+
+def _unknown(name: str | None, reason: str) -> Result:
+    return Result(name or "vmferry", State.UNKNOWN, reason.removeprefix(f"{name}: "))
+
+
+def _print(results: list[Result], *, prefixed: bool = False) -> int:
+    for line in format_lines(results, prefixed=prefixed):
+        say(line)
+    return results[0].state
