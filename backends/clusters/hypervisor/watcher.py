@@ -12,7 +12,6 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack, suppress
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from backends.aio.race import cancel, until_one_ends
@@ -28,17 +27,17 @@ from backends.clusters.hypervisor.stats import (
     is_calm,
 )
 from backends.clusters.hypervisor.tunnel import LibvirtDown, libvirt_socket, relay_command
+from backends.clusters.hypervisor.virsh import VirshClient
 from backends.clusters.ssh import Host
 from backends.clusters.ssh.backoff import Backoff
 from backends.model.cluster import HypervisorState, LibvirtStatus
-from backends.model.errors import NotPermitted, TimedOut, Unreachable, VmferryError
+from backends.model.errors import NotPermitted, Refused, TimedOut, Unreachable, VmferryError
 
 if TYPE_CHECKING:
     from backends.clusters.hypervisor.client import LibvirtClient
 
 T = TypeVar("T")
 
-MISSING = "libvirt-python is not installed here"
 SAMPLE_EVERY_S = 2.25
 CALM_EVERY_S = 2 * SAMPLE_EVERY_S
 """The interval while loads are steady. Any other change causes an event, and is sampled at once.
@@ -110,7 +109,7 @@ class Watcher:
         self._wake = asyncio.Event()
         self._guests_changed = asyncio.Event()
         self._backoff = Backoff(first_s=1.0, longest_s=8.0)
-        self._client: LibvirtClient | None = None
+        self._client: LibvirtClient | VirshClient | None = None
         self._jobs: dict[str, asyncio.Task[Job | None]] = {}
         self._late_call: asyncio.Future[Any] | None = None
         self._spares_workers = False
@@ -145,6 +144,11 @@ class Watcher:
         if self._client is None or self.view.hypervisor.state is not HypervisorState.UP:
             reason = self.view.hypervisor.reason or "there is no connection to libvirt yet"
             raise Unreachable(reason, where=self._node)
+        if isinstance(self._client, VirshClient):
+            raise Refused(
+                "a console needs libvirt-python, which is not installed here",
+                fix=f"install vmferry[libvirt], or use `virsh console` on {self._node}",
+            )
         return domain_console(self._client, domain, read_only=read_only)
 
     def _forget(self, domain: str, job: asyncio.Task[Job | None]) -> None:
@@ -171,13 +175,10 @@ class Watcher:
         """Watch until cancelled."""
         self._host.start_connecting()
         client = await asyncio.to_thread(load_client)
-        if client is None:
-            self._show(LibvirtStatus(HypervisorState.UNKNOWN, MISSING))
-            return
         while True:
             try:
                 await self._connect()
-                await self._watch(client(self._node, self.wake))
+                await self._watch(client)
             except VmferryError as error:
                 self._fail(await self._explained(error))
             self._backoff.failed(time.monotonic())
@@ -191,26 +192,37 @@ class Watcher:
             self._fail(error)
             await self._host.wait_connected()
 
-    async def _watch(self, client: LibvirtClient) -> None:
+    async def _watch(self, library: type[LibvirtClient] | None) -> None:
         async with AsyncExitStack() as stack:
-            # On exit, in reverse order: close the connection, cut the socket if libvirt hangs, and
-            # wait for the thread to end.
-            stack.push_async_callback(client.ended)
-            path = await stack.enter_async_context(libvirt_socket(self._host))
-            stack.push_async_callback(client.close)
+            client: LibvirtClient | VirshClient
+            if library is None:
+                client = await stack.enter_async_context(
+                    VirshClient.start(self._host, self._node, self.wake)
+                )
+                await self._check_node()
+            else:
+                client = library(self._node, self.wake)
+                await self._open(client, stack)
             try:
-                await until_one_ends(self._sample_on(client, path), self._measure_memory())
+                await until_one_ends(self._sample_on(client), self._measure_memory())
             finally:
                 self._client = None
                 await cancel(*self._jobs.values())
 
-    async def _sample_on(self, client: LibvirtClient, path: Path) -> None:
+    async def _open(self, client: LibvirtClient, stack: AsyncExitStack) -> None:
+        # On exit, in reverse order: close the connection, cut the socket if libvirt hangs, and
+        # wait for the thread to end.
+        stack.push_async_callback(client.ended)
+        path = await stack.enter_async_context(libvirt_socket(self._host))
+        stack.push_async_callback(client.close)
         checking = asyncio.create_task(self._check_node())
         try:
             await self._answer(client.open(path))
             await checking
         finally:
             await cancel(checking)
+
+    async def _sample_on(self, client: LibvirtClient | VirshClient) -> None:
         self._client = client
         sample: Sample | None = None
         listening = False
