@@ -41,6 +41,7 @@ if TYPE_CHECKING:
     from backends.model.audit import Loss, PlannedMoves
     from backends.model.findings import Facts, Probe
     from backends.model.logs import LogRequest
+    from backends.model.prompts import Ask
 
 
 FAILURES_S = 10.0
@@ -111,6 +112,9 @@ class Backend(ABC):
         traceback: TracebackType | None,
     ) -> None:
         await self.close()
+
+    def use_dialogs(self, ask: Ask) -> None:  # noqa: B027  # only a live cluster has logins
+        """Let `ask` show the prompts of logins, in place of the terminal."""
 
     @abstractmethod
     async def open(self) -> None:

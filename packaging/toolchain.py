@@ -25,7 +25,7 @@ LIBVIRT_SHA256 = "6bcb0c42c4580436fea262ced56f68a6afe20f7390b1bea2116718cc034a02
 _SPECS = (
     *(f"python={PYTHON}", "pip", "setuptools", "gcc_linux-64", f"sysroot_linux-64={GLIBC}"),
     *("meson", "ninja", "patchelf", "perl", "pkg-config", "libxslt"),
-    *("expat", "glib", "gnutls", "libtirpc", "zlib"),
+    *("expat", "glib", "gnutls", "libnl", "libtirpc", "zlib"),
     "libxml2-devel=2.15.3=h530aa45_0",  # a build without ICU, which would add 38 MB
 )
 _CREATE = ("micromamba", "create", "--yes", "--quiet", "--override-channels", "-c", "conda-forge")

@@ -27,6 +27,7 @@ from backends.journal.store import Journal
 from backends.model.cluster import Cluster
 from backends.model.errors import BadConfiguration, VmferryError
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
+from backends.model.prompts import Prompt
 from tui.dialogs.errors import report_worker_error
 from tui.dialogs.help import HelpScreen
 from tui.dialogs.modal import Modal
@@ -133,6 +134,9 @@ class VmferryApp(App[None]):
         self._connect = ConnectScreen(self._cluster_title)
         self._quit_dialog: Dialog | None = None
         self._opened = asyncio.Event()
+        self._has_first_screen = asyncio.Event()
+        self.start_warnings: Sequence[str] = ()
+        """Shown with the first state of the cluster."""
         self._terminal_filters: Sequence[LineFilter] = ()
         self._wanted_theme = theme
         self._output = DiffOutput()
@@ -184,6 +188,7 @@ class VmferryApp(App[None]):
 
     def on_load(self) -> None:
         """Connect while Textual builds the screen."""
+        self.backend.use_dialogs(self._ask_for_login)
         self._watch_commands()
         self._watch_cluster()
 
@@ -198,6 +203,13 @@ class VmferryApp(App[None]):
             await asyncio.wait_for(self._opened.wait(), QUICK_S)
         except TimeoutError:
             await self.push_screen(self._connect)
+        self._has_first_screen.set()
+
+    async def _ask_for_login(self, prompt: Prompt) -> str:
+        from tui.dialogs.login import LoginDialog  # late: most logins ask nothing
+
+        await self._has_first_screen.wait()
+        return await LoginDialog(prompt).ask(self)
 
     def _choose_terminal_filters(self) -> None:
         self._terminal_filters = filters(os.environ, self.current_theme, self.get_css_variables())
@@ -237,8 +249,9 @@ class VmferryApp(App[None]):
         controller.fix_action.watch_stops()
         controller.session_events.last_viewed = self._last_viewed.last(self._cluster_name)
         self._last_viewed.note(self._cluster_name, self._clock())
-        if self._connecting:
-            self.pop_screen()
+        self._connect.leave()
+        for warning in self.start_warnings:
+            self.notify(escape_control(warning), severity="warning", timeout=30, markup=False)
         self.call_after_refresh(self._start_doctor_and_history)
         if self._first_at is not None:
             self._show_history(HistoryRequested(at=self._first_at))
@@ -266,7 +279,7 @@ class VmferryApp(App[None]):
 
     @on(ConnectFailed)
     def _connect_failed(self, event: ConnectFailed) -> None:
-        if self.is_running and not self._connecting:
+        if self.is_running and self._connect not in self.screen_stack:
             self.push_screen(self._connect)
         self._connect.error = event.error
 

@@ -8,6 +8,7 @@
     │   ├── HostKeyUnknown      its key is not in known_hosts
     │   ├── HostKeyChanged      its key differs from the one in known_hosts
     │   └── LoginRefused        no key was accepted
+    │       └── LoginAbandoned      a secret was refused or not given; not tried again
     ├── TimedOut            no answer in time
     ├── NotPermitted        the login lacks the right to do it
     ├── NotACluster         no Pacemaker tools on that host
@@ -63,6 +64,10 @@ class HostKeyChanged(Unreachable):
 
 class LoginRefused(Unreachable):
     """The host accepted none of the keys."""
+
+
+class LoginAbandoned(LoginRefused):
+    """A secret was refused, or the operator declined. Another attempt could lock the account."""
 
 
 class TimedOut(VmferryError):

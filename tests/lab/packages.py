@@ -34,15 +34,17 @@ libvirt-sanlock holds nothing itself, and brings the plugin in which libvirt's h
 OF_A_ROOT = ("procps", "psmisc", "python3")
 """What the root of another release needs besides."""
 OF_THE_HOST = (
+    "busybox-static",
     "corosync-qdevice",
     "corosync-qnetd",
     "debian-archive-keyring",
     "gcc",
     "iptables",
     "libc6-dev",
+    "libpam-oath",
     "mmdebstrap",
 )
-"""What this machine needs besides: for a quorum device, guests, and roots of other releases."""
+"""What this machine needs besides: for a quorum device, guests, one-time codes, other releases."""
 
 REACH = ("Acquire::http", "Acquire::https", "Acquire::ftp", "Acquire::Check-Date")
 NO_RECOMMENDS = 'APT::Install-Recommends "false";'

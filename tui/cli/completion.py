@@ -24,6 +24,7 @@ import click
 import platformdirs
 
 from backends.model.errors import VmferryError
+from backends.model.replace import replace
 from tui.cli.output import STDERR, STDOUT, discard_output
 
 if TYPE_CHECKING:
@@ -119,6 +120,7 @@ def _ask(session: Session, target: Target, file: Path) -> None:
 
 
 async def _query(session: Session, target: Target, file: Path, then: Callable[[], None]) -> None:
+    target = replace(target, may_ask=False)
     async with asyncio.timeout(ANSWER_S), session.connect(target) as backend:
         cluster = backend.cluster
         names = {

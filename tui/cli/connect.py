@@ -40,6 +40,8 @@ def connect_past(target: Target) -> ClusterHistory:
 
 def _login(target: Target) -> Login:
     from backends.clusters.ssh import Login
+    from backends.clusters.ssh.credentials import Credentials
+    from tui.cli.prompts import ask_on_terminal, has_terminal
 
     return Login(
         user=target.user,
@@ -47,4 +49,5 @@ def _login(target: Target) -> Login:
         ssh_config=target.ssh_config,
         known_hosts=target.known_hosts,
         sudo=target.sudo,
+        credentials=Credentials(ask_on_terminal if target.may_ask and has_terminal() else None),
     )

@@ -12,7 +12,7 @@ from backends.journal.store import Journal
 from tui.app import VmferryApp
 from tui.cli.config import Target
 from tui.cli.exits import ExitCode
-from tui.cli.hooks import Hooks
+from tui.cli.hooks import Hooks, hook_errors
 from tui.cli.output import discard_if_terminal_lost
 from tui.cli.signals import on_termination
 from tui.cli.startup import end_loading
@@ -43,6 +43,7 @@ def show_board(
         policy=target.policy,
     )
     app.on_incident = Hooks(target.hooks, target.title, app.report_hook_failure).run
+    app.start_warnings = [str(error) for error in hook_errors(target.hooks)]
     asyncio.run(_until_left(app))
     discard_if_terminal_lost()
     return app.return_code or 0

@@ -43,6 +43,16 @@ class ConnectScreen(Screen[None]):
     def __init__(self, title: str) -> None:
         super().__init__()
         self._title = title
+        self._is_connected = False
+
+    def leave(self) -> None:
+        """Close now, or when the dialog of a login no longer covers this screen."""
+        self._is_connected = True
+        self.on_screen_resume()
+
+    def on_screen_resume(self) -> None:
+        if self._is_connected and self.app.is_running and self.is_active:
+            self.app.pop_screen()
 
     def compose(self) -> ComposeResult:
         with Vertical(id="connect"):

@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from backends.model.audit import Loss, PlannedMoves
     from backends.model.findings import Facts, Probe
     from backends.model.logs import LogRequest
+    from backends.model.prompts import Ask
     from backends.pacemaker.cib.parser import VMResource
 
 JOB_EVERY_S = 1 / 3
@@ -106,6 +107,9 @@ class LiveBackend(Backend):
         from backends.clusters.live.queries import Queries
 
         return Queries(self._host_pool, self._pacemaker_watcher)
+
+    def use_dialogs(self, ask: Ask) -> None:
+        self._login.credentials.use_dialogs(ask)
 
     async def open(self) -> None:
         self._tasks.append(asyncio.create_task(asyncio.to_thread(_load)))

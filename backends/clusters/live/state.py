@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from msgspec import Struct
 
 from backends.backend import CommandResult
@@ -77,6 +79,7 @@ def _require_success(answer: CommandResult, where: str, tool: str) -> None:
     if answer.exit_status == 0:
         return
     message = " ".join((answer.stderr.strip() or answer.stdout).decode(errors="replace").split())
+    message = "; ".join(re.findall(r"<error>(.*?)</error>", message)) or message  # crm_mon's XML
     match answer.exit_status:
         case status if status == _NOT_FOUND:
             raise NotACluster(

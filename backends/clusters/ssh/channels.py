@@ -6,15 +6,21 @@ import asyncio
 import re
 import time
 from contextlib import suppress
+from typing import TypeAlias
 
 import asyncssh
 
+from backends.clusters.ssh.control_master import ControlMaster, MasterSession
 from backends.clusters.ssh.process_io import Reader, drain
 from backends.clusters.ssh.timeouts import Lifetime
 from backends.model.errors import NotPermitted
 
+Connection: TypeAlias = asyncssh.SSHClientConnection | ControlMaster
+Session: TypeAlias = "asyncssh.SSHClientProcess[bytes] | MasterSession"
+
 _ANNOUNCEMENT = re.compile(rb"vmferry runs as (\d+)( with setpriv)?\n")
 _LONGEST_PREFACE_BYTES = 65536
+_CLOSED_WITHIN_S = 5.0
 
 
 def with_group_line(command: str, lifetime: Lifetime) -> str:
@@ -34,13 +40,17 @@ def with_group_line(command: str, lifetime: Lifetime) -> str:
     return f"exec sh -c '{script}' vmferry {command}"
 
 
+async def open_session(connection: Connection, command: str) -> Session:
+    if isinstance(connection, ControlMaster):
+        return await connection.start(command)
+    return await connection.create_process(command, encoding=None, request_pty=False)
+
+
 class SshProcess:
     """A remote command. Its output also ends when the connection is lost: `finished` returns `None`
     then."""
 
-    def __init__(
-        self, connection: asyncssh.SSHClientConnection, process: asyncssh.SSHClientProcess[bytes]
-    ) -> None:
+    def __init__(self, connection: Connection, process: Session) -> None:
         self._connection = connection
         self._process = process
         self._stdout = _Announced(process.stdout)
@@ -105,7 +115,7 @@ class SshProcess:
     async def close(self) -> None:
         """Close the channel, whether the command has ended or not."""
         self._process.close()
-        await self._process.wait_closed()
+        await self.closed(_CLOSED_WITHIN_S)
 
 
 class SshSocket:
@@ -132,7 +142,7 @@ class SshSocket:
 
 
 class _Reader:
-    def __init__(self, reader: asyncssh.SSHReader[bytes]) -> None:
+    def __init__(self, reader: Reader) -> None:
         self._reader = reader
 
     async def read(self, n: int, /) -> bytes:

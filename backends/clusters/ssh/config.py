@@ -16,7 +16,10 @@ from backends.clusters.ssh.login import Address, Settings
 from backends.model.errors import BadConfiguration
 
 _TOKENS = "ChiLlnpru"
-"""The tokens of ssh_config(5) that every release expands in ControlPath, which `ssh -G` prints."""
+"""The tokens of ssh_config(5) whose values are needed."""
+_CARRIER, _OLD_CARRIER = "remotecommand", "controlpath"
+"""Settings that `ssh -G` prints with their tokens expanded. The first needs OpenSSH 7.8; the second
+hides the operator's ControlMaster."""
 _PATIENCE_S = 10.0
 """Timeout for `ssh -G`, which may resolve names and run the commands of `Match exec`."""
 
@@ -37,13 +40,15 @@ def read_settings(address: Address, *, user: str | None, file: Path | None) -> S
     return settings
 
 
-def _ask_openssh(address: Address, user: str | None, file: Path | None) -> Settings | None:
+def _ask_openssh(
+    address: Address, user: str | None, file: Path | None, carrier: str = _CARRIER
+) -> Settings | None:
     """Run `ssh -G`. The result is `None` if there is no `ssh` that can do this."""
     try:
         home = pwd.getpwuid(os.getuid()).pw_dir
     except KeyError:
         return None  # ssh refuses to work for a user who is not in passwd
-    command = ["ssh", "-G", "-T", "-o", "ControlPath=" + "|".join(f"%{each}" for each in _TOKENS)]
+    command = ["ssh", "-G", "-T", "-o", f"{carrier}=" + "|".join(f"%{each}" for each in _TOKENS)]
     if file is not None:
         command += ["-F", str(file)]
     if address.port is not None:
@@ -68,11 +73,13 @@ def _ask_openssh(address: Address, user: str | None, file: Path | None) -> Setti
             where=address.host,
             fix="see what `Match exec` runs in the SSH configuration, and whether names resolve",
         ) from None
-    said = os.fsdecode(answer.stderr)
+    complaint = os.fsdecode(answer.stderr)
     if answer.returncode:
-        if "usage:" in said.lower():
+        if "usage:" in complaint.lower():
             return None  # another program, or a release without -G
-        lines = " ".join(said.split()) or f"`ssh -G` exited with {answer.returncode}"
+        if carrier == _CARRIER and (carrier in complaint or "unknown key %i" in complaint):
+            return _ask_openssh(address, user, file, _OLD_CARRIER)
+        lines = " ".join(complaint.split()) or f"`ssh -G` exited with {answer.returncode}"
         raise BadConfiguration(
             f"the SSH configuration cannot be used: {lines}",
             where=address.host,
@@ -87,7 +94,8 @@ def parse(output: str, *, home: str, host: str) -> Settings:
     for line in output.splitlines():
         keyword, _, value = line.partition(" ")
         values.setdefault(keyword.lower(), []).append(value)
-    tokens = dict(zip(_TOKENS, values.pop("controlpath", [""])[0].split("|"), strict=False))
+    expanded = values.pop(_CARRIER, None) or values.pop(_OLD_CARRIER, [""])
+    tokens = dict(zip(_TOKENS, expanded[0].split("|"), strict=False))
     values.pop("canonicalizehostname", None)  # ssh has already done this
     alias = values.get("hostkeyalias", [host])[0]
     jumps = values.get("proxyjump", [""])[0]

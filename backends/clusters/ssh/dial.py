@@ -13,8 +13,9 @@ from importlib.util import find_spec
 
 import asyncssh
 
+from backends.clusters.ssh.dialogue import Dialogue
 from backends.clusters.ssh.identities import Identities, Keys, collect
-from backends.clusters.ssh.known_hosts import Trusted, trusted
+from backends.clusters.ssh.known_hosts import Trusted, format_entry, trusted
 from backends.clusters.ssh.login import Login
 from backends.clusters.ssh.proxy_command import ProxyCommand
 from backends.clusters.ssh.route import Route, route
@@ -24,6 +25,7 @@ from backends.model.errors import (
     HostKeyChanged,
     HostKeyUnknown,
     HostUnknown,
+    LoginAbandoned,
     LoginRefused,
     Unreachable,
 )
@@ -40,6 +42,9 @@ This method starts after the login. A server that allows no compression is used 
 PROXY = "vmferry_proxy_command"
 """The name under which a connection knows its `ProxyCommand`, or `None`."""
 
+LONGEST_LOGIN_S = 180.0
+"""With the time that the operator takes. By default sshd gives up after 120 s."""
+
 ACKNOWLEDGED_AFTER_S = (0.002, 0.004, 0.008, 0.016)
 """Seconds after the login at which received data is acknowledged. The host keys arrive before the
 first of these times, or before the last if the machine is busy."""
@@ -52,11 +57,55 @@ async def dial(
 
     Raises `Unreachable` or a subclass of it, or `BadConfiguration`.
     """
-    client = Client(way, await asyncio.to_thread(way.known_hosts.read))
+    credentials, host = login.credentials, way.address.host
+    may_add_key = True
+    while True:
+        known_hosts = await asyncio.to_thread(way.known_hosts.read, credentials.host_keys)
+        client = Client(way, known_hosts, Dialogue(login, way))
+        try:
+            return await _attempt(login, way, client, through)
+        except HostKeyUnknown:
+            if not (may_add_key and await _add_host_key(login, way, client)):
+                raise
+            may_add_key = False
+        except Unreachable:
+            if not client.dialogue.awaits_operator:
+                raise
+            # This question needs no connection, so it can wait until somebody is back.
+            if not await credentials.confirm(host, "Log in again?", "The server stopped waiting."):
+                raise abandoned(way, "the login was skipped") from None
+
+
+async def _add_host_key(login: Login, way: Route, client: Client) -> bool:
+    """Trust the key of a new host if the configuration or the operator says so."""
+    key, credentials = client.shown, login.credentials
+    assert key is not None
+    if way.host_key_checking not in ("accept-new", "false"):
+        if way.host_key_checking in ("true", "yes") or way.batch_mode or not credentials.can_ask:
+            return False
+        explanation = (
+            f"The host key of {way.address.host} is not known. Compare its fingerprint:\n"
+            f"{key.get_algorithm()} {key.get_fingerprint()}"
+        )
+        if not await credentials.confirm(way.address.host, "Trust this key?", explanation):
+            raise abandoned(way, "its host key was not trusted")
+    entry = format_entry(way.alias or client.entry_name, key, hashed=way.hashes_known_hosts)
+    if not way.known_hosts.add(entry):
+        credentials.host_keys.append(entry)
+    return True
+
+
+async def _attempt(
+    login: Login,
+    way: Route,
+    client: Client,
+    through: tuple[str, asyncssh.SSHClientConnection] | None,
+) -> asyncssh.SSHClientConnection:
     jump, tunnel = through or (None, None)
     connection = None
     try:
-        connection = await _connect(login, way, client, tunnel)
+        async with login.credentials.timeout(way.connect_timeout_s):
+            connection = await _connect(login, way, client, tunnel)
         connection.set_extra_info(**{PROXY: client.proxy})
         _acknowledge_soon(connection)
         return connection
@@ -69,14 +118,14 @@ async def dial(
             f"no encryption algorithm in common: {error.reason}", where=way.address.host
         ) from None
     except asyncssh.PermissionDenied:
-        raise login_refused(way, client.keys) from None
+        raise login_refused(way, client) from None
     except asyncssh.ChannelOpenError as error:
         raise Unreachable(
             f"the jump host cannot reach it: {error.reason}", where=way.address.host
         ) from None
     except (asyncssh.DisconnectError, TimeoutError, OSError) as error:
         if isinstance(error, asyncssh.DisconnectError) and "authentication fail" in error.reason:
-            raise login_refused(way, client.keys, too_many=True) from None
+            raise login_refused(way, client, too_many=True) from None
         if client.proxy is not None:
             raise proxy_failed(way, await client.proxy.failure()) from None
         raise no_connection(way, error) from None
@@ -113,8 +162,7 @@ async def _connect(
             client_keys=None,  # `Client` provides them
             x509_trusted_certs=None,
             agent_forwarding=False,
-            connect_timeout=way.connect_timeout_s,
-            login_timeout=max(way.connect_timeout_s, login.connect_timeout_s),
+            login_timeout=LONGEST_LOGIN_S,
             keepalive_interval=login.keepalive_interval_s,
             keepalive_count_max=3,
             compression_algs=COMPRESSION,
@@ -168,7 +216,8 @@ def _acknowledge_soon(connection: asyncssh.SSHClientConnection) -> None:
 class Client(asyncssh.SSHClient):
     """Answers asyncssh's callbacks during the login, and keeps what an error message may need."""
 
-    def __init__(self, way: Route, known: asyncssh.SSHKnownHosts) -> None:
+    def __init__(self, way: Route, known: asyncssh.SSHKnownHosts, dialogue: Dialogue) -> None:
+        self.dialogue = dialogue
         self._identities: Identities = way.identities
         self._known_hosts = way.known_hosts
         self._known = known
@@ -182,6 +231,12 @@ class Client(asyncssh.SSHClient):
         """The host key that the server showed and that was not trusted."""
         self.keys: Keys | None = None
         """The keys that were offered; `None` until asyncssh asks for them."""
+        self.keys_refused = False
+
+    @property
+    def entry_name(self) -> str:
+        """The host as a known hosts file names it."""
+        return self.host if self.port is None else f"[{self.host}]:{self.port}"
 
     def known_keys(
         self, host: str, addr: str, port: int | None
@@ -195,18 +250,36 @@ class Client(asyncssh.SSHClient):
     def validate_host_public_key(
         self, host: str, addr: str, port: int, key: asyncssh.SSHKey
     ) -> bool:
-        self.shown = key
+        if not self._known_hosts.is_revoked(key):
+            self.shown = key
         return False
 
     async def public_key_auth_requested(self) -> list[asyncssh.SSHKeyPair] | None:
         """Return all keys at the first call. A second call means that all were refused."""
         if self.keys is not None:
+            self.keys_refused = True
             return None
         if self._identities.agent is not None:
             with suppress(OSError):  # no agent: go on without its keys
                 self._agent = await asyncssh.connect_agent(self._identities.agent)
-        self.keys = await collect(self._identities, self._agent)
+        unlock = self.dialogue.unlock if self.dialogue.can_ask else None
+        self.keys = await collect(self._identities, self._agent, unlock)
+        self.keys_refused = not self.keys.pairs
         return self.keys.pairs
+
+    async def kbdint_auth_requested(self) -> str | None:
+        return "" if await self.dialogue.begin("keyboard-interactive") else None
+
+    async def kbdint_challenge_received(
+        self, name: str, instructions: str, lang: str, prompts: Sequence[tuple[str, bool]]
+    ) -> list[str] | None:
+        return await self.dialogue.answer(f"{name}\n{instructions}".strip(), prompts)
+
+    async def password_auth_requested(self) -> str | None:
+        if not await self.dialogue.begin("password"):
+            return None
+        answers = await self.dialogue.answer("", [("Password:", False)])
+        return answers[0] if answers else None
 
     def auth_completed(self) -> None:
         self._logged_in = True
@@ -217,6 +290,7 @@ class Client(asyncssh.SSHClient):
 
     async def login_ended(self) -> None:
         """Close what only the login needed, and end the ProxyCommand if the login failed."""
+        await self.dialogue.end(logged_in=self._logged_in)
         if self.proxy is not None:
             self.proxy.forget()
             if not self._logged_in:
@@ -293,7 +367,7 @@ def host_key_type_changed(way: Route, client: Client) -> Unreachable:
 
 def _changed(way: Route, client: Client, what: str) -> HostKeyChanged:
     places = " and ".join(way.known_hosts.places(client.host, client.port))
-    name = client.host if client.port is None else f"[{client.host}]:{client.port}"
+    name = client.entry_name
     return HostKeyChanged(
         f"{what}; expected: {places}",
         where=way.address.host,
@@ -302,14 +376,39 @@ def _changed(way: Route, client: Client, what: str) -> HostKeyChanged:
     )
 
 
-def login_refused(way: Route, keys: Keys | None, *, too_many: bool = False) -> LoginRefused:
-    """The server accepted no key. vmferry does not log in by password."""
+def abandoned(way: Route, what: str) -> LoginAbandoned:
+    return LoginAbandoned(
+        what, where=way.address.host, fix="to be asked again, start vmferry again"
+    )
+
+
+def login_refused(way: Route, client: Client, *, too_many: bool = False) -> LoginRefused:
+    """Say what the server refused, and which methods it wants."""
+    keys, dialogue = client.keys, client.dialogue
+    if dialogue.has_answered:
+        return abandoned(way, f"the password or code of {way.user} was refused")
+    if dialogue.was_declined:
+        return abandoned(way, f"the login as {way.user} was skipped")
+    methods = " or ".join(dict.fromkeys(dialogue.methods))
+    interactive = "run vmferry on a terminal without BatchMode, or open a ControlMaster with ssh"
+    if methods and not client.keys_refused:
+        state = "takes no key" if keys is None else "accepted the key"
+        return LoginRefused(
+            f"the login as {way.user} was refused: the server {state}, and wants {methods}",
+            where=way.address.host,
+            fix=interactive,
+        )
     names = keys.names if keys else []
     tried = f"keys offered: {', '.join(names)}" if names else "there was no key to offer"
     fixes = [
-        f"put a key into {way.user}'s authorized_keys there (vmferry does not ask for passwords)",
+        f"put a key into {way.user}'s authorized_keys there",
         "log in with --user or --identity",
     ]
+    if keys is None:
+        tried, fixes = "the server takes no key", [f"`ssh -v {way.address.host}` shows its methods"]
+    if methods:
+        tried += f"; the server also takes {methods}"
+        fixes.append(interactive)
     if too_many:
         fixes.insert(
             0,

@@ -11,8 +11,10 @@ from pathlib import Path
 from typing import ClassVar
 
 from backends.aio.limits import Pace
+from backends.aio.race import cancel
 from backends.backend import CommandResult, Console
 from backends.clusters.ssh import process_io, sudo
+from backends.clusters.ssh.credentials import Credentials
 from backends.clusters.ssh.process_io import Process, Reader, Tail, as_line, lines_of
 from backends.clusters.ssh.timeouts import IdleTimeout, Lifetime
 from backends.command_log import CommandLog
@@ -39,10 +41,20 @@ class Host(ABC):
     is_remote: ClassVar[bool] = True
     """Whether it is worthwhile to compress its answers."""
 
-    def __init__(self, name: str, log: CommandLog, *, sudo: bool = False) -> None:
+    def __init__(
+        self,
+        name: str,
+        log: CommandLog,
+        *,
+        sudo: bool = False,
+        credentials: Credentials | None = None,
+    ) -> None:
         self.name = name
         self._log = log
         self._sudo = sudo
+        self._credentials = credentials or Credentials()
+        self._sudo_login: asyncio.Task[None] | None = None
+        self._sudo_password: str | None = None
         self._background: set[asyncio.Task[None]] = set()
         self.pace = Pace()
         self.answered_bytes = 0
@@ -81,7 +93,8 @@ class Host(ABC):
     async def wait_connected(self) -> None:
         """Try to connect until it succeeds, with growing pauses.
 
-        Raises `BadConfiguration`, and `Unreachable` once the host was closed.
+        Raises `BadConfiguration`, and `Unreachable` once the host was closed or its login
+        abandoned.
         """
 
     @abstractmethod
@@ -96,8 +109,27 @@ class Host(ABC):
     def _process(self, command: str, lifetime: Lifetime) -> AbstractAsyncContextManager[Process]:
         """Start a shell command. Leaving the context ends it and every process that it started."""
 
+    async def log_in(self) -> None:
+        """Connect, and get the password for sudo if it needs one. Raises what `run` raises."""
+        await self.connect()
+        if self._sudo and self._credentials.can_ask:
+            if self._sudo_login is None:
+                self._sudo_login = asyncio.create_task(self._obtain_sudo_password())
+            await asyncio.shield(self._sudo_login)
+
+    async def _obtain_sudo_password(self) -> None:
+        try:
+            self._sudo_password = await sudo.obtain_password(
+                self._credentials, self.name, self._ask_sudo
+            )
+        except (Unreachable, TimedOut):
+            self._sudo_login = None
+            raise
+
     async def close(self) -> None:
         """End all commands and disconnect."""
+        if self._sudo_login is not None:
+            await cancel(self._sudo_login)
         while self._background:
             await asyncio.wait(self._background)
 
@@ -121,7 +153,11 @@ class Host(ABC):
         Raises `Unreachable`, `TimedOut`, `NotPermitted` if sudo refuses, and `BadAnswer` if the
         answer is damaged or too long.
         """
-        answer = await self._run(argv, stdin, timeout_s, self._sudo, writes=writes, packs=packs)
+        if self._sudo:
+            await self.log_in()
+        answer = await self._run(
+            argv, stdin, timeout_s, self._sudo, self._sudo_password, writes=writes, packs=packs
+        )
         return await self._judged_by_sudo(argv, answer)
 
     async def _run(
@@ -130,6 +166,7 @@ class Host(ABC):
         stdin: bytes,
         timeout_s: float,
         through_sudo: bool,
+        password: str | None,
         *,
         writes: bool = False,
         packs: bool = False,
@@ -142,9 +179,10 @@ class Host(ABC):
             patience = IdleTimeout(timeout_s * self.pace.factor, renewed=not writes)
             lifetime = Lifetime(patience.longest_s + LEEWAY_S, writes=writes)
             if through_sudo:
-                command = self._command(sudo.with_lifetime(argv, lifetime), through_sudo)
+                command = self._command(sudo.with_lifetime(argv, lifetime), True, password)
             try:
                 async with patience.limit, self._process(command, lifetime) as process:
+                    await _send_password(process, password)
                     answer = await self._exchange(argv[0], process, stdin, patience)
             except TimeoutError:
                 raise TimedOut(
@@ -165,15 +203,24 @@ class Host(ABC):
         """Return the answer. Raises `NotPermitted` if it is a refusal by sudo."""
         if not (self._sudo and sudo.may_be_refusal(answer)):
             return answer
-        told = await self._run(sudo.permission_query(argv), b"", _SUDO_S, through_sudo=False)
-        return sudo.raise_if_refused(answer, told.exit_status or 0, self.name)
+        if sudo.is_wrong_password(answer):  # it was changed meanwhile
+            self._credentials.password("sudo").record_refused()
+            self._sudo_password = None
+        return sudo.raise_if_refused(answer, await self._query_permission(argv), self.name)
 
     async def forbids(self, argv: Sequence[str]) -> bool:
         """Whether sudo would refuse to run this command. It is not run."""
         if not self._sudo:
             return False
-        told = await self._run(sudo.permission_query(argv), b"", _SUDO_S, through_sudo=False)
-        return sudo.is_refusal(told.exit_status)
+        await self.log_in()
+        return sudo.is_refusal(await self._query_permission(argv))
+
+    async def _query_permission(self, argv: Sequence[str]) -> int:
+        query = sudo.permission_query(argv, self._sudo_password)
+        return (await self._ask_sudo(query, self._sudo_password)).exit_status or 0
+
+    async def _ask_sudo(self, argv: Sequence[str], password: str | None) -> CommandResult:
+        return await self._run(argv, b"", _SUDO_S, through_sudo=False, password=password)
 
     @asynccontextmanager
     async def stream(self, argv: Sequence[str]) -> AsyncIterator[AsyncIterator[str]]:
@@ -184,7 +231,7 @@ class Host(ABC):
         `CommandFailed` if it failed, `Unreachable` if the connection was lost, and `NotPermitted`
         if sudo refuses.
         """
-        await self.connect()
+        await self.log_in()
         with self._log.record(self.name, self._command(argv, self._sudo)) as record:
             async with self._unlimited(argv) as process:
                 errors = Tail(process.stderr)
@@ -212,18 +259,21 @@ class Host(ABC):
     @asynccontextmanager
     async def interact(self, argv: Sequence[str]) -> AsyncIterator[Process]:
         """Run a command whose input and output stay open until the context is left."""
-        await self.connect()
+        await self.log_in()
         with self._log.record(self.name, self._command(argv, self._sudo)):
             async with self._unlimited(argv) as process:
                 yield process
 
-    def _unlimited(self, argv: Sequence[str]) -> AbstractAsyncContextManager[Process]:
-        lifetime = Lifetime()
+    @asynccontextmanager
+    async def _unlimited(self, argv: Sequence[str]) -> AsyncIterator[Process]:
+        lifetime, password = Lifetime(), self._sudo_password
         started = sudo.with_lifetime(argv, lifetime) if self._sudo else argv
-        return self._process(self._command(started, self._sudo), lifetime)
+        async with self._process(self._command(started, self._sudo, password), lifetime) as process:
+            await _send_password(process, password)
+            yield process
 
-    def _command(self, argv: Sequence[str], through_sudo: bool) -> str:
-        command = shlex.join(("sudo", "-n", "--", *argv) if through_sudo else argv)
+    def _command(self, argv: Sequence[str], through_sudo: bool, password: str | None = None) -> str:
+        command = shlex.join((*sudo.prefix(password), "--", *argv) if through_sudo else argv)
         if not argv or "\0" in command or command.encode(errors="replace").decode() != command:
             raise Refused(
                 "a command is empty, or has a character that a command line cannot contain",
@@ -290,3 +340,9 @@ class Host(ABC):
         task = asyncio.create_task(work)
         self._background.add(task)
         task.add_done_callback(self._background.discard)
+
+
+async def _send_password(process: Process, password: str | None) -> None:
+    """Apart from the command's own input, which the command log keeps."""
+    if password:
+        await process.write(f"{password}\n".encode())

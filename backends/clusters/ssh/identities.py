@@ -12,15 +12,18 @@ import asyncio
 import base64
 import hashlib
 import struct
-from collections.abc import Iterable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
 import asyncssh
+from asyncssh.public_key import decode_ssh_public_key
 from msgspec import Struct
 
 _OPENSSH_MAGIC = b"openssh-key-v1\0"
+
+Unlock = Callable[[Path], Awaitable[asyncssh.SSHKey | None]]
 
 
 class Identities(Struct, frozen=True):
@@ -48,8 +51,13 @@ class Keys:
     """Key files that need a passphrase or a token, and whose keys are not in the agent."""
 
 
-async def collect(identities: Identities, agent: asyncssh.SSHAgentClient | None) -> Keys:
-    """Read the keys. The connection to the agent has to stay open while they are used."""
+async def collect(
+    identities: Identities, agent: asyncssh.SSHAgentClient | None, unlock: Unlock | None = None
+) -> Keys:
+    """Read the keys. The connection to the agent has to stay open while they are used.
+
+    Without `unlock`, keys with a passphrase are left out.
+    """
     files = await asyncio.to_thread(_key_files, identities)
     named = {file.public: file for file in files if file.public}
     keys = Keys()
@@ -75,7 +83,10 @@ async def collect(identities: Identities, agent: asyncssh.SSHAgentClient | None)
                 add(pair, f"{pair.get_comment() or pair.get_algorithm()} (agent)")
     for file in files:
         if file.public not in held:
-            for pair in await asyncio.to_thread(_private, file, keys.need_agent):
+            pairs = await asyncio.to_thread(_private, file, keys.need_agent)
+            if unlock is not None and file.path in keys.need_agent:
+                pairs = await _locked_pairs(file, unlock, may_be_held=bool(held))
+            for pair in pairs:
                 add(pair, f"{file.path} {_fingerprint(file.public)}".rstrip(), given=file.given)
     keys.pairs = [pair for *_, pair in sorted(ranked, key=lambda each: each[:2])]
     return keys
@@ -88,6 +99,47 @@ class _KeyFile(Struct, frozen=True):
     public: bytes | None
     certificates: Sequence[asyncssh.SSHCertificate]
     given: bool
+
+
+class _LockedKey(asyncssh.SSHKeyPair):
+    """As with ssh, the passphrase is needed only if the server would accept the key."""
+
+    def __init__(
+        self,
+        path: Path,
+        public: asyncssh.SSHKey,
+        certificate: asyncssh.SSHCertificate | None,
+        unlock: Unlock,
+    ) -> None:
+        algorithm, algorithms = public.algorithm, public.sig_algorithms
+        super().__init__(
+            algorithm, algorithm, algorithms, algorithms, public.public_data, None, certificate
+        )
+        self._path, self._unlock = path, unlock
+
+    async def sign_async(self, data: bytes) -> bytes:
+        key = await self._unlock(self._path)
+        if key is None:
+            raise ValueError("the key was not unlocked")  # asyncssh goes on with the next
+        return key.sign(data, self.sig_algorithm)
+
+
+async def _locked_pairs(
+    file: _KeyFile, unlock: Unlock, *, may_be_held: bool
+) -> list[asyncssh.SSHKeyPair]:
+    """`may_be_held`: whether the agent has keys. A PEM file without its `.pub` may be one."""
+    public = None
+    if file.public is not None:
+        with suppress(ValueError):
+            public = decode_ssh_public_key(file.public)
+    elif not may_be_held:
+        public = await unlock(file.path)
+    if public is None or public.algorithm.startswith(b"sk-"):  # a token needs the agent
+        return []
+    certificates = [
+        each for each in file.certificates if each.key.public_data == public.public_data
+    ]
+    return [_LockedKey(file.path, public, each, unlock) for each in (*certificates, None)]
 
 
 async def _held_by(agent: asyncssh.SSHAgentClient | None) -> dict[bytes, asyncssh.SSHKeyPair]:

@@ -1,8 +1,11 @@
-"""The host keys that are trusted. The check is always strict: an unknown key is refused."""
+"""The host keys that are trusted."""
 
 from __future__ import annotations
 
+import hmac
+import os
 import subprocess
+from base64 import b64encode
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
@@ -35,6 +38,7 @@ class KnownHosts(Struct, frozen=True):
     """A command that prints more entries (KnownHostsCommand)."""
     revocations: tuple[Path, ...] = ()
     """Lists of keys that are refused even if a known hosts file has them (RevokedHostKeys)."""
+    has_user_file: bool = True
 
     @classmethod
     def of(
@@ -55,21 +59,35 @@ class KnownHosts(Struct, frozen=True):
                 "the configuration names no known hosts file (UserKnownHostsFile none)",
                 fix="vmferry checks every host key: name a file with --known-hosts",
             )
-        return cls((*users, *systems), command, _files(revocations))
+        return cls((*users, *systems), command, _files(revocations), bool(users))
 
     @property
     def file_to_add_to(self) -> Path:
         """The file to which a new host key should be added."""
         return next(iter(self.files), USER_FILES[0])
 
-    def read(self) -> asyncssh.SSHKnownHosts:
-        """Read all entries. Blocking.
+    def add(self, entry: str) -> bool:
+        """Append an entry to the user's file, and return whether that was possible."""
+        if not self.has_user_file:
+            return False
+        try:
+            self.file_to_add_to.parent.mkdir(mode=0o700, exist_ok=True)
+            with self.file_to_add_to.open("a+b") as file:
+                file.seek(max(0, file.tell() - 1))
+                separator = "" if file.read() in (b"", b"\n") else "\n"
+                file.write(f"{separator}{entry}\n".encode())
+        except OSError:
+            return False
+        return True
+
+    def read(self, more: Sequence[str] = ()) -> asyncssh.SSHKnownHosts:
+        """Read all entries, and `more`. Blocking.
 
         Raises `BadConfiguration` if a revocation list cannot be read or the command fails.
         """
         for path in self.revocations:
             _content(path)  # as ssh does: without such a list no key is accepted
-        lines = [line for _, line in self._lines()]
+        lines = [*(line for _, line in self._lines()), *more]
         try:
             return asyncssh.import_known_hosts("\n".join(lines))
         except ValueError:
@@ -132,6 +150,15 @@ def trusted(known: asyncssh.SSHKnownHosts, host: str, port: int | None) -> Trust
     """
     keys, signers, revoked, *_ = known.match(host, "", port)
     return Trusted(keys, signers, revoked)
+
+
+def format_entry(name: str, key: asyncssh.SSHKey, *, hashed: bool) -> str:
+    """A line of a known hosts file; see sshd(8)."""
+    if hashed:
+        salt = os.urandom(20)
+        digest = hmac.digest(salt, name.encode(), "sha1")
+        name = f"|1|{b64encode(salt).decode()}|{b64encode(digest).decode()}"
+    return f"{name} {key.get_algorithm()} {b64encode(key.public_data).decode()}"
 
 
 def _content(path: Path) -> bytes:

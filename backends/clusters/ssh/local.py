@@ -62,11 +62,12 @@ class LocalHost(Host):
     @asynccontextmanager
     async def _process(self, command: str, lifetime: Lifetime) -> AsyncIterator[_LocalProcess]:
         # Through a shell, as sshd does: a missing command then ends with 127 in both cases.
+        # Pacemaker's tools are in /usr/sbin, which on Debian is in root's PATH only.
         starting = asyncio.ensure_future(
             asyncio.create_subprocess_exec(
                 "/bin/sh",
                 "-c",
-                f"set -- {command}; {lifetime.script()}",
+                f"PATH=$PATH:/usr/sbin:/sbin; set -- {command}; {lifetime.script()}",
                 stdin=PIPE,
                 stdout=PIPE,
                 stderr=PIPE,

@@ -11,6 +11,7 @@ from typing import Self
 from msgspec import Struct, field
 
 from backends.aio.limits import stretch
+from backends.clusters.ssh.credentials import Credentials
 from backends.model.errors import BadConfiguration
 
 _HOST = re.compile(r"[\w.:%\[\]][\w.:%\[\]-]*")
@@ -26,9 +27,11 @@ class Login(Struct, frozen=True):
     """Read instead of the user's known hosts file. The system-wide files are always read."""
     identity: Path | None = None
     sudo: bool = False
-    """Whether every command starts with `sudo -n --`."""
+    """Whether every command runs through sudo."""
     connect_timeout_s: float = field(default_factory=lambda: stretch(10.0))
     keepalive_interval_s: float = field(default_factory=lambda: stretch(5.0))
+    credentials: Credentials = field(default_factory=Credentials)
+    is_jump: bool = False
 
 
 class Address(Struct, frozen=True):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import AbstractAsyncContextManager
+from contextlib import AbstractAsyncContextManager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -25,6 +25,8 @@ if TYPE_CHECKING:
 
 _STAGGER_S = 0.3
 """After this many seconds without an answer, the next host is tried in parallel."""
+_PROMPTS_WITHIN_S = 2.0
+"""How long the start waits for the next node to ask something."""
 
 
 class HostPool:
@@ -71,6 +73,15 @@ class HostPool:
                 except Unreachable:
                     raise stopped from None
         self._given.sort(key=lambda each: self._entry(each) is not host)
+        if self._login.credentials.expects_prompts:
+            await self._finish_logins()
+
+    async def _finish_logins(self) -> None:
+        """Let the nodes ask before anything is printed, or is asked of them with a time limit."""
+        with suppress(TimeoutError):
+            async with self._login.credentials.timeout(_PROMPTS_WITHIN_S):
+                logins = [host.log_in() for host in self._nodes.values()]
+                await asyncio.gather(*logins, return_exceptions=True)
 
     def host(self, node: str) -> Host:
         """Return the host of a cluster node.
@@ -107,7 +118,9 @@ class HostPool:
     def _local(self) -> Host:
         name = socket.gethostname().partition(".")[0]
         if name not in self._nodes:
-            self._nodes[name] = LocalHost(name, self._log, sudo=self._login.sudo)
+            self._nodes[name] = LocalHost(
+                name, self._log, sudo=self._login.sudo, credentials=self._login.credentials
+            )
         return self._nodes[name]
 
     def _entry(self, address: Address) -> Host:
@@ -134,7 +147,7 @@ class HostPool:
         from backends.clusters.ssh.remote import SshHost
 
         # `--user` applies to the nodes only. As with `ssh -l`, a jump host has a user of its own.
-        login = replace(self._login, user=None) if is_jump else self._login
+        login = replace(self._login, user=None, is_jump=True) if is_jump else self._login
         return SshHost(address, login, self._log, jump=self._jump, via=via, entry=entry)
 
 

@@ -6,26 +6,37 @@ import asyncio
 import copy
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
+from contextlib import asynccontextmanager, closing, suppress
 from pathlib import Path
 
 import asyncssh
-from asyncssh import DEVNULL
 
 from backends.backend import Console
+from backends.clusters.ssh import control_master
 from backends.clusters.ssh.backoff import Backoff
-from backends.clusters.ssh.channels import SshProcess, SshSocket, with_group_line
+from backends.clusters.ssh.channels import (
+    Connection,
+    SshProcess,
+    SshSocket,
+    open_session,
+    with_group_line,
+)
+from backends.clusters.ssh.control_master import ControlMaster
 from backends.clusters.ssh.dial import Route, close_connection, dial, route
 from backends.clusters.ssh.host import Host
 from backends.clusters.ssh.login import Address, Login
 from backends.clusters.ssh.relay import local_socket
-from backends.clusters.ssh.shell import open_remote
+from backends.clusters.ssh.shell import open_local, open_remote
 from backends.clusters.ssh.timeouts import Lifetime
 from backends.command_log import CommandLog
-from backends.model.errors import LoginRefused, Unreachable, VmferryError
+from backends.model.errors import (
+    HostKeyChanged,
+    LoginAbandoned,
+    LoginRefused,
+    Unreachable,
+    VmferryError,
+)
 from backends.model.replace import replace
-
-Connection = asyncssh.SSHClientConnection
 
 SESSIONS = 8
 """How many commands run at once. OpenSSH allows 10 sessions per connection (MaxSessions); the
@@ -55,7 +66,7 @@ class SshHost(Host):
         entry: Callable[[], Awaitable[Host]] | None = None,
         backoff: Backoff | None = None,
     ) -> None:
-        super().__init__(address.host, log, sudo=login.sudo)
+        super().__init__(address.host, log, sudo=login.sudo, credentials=login.credentials)
         self._address = address
         self._login = login
         self._jump = jump
@@ -64,6 +75,7 @@ class SshHost(Host):
         self._through_entry = False
         self._backoff = backoff or Backoff()
         self._slots = asyncio.Semaphore(SESSIONS)
+        self._master_slots = asyncio.Semaphore(control_master.SESSIONS)
         self._killing = asyncio.Lock()
         self._connection: Connection | None = None
         self._attempt: asyncio.Task[Connection] | None = None
@@ -77,8 +89,15 @@ class SshHost(Host):
     def connected(self) -> bool:
         return self._connection is not None and not self._connection.is_closed()
 
-    def shell(self, size: tuple[int, int]) -> AbstractAsyncContextManager[Console]:
-        return open_remote(self.connection, size)
+    @asynccontextmanager
+    async def shell(self, size: tuple[int, int]) -> AsyncIterator[Console]:
+        connection = await self.connection()
+        if isinstance(connection, ControlMaster):
+            shell = open_local(size, connection.command("-tt"))
+        else:
+            shell = open_remote(connection, size)
+        async with shell as console:
+            yield console
 
     def start_connecting(self) -> None:
         idle = self._attempt is None and self._failure is None
@@ -93,8 +112,8 @@ class SshHost(Host):
             await asyncio.sleep(self._backoff.remaining_s(time.monotonic()))
             try:
                 await self.connection()
-            except Unreachable:
-                if self._closed:
+            except Unreachable as error:
+                if self._closed or isinstance(error, LoginAbandoned):
                     raise
                 continue
             return
@@ -105,6 +124,8 @@ class SshHost(Host):
             return self._connection
         if self._closed:
             raise Unreachable("the connection was closed", where=self.name)
+        if isinstance(self._failure, LoginAbandoned):
+            raise copy.copy(self._failure)
         if self._attempt is None:
             if self._failure and (pause_s := self._backoff.remaining_s(time.monotonic())):
                 raise self._still(self._failure, pause_s)
@@ -126,13 +147,18 @@ class SshHost(Host):
         if self._background:
             # Commands whose context was just left may end by themselves, or have to be killed.
             await asyncio.wait(self._background, timeout=2 * _GRACE_S)
-        if self._connection is not None:
+        if isinstance(self._connection, ControlMaster):
+            await self._connection.detach()
+        elif self._connection is not None:
             await close_connection(self._connection, _GRACE_S)
         await super().close()
 
     @asynccontextmanager
     async def forward(self, remote_socket: str) -> AsyncIterator[Path]:
         connection = await self.connection()
+        if isinstance(connection, ControlMaster):
+            # A forwarding would stay in the master after vmferry has ended.
+            raise Unreachable("no socket is forwarded through a ControlMaster", where=self.name)
         try:
             async with asyncio.timeout(_OPEN_S * self.pace.factor):
                 there = SshSocket(*await connection.open_unix_connection(remote_socket))
@@ -153,7 +179,7 @@ class SshHost(Host):
     @asynccontextmanager
     async def _process(self, command: str, lifetime: Lifetime) -> AsyncIterator[SshProcess]:
         connection = await self.connection()
-        await self._slots.acquire()
+        await self._slots_of(connection).acquire()
         lifetime = replace(lifetime, setpriv_works=connection is self._setpriv_works_on)
         sent_at = time.monotonic()
         starting = asyncio.ensure_future(_start(connection, command, lifetime))
@@ -189,7 +215,10 @@ class SshHost(Host):
         except (asyncssh.Error, OSError):
             return  # it never started, or the connection was lost
         finally:
-            self._slots.release()
+            self._slots_of(connection).release()
+
+    def _slots_of(self, connection: Connection) -> asyncio.Semaphore:
+        return self._master_slots if isinstance(connection, ControlMaster) else self._slots
 
     async def _kill(self, connection: Connection, process: SshProcess, signal: str) -> None:
         # With a command: sshd forwards no signals if the login is root's.
@@ -202,19 +231,18 @@ class SshHost(Host):
                 self._log.record(self.name, command) as record,
                 suppress(asyncssh.ChannelOpenError, TimeoutError),
             ):
-                async with (
-                    asyncio.timeout(_KILL_S),
-                    connection.create_process(command, encoding=None, stdin=DEVNULL) as killer,
-                ):
-                    await killer.wait_closed()
-                    record.exit_status = killer.returncode
+                async with asyncio.timeout(_KILL_S):
+                    with closing(await open_session(connection, command)) as killer:
+                        killer.stdin.write_eof()
+                        await killer.wait_closed()
+                        record.exit_status = killer.returncode
 
     async def _try_in_time(self) -> Connection:
         # Each hop has its own timeout. This one is for jump hosts that refer to each other in a
         # circle.
         limit_s = 4 * self._login.connect_timeout_s
         try:
-            async with asyncio.timeout(limit_s):
+            async with self._login.credentials.timeout(limit_s):
                 return await self._try()
         except TimeoutError:
             raise Unreachable(
@@ -225,6 +253,29 @@ class SshHost(Host):
 
     async def _try(self) -> Connection:
         way = await asyncio.to_thread(route, self._login, self._address)
+        master = await ControlMaster.attach(way.control_path) if way.control_path else None
+        if master is None:
+            return await self._log_in(way)
+        connection: Connection | None = None
+        try:
+            connection = await self._log_in_silently(way) or master
+            return connection
+        finally:
+            if connection is not master:
+                await master.detach()
+
+    async def _log_in_silently(self, way: Route) -> Connection | None:
+        """A connection of its own is faster than a master's, and notices a dead node sooner."""
+        if way.jumps or self._via:
+            return None  # a jump host might ask
+        try:
+            return await self._dial(replace(way, batch_mode=True))
+        except HostKeyChanged:
+            raise
+        except Unreachable:
+            return None
+
+    async def _log_in(self, way: Route) -> Connection:
         via = self._jump(way.jumps) if way.jumps and not self._via else self._via
         if via is not None:
             return await self._dial(way, via)
@@ -257,7 +308,10 @@ class SshHost(Host):
 
     async def _dial(self, way: Route, via: Host | None = None) -> Connection:
         if isinstance(via, SshHost):
-            return await dial(self._login, way, (via.name, await via.connection()))
+            tunnel = await via.connection()
+            if not isinstance(tunnel, ControlMaster):
+                return await dial(self._login, way, (via.name, tunnel))
+            way = replace(way, proxy_command=tunnel.proxy_command(way.host, way.port))
         return await dial(self._login, way)
 
     def _settle(self, attempt: asyncio.Task[Connection]) -> None:
@@ -287,9 +341,7 @@ async def _start(connection: Connection, command: str, lifetime: Lifetime) -> Ss
     # sshd counts a session for a short time after it was closed, and then reports "open failed".
     for pause_s in (0.01, 0.03, 0.1, 0.3, None):
         try:
-            process: asyncssh.SSHClientProcess[bytes] = await connection.create_process(
-                with_group_line(command, lifetime), encoding=None, request_pty=False
-            )
+            process = await open_session(connection, with_group_line(command, lifetime))
         except asyncssh.ChannelOpenError as error:
             failed = error.code == asyncssh.OPEN_CONNECT_FAILED and not connection.is_closed()
             if pause_s is None or not failed:

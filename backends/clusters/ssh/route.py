@@ -22,6 +22,7 @@ these and 32 us with ChaCha20, and the data for the board arrives in small packe
 _LEFT_TO_ASYNCSSH = (
     *("addressfamily", "bindaddress", "canonicaldomains", "canonicalizehostname"),
     *("gssapiauthentication", "gssapidelegatecredentials", "kexalgorithms", "macs"),
+    *("kbdinteractiveauthentication", "passwordauthentication", "preferredauthentications"),
 )
 """Settings that asyncssh gets unchanged. In lists of algorithms it skips those that it does not
 know."""
@@ -47,6 +48,12 @@ class Route(Struct, frozen=True):
     connect_timeout_s: float
     configuration: str
     """The settings that asyncssh reads itself, in the format of ssh_config(5)."""
+    control_path: str | None = None
+    batch_mode: bool = False
+    """Whether the operator is never asked."""
+    host_key_checking: str = "ask"
+    """StrictHostKeyChecking, as `ssh -G` prints it."""
+    hashes_known_hosts: bool = False
 
     @property
     def proxied(self) -> bool:
@@ -75,6 +82,10 @@ def route(login: Login, address: Address) -> Route:
         identities=_identities(login, settings),
         connect_timeout_s=_connect_timeout_s(login, settings),
         configuration=_configuration(settings),
+        control_path=settings.get("controlpath"),
+        batch_mode=settings.is_on("batchmode"),
+        host_key_checking=settings.get("stricthostkeychecking") or "ask",
+        hashes_known_hosts=settings.is_on("hashknownhosts"),
     )
 
 

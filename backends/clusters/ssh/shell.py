@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import termios
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, closing, suppress
 from typing import TYPE_CHECKING
 
@@ -46,12 +46,11 @@ class _Shell(Console):
 
 @asynccontextmanager
 async def open_remote(
-    connect: Callable[[], Awaitable[SSHClientConnection]], size: tuple[int, int]
+    connection: SSHClientConnection, size: tuple[int, int]
 ) -> AsyncIterator[Console]:
     """`size`: columns and lines."""
     from asyncssh import Error  # late: purely local use does not need it
 
-    connection = await connect()
     try:
         process: SSHClientProcess[bytes] = await connection.create_process(
             request_pty="force", term_type=TERM, term_size=size, encoding=None
@@ -63,8 +62,9 @@ async def open_remote(
 
 
 @asynccontextmanager
-async def open_local(size: tuple[int, int]) -> AsyncIterator[Console]:
-    """`size`: columns and lines. Closing the terminal hangs up on the shell."""
+async def open_local(size: tuple[int, int], argv: Sequence[str] = ()) -> AsyncIterator[Console]:
+    """`size`: columns and lines. `argv`: what runs in place of the user's shell. Closing the
+    terminal hangs up on it."""
     master, slave = os.openpty()
     termios.tcsetwinsize(slave, (size[1], size[0]))
     reader = asyncio.StreamReader()
@@ -75,7 +75,8 @@ async def open_local(size: tuple[int, int]) -> AsyncIterator[Console]:
         with os.fdopen(slave, "rb", 0):
             # A session leader that opens a terminal makes it its controlling one.
             process = await asyncio.create_subprocess_exec(
-                *("/bin/sh", "-c", 'exec "${SHELL:-/bin/sh}" <>"$0" >&0 2>&0', os.ttyname(slave)),
+                *("/bin/sh", "-c", 'exec "$@" <>"$0" >&0 2>&0', os.ttyname(slave)),
+                *(argv or [os.environ.get("SHELL") or "/bin/sh"]),
                 stdin=slave,
                 env={**os.environ, "TERM": TERM},
                 start_new_session=True,

@@ -1,17 +1,21 @@
 """Commands that run through sudo.
 
 A refusal cannot be recognized by its text, which may be in any language. Instead, `sudo -l` is
-asked whether the command is allowed.
+asked whether the command is allowed. Where a password is concerned, sudo is made to speak English.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import re
+import shlex
+from collections.abc import Awaitable, Callable, Sequence
 
 from backends.backend import CommandResult
+from backends.clusters.ssh.credentials import ATTEMPTS, REFUSED, Credentials
 from backends.clusters.ssh.process_io import as_line
 from backends.clusters.ssh.timeouts import Lifetime
 from backends.model.errors import NotPermitted
+from backends.model.prompts import Prompt
 
 _NO_SUDO = 3
 _REFUSED = 4
@@ -21,8 +25,60 @@ _QUESTION = f"""\
 PATH=$PATH:/usr/sbin:/sbin
 command -v sudo >/dev/null || exit {_NO_SUDO}
 command -v "$1" >/dev/null || exit {_MISSING}
-sudo -n -l -- "$@" >/dev/null 2>&1 || exit {_REFUSED}
+%s -l -- "$@" >/dev/null 2>&1 || exit {_REFUSED}
 """
+
+
+_WITH_PASSWORD = """\
+IFS= read -r password || exit
+export LC_ALL= LANGUAGE= LC_MESSAGES=C SUDO_ASKPASS=/bin/cat
+exec 3<&0
+printf '%s\\n' "$password" | sh -c 'sudo -A -p /proc/$$/fd/4 "$@"; exit' sh "$@" 4<&0 <&3
+"""
+"""Runs sudo with the password that is the first line of stdin. sudo gives its prompt to the askpass
+program, so `cat` reads the pipe, which has one attempt in it. With `sudo -S`, a command that needs
+no password would get it as input, and after a refusal the input would be tried as passwords."""
+_WANTS_PASSWORD = re.compile(rb"(password|authentication) is required")
+_WRONG_PASSWORD = re.compile(rb"^sudo.*(incorrect password|Authentication failed)", re.MULTILINE)
+_NOTHING = ("--", "sh", "-c", ":")
+
+
+def prefix(password: str | None) -> tuple[str, ...]:
+    """The words that start sudo. A password is not among them: it goes to stdin."""
+    return ("sh", "-c", _WITH_PASSWORD, "sh") if password else ("sudo", "-n")
+
+
+async def obtain_password(
+    credentials: Credentials,
+    host: str,
+    run: Callable[[Sequence[str], str | None], Awaitable[CommandResult]],
+) -> str | None:
+    """A password that sudo has accepted; `None` if it needs none, or has got none.
+
+    `run(argv, password)` runs a command on the host.
+    """
+    answer = await run(("env", "LC_ALL=C", *prefix(None), *_NOTHING), None)
+    if not _WANTS_PASSWORD.search(answer.stderr):
+        return None
+    shared = credentials.password("sudo")
+    async with credentials.turn():
+        for attempt in range(ATTEMPTS):
+            prompt = Prompt(host, "Password for sudo:", REFUSED if attempt else "")
+            password = shared.reusable or await credentials.ask(prompt)
+            if not password:
+                break
+            answer = await run((*prefix(password), *_NOTHING), password)
+            if answer.exit_status == 0:
+                shared.record_accepted(password)
+                return password
+            shared.record_refused()
+            if not is_wrong_password(answer):
+                raise_if_refused(answer, _REFUSED, host)
+    return None
+
+
+def is_wrong_password(answer: CommandResult) -> bool:
+    return bool(_WRONG_PASSWORD.search(answer.stderr))
 
 
 def with_lifetime(argv: Sequence[str], lifetime: Lifetime) -> Sequence[str]:
@@ -39,27 +95,32 @@ def may_be_refusal(answer: CommandResult) -> bool:
     return answer.exit_status in (1, _MISSING) and bool(answer.stderr) and not answer.stdout
 
 
-def permission_query(argv: Sequence[str]) -> list[str]:
+def permission_query(argv: Sequence[str], password: str | None) -> list[str]:
     """A command whose exit status says whether sudo allows `argv`. It runs without sudo."""
-    return ["sh", "-c", _QUESTION, "sh", *argv]
+    return ["sh", "-c", _QUESTION % shlex.join(prefix(password)), "sh", *argv]
 
 
-def is_refusal(told: int | None) -> bool:
+def is_refusal(query_status: int | None) -> bool:
     """What the exit status of `permission_query` means."""
-    return told in (_NO_SUDO, _REFUSED)
+    return query_status in (_NO_SUDO, _REFUSED)
 
 
-def raise_if_refused(answer: CommandResult, told: int, where: str) -> CommandResult:
+def raise_if_refused(answer: CommandResult, query_status: int, where: str) -> CommandResult:
     """Return the command's own answer. Raises `NotPermitted` if sudo did not run the command.
 
-    `told`: the exit status of `permission_query`.
+    `query_status`: the exit status of `permission_query`.
     """
-    if told == _NO_SUDO:
+    if query_status == _NO_SUDO:
         raise NotPermitted("sudo is not installed there", where=where, fix="log in as root")
-    if told == _REFUSED:
+    if query_status == _REFUSED:
         raise NotPermitted(
             f"sudo refuses: {as_line(answer.stderr)}",
             where=where,
-            fix="allow it in sudoers with NOPASSWD, or log in as root",
+            fix="type its password on a terminal, allow it in sudoers with NOPASSWD, or log in"
+            " without --sudo as a member of haclient and libvirt",
         )
-    return CommandResult(_MISSING, answer.stdout, answer.stderr) if told == _MISSING else answer
+    return (
+        CommandResult(_MISSING, answer.stdout, answer.stderr)
+        if query_status == _MISSING
+        else answer
+    )

@@ -3,97 +3,67 @@ checkout."""
 
 import json
 import os
-import shutil
 import sys
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from lab import cache, network, releases, seed
+from lab import releases
 from lab.system import call, wait
-from support.install.machine import ENVIRONMENT, HOME, Machine
+from support.install.machine import HOME, in_new_machine, packages_of_the_readme
+from support.install.main_job import migrate_with_progress, open_board
 from support.paths import ROOT
-from support.terminal import Terminal
 from support.waiting import PATIENCE_S
 
 pytestmark = pytest.mark.install
-OUTSIDE = network.namespace_of("self")
-"""Where packages are fetched from. Tests on the lab are in its network."""
 
 
 @pytest.fixture(scope="session")
 def machine(tmp_path_factory):
     """Of the release that the lab's nodes have, or else Debian 13."""
     release = os.environ.get(releases.VARIABLE, "").partition(",")[0]
-    directory = tmp_path_factory.mktemp("machine")
-    call("mount", "-t", "tmpfs", "-o", "mode=755,size=4g", "vmferry-machine", directory)
-    try:
-        with ThreadPoolExecutor(1, initializer=lambda: network.enter(os.dup(OUTSIDE))) as pool:
-            name = release if release in releases.RELEASES else "trixie"
-            yield pool.submit(_installed, name, directory).result()
-    finally:
-        call("umount", "--lazy", directory)
+    name = release if release in releases.RELEASES else "trixie"
+    packages = (*packages_of_the_readme(), "ca-certificates", "git")
+    yield from in_new_machine(name, tmp_path_factory.mktemp("machine"), packages, _install)
 
 
-def _installed(release, directory):
-    """With vmferry's wheel from pipx, and beside it what `git` has of the checkout."""
-    machine = Machine(release, directory)
-    built = directory / "built"
+def _install(machine):
+    """The wheel with and without libvirt-python, and what `git` has of the checkout."""
+    built = machine.path("/srv")
     call(sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", built, cwd=ROOT)
     wheel = next(built.glob("*.whl"))
-    machine.path("/srv").mkdir()
-    shutil.copy(wheel, machine.path("/srv"))
+    machine.install("--suffix=-plain", f"/srv/{wheel.name}")
     machine.install(f"/srv/{wheel.name}[libvirt]")
     clone = machine.path(f"{HOME}/vmferry.git")
     call("git", "clone", "--quiet", "--bare", ROOT, clone)
     call("chown", "--recursive", f"--reference={machine.path(HOME)}", clone)
     machine.install("--suffix=-git", f"vmferry @ git+file://{HOME}/vmferry.git")
-    return machine
 
 
 @pytest.fixture
 def operator(machine, settled_lab):
     """The machine, in the lab's network, with its nodes in the SSH configuration."""
-    known = f"{HOME}/.ssh/known_hosts"
-    config = seed.ssh_config(settled_lab.nodes, known)
-    machine.give(".ssh/config", config.replace(str(cache.key("operator")), "~/.ssh/id_ed25519"))
-    machine.give(".ssh/known_hosts", settled_lab.known_hosts.read_text())
-    machine.give(".ssh/id_ed25519", settled_lab.identity.read_text())
+    machine.trust(settled_lab)
     return machine
 
 
-def test_the_main_job(operator, settled_lab):
-    version = operator.run("vmferry", "--version")
+@pytest.mark.parametrize("vmferry", ["vmferry", "vmferry-plain", "vmferry-git"])
+def test_the_main_job(operator, settled_lab, vmferry):
+    version = operator.run(vmferry, "--version")
     assert (version.returncode, version.stderr) == (0, "")
 
     def sees_all():
         """A node that is busy may answer too late for one look."""
-        status = operator.run("vmferry", "status", "--json", "alpha")
+        status = operator.run(vmferry, "status", "--json", "alpha")
         assert (status.returncode, status.stderr) == (0, "")
         nodes = json.loads(status.stdout)["nodes"]
         return {node["hypervisor"]["state"] for node in nodes} == {"up"}
 
     wait(sees_all, PATIENCE_S, "libvirt answers on all nodes")
+    migrate_with_progress(settled_lab, operator.command(vmferry), "charlie", "alpha")
+    open_board(operator.command(vmferry))
 
-    before = settled_lab.guest("web1")
-    moved = operator.run("vmferry", "migrate", "web1", "charlie", "--yes", "alpha")
-    assert moved.returncode == 0, moved.stderr
-    assert settled_lab.where("web1") == "charlie"
-    after = settled_lab.wait_guest("web1", after_ticks=before.ticks + 2)
-    assert (after.boot_id, after.boots) == (before.boot_id, before.boots)
 
+def test_the_doctor(operator):
     doctor = operator.run("vmferry", "doctor", "--json", "alpha")
     assert doctor.stderr == ""
     assert json.loads(doctor.stdout)["schema"] == 1
-
-    with Terminal(operator.command("vmferry", "alpha"), ENVIRONMENT) as terminal:
-        terminal.until_sees("web1")
-        terminal.until_sees("quorum")
-        terminal.type("q")
-        assert terminal.end() == 0
-
-
-def test_installed_from_git_it_shows_the_cluster_without_libvirt(operator):
-    status = operator.run("vmferry-git", "status", "--json", "alpha")
-    assert (status.returncode, status.stderr) == (0, "")
-    assert {vm["node"] for vm in json.loads(status.stdout)["vms"]} > {"alpha"}

@@ -1,18 +1,20 @@
-"""An operator's machine: a Debian release with the packages that the README names."""
+"""An operator's machine: a Debian release with a few packages."""
 
 import os
 import re
 import subprocess
 import sys
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from lab import releases
+from lab import cache, network, releases, seed
 from lab.system import LabError, call, write
 from support.paths import ROOT
 
 USER, HOME = "op", "/home/op"
-BESIDES = ("ca-certificates", "git")
-"""What the README takes for granted."""
+OUTSIDE = network.namespace_of("self")
+"""Where packages are fetched from. Tests on the lab are in its network."""
 
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8"}
 
@@ -33,13 +35,23 @@ exec chroot "$directory/root" "$@"
 class Machine:
     """One command at a time: they share the upper layer in `directory`."""
 
-    def __init__(self, release: str, directory: Path) -> None:
+    def __init__(self, release: str, directory: Path, packages: Sequence[str]) -> None:
         self.release = release
         self._directory = directory
-        self._root = releases.kept(release, (*_packages_of_the_readme(), *BESIDES))
+        self._root = releases.kept(release, packages)
         for name in ("/etc/resolv.conf", "/etc/ssl/certs/ca-certificates.crt"):
             write(self.path(name), Path(name).read_text())
-        call(*self._enter("useradd", "--create-home", "--shell", "/bin/bash", USER))
+        self.as_root("useradd", "--create-home", "--shell", "/bin/bash", USER)
+
+    def as_root(self, *words: object) -> None:
+        call(*self._enter(*words))
+
+    def trust(self, lab) -> None:
+        """Put the lab's nodes into the operator's SSH configuration."""
+        config = seed.ssh_config(lab.nodes, f"{HOME}/.ssh/known_hosts")
+        self.give(".ssh/config", config.replace(str(cache.key("operator")), "~/.ssh/id_ed25519"))
+        self.give(".ssh/known_hosts", lab.known_hosts.read_text())
+        self.give(".ssh/id_ed25519", lab.identity.read_text())
 
     def path(self, name: str) -> Path:
         """Where a file is written for the machine; between two commands."""
@@ -79,7 +91,21 @@ class Machine:
         return [str(word) for word in (*script, *words)]
 
 
-def _packages_of_the_readme() -> list[str]:
+def in_new_machine(
+    release: str, directory: Path, packages: Sequence[str], install: Callable[[Machine], None]
+) -> Iterator[Machine]:
+    """For a fixture. `install` runs outside the lab's network."""
+    call("mount", "-t", "tmpfs", "-o", "mode=755,size=4g", "vmferry-machine", directory)
+    try:
+        with ThreadPoolExecutor(1, initializer=lambda: network.enter(os.dup(OUTSIDE))) as pool:
+            machine = pool.submit(Machine, release, directory, packages).result()
+            pool.submit(install, machine).result()
+        yield machine
+    finally:
+        call("umount", "--lazy", directory)
+
+
+def packages_of_the_readme() -> list[str]:
     found = re.search(r"^apt-get install (.*?) *(#.*)?$", (ROOT / "README.md").read_text(), re.M)
     assert found, "the README says which packages to install"
     return found[1].split()

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from backends.analysis.op_history import in_words_where
-from backends.model.cluster import VM, Cluster, Node, NodeState, VMState
+from backends.model.cluster import VM, Cluster, Node, NodeState, StaleSource, VMState
 from backends.model.text import UNKNOWN, bytes_text, clock_text, percent_text
 from tui.cli.context import run, takes_hosts
 from tui.cli.formats.cluster import status_document
@@ -71,11 +71,14 @@ def headline(cluster: Cluster) -> str:
 
 
 def staleness(cluster: Cluster) -> Iterator[str]:
-    """One sentence for each source of the cluster state that no longer answers."""
+    """One sentence for each reason why sources of the cluster state do not answer."""
+    by_cause: dict[tuple[str, str], list[StaleSource]] = {}
     for stale in cluster.stale:
-        where = f" on {stale.node}" if stale.node else ""
-        since = clock_text(stale.since)
-        yield f"! {stale.source}{where} has not answered since {since}: {stale.reason}"
+        by_cause.setdefault((stale.source, stale.reason), []).append(stale)
+    for (source, reason), group in by_cause.items():
+        nodes = ", ".join(stale.node for stale in group if stale.node)
+        since = clock_text(min(stale.since for stale in group))
+        yield f"! {source}{nodes and f' on {nodes}'} has not answered since {since}: {reason}"
 
 
 def _show(cluster: Cluster) -> None:
@@ -114,6 +117,8 @@ def _show_nodes(cluster: Cluster) -> None:
 def _node_row(cluster: Cluster, node: Node) -> tuple[Cell, ...]:
     libvirt = node.hypervisor
     tone = Tone.WARNING if libvirt.is_silent else None
+    is_explained = any(stale.reason == libvirt.reason for stale in cluster.stale)
+    reason = None if is_explained else libvirt.reason
     return (
         Cell(node.name),
         Cell(_node_state(node), _NODE_TONE.get(node.state)),
@@ -121,7 +126,7 @@ def _node_row(cluster: Cluster, node: Node) -> tuple[Cell, ...]:
         Cell(bytes_text(node.memory_used_bytes), right=True),
         Cell(bytes_text(node.memory_bytes), right=True),
         Cell(str(sum(node.name == vm.node for vm in cluster.vms)), right=True),
-        Cell(": ".join(filter(None, (libvirt.state.value, libvirt.reason))), tone),
+        Cell(": ".join(filter(None, (libvirt.state.value, reason))), tone),
     )
 
 

@@ -1,0 +1,77 @@
+"""What `make dist` has built, in roots without Python or a compiler, and in the lab's network."""
+
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+
+from lab import cache, seed
+from lab.system import call, write
+from support.install.machine import in_new_machine
+from support.install.main_job import migrate_with_progress, open_board
+from support.paths import ROOT
+
+pytestmark = pytest.mark.dist
+
+ENTER = 'for each in dev proc; do mount --rbind /$each "$0/$each"; done; exec chroot "$0" "$@"'
+
+
+def built(pattern):
+    (path,) = (ROOT / "dist").glob(pattern)
+    return path
+
+
+@pytest.fixture(scope="module")
+def debian(tmp_path_factory):
+    def install(machine):
+        shutil.copy(built("*.deb"), machine.path("/vmferry.deb"))
+        machine.as_root("dpkg", "--install", "/vmferry.deb")
+
+    yield from in_new_machine(
+        "trixie", tmp_path_factory.mktemp("debian"), ["openssh-client"], install
+    )
+
+
+def test_the_deb_on_debian_13(debian, settled_lab):
+    debian.trust(settled_lab)
+    assert debian.run("sh", "-c", "command -v python3 || command -v cc").stdout == ""
+    assert "complete" in debian.run("cat", "/usr/share/bash-completion/completions/vmferry").stdout
+    assert debian.run("/opt/vmferry/libexec/python", "-c", "import libvirt").returncode == 0
+    migrate_with_progress(settled_lab, debian.command("vmferry"), "charlie", "alpha")
+    open_board(debian.command("vmferry"))
+
+
+def test_the_archive_with_nothing_but_glibc_2_28_and_a_shell(settled_lab, tmp_path):
+    program = "import toolchain; print(toolchain.prepare())"
+    prefix = Path(call(sys.executable, "-c", program, cwd=ROOT / "packaging").strip())
+    root, sysroot = tmp_path, prefix / "x86_64-conda-linux-gnu/sysroot"
+    for name in ("bin", "dev", "proc", "tmp", "lib64", "some where"):
+        (root / name).mkdir()
+    for library in sysroot.glob("lib64/*.so.*"):
+        shutil.copy(library, root / "lib64")
+    shutil.copy("/bin/busybox", root / "bin/sh")
+    call("tar", "-xf", built("*.tar.xz"), "--strip-components=1", "-C", root / "some where")
+    config = seed.ssh_config(settled_lab.nodes, "/known_hosts")
+    write(root / "root/.ssh/config", config.replace(str(cache.key("operator")), "/id"))
+    write(root / "etc/passwd", "root:x:0:0::/root:/bin/sh\n")
+    shutil.copy(settled_lab.known_hosts, root / "known_hosts")
+    shutil.copy(settled_lab.identity, root / "id")
+
+    enter = ["unshare", "--mount", "sh", "-c", ENTER, str(root)]
+    program = "import libvirt, bcrypt, os; print(os.confstr('CS_GNU_LIBC_VERSION'))"
+    assert call(*enter, "/some where/libexec/python", "-c", program) == "glibc 2.28\n"
+    migrate_with_progress(settled_lab, [*enter, "/some where/bin/vmferry"], "charlie", "alpha")
+    open_board([*enter, "/some where/bin/vmferry"])
+
+
+@pytest.mark.root
+def test_the_rpm_installs_into_an_empty_root_and_leaves_no_file(tmp_path):
+    rpm = ("rpm", "--root", tmp_path, "--dbpath", "/db")
+    call(*rpm, "--install", built("*.rpm"))
+    assert (tmp_path / "usr/share/man/man1/vmferry.1").is_symlink()
+    assert "web1" in call(tmp_path / "opt/vmferry/bin/vmferry", "demo", "status")
+    call(*rpm, "--erase", "vmferry")
+    assert not call(
+        "find", tmp_path / "opt", tmp_path / "usr", "!", "-type", "d", "-o", "-name", "*ferry*"
+    )
