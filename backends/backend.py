@@ -220,7 +220,7 @@ class Backend(ABC):
     def read_log(
         self, node: str, request: LogRequest
     ) -> AbstractAsyncContextManager[AsyncIterator[str]]:
-        """Yield the lines that `logs.reading_script` prints on this node, as they come.
+        """Yield the lines that `logs.script` prints on this node, as they come.
 
         Leaving the context ends every process that reads there. Raises what `collect` reports as an
         error, and `Refused` if this backend shows the past.
@@ -265,6 +265,10 @@ class Backend(ABC):
         reason = f"it has not answered within {within_s:g} s"
         nodes = tuple(_with_reason(node, reason) for node in self.cluster.nodes)
         return replace(self.cluster, nodes=nodes)
+
+    async def with_domains(self) -> Cluster:
+        """The state once the names of the VMs' domains were read, or could not be."""
+        return self.cluster
 
     async def wait_for_answer(self, *, within_s: float = 10.0) -> Cluster:
         """The state once a node answers for Pacemaker, or the newest if none has for `within_s`.

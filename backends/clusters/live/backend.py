@@ -72,6 +72,7 @@ class LiveBackend(Backend):
         self._names: dict[str, str] = {}
         self._on_huge_pages: dict[str, bool] = {}
         """By the path of the domain's XML file, as `_names` is."""
+        self._naming: asyncio.Task[None] | None = None
         self._domains: dict[str, str] = {}
         self._huge_pages: dict[str, bool] = {}
         """By the id of the VM, as `_domains` is."""
@@ -208,6 +209,11 @@ class LiveBackend(Backend):
         hangs = watcher is not None and await watcher.hangs()
         return await self._questions.collect(node, probes, libvirt_hangs=hangs)
 
+    async def with_domains(self) -> Cluster:
+        if self._naming is not None:
+            await asyncio.wait([self._naming])
+        return self.cluster
+
     def read_log(
         self, node: str, request: LogRequest
     ) -> AbstractAsyncContextManager[AsyncIterator[str]]:
@@ -258,7 +264,8 @@ class LiveBackend(Backend):
         files = {vm.config for vm in vms if vm.config} - set(self._names)
         if files:
             self._names.update(dict.fromkeys(files, ""))
-            self._tasks.append(asyncio.create_task(self._ask_names(sorted(files))))
+            self._naming = asyncio.create_task(self._ask_names(sorted(files)))
+            self._tasks.append(self._naming)
         self._assign_files_to_vms()
 
     async def _ask_names(self, files: Sequence[str]) -> None:

@@ -11,6 +11,7 @@ import pytest
 from backends.logs.merge import MergedLog
 from backends.logs.reader import read_logs
 from backends.model.logs import LogRequest
+from backends.model.names import find_vm
 from lab import Lab
 from lab.system import call
 from support.engine.acting import to_and_fro
@@ -36,6 +37,11 @@ def charlie_ahead(settled_lab: Lab) -> Iterator[Lab]:
         yield lab
     finally:
         lab.rebuild()
+
+
+async def test_a_vm_is_found_by_its_domain_right_after_connecting(connect: Connect) -> None:
+    async with connect() as backend:
+        assert find_vm(await backend.with_domains(), "APP1-guest").id == "app1"
 
 
 @pytest.mark.variant

@@ -80,7 +80,7 @@ async def _examine(
 ) -> tuple[str | None, Report, str | None, Mobility]:
     async with backend:
         if vm is not None:
-            vm = find_vm(backend.cluster, vm).id
+            vm = find_vm(await backend.with_domains(), vm).id
         report, cluster = await examine(backend), backend.cluster
         return vm, report, cluster.name, await _mobility(backend, vm, report) if vm else UNKNOWN
 

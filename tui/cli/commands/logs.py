@@ -129,7 +129,7 @@ async def _read(
 ) -> None:
     """`named`: whether all `nodes` have to be names of nodes, not addresses."""
     async with backend:
-        cluster = backend.cluster
+        cluster = await backend.with_domains()
         if not named:
             hosts = [node.rpartition("@")[2] for node in nodes]
             nodes = tuple(host for host in hosts if cluster.node(host) is not None)

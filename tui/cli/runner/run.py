@@ -109,6 +109,7 @@ def invoke(
 
     async def connected() -> None:
         async with context.backend:
+            await context.backend.with_domains()
             await body(Invocation(context, ProgressPrinter(as_json=given.as_json), given))
 
     run(connected())
