@@ -19,7 +19,7 @@ from backends.logs.coverage import Coverage
 from backends.logs.duplicates import Duplicates
 from backends.logs.parser import LineParser
 from backends.model.cluster import LOST, Cluster, NodeKind
-from backends.model.errors import VmferryError
+from backends.model.errors import BadAnswer, VmferryError
 from backends.model.logs import LONGEST_TEXT, Gap, LogLine, LogRequest, Source
 from backends.model.names import resolve
 from backends.model.replace import replace
@@ -212,15 +212,18 @@ class _NodeReader:
             until=None if until is None else until + self._ahead_s,
         )
         async with self._backend.read_log(self._node, by_its_clock) as lines:
-            self._failure, counter = None, count(1)
+            self._failure, counter, is_whole = None, count(1), False
             self._earlier_gaps = self.gaps
             self._parser, self._coverage = self._begin(replace(self._request, since=self._began_at))
             async for line in lines:
+                is_whole = is_whole or line.startswith("#:read ")
                 self.waiting.append(line)
                 if len(self.waiting) > MOST_WAITING:
                     await self._make_room()
                 if not next(counter) % _RECEIVED_IN_ONE_GO:
                     await asyncio.sleep(0)
+        if not is_whole:
+            raise BadAnswer("the reading broke off")
 
     async def _make_room(self) -> None:
         """Drop a line, or wait until some are parsed. The node waits then, too."""

@@ -132,6 +132,7 @@ read_qemu() {  # FROM TO
     [ -d "$each" ] || return
     [ -x "$each" ] || { echo "#:denied qemu $folder"; return; }
   done
+  [ -r "$folder" ] || echo "#:denied qemu $folder"
   by_age "$folder"/*.log "$folder"/*.log[-.]* | while read -r changed each; do
     [ "$changed" -ge "$since" ] || continue
     domain=${each##*/}; domain=${domain%.log*}

@@ -26,7 +26,7 @@ def group_moves(events: Sequence[Event]) -> dict[int, list[Event]]:
         if event.vm in moves and _continues(moves[event.vm], event):
             moves[event.vm].append(event)
             continue
-        if event.severity is not Severity.WARNING:
+        if event.severity is not Severity.WARNING or event.kind in ("migration-ended", "vm"):
             moves.pop(event.vm, None)
         groups[index] = [event]
         earlier = preparations.pop(event.vm, [])

@@ -20,6 +20,8 @@ def fold_moves(entries: Sequence[Entry]) -> tuple[Entry, ...]:
             continue
         migration = entry.effects[0]
         steps = [n for n, each in folded.items() if _is_step(each, migration)]
+        if OWN not in (entry.who or ""):
+            steps = [n for n in steps if not is_safeguard(folded[n])]
         removals = [n for n in steps if n > number and folded[n].kind == "cleared"]
         if removals:
             folded[number] = replace(migration, who=entry.who)
@@ -29,9 +31,14 @@ def fold_moves(entries: Sequence[Entry]) -> tuple[Entry, ...]:
 
 
 def _is_step(entry: Entry, migration: Entry) -> bool:
-    """Whether it removes the constraint of the move, or is vmferry's protection of the guest."""
+    """Whether it removes the constraint of the move, or is one of its safeguards."""
     if entry.vm != migration.vm or entry.effects:
         return False
     near = -_AROUND_S <= entry.at - migration.at <= (migration.took_s or 0.0) + _AROUND_S
-    protects = OWN in (entry.who or "") and "on-fail" in entry.text
-    return near and (protects or (entry.kind, entry.node) == ("cleared", migration.target))
+    removes = (entry.kind, entry.node) == ("cleared", migration.target)
+    return near and (removes or is_safeguard(entry))
+
+
+def is_safeguard(entry: Entry) -> bool:
+    """Whether it changes the operations of a migration, as vmferry does before and after a move."""
+    return entry.kind == "configuration" and " of migrate_" in entry.text and not entry.effects

@@ -8,6 +8,7 @@ from math import inf
 from msgspec import Struct
 
 from backends.history.timeline.grouping import ENDED, LOST, VM_DOWN
+from backends.history.timeline.moves import is_safeguard
 from backends.model.timeline import Entry, Outage, OutageKind, Severity, outages
 
 CausalChain = tuple[Entry, ...]
@@ -117,11 +118,11 @@ def _worst_event(
 
 
 def _without_ends_of_moves(ways: Sequence[CausalChain]) -> Iterator[CausalChain]:
-    """The removal of a constraint right after a move is part of it: the move is what happened."""
+    """The removal of a constraint or a safeguard right after a move is part of that move."""
     moves = [way[-1] for way in ways if way[-1].kind in ("migrated", "moved")]
     for way in ways:
         last = way[-1]
-        if last.kind != "cleared" or not any(
+        if not (last.kind == "cleared" or is_safeguard(last)) or not any(
             move.vm == last.vm and 0 <= last.at - move.at <= (move.took_s or 0) + _MINUTE_S
             for move in moves
         ):

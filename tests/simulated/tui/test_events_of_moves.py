@@ -16,3 +16,13 @@ async def test_on_the_board_a_move_is_one_event_and_a_failure_has_its_error(back
         backend.world.guest("web1").fails_next = "migrate_to"
         backend.world.execute(commands.move("web1", "alpha").argv)
         await operator.until_sees("Broken pipe")
+
+
+async def test_our_own_move_is_one_event_of_ours(backend, journal):
+    async with at_the_app(backend, journal, size=(160, 40)) as operator:
+        await operator.drag("web1", "bravo")
+        await operator.until_sees("crm_resource --move")
+        await operator.press("enter")
+        await operator.open("timeline")
+        await operator.until_sees("(by vmferry)")
+        assert operator.main.query_one(Timeline).row_count == 1, operator.screen_text()

@@ -1,6 +1,7 @@
 """A recorded move, and whose it was."""
 
 from backends.history.timeline.moves import fold_moves
+from backends.history.why.chain import chain_of
 from backends.journal.authorship import credit
 from backends.journal.format import Note
 from backends.model import commands
@@ -13,6 +14,18 @@ def test_a_recorded_move_is_one_event_once_its_constraint_is_gone():
     cleared = Entry(17, "cleared", Severity.NEUTRAL, "", "web1", "bravo")
     assert [(each.kind, each.who) for each in fold_moves([move, cleared])] == [("migrated", "ann")]
     assert fold_moves([move]) == (move,)
+
+
+def test_the_end_of_the_protection_is_part_of_the_move():
+    migrated = Entry(11, "migrated", Severity.GOOD, "", "web1", "alpha", "bravo", took_s=5)
+    own = "ann with vmferry"
+    entries = [
+        Entry(10, "prefer", Severity.NEUTRAL, "", "web1", who=own, effects=(migrated,)),
+        Entry(17, "cleared", Severity.NEUTRAL, "", "web1", "bravo"),
+        Entry(18, "configuration", Severity.NEUTRAL, "on-fail of migrate_to was removed", "web1"),
+    ]
+    assert [each.kind for each in fold_moves(entries)] == ["migrated"]
+    assert chain_of(entries, "web1")[-1] == migrated
 
 
 def test_only_what_vmferry_has_sent_is_its_own():

@@ -45,5 +45,6 @@ def preview(session: Session, vm: str, node: str, as_json: bool) -> int:
 
 async def _preview(context: Context, typed: str, node: str) -> MoveProposal:
     async with context.backend as backend:
+        await backend.with_domains()
         vm = find_vm(await backend.settled(), typed)
         return await propose_move(context, [vm.id], node)

@@ -9,7 +9,6 @@ from msgspec import Struct
 from backends.analysis.states import node_state_text, state_text
 from backends.backend import Backend
 from backends.model.cluster import VM
-from backends.model.errors import Unknown
 
 
 class Subject(Struct, frozen=True):
@@ -75,12 +74,3 @@ def node_state_words(backend: Backend, name: str) -> str:
     if node is None or cluster.stale_pacemaker() is not None:
         return f"the state of {name} is not known"
     return f"{name} is {node_state_text(node.state)}"
-
-
-def named_vm(backend: Backend, vm_id: str) -> VM:
-    """Find a VM by its name. Raises `Unknown`."""
-    vm = backend.cluster.vm(vm_id)
-    if vm is None:
-        known = ", ".join(sorted(vm.id for vm in backend.cluster.vms)[:20]) or "none"
-        raise Unknown(f"no VM {vm_id!r} in this cluster", fix=f"the VMs are: {known}")
-    return vm
