@@ -65,7 +65,7 @@ def _of_doctor(report: doctor.Report) -> Iterator[Problem]:
     """What passes by itself, and what is wrong with the cluster or a node. Whether a VM can migrate
     live is no matter of these: the evacuation is planned with the same report."""
     for found in report.findings:
-        general = found.vm is None and not found.concerns and found.effect is None
+        general = found.vm is None and not found.concerns and not found.hinders
         if found.passes or (general and found.state is doctor.State.WRONG):
             subject = found.vm or found.node or "the cluster"
             key = f"{found.topic.value}: {found.check} of {subject}"
