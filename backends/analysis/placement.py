@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
 from backends.analysis.hosts import why_no_libvirt
 from backends.analysis.quorum import without_quorum
 from backends.analysis.states import node_state_text, why_no_vm_starts
@@ -32,6 +33,9 @@ def of_vm(cluster: Cluster, vm: VM, scores: Mapping[str, int] | None) -> Placeme
         where = f"ran on {vm.node}" if vm.node is not None else "was not running"
         text = f"{vm.id} {where} when Pacemaker last answered"
         return PlacementReasons(vm.id, text, (*_seen_by_libvirt(cluster, vm), *rules), places)
+    if vm.found_on:
+        advice = advise_on_sighting(cluster, vm)
+        return PlacementReasons(vm.id, describe_sighting(vm), (advice, *rules), places)
     if vm.node is None:
         return PlacementReasons(
             vm.id, f"{vm.id} is not running", (*rules, *_nowhere(places)), places

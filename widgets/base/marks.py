@@ -16,7 +16,7 @@ from backends.analysis.moves.forecast import ForecastKind
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.model.cluster import VM, NodeState, VMState
 from backends.model.findings import State
-from backends.model.plan import VerdictKind
+from backends.model.plan import Verdict, VerdictKind
 
 
 class Tone(StrEnum):
@@ -87,6 +87,13 @@ VERDICT_MARKS = {
     VerdictKind.REBOOT: Mark("⊘", "REBOOT", Tone.BAD),
     VerdictKind.REFUSED: Mark("✖", "REFUSED", Tone.MUTED),
 }
+
+
+def verdict_mark(verdict: Verdict) -> Mark:
+    if verdict.kind is VerdictKind.LIVE and verdict.not_checked:
+        return Mark("?", verdict.title, Tone.WARN)
+    return VERDICT_MARKS[verdict.kind]
+
 
 BEST = Mark("★", "most room", Tone.STRONG)
 """The node with most room among those that a live migration can reach."""

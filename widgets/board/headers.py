@@ -23,10 +23,10 @@ from widgets.base.marks import (
     NODE_MARKS,
     REBOOTED,
     REBOOTING,
-    VERDICT_MARKS,
     Mark,
     Tone,
     load_tone,
+    verdict_mark,
 )
 from widgets.base.text import escape_control, fit, gauge_parts, sparkline, wrap
 from widgets.board.scene import Column
@@ -56,7 +56,7 @@ def ground_of(offer: DropVerdict) -> Background:
 def tone_of(offer: DropVerdict) -> Tone:
     if offer.home or offer.verdict is None:
         return Tone.MUTED
-    return VERDICT_MARKS[offer.verdict.kind].tone
+    return verdict_mark(offer.verdict).tone
 
 
 class Frame(Struct, frozen=True):
@@ -274,7 +274,7 @@ def _verdict(node: Node, offer: DropVerdict, width: int, lines: int) -> list[_Sp
         return [([("● here now", Tone.MUTED)], []), load]
     if offer.verdict is None:
         return [([("… asking", Tone.MUTED)], []), load]
-    mark = VERDICT_MARKS[offer.verdict.kind]
+    mark = verdict_mark(offer.verdict)
     best: list[Span] = [(f"{BEST.glyph} {BEST.word}", BEST.tone)] if offer.best else []
     said: list[_Spans] = [([(f"{mark.glyph} {mark.word}", Tone.STRONG)], best)]
     if offer.verdict.kind is not VerdictKind.REFUSED:

@@ -7,7 +7,7 @@ from textual.geometry import Offset, Region, Size
 
 from backends.model.plan import Verdict
 from widgets.base.lines import Background, Line, Span, StyleLookup, row
-from widgets.base.marks import VERDICT_MARKS, Tone
+from widgets.base.marks import Tone, verdict_mark
 from widgets.base.text import escape_control
 from widgets.board.drag import Dragging
 
@@ -39,7 +39,7 @@ def paint_foot(drag: Dragging, verdict: Verdict | None, width: int, look: StyleL
         missing = "" if drag.target is not None else "  no such node"
         left.append((f"   {drag.typed}▏{missing}", Tone.STRONG))
     if verdict is not None and drag.sources != {drag.target}:
-        mark = VERDICT_MARKS[verdict.kind]
+        mark = verdict_mark(verdict)
         left.append((f"   {mark.glyph} {mark.word}", Tone.STRONG))
         left.append(("".join(f": {reason}" for reason in verdict.reasons[:1]), Tone.TEXT))
     taken = sum(cell_len(text) for text, _ in left)

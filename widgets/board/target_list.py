@@ -14,7 +14,7 @@ from textual.geometry import Offset, Region
 
 from backends.model.text import UNKNOWN, change_text, percent_text
 from widgets.base.lines import Background, Line, Span, StyleLookup, row
-from widgets.base.marks import BEST, VERDICT_MARKS, Tone
+from widgets.base.marks import BEST, Tone, verdict_mark
 from widgets.base.selection import Selection
 from widgets.base.text import cut, escape_control, widest
 from widgets.board import drag, node_strip
@@ -96,7 +96,7 @@ class TargetList(Struct, frozen=True):
     def _target(self, target: Target, look: StyleLookup) -> Iterator[Line]:
         names = min(_LONGEST_NAME, widest(each.node.name for each in self.targets))
         offer, verdict = target.offer, target.offer.verdict
-        mark = VERDICT_MARKS[verdict.kind] if verdict is not None else None
+        mark = verdict_mark(verdict) if verdict is not None else None
         star = f" {BEST.glyph}" if offer.best else ""
         word = f"{mark.glyph} {mark.word}{star}" if mark is not None else "… asking"
         tone = mark.tone if mark is not None else Tone.MUTED

@@ -35,6 +35,8 @@ class DropVerdict(Struct, frozen=True):
         if len(self.verdict.vms) > 1 and self.verdict.reboots:
             reasons = "; ".join(self.verdict.reasons)
             return escape_control(f"{', '.join(self.verdict.reboots)}: {reasons}")
+        if not self.verdict.reasons and self.verdict.not_checked:
+            return escape_control("; ".join(map(str, self.verdict.not_checked)))
         if not self.verdict.reasons and self.verdict.kind is VerdictKind.LIVE:
             return "nothing else moves"
         return "; ".join(map(escape_control, self.verdict.reasons))

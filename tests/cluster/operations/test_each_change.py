@@ -130,3 +130,26 @@ def test_a_fencing_is_confirmed_by_hand(settled_lab: Lab, run: Run) -> None:
     assert run("confirm-fencing charlie --powered-off") <= {"app1"}
     assert lab.where("app1") in ("alpha", "bravo")
     assert ended(before, running_guests(lab)) == {"app1"}
+
+
+def test_the_fencing_of_a_node_that_answers_is_not_confirmed(settled_lab: Lab, run: Run) -> None:
+    lab = settled_lab
+    lab.break_fencing()
+    lab.run("charlie", "sh", "-c", "kill -9 $(cat /run/corosync.pid)")
+    failed = "fence_history/fence_event[@status='failed']"
+    lab.wait(lambda: lab.crm_mon().find(failed) is not None, PATIENCE_S, "the fencing fails")
+    with pytest.raises(AssertionError, match="it answers, and runs app1"):
+        run("confirm-fencing charlie --powered-off")
+
+
+def test_a_guest_that_was_moved_by_hand_gets_no_second_copy(settled_lab: Lab, run: Run) -> None:
+    lab = settled_lab
+    before = running_guests(lab)
+    run("maintenance cluster")
+    lab.run("alpha", "virsh", "migrate", "--live", "web2", "qemu+tcp://bravo/system")
+    with pytest.raises(AssertionError, match="web2 runs on bravo, but Pacemaker has it on alpha"):
+        run("maintenance cluster --end")
+    run("refresh web2")
+    run("maintenance cluster --end")
+    assert lab.where("web2") == "bravo"
+    assert not ended(before, running_guests(lab))

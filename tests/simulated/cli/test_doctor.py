@@ -50,6 +50,8 @@ class FindingSchema(Strict):
     why: str | None
     effect: Literal["restarts", "sending fails", "arriving fails", "harms"] | None
     ways: list[WaySchema]
+    loses_data: bool
+    doubt: Literal["no answer", "cannot ask", "cannot judge"] | None
     cures: list[CureSchema]
 
 

@@ -109,3 +109,14 @@ def test_an_answer_that_is_cut_off_or_damaged_yields_what_is_whole(
     if length >= len(whole) - 3:
         assert outputs["a"] == ProbeResult(0, "ok", "x")
     assert set(outputs) <= {"a", "b"}
+
+
+async def test_on_a_slow_node_probes_take_turns_and_get_more_time(
+    host: LocalHost, tmp_path: Path
+) -> None:
+    count = f"cd {tmp_path}; touch $$; ls | wc -l; sleep 1.2; rm $$"
+    probes = [Probe(str(n), count, limit_s=1) for n in range(8)]
+    one_cpu = ("env", "OMP_NUM_THREADS=1", *one_round.COMMAND)
+    answer = await host.run(one_cpu, stdin=one_round.script(probes, 30), timeout_s=60)
+    outputs = one_round.parse(answer.stdout, probes).values()
+    assert [output.ok and int(output.stdout) <= 4 for output in outputs] == [True] * 8

@@ -7,12 +7,15 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from backends.analysis.moves.mobility import Mobility, MobilityKind
+from backends.doctor.checks.guest import blockers
 from backends.doctor.checks.network import hosts, listener, transport
 from backends.doctor.checks.resource import config, dependencies, domain_file, timeouts
 from backends.doctor.context import CheckContext
+from backends.doctor.examine import judge as judge_all
 from backends.doctor.text import verdict
 from backends.model.findings import Effect, Finding, ProbeResult, State
 from backends.model.plan import Action, ActionKind, Prediction
+from backends.model.replace import replace
 from support.doctor.cases import GiB, Text, make, vm
 from support.doctor.cases import resource as own
 
@@ -259,3 +262,29 @@ def test_dependencies_that_leave_it_one_live_way_are_a_warning_of_the_others() -
     )
     live = verdict([partly], Mobility(MobilityKind.LIVE))
     assert live == "can migrate live, but not everywhere (dependencies)"
+
+
+@pytest.mark.parametrize(("release", "failing"), [("7.0.0", WITH_BRAVO), ("7.1.0", set())])
+def test_an_emulated_tpm_does_not_migrate_with_libvirt_7_0(release, failing) -> None:
+    tpm = "<devices><tpm><backend type='emulator'/></tpm></devices>"
+    answers = {
+        "alpha": {"domains": f"<domain><name>web1</name>{tpm}</domain>"},
+        "bravo": {"storage qemu": f"Using library: libvirt {release}\n"},
+    }
+    assert paths(list(blockers.judge(make(answers, nodes=NODES))), SENDING) == failing
+
+
+@pytest.mark.parametrize(("before", "failing"), [("<domain>", WITH_BRAVO), ("  ", set())])
+def test_the_agent_reads_a_name_only_on_a_line_of_its_own(before, failing) -> None:
+    context = on("bravo", name_lines=f"/vm/web1.xml:{before}<name>web1</name>\n")
+    assert paths(list(domain_file.judge(context)), ARRIVING) == failing
+
+
+@pytest.mark.parametrize(("standby", "state"), [(True, State.WARNING), (False, State.WRONG)])
+def test_a_node_in_standby_without_libvirt_only_votes(standby, state) -> None:
+    context = on("charlie", capabilities=ProbeResult(127), config_files="")
+    *hosting, witness = context.cluster.nodes
+    cluster = replace(context.cluster, nodes=(*hosting, replace(witness, standby=standby)))
+    findings = judge_all(replace(context, cluster=cluster)).findings
+    there = [f.state for f in findings if f.node == "charlie" and f.state is not State.UNKNOWN]
+    assert there[0] is state

@@ -127,6 +127,10 @@ def node_document(node: Node) -> Document:
         "cpu_percent": _number(node.cpu_percent),
         "memory_bytes": node.memory_bytes,
         "memory_used_bytes": node.memory_used_bytes,
+        "unmanaged_domains": [
+            {"name": domain.name, "vcpus": domain.vcpus, "memory_bytes": domain.memory_bytes}
+            for domain in node.unmanaged_domains
+        ],
         "hypervisor": {
             "state": node.hypervisor.state.value,
             "reason": node.hypervisor.reason,
@@ -142,6 +146,7 @@ def vm_document(vm: VM) -> Document:
         "domain": vm.domain,
         "node": vm.node,
         "nodes": _nodes_of(vm),
+        "found_on": list(vm.found_on),
         "state": vm.state.value,
         "live_migration": {
             "possible": vm.live_migration.possible,

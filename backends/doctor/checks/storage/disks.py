@@ -139,6 +139,10 @@ def _of_disk(
         )
         yield unknown if home and not home.exists else replace(unknown, doubt=Doubt.NO_ANSWER)
         return
+    for node in filter(context.answered, context.targets(vm.id)):
+        if node not in where and node not in faults:
+            seen = f"{disk.target}: there is no usable answer about {disk.path}"
+            yield Finding(Topic.STORAGE, "disks", State.UNKNOWN, seen, node=node, vm=vm.id)
     missing = [node for node, place in where.items() if not place.exists]
     there = {node: place for node, place in where.items() if place.exists}
     how, evidence = places.sharing(there, storage.same_groups)

@@ -18,6 +18,7 @@ from backends.doctor.checks.storage.paths import PathInfo, own_file_system
 from backends.doctor.context import CheckContext
 from backends.model.errors import BadAnswer
 from backends.model.findings import (
+    Doubt,
     Effect,
     Family,
     Finding,
@@ -232,7 +233,9 @@ def _of_view(context: CheckContext, node: str, use: _Use) -> Iterator[Finding]:
         text = f"{resource.name}: {seen}"
         finding = Finding(Topic.STORAGE, "drbd", state, text, why, node, fixes=fixes, effect=effect)
         loses = effect is Effect.HARMS
-        problems.append(replace(finding, paths=paths, passes=passes, loses_data=loses))
+        problems.append(
+            replace(finding, paths=paths, passes=passes, loses_data=loses, doubt=Doubt.CANNOT_JUDGE)
+        )
 
     fails = Effect.SENDING_FAILS
     adjust = drbd_fixes.allow_two_primaries(view)

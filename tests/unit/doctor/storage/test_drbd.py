@@ -29,11 +29,9 @@ from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay, Outcome
 from backends.operations.evacuation.run import evacuate
 from backends.operations.move.run import migrate
-from support.storage.cases import Outputs, answer, bad, block, context, disk, domain, places, sample
+from support.storage.cases import Outputs, answer, bad, context, disk, places
+from support.storage.replicas import BELOW, DISK, on_drbd, split
 from support.workflow_helpers import written
-
-DISK = disk("/dev/drbd1", kind="block")
-BELOW = block("/dev/drbd1", answer("lsblk-drbd.json"))
 
 
 def test_the_json_of_9_is_understood() -> None:
@@ -351,22 +349,6 @@ async def test_no_evacuation_restarts_a_guest_on_a_stale_replica(way, examined, 
         assert "lose data" in str(said[-1])
         assert not backend.cluster.node("alpha").standby
         assert backend.cluster.vm("mail").node == "alpha"
-
-
-def split(node: str) -> str:
-    """`/proc/drbd` of a real node whose link is broken, with the minor of `DISK`."""
-    text = sample(f"drbd84-disconnected-{node}.txt").partition("drbd proc: exit 0\n")[2]
-    return text.replace(" 0: cs:", " 1: cs:")
-
-
-def on_drbd(backend: SimulatedBackend, vm: str, proc: str) -> None:
-    hosts = backend.world.state.hosts
-    for name, host in hosts.items():
-        host.tells.update({drbd.PROC.name: proc, PLACES: places(name, BELOW)})
-    hosts["alpha"].tells["domains"] = "".join(
-        domain(DISK if guest.id == vm else "", name=guest.domain)
-        for guest in backend.world.state.on("alpha")
-    )
 
 
 def nine() -> dict[str, str]:

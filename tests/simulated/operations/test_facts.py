@@ -1,0 +1,185 @@
+"""Every operation is judged by what the nodes tell, and a missing answer is not a good one."""
+
+import pytest
+
+from backends.analysis.health.assessment import HealthAssessor
+from backends.analysis.health.problems import HealthInputs
+from backends.clusters.simulated import SimulatedBackend
+from backends.doctor.checks.storage import drbd, iscsi
+from backends.doctor.checks.storage.disks import PLACES
+from backends.doctor.examine import examine
+from backends.journal.store import Journal
+from backends.model.change import ChangeKind
+from backends.model.cluster import UnmanagedDomain
+from backends.model.errors import Refused, WorkflowFailed
+from backends.model.findings import Facts, ProbeResult
+from backends.model.replace import replace
+from backends.operations.change.proposal import propose_change
+from backends.operations.change.rules import plan_change
+from backends.operations.core.proposal import Consent, Context
+from backends.operations.evacuation.proposal import propose_evacuation
+from backends.operations.move.proposal import propose_move
+from backends.operations.runner import run_proposal
+from support.storage.replicas import connected, on_drbd, split
+from support.workflow_helpers import confirm_and_run, written
+
+
+class Cluster(SimulatedBackend):
+    """bravo gives the `instead` answers, for so many `times`, or only the `failure`."""
+
+    def __init__(self):
+        super().__init__(3, 9, speed=500, scenario="calm")
+        self.instead, self.times, self.failure = {}, 1000, None
+
+    async def collect(self, node, probes):
+        facts = await super().collect(node, probes)
+        if node != "bravo":
+            return facts
+        if self.times and (names := self.instead.keys() & facts.outputs.keys()):
+            self.times -= 1
+            return replace(facts, outputs={**facts.outputs, **{n: self.instead[n] for n in names}})
+        return self.failure or facts
+
+    def run_by_hand(self, vm, *nodes):
+        self.world.guest(vm).found_on = nodes
+        self.world.state.touch(self.world.guest(vm))
+
+
+@pytest.fixture
+async def backend():
+    async with Cluster() as backend:
+        yield backend
+
+
+@pytest.fixture
+def context(backend, tmp_path):
+    return Context(backend, Journal(tmp_path))
+
+
+async def propose(context, kind, name="", node=None):
+    await context.backend.refresh()
+    return await propose_change(context, plan_change(context.backend.cluster, kind, name, node))
+
+
+@pytest.mark.parametrize(
+    ("begin", "end", "name"),
+    [
+        (ChangeKind.CLUSTER_MAINTENANCE, ChangeKind.END_CLUSTER_MAINTENANCE, ""),
+        (ChangeKind.NODE_MAINTENANCE, ChangeKind.END_NODE_MAINTENANCE, "alpha"),
+        (ChangeKind.MAINTENANCE, ChangeKind.END_MAINTENANCE, "web1"),
+        (ChangeKind.UNMANAGE, ChangeKind.MANAGE, "web1"),
+    ],
+)
+async def test_a_guest_that_was_moved_by_hand_is_probed_before_it_is_managed(
+    backend, context, begin, end, name
+):
+    await confirm_and_run(await propose(context, begin, name))
+    earlier = await propose(context, end, name)
+    backend.run_by_hand("web1", "bravo")
+    with pytest.raises(Refused, match="web1 runs on bravo, but Pacemaker has it on alpha"):
+        await confirm_and_run(earlier)
+    assert "vmferry refresh web1" in (await propose(context, end, name)).refusal
+    await confirm_and_run(await propose(context, ChangeKind.REFRESH, "web1"))
+    await confirm_and_run(await propose(context, end, name))
+    assert (backend.cluster.vm("web1").node, backend.world.guest("web1").boots) == ("bravo", 1)
+
+
+@pytest.mark.parametrize("libvirt_runs", [True, False])
+async def test_a_guest_that_was_started_by_hand_is_not_started_again(
+    backend, context, libvirt_runs
+):
+    await confirm_and_run(await propose(context, ChangeKind.STOP, "web1"))
+    backend.run_by_hand("web1", "bravo")
+    if not libvirt_runs:
+        backend.world.stop_libvirt("bravo")
+    assert "web1 runs on bravo" in (await propose(context, ChangeKind.START, "web1")).refusal
+
+
+async def test_a_guest_that_runs_twice_is_the_first_problem(backend, context):
+    backend.run_by_hand("web1", "alpha", "bravo")
+    backend.world.stop_libvirt("charlie")
+    await backend.refresh()
+    report, text = await examine(backend), "web1 RUNS TWICE, on alpha and bravo"
+    assert report.findings[0].seen == text
+    assert HealthAssessor().judge(backend.cluster, HealthInputs(report)).worst.text == text
+    assert text in (await propose_move(context, ["web1"], "bravo")).refusal
+    assert text in (await propose(context, ChangeKind.RESTART, "web1")).refusal
+
+
+async def test_a_node_with_an_unmanaged_domain_is_not_empty(backend, context):
+    backend.world.state.hosts["bravo"].unmanaged_domains = (UnmanagedDomain("scratch"),)
+    await backend.refresh()
+    proposal = await propose_evacuation(context, "bravo")
+    assert any("scratch" in warning for warning in proposal.warnings)
+    with pytest.raises(WorkflowFailed, match="scratch runs on bravo"):
+        await confirm_and_run(proposal)
+
+
+async def test_the_fencing_of_a_node_that_answers_is_not_confirmed(backend, context):
+    backend.world.state.hosts["alpha"].unclean = True
+    refusal = (await propose(context, ChangeKind.CONFIRM_FENCING, "alpha")).refusal
+    assert "alpha is not powered off" in refusal and "web1" in refusal
+
+
+@pytest.mark.parametrize("denied", [True, False])
+async def test_a_silent_node_needs_consent_unless_the_login_can_never_ask(backend, context, denied):
+    backend.failure = Facts("bravo", error="nothing came", denied=denied)
+    move = await propose_move(context, ["web1"], "bravo")
+    assert (move.verdicts[0].title, move.needs_unchecked) == ("LIVE, NOT CHECKED", not denied)
+    await confirm_and_run(move)
+    assert backend.cluster.vm("web1").node == "bravo"
+    await confirm_and_run(await propose(context, ChangeKind.MAINTENANCE, "web1"))
+    end = await propose(context, ChangeKind.END_MAINTENANCE, "web1")
+    assert end.not_checked and end.needs_unchecked is not denied
+
+
+@pytest.mark.parametrize(
+    "instead",
+    [
+        {drbd.PROC.name: ProbeResult()},
+        {drbd.PROC.name: ProbeResult(0, "a new format")},
+        {PLACES: ProbeResult(0, "a new format")},
+        {iscsi.STATES.name: ProbeResult()},
+    ],
+)
+async def test_a_missing_answer_about_the_data_needs_a_consent_of_its_own(
+    backend, context, instead
+):
+    on_drbd(backend, "web1", connected())
+    earlier = await propose_move(context, ["web1"], "bravo")
+    assert not earlier.not_checked
+    backend.instead = instead
+    proposal = await propose_move(context, ["web1"], "bravo")
+    assert proposal.verdicts[0].title == "LIVE, NOT CHECKED"
+    for each in (proposal, earlier):
+        with pytest.raises((Refused, WorkflowFailed), match="not checked"):
+            await run_proposal(each, Consent(), lambda _: None)
+    assert not any("--move" in command for command in written(backend))
+
+
+async def test_a_late_answer_about_the_data_is_asked_for_again(backend, context):
+    on_drbd(backend, "web1", connected())
+    backend.instead, backend.times = {drbd.PROC.name: ProbeResult()}, 1
+    assert not (await propose_move(context, ["web1"], "bravo")).not_checked
+    assert backend.times == 0
+
+
+async def test_another_late_answer_is_only_marked(backend, context):
+    backend.instead = {"memory": ProbeResult()}
+    proposal = await propose_move(context, ["web1"], "bravo")
+    assert (proposal.verdicts[0].title, proposal.needs_unchecked) == ("LIVE, NOT CHECKED", False)
+
+
+@pytest.mark.parametrize("live", [True, False])
+@pytest.mark.parametrize(
+    ("kind", "node"), [(ChangeKind.BAN, "alpha"), (ChangeKind.PREFER, "bravo")]
+)
+async def test_no_side_effect_takes_a_guest_to_a_stale_replica(backend, context, kind, node, live):
+    backend.world.guest("web1").allow_migrate = live
+    on_drbd(backend, "web1", connected())
+    context = replace(context, report=await examine(backend))
+    earlier = await propose(context, kind, "web1", node)
+    on_drbd(backend, "web1", split("alpha"))
+    assert "web1 would lose data" in (await propose(context, kind, "web1", node)).refusal
+    with pytest.raises(Refused, match="web1 would lose data"):
+        await run_proposal(earlier, Consent(("web1",), unchecked=True), lambda _: None)

@@ -1,0 +1,31 @@
+"""Puts a VM of the simulated cluster on DRBD."""
+
+from __future__ import annotations
+
+from backends.clusters.simulated import SimulatedBackend
+from backends.doctor.checks.storage import drbd
+from backends.doctor.checks.storage.disks import PLACES
+from support.storage.cases import answer, block, disk, domain, places, sample
+
+DISK = disk("/dev/drbd1", kind="block")
+BELOW = block("/dev/drbd1", answer("lsblk-drbd.json"))
+
+
+def connected() -> str:
+    return answer("proc-drbd-8.4")
+
+
+def split(node: str) -> str:
+    """`/proc/drbd` of a real node whose link is broken, with the minor of `DISK`."""
+    text = sample(f"drbd84-disconnected-{node}.txt").partition("drbd proc: exit 0\n")[2]
+    return text.replace(" 0: cs:", " 1: cs:")
+
+
+def on_drbd(backend: SimulatedBackend, vm: str, proc: str) -> None:
+    hosts = backend.world.state.hosts
+    for name, host in hosts.items():
+        host.tells.update({drbd.PROC.name: proc, PLACES: places(name, BELOW)})
+    hosts["alpha"].tells["domains"] = "".join(
+        domain(DISK if guest.id == vm else "", name=guest.domain)
+        for guest in backend.world.state.on("alpha")
+    )
