@@ -24,18 +24,8 @@ def contradicts(cluster: Cluster, vm: VM, found_on: Sequence[str]) -> bool:
     """
     if vm.state in _CHANGING or cluster.migration(vm.id) or any(op.pending for op in vm.history):
         return False
-    return len(found_on) > 1 or any(
-        node not in vm.nodes and (vm.nodes or not _awaits_probe(cluster, vm, node))
-        for node in found_on
-    )
-
-
-def _awaits_probe(cluster: Cluster, vm: VM, name: str) -> bool:
-    node = cluster.node(name)
-    probes = cluster.startup_probes and name not in vm.settings.unprobed_nodes
-    if node is None or node.state in LOST or not probes:
-        return False
-    return not any(op.node == name for op in vm.history)
+    awaits_probes = cluster.startup_probes and not vm.nodes and not vm.history
+    return len(found_on) > 1 or not (awaits_probes or set(found_on) <= set(vm.nodes))
 
 
 def sighting_text(vm: VM) -> str:

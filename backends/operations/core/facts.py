@@ -21,6 +21,7 @@ from backends.doctor.advice import (
     why_data_is_lost,
 )
 from backends.model.cluster import LOST, Cluster
+from backends.model.commands import probed_by
 from backends.model.errors import Refused, VmferryError
 from backends.model.findings import Finding, Report, State, Topic
 from backends.model.plan import Action, ActionKind, Command, Unchecked
@@ -59,8 +60,9 @@ async def judge_actions(
     """`report`: the last examination. `is_fresh`: whether it was made for this plan."""
     judgement = Judgement(tuple(commands), tuple(actions), report)
     moves = find_moves(backend.cluster, actions)
+    probed = {resource for resource, _ in probed_by(commands)}
     try:
-        _require_in_place(backend.cluster, moves)
+        _require_in_place(backend.cluster, (move for move in moves if move.resource not in probed))
         warnings, doubts = await rule_out_copies(backend, commands, actions)
     except Refused as error:
         return replace(judgement, refusal=str(error))
