@@ -12,6 +12,7 @@ from contextlib import suppress
 
 from msgspec import Struct
 
+from backends.aio.limits import stretch
 from backends.aio.threads import run_in_thread
 from backends.backend import Backend
 from backends.history.protocol import HasHistory
@@ -239,7 +240,7 @@ async def _follow_fencing(
     """The fencer goes on without its client. Returns the last status in its history; `None` if this
     fencing is not in it."""
     report(Progress("", Stage.PROVING, f"waiting until the fencing of {node} has ended"))
-    end = backend.cluster.taken_at + FENCED_WITHIN_S
+    end = backend.cluster.taken_at + stretch(FENCED_WITHIN_S)
     while backend.cluster.taken_at < end:
         with suppress(VmferryError):
             await backend.refresh()

@@ -7,6 +7,7 @@ import time
 from collections.abc import Collection, Iterable, Sequence
 from contextlib import aclosing
 
+from backends.aio.limits import stretch
 from backends.analysis.moves.batches import with_history_cleared
 from backends.analysis.preconditions import ending_standby, standby_unended
 from backends.analysis.stops import stopped_guests
@@ -186,7 +187,7 @@ async def finish_end_standby(
 
 async def _ended(backend: Backend, node: str) -> None:
     """Wait until the cluster state shows the end of the standby. Raises `WorkflowFailed`."""
-    left_s, last = NOTICED_WITHIN_S, time.monotonic()
+    left_s, last = stretch(NOTICED_WITHIN_S), time.monotonic()
     async with aclosing(ticking(backend)) as states:
         async for cluster in states:
             known = cluster.node(node)
@@ -198,7 +199,8 @@ async def _ended(backend: Backend, node: str) -> None:
             last = now
             if left_s <= 0:
                 raise WorkflowFailed(
-                    f"it is still in standby {NOTICED_WITHIN_S:.0f} s after the command to end it",
+                    f"it is still in standby {stretch(NOTICED_WITHIN_S):.0f} s "
+                    "after the command to end it",
                     where=node,
                     fix=(
                         f"check what keeps it there: crm_standby --node {shlex.quote(node)} --query"

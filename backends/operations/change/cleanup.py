@@ -38,7 +38,8 @@ def plan_refresh(request: Request) -> Change | str:
     resource = cluster.resource(request.name) or request.vm
     nodes = [n.name for n in cluster.nodes if n.state not in LOST and n.kind is not NodeKind.GUEST]
     if isinstance(resource, VM):
-        probed = {op.node for op in resource.history} - {*resource.settings.unprobed_nodes}
+        probed = {*resource.found_on, *(op.node for op in resource.history)}
+        probed -= {*resource.settings.unprobed_nodes}
         nodes = [node for node in nodes if node in probed]
     elif resource.kind is not ResourceKind.PRIMITIVE:
         return f"{resource.id} is a {resource.kind}: refresh one of its members"

@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import aclosing
 from functools import partial
 
+from backends.aio.limits import stretch
 from backends.analysis.op_history import calls, was_started
 from backends.analysis.states import node_state_text, standing_text
 from backends.backend import Backend, ticking
@@ -208,7 +209,7 @@ async def _prove(
 ) -> None:
     """Wait until the cluster state proves the effect. Only time in which the cluster is idle
     counts. Raises `WorkflowFailed`."""
-    intent, left_s, last = entry.intent, IDLE_S, time.monotonic()
+    intent, left_s, last = entry.intent, stretch(IDLE_S), time.monotonic()
     async with aclosing(ticking(backend)) as states:
         async for cluster in states:
             now = time.monotonic()
@@ -222,7 +223,7 @@ async def _prove(
             if left_s <= 0:
                 break
     entry.close("not proven")
-    why = f"Pacemaker did nothing for {IDLE_S:.0f} s after `{step.command}`"
+    why = f"Pacemaker did nothing for {stretch(IDLE_S):.0f} s after `{step.command}`"
     rest = intent.steps[intent.steps.index(step) + 1 :]
     raise _unfinished(backend.cluster, intent, rest, why)
 
@@ -239,7 +240,7 @@ async def _wait_until_found(backend: Backend, before: Resource) -> None:
                 busy_at = time.monotonic()
             elif resource is None or dict(before.roles).keys() <= dict(resource.roles).keys():
                 return
-            if time.monotonic() > busy_at + PROBE_BEGINS_WITHIN_S:
+            if time.monotonic() > busy_at + stretch(PROBE_BEGINS_WITHIN_S):
                 return
 
 

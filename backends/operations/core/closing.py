@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator, Collection, Iterable, Iterator
 from contextlib import aclosing, asynccontextmanager, suppress
 from itertools import chain
 
+from backends.aio.limits import stretch
 from backends.aio.race import cancel
 from backends.analysis.surprises import GuestLedger
 from backends.backend import Backend, ticking
@@ -15,6 +16,7 @@ from backends.journal.store import Journal
 from backends.model.errors import TimedOut, VmferryError, WorkflowFailed
 from backends.model.plan import Action
 from backends.model.text import some_of
+from backends.operations.core.copies import find_copies
 from backends.operations.core.steps import SETTLED_WITHIN_S, is_busy
 
 IDLE_S = 30.0
@@ -63,7 +65,7 @@ class ClosingCheck:
             raise
         finally:
             await cancel(watcher)
-        if surprises := self._surprises():
+        if surprises := self._surprises() | await find_copies(self._backend, self._expected):
             fix = f"`vmferry why {next(iter(surprises))}` says what happened"
             raise WorkflowFailed(
                 "; ".join((*surprises.values(), *await self._explain_failures())), fix=fix
@@ -86,7 +88,7 @@ class ClosingCheck:
                         active_at = time.monotonic()
                 except VmferryError as error:
                     doubt = error.text
-                if time.monotonic() > min(active_at + IDLE_S, began + SETTLED_WITHIN_S):
+                if time.monotonic() > min(active_at + stretch(IDLE_S), began + SETTLED_WITHIN_S):
                     raise WorkflowFailed(
                         f"it is not known whether all guests keep running: {doubt}",
                         fix="`vmferry status` shows their state",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 from backends.analysis.health.sightings import advise_on_sighting, contradicts, describe_sighting
 from backends.backend import Backend
@@ -61,6 +61,21 @@ async def rule_out_copies(
         if vm.domain is not None
     )
     return tuple(warnings), tuple(doubts)
+
+
+async def find_copies(backend: Backend, resources: Collection[str]) -> dict[str, str]:
+    """A sentence for each of these VMs that runs twice. The cluster state shows that only after a
+    few seconds, so the nodes are asked."""
+    if not any(map(backend.cluster.vm, resources)):
+        return {}
+    nodes = (n.name for n in backend.cluster.nodes if n.hypervisor.state is HypervisorState.UP)
+    census, cluster = await take_census(backend, nodes), backend.cluster
+    return {
+        vm.id: describe_sighting(replace(vm, found_on=found_on))
+        for vm in cluster.vms
+        if vm.id in resources and len(found_on := census.nodes_of(vm)) > 1
+        if contradicts(cluster, vm, found_on)
+    }
 
 
 def _is_worth_asking(node: Node, after_maintenance: bool) -> bool:

@@ -196,6 +196,11 @@ def _warn_of_starts(cluster: Cluster, report: Report, actions: Sequence[Action])
     prepared = {action.target for action in actions if cluster.vm(action.resource) is None}
     for move in find_moves(cluster, actions):
         if move.kind is not ActionKind.MIGRATE and move.target not in prepared:
-            for fault in failures(report, move):
-                if fault.topic is Topic.STORAGE and fault.node == move.target:
+            for fault in report.affecting(move.resource):
+                is_there = fault.node == move.target and fault.hinders
+                if (
+                    fault.topic is Topic.STORAGE
+                    and fault.state is State.WRONG
+                    and (is_there or fault.check == "colocation")
+                ):
                     yield f"{move.resource} may not start on {move.target}: {in_words(fault)}"

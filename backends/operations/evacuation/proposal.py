@@ -32,6 +32,7 @@ from backends.operations.evacuation.rules import (
     EvacuationWay,
     Load,
     Outcome,
+    describe_strays,
 )
 from backends.operations.evacuation.run import KIND, Evacuation, finish_evacuation
 from backends.operations.evacuation.steps import describe_remaining
@@ -124,6 +125,7 @@ def _draft(
         effects=tuple(_effects(cluster, plan, way, is_whole=is_whole)),
         forecast=(f"the live migrations take about {span_text(plan.eta_s)}",) if plan.eta_s else (),
         warnings=(
+            *(f"{text}: the node will not be empty" for text in describe_strays(cluster, node)),
             *plan.warnings,
             *_unmanaged(cluster, node),
             *(_describe_load(load) for load in loads if not load.fits),

@@ -13,6 +13,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import aclosing
 from typing import NoReturn
 
+from backends.aio.limits import stretch
 from backends.analysis.constraints import clear_command, removed_by_move
 from backends.analysis.moves.outcome import MoveOutcome, outcome_so_far
 from backends.analysis.op_history import calls
@@ -168,7 +169,7 @@ async def follow(
             if resources and not leaving and said.get("") != stopping:
                 said[""] = stopping
                 report(stopping)
-            if (standby and not (waiting or leaving or resources)) or quiet_s > IDLE_S:
+            if (standby and not (waiting or leaving or resources)) or quiet_s > stretch(IDLE_S):
                 return
 
 
@@ -180,7 +181,7 @@ def _ended(cluster: Cluster, evacuee: Evacuee, node: str, quiet_s: float) -> boo
         return False
     if not vm.nodes:
         # It is stopped: on the way to another node, or for good.
-        return evacuee.target is None or quiet_s > IDLE_S / 2
+        return evacuee.target is None or quiet_s > stretch(IDLE_S) / 2
     if node in vm.nodes:
         return False
     end = _standing(cluster, evacuee, vm, node)

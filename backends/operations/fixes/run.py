@@ -13,6 +13,7 @@ import time
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import aclosing, suppress
 
+from backends.aio.limits import stretch
 from backends.analysis.op_history import Call, calls, was_started
 from backends.analysis.states import standing_text
 from backends.backend import Backend, ticking
@@ -201,7 +202,7 @@ async def _to_do(backend: Backend, commands: Sequence[Command]) -> tuple[Command
 async def _wait_until_configured(backend: Backend, vm: str, command: Command) -> None:
     """Wait until the configuration has the change, so that sending the command again would change
     nothing. Raises `WorkflowFailed`."""
-    end = time.monotonic() + SHOWN_WITHIN_S
+    end = time.monotonic() + stretch(SHOWN_WITHIN_S)
     with suppress(VmferryError):
         await backend.refresh()
     async with aclosing(ticking(backend)) as states:
@@ -210,7 +211,8 @@ async def _wait_until_configured(backend: Backend, vm: str, command: Command) ->
                 return
             if time.monotonic() > end:
                 raise WorkflowFailed(
-                    f"timed out after {SHOWN_WITHIN_S:.0f} s: the configuration does not show "
+                    f"timed out after {stretch(SHOWN_WITHIN_S):.0f} s: "
+                    "the configuration does not show "
                     f"`{command}`; {_standing(backend, vm)}"
                 )
 

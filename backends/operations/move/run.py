@@ -10,6 +10,7 @@ import time
 from collections.abc import Collection, Sequence
 from contextlib import aclosing
 
+from backends.aio.limits import stretch
 from backends.analysis.constraints import clear_command, clearing_all, removed_by_move
 from backends.analysis.moves.outcome import (
     MoveOutcome,
@@ -291,9 +292,9 @@ async def _follow_move(
             outcome = judge_move(cluster, vm, target, intent.calls, observation)
             if outcome is not MoveOutcome.UNDERWAY:
                 break
-            if observation.quiet_s > IDLE_S:
+            if observation.quiet_s > stretch(IDLE_S):
                 raise WorkflowFailed(
-                    f"Pacemaker did nothing for {IDLE_S:.0f} s: {standing_text(vm)}",
+                    f"Pacemaker did nothing for {stretch(IDLE_S):.0f} s: {standing_text(vm)}",
                     fix=_why_idle(vm, target),
                 )
     return outcome

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import re
 
+from backends.aio.limits import stretch
 from backends.backend import Backend
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.findings import Probe, ProbeResult
 from backends.model.text import span_text
+from backends.operations.core.guests import PROCESSES
 from backends.operations.core.steps import Progress, ProgressCallback, Stage
 from backends.operations.evacuation.rules import describe_leftovers, on_node
 from backends.operations.reboot.readiness import let_pass
-from backends.operations.rescue.absence import PROCESSES
 
 BOOT_ID = Probe.of("boot id", "cat", "/proc/sys/kernel/random/boot_id")
 GOES_DOWN_WITHIN_S = 300.0
@@ -58,7 +59,7 @@ async def wait_for_new_boot(
 ) -> None:
     """Wait until the node answers with another boot id than `before`. Raises `WorkflowFailed`."""
     began = backend.cluster.taken_at
-    limit_s = GOES_DOWN_WITHIN_S if goes_down_within_s is None else goes_down_within_s
+    limit_s = stretch(GOES_DOWN_WITHIN_S) if goes_down_within_s is None else goes_down_within_s
     report(Progress("", Stage.PROVING, f"waiting until {node} answers with a new boot id"))
     reported_s = 0.0
     while (now := await boot_id(backend, node)) in (None, before):
@@ -69,7 +70,7 @@ async def wait_for_new_boot(
                 f"{before}",
                 fix=f"reboot {node} by hand, or find out why the command does nothing",
             )
-        if passed_s > BOOTS_WITHIN_S:
+        if passed_s > stretch(BOOTS_WITHIN_S):
             raise WorkflowFailed(
                 f"{node} has not come back {span_text(passed_s)} after its reboot",
                 fix=f"look at the console of {node}",
@@ -77,7 +78,7 @@ async def wait_for_new_boot(
         if passed_s - reported_s >= _REPORT_EVERY_S:
             reported_s = passed_s
             state = "has not gone down" if now else "is not back"
-            limit = span_text(limit_s if now else BOOTS_WITHIN_S)
+            limit = span_text(limit_s if now else stretch(BOOTS_WITHIN_S))
             text = f"{node} {state} after {span_text(passed_s)}; vmferry waits up to {limit}"
             report(Progress("", Stage.PROVING, text))
         await let_pass(backend, _ASK_EVERY_S)

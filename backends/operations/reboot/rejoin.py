@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import aclosing, suppress
 
+from backends.aio.limits import stretch
 from backends.backend import Backend, ticking
 from backends.journal.store import JournalEntry
 from backends.model.cluster import LOST, Cluster, HypervisorState, Node
@@ -65,10 +66,10 @@ async def _wait(
             node = cluster.node(name)
             if node is not None and cluster.stale_pacemaker() is None and is_ready(node):
                 return
-            if cluster.taken_at - began > JOINS_WITHIN_S:
+            if cluster.taken_at - began > stretch(JOINS_WITHIN_S):
                 fix = f"start it there, and enable it, so that it starts when {name} boots"
                 raise WorkflowFailed(problem, fix=fix)
             if cluster.taken_at - reported_at > _REPORT_EVERY_S:
                 reported_at = cluster.taken_at
-                text = f"{problem}; vmferry waits up to {span_text(JOINS_WITHIN_S)}"
+                text = f"{problem}; vmferry waits up to {span_text(stretch(JOINS_WITHIN_S))}"
                 report(Progress("", Stage.PROVING, text))

@@ -15,8 +15,7 @@ from backends.backend import Backend
 from backends.journal.format import Intent
 from backends.model.cluster import LOST, Cluster, Fencing, Node
 from backends.model.findings import Facts
-from backends.operations.core.guests import PROCESSES as PROCESSES
-from backends.operations.core.guests import list_guests
+from backends.operations.core.guests import PROCESSES, list_guests
 
 
 def can_be_probed(node: Node) -> bool:

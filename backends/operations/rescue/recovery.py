@@ -18,6 +18,7 @@ from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, Oper
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.plan import Command
 from backends.model.replace import replace
+from backends.operations.core.guests import PROCESSES
 from backends.operations.core.preflight import wait_until_safe
 from backends.operations.core.steps import (
     Progress,
@@ -29,7 +30,7 @@ from backends.operations.core.steps import (
     sending,
     settled,
 )
-from backends.operations.rescue.absence import PROCESSES, is_absent
+from backends.operations.rescue.absence import is_absent
 from backends.operations.rescue.run import rescue, steps
 from backends.operations.rescue.steps import RescueMode
 

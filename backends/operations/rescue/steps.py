@@ -15,6 +15,7 @@ from enum import StrEnum
 from functools import partial
 from weakref import WeakKeyDictionary
 
+from backends.aio.limits import stretch
 from backends.analysis.op_history import calls, was_started
 from backends.analysis.preconditions import unprotected
 from backends.analysis.stops import stopped_guests
@@ -120,8 +121,8 @@ async def finish_rescue(backend: Backend, entry: JournalEntry, report: ProgressC
             return
         except (Unreachable, TimedOut, ClusterStopped) as error:
             now = time.monotonic()
-            if not end or now - began > SILENT_FOR_S:
-                end = now + SILENT_FOR_S  # it had worked for a while: count from now
+            if not end or now - began > stretch(SILENT_FOR_S):
+                end = now + stretch(SILENT_FOR_S)  # it had worked for a while: count from now
             elif now > end:
                 raise
             report(Progress(entry.intent.vm, Stage.FOLLOWING, f"trying again: {error}"))

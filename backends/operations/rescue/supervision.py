@@ -14,6 +14,7 @@ from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import aclosing, asynccontextmanager
 from functools import partial
 
+from backends.aio.limits import stretch
 from backends.aio.race import cancel
 from backends.aio.threads import run_in_thread
 from backends.analysis.moves.convergence import (
@@ -203,7 +204,7 @@ async def _wait_for_migrations(backend: Backend, vms: Collection[str]) -> None:
                 each.kind is ActionKind.MIGRATE and each.resource in vms and not each.is_blocked
                 for each in await backend.simulate(())
             )
-            if not is_due or time.monotonic() > idle_since + BEGINS_WITHIN_S:
+            if not is_due or time.monotonic() > idle_since + stretch(BEGINS_WITHIN_S):
                 await backend.refresh()
                 if has_no_migration(backend.cluster):
                     return

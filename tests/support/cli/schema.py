@@ -28,6 +28,12 @@ class ClusterSchema(Strict):
     stale: list[StaleSchema]
 
 
+class DomainSchema(Strict):
+    name: str
+    vcpus: int | None
+    memory_bytes: int | None
+
+
 class HypervisorSchema(Strict):
     libvirt: str | None
     qemu: str | None
@@ -47,6 +53,7 @@ class NodeSchema(Strict):
     cpu_percent: float | None
     memory_bytes: int | None
     memory_used_bytes: int | None
+    unmanaged_domains: list[DomainSchema]
     hypervisor: HypervisorSchema
 
 
@@ -82,6 +89,7 @@ class VMSchema(Strict):
     nodes: list[str] | None
     state: VMStateSchema
     live_migration: LiveMigrationSchema
+    found_on: list[str]
     orphan: bool
     managed: bool
     failed: bool
