@@ -7,9 +7,10 @@ from typing import TYPE_CHECKING
 
 import click
 
+from backends.analysis.health.sightings import advise_on_sighting, describe_sighting, sighting_text
 from backends.analysis.op_history import in_words_where
 from backends.model.cluster import VM, Cluster, Node, NodeState, StaleSource, VMState
-from backends.model.text import UNKNOWN, bytes_text, clock_text, percent_text
+from backends.model.text import UNKNOWN, bytes_text, clock_text, moment_text, percent_text
 from tui.cli.context import run, takes_hosts
 from tui.cli.formats.cluster import status_document
 from tui.cli.options import Command
@@ -83,6 +84,9 @@ def staleness(cluster: Cluster) -> Iterator[str]:
 
 def _show(cluster: Cluster) -> None:
     say(headline(cluster), Tone.STRONG)
+    for vm in cluster.vms:
+        if vm.found_on:
+            say(f"! {describe_sighting(vm)}: {advise_on_sighting(cluster, vm)}", Tone.BAD)
     for sentence in staleness(cluster):
         say(sentence, Tone.WARNING)
     say("")
@@ -90,6 +94,7 @@ def _show(cluster: Cluster) -> None:
     say("")
     _show_vms(cluster)
     for title, lines in (
+        ("Domains that Pacemaker does not manage", list(_unmanaged_domains(cluster))),
         ("Migrations", list(_migrations(cluster))),
         ("Failures", list(_failures(cluster))),
         ("Fencing", list(_fencing(cluster))),
@@ -163,6 +168,8 @@ def _vm_row(vm: VM) -> tuple[Cell, ...]:
 
 
 def _notes(vm: VM) -> Iterator[str]:
+    if vm.found_on:
+        yield sighting_text(vm)
     if vm.orphan:
         yield "no longer in the configuration"
     if vm.failed:
@@ -179,6 +186,12 @@ def _notes(vm: VM) -> Iterator[str]:
         yield f"constraint {constraint.id}"
 
 
+def _unmanaged_domains(cluster: Cluster) -> Iterator[str]:
+    for node in cluster.nodes:
+        for domain in node.unmanaged_domains:
+            yield f"{domain.name} on {node.name}  {bytes_text(domain.memory_bytes)}"
+
+
 def _migrations(cluster: Cluster) -> Iterator[str]:
     for migration in cluster.migrations:
         way = f"{migration.source} → {migration.target or UNKNOWN}"
@@ -193,5 +206,7 @@ def _failures(cluster: Cluster) -> Iterator[str]:
 
 def _fencing(cluster: Cluster) -> Iterator[str]:
     for fencing in cluster.fencing:
-        when = f" {fencing.completed}" if fencing.completed else ""
+        when = f" {fencing.completed} (the node's time)" if fencing.completed else ""
+        if fencing.at is not None:
+            when = f" {moment_text(fencing.at, cluster.taken_at)}"
         yield f"{fencing.action} of {fencing.node}: {fencing.status}{when}"
