@@ -127,7 +127,6 @@ def _draft(
         warnings=(
             *(f"{text}: the node will not be empty" for text in describe_strays(cluster, node)),
             *plan.warnings,
-            *_unmanaged(cluster, node),
             *(_describe_load(load) for load in loads if not load.fits),
             *_fixable(context.report, plan.interrupted(way)),
         ),
@@ -178,11 +177,6 @@ def _describe_load(load: Load) -> str:
     if load.free_bytes is None:
         return f"{needed}; how much is free is not known"
     return f"{needed}, {bytes_text(load.free_bytes)} free"
-
-
-def _unmanaged(cluster: Cluster, node: str) -> Iterator[str]:
-    if names := [domain.name for domain in require_node(cluster, node).unmanaged_domains]:
-        yield f"{node} will not be empty: Pacemaker does not manage {all_of(names)}"
 
 
 def _fixable(report: Report | None, stopped: Collection[str]) -> Iterator[str]:

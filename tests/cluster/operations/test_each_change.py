@@ -146,7 +146,7 @@ def test_a_guest_that_was_moved_by_hand_gets_no_second_copy(settled_lab: Lab, ru
     lab = settled_lab
     before = running_guests(lab)
     run("maintenance cluster")
-    lab.run("alpha", "virsh", "migrate", "--live", "web2", "qemu+tcp://bravo/system")
+    lab.run("alpha", "virsh", "migrate", "--live", "--unsafe", "web2", "qemu+tcp://bravo/system")
     with pytest.raises(AssertionError, match="web2 runs on bravo, but Pacemaker has it on alpha"):
         run("maintenance cluster --end")
     run("refresh web2")
