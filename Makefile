@@ -19,7 +19,7 @@ python = $(shell for each in python$(1) $(HOME)/.pyenv/versions/$(1).*/bin/pytho
 # Compiled once, as where pip has installed it, and not at each start.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help demo test test-system test-lab test-search prepare check format lab lab-down bench screenshots man dist pythons update clean
+.PHONY: help demo test test-system test-lab test-search prepare check format lab lab-down machines test-machines record bench screenshots man dist pythons update clean
 
 help:
 	@echo 'make demo         the board on a simulated cluster'
@@ -33,6 +33,10 @@ help:
 	@echo 'make format       format the code, and let ruff fix what it can'
 	@echo 'make lab          a real cluster on this machine, and the board on it (root); RELEASE='
 	@echo 'make lab-down     take that cluster down'
+	@echo 'make machines     two emulated machines with shared storage, and the board on them (root);'
+	@echo '                  PROFILE= one of: gfs2 lvmlockd ocfs2 drbd sbd'
+	@echo 'make test-machines  the tests on those machines (root); PROFILE='
+	@echo 'make record       record their answers again, for make test (root); PROFILE='
 	@echo 'make bench        benchmarks: ratios against something run beside it (root);'
 	@echo '                  RELEASE=; BENCH="--only standby"'
 	@echo 'make screenshots  draw the pictures of the documentation again'
@@ -114,6 +118,15 @@ lab: $(STAMP)
 
 lab-down: $(STAMP)
 	$(LAB) down
+
+machines: $(STAMP)
+	@PYTHONPATH=tests $(BIN)/python -m machines board $(PROFILE)
+
+test-machines: $(STAMP)
+	$(BIN)/pytest -v -k '$(PROFILE)' tests/machines
+
+record: $(STAMP)
+	PYTHONPATH=tests $(BIN)/python -m machines record $(PROFILE)
 
 bench: $(STAMP)
 	VMFERRY_LAB_RELEASE=$(RELEASE) PYTHONPATH=tests $(BIN)/python -m bench $(BENCH)

@@ -1,0 +1,24 @@
+"""The advice for migrations over SSH needs no password, and trusts no key from the network."""
+
+from backends.doctor.checks.network.ssh_keys import PUBLIC_KEYS, authorize, trust_host
+from support.storage.cases import context
+
+HOST_KEY = "/etc/ssh/ssh_host_ed25519_key.pub:ssh-ed25519 HOST root@$(comment)\n"
+IDENTITY = "/root/.ssh/id_ed25519.pub:ssh-ed25519 ROOT root@$(comment)\n"
+
+
+def advice(advise, on_alpha):
+    answers = {"alpha": {PUBLIC_KEYS.name: on_alpha}, "bravo": {PUBLIC_KEYS.name: HOST_KEY}}
+    return list(advise(context(answers), "alpha", "bravo", "qemu+ssh://bravo-mig/system"))
+
+
+def test_a_stock_node_gets_the_targets_host_key_and_an_identity():
+    trust, create = advice(trust_host, HOST_KEY)
+    assert trust.lines[-1] == "echo 'bravo-mig ssh-ed25519 HOST' >> /root/.ssh/known_hosts"
+    assert "ssh-keygen" in create.lines[0]
+
+
+def test_the_identity_is_then_authorized_on_the_target():
+    (fix,) = advice(authorize, IDENTITY + HOST_KEY)
+    assert fix.node == "bravo"
+    assert fix.lines[-1] == "echo 'ssh-ed25519 ROOT root@alpha' >> /root/.ssh/authorized_keys"
