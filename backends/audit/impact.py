@@ -9,7 +9,6 @@ from backends.audit.text import audit_change
 from backends.backend import Backend
 from backends.model.audit import Audit, AuditChange, PlannedMoves
 from backends.model.errors import VmferryError
-from backends.model.plan import Plan
 
 WITHIN_S = 10.0
 """How long a plan waits for the answer."""
@@ -37,9 +36,3 @@ async def audit_moves(
         return AuditChange((f"{_NOT_KNOWN}: {error.what}",))
     finally:
         await cancel(after)
-
-
-async def audit_plan(backend: Backend, plan: Plan, before: Audit | None = None) -> AuditChange:
-    """Like `audit_moves`, for the plan of a move."""
-    planned = PlannedMoves(dict.fromkeys(plan.vms, plan.node), plan.commands)
-    return await audit_moves(backend, planned, before)

@@ -9,8 +9,7 @@ from functools import cached_property
 
 from msgspec import Struct, field
 
-from backends.model.plan import Command, Plan
-from backends.model.replace import replace
+from backends.model.plan import Command
 from backends.model.text import all_of
 
 
@@ -203,7 +202,3 @@ class AuditChange(Struct, frozen=True):
 
     warnings: tuple[str, ...] = ()
     improvements: tuple[str, ...] = ()
-
-    def added_to(self, plan: Plan) -> Plan:
-        warnings = (*plan.warnings, *self.warnings)
-        return replace(plan, warnings=warnings, improvements=self.improvements)

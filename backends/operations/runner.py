@@ -29,7 +29,7 @@ async def run_proposal(proposal: AnyProposal, consent: Consent, report: Progress
         else:
             report(progress)
 
-    async with safe_path(proposal, consent, report):
+    async with safe_path(proposal, consent, hold_result):
         await proposal.run(proposal, hold_result)
     if result:
         report(result.pop())

@@ -17,14 +17,6 @@ from backends.model.plan import Action, ActionKind, FailedOperation, Verdict, Ve
 from backends.model.text import all_of, any_of, some_of
 
 
-def warnings(
-    cluster: Cluster, vms: Sequence[VM], targets: Mapping[str, str | None] | None = None
-) -> Iterator[str]:
-    """The risks of moving these VMs, and how vmferry would respond by itself."""
-    yield from risks(cluster, vms, targets)
-    yield from automatic_protection(cluster, vms)
-
-
 def risks(
     cluster: Cluster, vms: Sequence[VM], targets: Mapping[str, str | None] | None = None
 ) -> Iterator[str]:

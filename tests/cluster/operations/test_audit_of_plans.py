@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from backends.audit.impact import audit_plan
+from backends.audit.impact import audit_moves
 from backends.audit.run import audit
 from backends.journal.store import Journal
 from backends.model.audit import PlannedMoves
@@ -32,7 +32,7 @@ async def test_a_move_breaks_it_and_the_move_back_mends_it(
         await until(lambda: is_measured(backend.cluster), "libvirt on every node")
         for node in ("charlie", "alpha"):
             plan = await backend.plan(["web2"], node)
-            said.append(await audit_plan(backend, plan))
+            said.append(await audit_moves(backend, PlannedMoves({"web2": node}, plan.commands)))
             predicted = await audit(backend, planned=PlannedMoves({"web2": node}, plan.commands))
             await migrate(backend, plan, journal, lambda _: None)
             await backend.refresh()

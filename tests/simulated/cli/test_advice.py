@@ -76,10 +76,10 @@ class Mute(SimulatedBackend):
 
 
 @pytest.mark.parametrize("command", ["preview", "migrate"])
-def test_a_doctor_that_cannot_look_stops_nothing_and_is_said(
+def test_a_doctor_that_cannot_look_is_said_and_can_be_overruled(
     vmferry: Vmferry, command: str
 ) -> None:
-    yes = ["--yes"] if command == "migrate" else []
+    yes = ["--yes", "--allow-unchecked"] if command == "migrate" else []
     ended = vmferry(command, "web1", "bravo", *yes, on=Mute(3, 12, 1, 100.0, "calm"))
     assert ended.code == 0
     assert (

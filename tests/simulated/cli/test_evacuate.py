@@ -77,7 +77,8 @@ def test_evacuate_empties_the_node_and_its_json_is_the_contract(vmferry: Vmferry
     lines = [msgspec.json.decode(line, type=EvacuateLine) for line in ended.out.splitlines()]
     first, last = lines[0], lines[-1]
     assert isinstance(first, EvacuationPlan) and isinstance(last, EvacuationEnd)
-    assert sorted(command.command for command in first.commands) == sorted(written(backend))
+    sent = (each for each in written(backend) if "setmaxdowntime" not in each)  # as copies need it
+    assert sorted(command.command for command in first.commands) == sorted(sent)
     assert {leaving.fate for leaving in first.vms} == {"moves live"}
     assert last.state == "standby" and on(backend, "charlie") == set()
     assert {place.vm: place.node for place in last.vms} == {

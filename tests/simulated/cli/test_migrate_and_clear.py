@@ -26,10 +26,9 @@ from support.cli.schema import (
     ProgressLine,
 )
 from support.cli.terminal import on_terminal
-from support.engine.running_guests import ended
 from support.paths import ROOT, TESTS
 from support.waiting import PATIENCE_S
-from support.workflow_helpers import written
+from support.workflow_helpers import without_safeguards, written
 
 MOVE = ("crm_resource", "--move", "--resource")
 
@@ -49,7 +48,7 @@ def test_preview_json_is_the_contract_and_writes_nothing(vmferry: Vmferry) -> No
     ended = vmferry("preview", "web1", "bravo", "--json", on=backend)
     plan = msgspec.json.decode(ended.out, type=PreviewSchema)
     assert (ended.code, plan.verdict, plan.reboots) == (0, "LIVE", [])
-    assert [command.command for command in plan.commands] == [
+    assert without_safeguards(command.command for command in plan.commands) == [
         "crm_resource --move --resource web1 --node bravo",
         "crm_resource --clear --resource web1",
     ]
@@ -186,7 +185,7 @@ def test_clear_marks_constraints_that_seem_to_be_set_on_purpose(vmferry: Vmferry
         backend.world.execute(("crm_resource", "--ban", "--resource", "web1", "--node", node))
     refused = vmferry("clear", "web1", on=backend)
     assert refused.err.count("set on purpose: it is banned from several nodes") == 1
-    assert "cli-ban-web1-on-bravo and cli-ban-web1-on-charlie may" in ended.err
+    assert "cli-ban-web1-on-bravo and cli-ban-web1-on-charlie may" in refused.err
     assert written(backend) == []
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import AsyncIterator, Callable
 from functools import partial
 
@@ -38,6 +39,7 @@ from backends.operations.rescue.steps import RescueMode
 from backends.operations.runner import run_proposal
 from backends.operations.undo import past_actions, propose_undo
 from backends.operations.unstandby import propose_unstandby
+from support.faulty_cluster import Faulty
 from support.operations.scene import HookedWriter, boots, living, place, typed
 from support.recording_ui import Table, text
 from support.waiting import until
@@ -144,9 +146,10 @@ async def test_both_say_what_a_failure_does_during_a_rolling_reboot(context, cap
 
 async def test_both_say_that_a_ban_protects_its_vm(journal, capsys):
     async with SimulatedBackend(4, 24, 1, 0, "unfit") as backend:
-        proposal = await propose_clear(Context(backend, journal), "cache")
+        [banned] = (vm.id for vm in backend.cluster.vms if vm.constraints)
+        proposal = await propose_clear(Context(backend, journal), banned)
     for shown in both_texts(proposal, capsys):
-        assert "protects cache from a fault" in shown
+        assert f"protects {banned} from a fault" in shown
 
 
 async def test_both_keep_a_standby_during_a_migration_between_other_nodes(context):
@@ -316,3 +319,21 @@ async def test_a_vm_whose_move_stops_a_companion_leaves_only_with_consent(journa
         assert (leader.host, follower.boots) == (node, 1)
         await confirm_and_run(await propose_evacuation(Context(backend, journal), node))
         assert leader.host == follower.host != node and leader.boots == 1
+
+
+async def test_the_last_word_on_a_vm_that_returns_is_where_it_has_returned_to(context):
+    reports = await confirm_and_run(await propose_move(context, ["vpn"], "charlie"))
+    assert place(context.backend, "vpn") == "alpha" and "vpn is on alpha" in reports[-1].text
+
+
+@pytest.mark.parametrize("minutes", [0, 12])
+async def test_findings_of_the_doctor_are_in_the_plan_with_their_age(journal, minutes):
+    async with Faulty() as backend:
+        context = await with_report(Context(backend, journal, policy=MigrationPolicy(False)))
+        report = replace(context.report, at=time.time() - 60 * minutes)
+        failing = await propose_move(replace(context, report=report), ["web1"], "bravo")
+        routine = await propose_move(replace(context, report=report), ["web1"], "charlie")
+    assert failing.stopped == ("web1",) and "expected to fail" in failing.steps[1]
+    assert "to shut down" in failing.warnings[0]
+    age = f"the doctor examined the cluster {minutes} minutes ago"
+    assert (age in failing.warnings, age in routine.warnings) == (bool(minutes), False)

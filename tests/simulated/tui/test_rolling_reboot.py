@@ -36,16 +36,16 @@ async def test_each_option_is_turned_on_by_itself_and_the_plan_follows(
     action = RollingRebootAction(table.runner, table.queue)
     action.begin(Selection())
     keys = [each.key for each in (await table.proposal()).switches]
-    assert keys == [*"123rwtf"], "no node needs a reboot"
+    assert keys == [*"123rwt"], "no node needs a reboot"
     charlie.tells["installed and running"] = (
         "6.1.0-9\n1700000000\n1690000000 /boot/vmlinuz-6.1.0-18\n"
     )
     action.begin(Selection())
     proposal = await table.proposal()
     assert "kernel 6.1.0-18 is installed" in proposal.switches[2].text
+    assert "At the end, on-fail is restored" in text(proposal)
     for key, said in {
         "n": "--node charlie",
-        "f": "At the end, on-fail is restored",
         "t": "vmferry pauses each time a node is back",
     }.items():
         [switch] = [each for each in proposal.switches if each.key == key]
@@ -54,7 +54,7 @@ async def test_each_option_is_turned_on_by_itself_and_the_plan_follows(
         proposal = await table.proposal()
         assert said in text(proposal)
         assert "--node alpha --update on" not in text(proposal)
-    assert [each.key for each in proposal.switches if each.on] == [*"3ntf"]
+    assert [each.key for each in proposal.switches if each.on] == [*"3nt"]
     await table.confirm(typed=True)
     assert "paused: charlie is back" in table.ui.said[-1]
     action.begin(Selection())

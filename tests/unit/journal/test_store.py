@@ -347,6 +347,7 @@ def test_names_on_disk_stay() -> None:
             "blocked",
             "trips",
             "fingerprint",
+            "holds",
         ),
     ]
     assert fields(RollingReboot) == [
