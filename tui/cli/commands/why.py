@@ -110,7 +110,8 @@ async def _of_now(backend: Backend, subject: str, began: float, *, as_json: bool
 
 async def _placement(backend: Backend, subject: str) -> PlacementReasons:
     await backend.settled()
-    cluster = await backend.wait_for_answer()
+    await backend.wait_for_answer()
+    cluster = await backend.with_domains()
     nodes = {node.name: node for node in cluster.nodes}
     name = resolve(subject, dict.fromkeys(nodes) | vm_names(cluster), "VM or node")
     if (vm := cluster.vm(name)) is not None:
