@@ -109,12 +109,6 @@ def moment_text(moment: float | None, now: float, *, precise: bool = False) -> s
     return clock if day == today else f"{day[5:] if day[:4] == today[:4] else day} {clock}"
 
 
-def midnight(moment: float) -> float:
-    """When the local day of this moment began, in epoch seconds."""
-    year, month, day, *_ = time.localtime(moment)
-    return time.mktime((year, month, day, 0, 0, 0, 0, 0, -1))
-
-
 def _three_digits(value: float) -> str:
     return f"{value:.1f}".removesuffix(".0") if abs(value) < 9.95 else f"{value:.0f}"
 
