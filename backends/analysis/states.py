@@ -61,7 +61,8 @@ def standing_text(vm: VM) -> str:
 
 def is_down(vm: VM) -> bool:
     """Whether it should run, and runs nowhere."""
-    return vm.state is VMState.STOPPED and (vm.target_role or "").casefold() != "stopped"
+    runs_nowhere = vm.state is VMState.STOPPED and not vm.found_on
+    return runs_nowhere and (vm.target_role or "").casefold() != "stopped"
 
 
 def is_rebooting(node: Node) -> bool:

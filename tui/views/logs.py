@@ -75,7 +75,7 @@ class LogsView(View[LogView]):
         names = (
             only.vm and f"VM {only.vm}",
             only.node and f"node {only.node}",
-            only.source and f"s {only.source.value} only",
+            only.source and f"o {only.source.value} only",
         )
         return (*super().filters, *filter(None, names))
 

@@ -12,8 +12,10 @@ from typing import NamedTuple
 
 from backends.analysis.constraints import SEAPATH, deliberate_bans, left_over
 from backends.analysis.health.problems import Grade
+from backends.analysis.health.sightings import sighting_text
 from backends.analysis.moves.forecast import ForecastKind
 from backends.analysis.moves.mobility import Mobility, MobilityKind
+from backends.analysis.states import is_down
 from backends.model.cluster import VM, NodeState, VMState
 from backends.model.findings import State
 from backends.model.plan import Verdict, VerdictKind
@@ -165,6 +167,13 @@ def badges(vm: VM, mobility: Mobility) -> Iterator[Badge]:
         yield HAS_FAILED
     if not vm.managed or vm.maintenance:
         yield UNMANAGED
+
+
+def state_mark(vm: VM) -> Mark:
+    """What libvirt sees wins over what Pacemaker has recorded."""
+    if vm.found_on:
+        return Mark(DOWN.glyph, sighting_text(vm), Tone.BAD)
+    return DOWN if is_down(vm) else VM_MARKS[vm.state]
 
 
 def last_known(mark: Mark) -> Mark:

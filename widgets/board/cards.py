@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from rich.cells import cell_len
 
 from backends.analysis.moves.forecast import Forecast, reboots_in_s
-from backends.model.cluster import Migration, VMState
+from backends.model.cluster import Migration, UnmanagedDomain, VMState
 from backends.model.replace import replace
 from backends.model.text import (
     UNKNOWN,
@@ -31,10 +31,12 @@ from widgets.base.marks import (
     Tone,
     badges,
     load_tone,
+    state_mark,
 )
 from widgets.base.text import gauge, gauge_parts
 from widgets.board.scene import Card
 
+_UNMANAGED = " no resource "
 _BOTH_SIZES = 24
 """Cells from which a card has vCPUs beside its memory."""
 _WIDE = 34
@@ -63,13 +65,24 @@ def paint_card(
     )
 
 
+def paint_unmanaged(
+    domain: UnmanagedDomain, width: int, lines: int, look: StyleLookup
+) -> tuple[Line, ...]:
+    """A domain for which Pacemaker has no resource."""
+    name, size = f" · {domain.name}", f"   {bytes_text(domain.memory_bytes)}"
+    texts = [(name, ""), (size, _UNMANAGED)] if lines == 2 else [(name, _UNMANAGED)]
+    return tuple(
+        row(width, [(left, Tone.MUTED)], [(right, Tone.MUTED)], look=look) for left, right in texts
+    )
+
+
 _Spans = tuple[list[Span], list[Span]]
 
 
 def _resting(card: Card, width: int, lines: int, marked: bool) -> list[_Spans]:
     vm = card.vm
-    mark = VM_MARKS[vm.state]
-    in_words = card.stale or vm.state is not VMState.RUNNING
+    mark = state_mark(vm)
+    in_words = card.stale or mark is not VM_MARKS[VMState.RUNNING]
     glyph, tone = (STALE_GLYPH, Tone.MUTED) if card.stale else (mark.glyph, mark.tone)
     title: list[Span] = [(f"{glyph} ", tone), (vm.id, _name_tone(card))]
     signs: list[Span] = [(f" {badge.glyph}", badge.tone) for badge in badges(vm, card.mobility)]
@@ -86,7 +99,7 @@ def _resting(card: Card, width: int, lines: int, marked: bool) -> list[_Spans]:
         signs.append((" ◉", Tone.ACCENT))
     if lines == 1:
         if in_words:
-            signs.insert(0, (f" {word}", tone))
+            signs.insert(0, (f" {word.partition(':')[0]}", tone))
         elif rebooted:
             taken = sum(cell_len(text) for text, _ in (*title, *signs))
             fits = taken + 1 + cell_len(rebooted) <= width  # the name matters more than the word

@@ -263,6 +263,8 @@ def _counted(column: Column, filtered: bool) -> Span:
     if filtered:
         shown = sum(not card.arriving for card in column.cards)
         return f"{shown} of {column.total} {noun}", Tone.ACCENT
+    if column.unmanaged:
+        return f"{column.total}+{len(column.unmanaged)} VMs", Tone.MUTED
     return f"{column.total} {noun}", Tone.MUTED
 
 

@@ -80,7 +80,11 @@ class BoardModel:
         if size.area:  # out of sight it has none, and comes back as it was
             self._size = size
         scene = self.scene
-        counts = tuple(len(column.cards) for column in scene.columns if column.node is not None)
+        counts = tuple(
+            len(column.cards) + len(column.unmanaged)
+            for column in scene.columns
+            if column.node is not None
+        )
         kept = self._held or (self.layout if steady and self.layout.columns else None)
         wishes = Wishes(
             self.pitch or (kept.pitch if kept else None),

@@ -13,12 +13,12 @@ from widgets.base.lines import Background, Line, StyleLookup, changed_spans
 from widgets.base.marks import Tone
 from widgets.base.selection import Selection
 from widgets.base.text import widest
-from widgets.board.cards import paint_card
+from widgets.board.cards import paint_card, paint_unmanaged
 from widgets.board.headers import Frame, Header, frame_of, paint_header, paint_row
 from widgets.board.navigation import Position
 from widgets.board.node_strip import paint_overview
 from widgets.board.overlays import label_region, paint_foot, paint_label
-from widgets.board.scene import Card, CardKey, Scene
+from widgets.board.scene import Card, CardKey, Column, Scene
 from widgets.board.target_list import TargetList
 from widgets.board.targets import DragSession, DropVerdict
 from widgets.board.tray import paint_tray
@@ -119,12 +119,12 @@ class Painter:
         spots: dict[Position, tuple[Line, ...]] = {}
         columns = viewport.columns()
         for column in columns:
-            cards, widths = (
-                viewport.scene.columns[column].cards,
+            content, widths = (
+                viewport.scene.columns[column],
                 viewport.layout.lane_widths(column),
             )
             for index in viewport.cards(column):
-                spots[column, index] = self._card_lines(cards[index], widths[index % len(widths)])
+                spots[column, index] = self._card_lines(content, index, widths[index % len(widths)])
         spots.update({(column, None): self._head_lines(column) for column in columns})
         frames = {column: self._frame(column) for column in columns}
         return PaintedBoard(spots, frames, self._overlays)
@@ -185,15 +185,20 @@ class Painter:
         for lane in range(lanes):
             index = row_number * lanes + lane
             width = layout.lane(column, lane)[1]
-            if part < layout.card_lines and index < len(content.cards):
-                body += self._card_lines(content.cards[index], width)[part]
+            if part < layout.card_lines and index < layout.counts[column]:
+                body += self._card_lines(content, index, width)[part]
             else:
                 body.append(self._blank(width))
         body.append(edge)
         return body
 
-    def _card_lines(self, card: Card, width: int) -> tuple[Line, ...]:
-        lines, ground = self._shown.viewport.layout.card_lines, self._ground(card)
+    def _card_lines(self, column: Column, index: int, width: int) -> tuple[Line, ...]:
+        lines = self._shown.viewport.layout.card_lines
+        if index >= len(column.cards):
+            domain = column.unmanaged[index - len(column.cards)]
+            return paint_unmanaged(domain, width, lines, self._look)
+        card = column.cards[index]
+        ground = self._ground(card)
         marked = card.vm.id in self._shown.selection.marked and not card.arriving
         drawn = (width, lines, ground, marked)
         known = self._cards.get(card.key)

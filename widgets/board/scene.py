@@ -19,6 +19,7 @@ from backends.model.cluster import (
     Node,
     NodeKind,
     NodeState,
+    UnmanagedDomain,
 )
 from backends.model.replace import replace
 from backends.model.text import moment_text
@@ -100,7 +101,7 @@ def build_cards(
         migration = migrations.get(vm.id) if migrations else None
         if migration is not None and migration.target != home and migration.target in cards_on:
             cards_on[migration.target].append((vm, migration))
-    cards_on[None].sort(key=lambda vm: isinstance(vm, tuple) or not is_down(vm))
+    cards_on[None].sort(key=lambda vm: isinstance(vm, tuple) or not (is_down(vm) or vm.found_on))
     silent = silent_nodes(cluster)
     alike = replace(assessment, forecasts={}) == replace(before.assessment, forecasts={})
     moving = {each.vm for each in (*cluster.migrations, *before.migrations)}
@@ -220,6 +221,11 @@ class Column(Struct, frozen=True):
     emptied: bool = False
     """Whether vmferry is evacuating it."""
     rebooting: bool = False
+
+    @property
+    def unmanaged(self) -> tuple[UnmanagedDomain, ...]:
+        """They are drawn below its cards, and cannot be selected."""
+        return self.node.unmanaged_domains if self.node else ()
 
     @property
     def lost(self) -> bool:

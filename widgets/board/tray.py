@@ -9,7 +9,7 @@ from rich.cells import cell_len
 from backends.analysis.states import is_down
 from backends.model.cluster import VMState
 from widgets.base.lines import Background, Line, Span, StyleLookup, row
-from widgets.base.marks import DOWN, VM_MARKS, Tone, badges, last_known
+from widgets.base.marks import VM_MARKS, Tone, badges, last_known, state_mark
 from widgets.base.selection import Selection
 from widgets.base.text import cut, escape_control
 from widgets.board.scene import Card, Column
@@ -40,7 +40,7 @@ def _pages(tray: Column, width: int) -> Iterator[dict[int, range]]:
 
 def _text(card: Card) -> Span:
     vm = card.vm
-    mark = DOWN if is_down(vm) else VM_MARKS[vm.state]
+    mark = state_mark(vm)
     mark = last_known(mark) if card.stale else mark
     word = "" if mark is VM_MARKS[VMState.STOPPED] else f" {mark.word}"
     signs = "".join(f" {badge.glyph}" for badge in badges(vm, card.mobility))
@@ -54,7 +54,7 @@ def paint_tray(tray: Column, width: int, selection: Selection, look: StyleLookup
         card = tray.cards[index]
         selected = card.vm.id == selection.vm
         ground = Background.CURSOR if selected else Background.PLAIN
-        ground = Background.ALARM if is_down(card.vm) else ground
+        ground = Background.ALARM if is_down(card.vm) or card.vm.found_on else ground
         edge = "◉" if card.vm.id in selection.marked else "▌" if selected else " "
         line += row(len(cells), [(edge, Tone.ACCENT), _text(card)], look=look, ground=ground)
         x = cells.stop

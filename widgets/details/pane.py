@@ -13,7 +13,7 @@ from backends.analysis.moves.forecast import Forecast, reboots_in_s
 from backends.analysis.moves.mobility import Mobility
 from backends.analysis.op_history import in_words_where
 from backends.analysis.preconditions import Unmet, unprotected
-from backends.analysis.states import is_down, is_stale, silent_nodes
+from backends.analysis.states import is_stale, silent_nodes
 from backends.model.cluster import VM, Cluster, Migration, Operation, Phase, VMState
 from backends.model.findings import Report
 from backends.model.guest import Traffic
@@ -29,14 +29,13 @@ from widgets.base.content import heading, marked, styled
 from widgets.base.facts import constraint_text, failures_of, field, keyed, problems_of
 from widgets.base.marks import (
     CONSTRAINT_LEFT,
-    DOWN,
     FORECAST_MARKS,
     GUARDED,
     MOBILITY_BADGES,
     MOBILITY_MARKS,
-    VM_MARKS,
     Tone,
     last_known,
+    state_mark,
 )
 from widgets.base.text import gauge_parts
 from widgets.details.chart import Samples, chart
@@ -134,7 +133,7 @@ def vm_lines(
     traffic: Traffic | None = None,
 ) -> Iterator[Content]:
     yield styled(vm.id, Tone.STRONG)
-    mark = DOWN if is_down(vm) else VM_MARKS[vm.state]
+    mark = state_mark(vm)
     silent = cluster.stale_pacemaker() is not None
     stale = is_stale(vm, node_silent=vm.node in silent_nodes(cluster), pacemaker_silent=silent)
     yield Content.assemble(marked(last_known(mark) if stale else mark), _place(vm))

@@ -8,14 +8,12 @@ from msgspec import Struct
 
 from backends.analysis.health.problems import Grade, Problem
 from backends.analysis.moves.mobility import UNKNOWN, Mobility
-from backends.analysis.states import is_down
 from backends.model.cluster import VM, HypervisorState, Migration, Node
 from backends.model.replace import replace
 from backends.model.text import UNKNOWN as NO_NUMBER
 from backends.model.text import bytes_text, percent_of, percent_text
 from widgets.base.lines import Span
 from widgets.base.marks import (
-    DOWN,
     GRADE_MARKS,
     MOBILITY_MARKS,
     NODE_MARKS,
@@ -25,6 +23,7 @@ from widgets.base.marks import (
     Tone,
     last_known,
     load_tone,
+    state_mark,
 )
 from widgets.base.text import natural
 
@@ -110,7 +109,7 @@ def _state(entry: Entry) -> Span:
     if entry.node is not None and entry.stale:
         return _marked(last_known(NODE_MARKS[entry.node.state]))
     if entry.vm is not None:
-        return _marked(DOWN if is_down(entry.vm) else VM_MARKS[entry.vm.state])
+        return _marked(state_mark(entry.vm))
     return _marked(NODE_MARKS[entry.node.state]) if entry.node else ("", Tone.TEXT)
 
 

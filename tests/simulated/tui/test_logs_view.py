@@ -145,9 +145,9 @@ async def test_filter_source_and_level(backend: SimulatedBackend, journal: Journ
         await operator.until(lambda: log(operator).count == 1, "one line")
         await operator.press("escape")
         await operator.until(lambda: log(operator).count > 1, "all")
-        await operator.press("s")
+        await operator.press("o")
         await operator.until(lambda: log(operator).count == 0, "Pacemaker has logged no notice")
-        await operator.press("t", "t")
+        await operator.press("d", "d")
         await operator.until_sees("a detail")
 
 

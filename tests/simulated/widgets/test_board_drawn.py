@@ -13,6 +13,7 @@ from backends.model.cluster import (
     NodeState,
     Phase,
     StaleSource,
+    UnmanagedDomain,
     VMState,
 )
 from backends.model.replace import replace
@@ -236,3 +237,22 @@ async def test_wide_and_long_names_do_no_harm() -> None:
             strip = hands.board.render_line(y)
             assert strip.cell_length == 80
         assert "…" in hands.screen_text()
+
+
+@pytest.mark.parametrize("dense", [False, True])
+async def test_what_only_libvirt_knows_is_drawn(dense: bool) -> None:
+    cluster = make_cluster()
+    twice = replace(vm("twin", "node02"), found_on=("node02", "node03"))
+    stray = replace(vm("stray", None, VMState.STOPPED), found_on=("node03",))
+    host = replace(cluster.nodes[0], unmanaged_domains=(UnmanagedDomain("by-hand", 2**30),))
+    cluster = replace(cluster, nodes=(host, *cluster.nodes[1:]), vms=(*cluster.vms, twice, stray))
+    async with on_board(cluster) as hands:
+        hands.board.dense = dense
+        await hands.pilot.pause()
+        for text in ("✖ twin", "runs twice", "· by-hand", "no resource", "3+1 VMs"):
+            assert text in hands.screen_text()
+        assert "✖ stray runs on node03" in hands.board.render_line(39).text
+        y = next(y for y, line in enumerate(hands.lines()) if "by-hand" in line)
+        await hands.mouse_down((5, y))
+        await hands.hover(hands.column("node02"))
+        assert not hands.board.dragging
