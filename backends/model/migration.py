@@ -15,7 +15,7 @@ LONGEST_PAUSE_MS = 2_000_000
 
 
 class MigrationPolicy(Struct, frozen=True):
-    """Holds for every migration that vmferry causes."""
+    """Holds for every migration that vmferry causes. Stored on disk: fields keep their names."""
 
     protect: bool = True
     """Whether `on-fail=block` is set for the move, and the VM is recovered after a failure."""

@@ -57,6 +57,8 @@ class _Draft:
 
     mark: str
     nodes: Choices
+    is_protected: bool
+    """Whether `on-fail=block` is set without being chosen."""
     options: Choices = field(default_factory=Choices)
     examination: Examination | None = None
     needing: Mapping[str, str] = field(default_factory=dict)
@@ -85,7 +87,7 @@ class _Draft:
         if 0 < len(self.needing) < len(nodes):
             yield self.options.switch("outdated", "n", "only outdated nodes")
         yield self.options.switch("pause", "t", "pause each time a node is back")
-        if protections(cluster.vms):
+        if not self.is_protected and protections(cluster.vms):
             yield self.options.switch("protect", "f", "on-fail=block from the start to the end")
 
     def chosen_nodes(self, cluster: Cluster) -> list[str]:
@@ -118,7 +120,10 @@ class RollingRebootAction:
             runner.propose("Continue the rolling reboot", partial(self._make_rest, Choices()))
         else:
             make = partial(
-                self._make, _Draft(new_mark(), Choices(*members(runner.backend.cluster)))
+                self._make,
+                _Draft(
+                    new_mark(), Choices(*members(runner.backend.cluster)), runner.policy.protect
+                ),
             )
             runner.propose("Reboot the nodes one after the other", make)
 

@@ -42,8 +42,8 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
     context = replace(
         draft.context, report=facts.report if facts.report.findings else draft.context.report
     )
-    protected = (*draft.protected, *draft.safeguards.protected)
-    cluster = with_on_fail_block(context.backend.cluster, protected)
+    cluster = with_on_fail_block(context.backend.cluster, draft.protected)
+    cluster = draft.safeguards.apply_to(cluster)
     proposal = _apply_findings(cluster, replace(draft, context=context, facts=facts))
     if proposal.refusal is not None:
         return proposal

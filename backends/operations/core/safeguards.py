@@ -64,6 +64,8 @@ class Safeguards(Struct, frozen=True):
     """The VMs that keep `on-fail=block`, as the operator has asked."""
     denied: tuple[str, ...] = ()
     """The VMs whose operations this login may not change."""
+    may_be_denied: bool = False
+    """Whether the plan has said that this is not known."""
     before: tuple[Command, ...] = ()
     after: tuple[Command, ...] = ()
     forecasts: tuple[Estimate, ...] = ()
@@ -126,6 +128,7 @@ async def plan_safeguards(
         vms=tuple(planned),
         permanent=permanent,
         denied=tuple(denied),
+        may_be_denied=doubt is not None,
         before=tuple(before),
         after=await _plan_restoring(backend, before, first),
         forecasts=forecasts,

@@ -74,7 +74,7 @@ async def supervise(
         yield
         return
     require_writer(backend)
-    await report_until_no_migration(backend, safeguards.vms[0].vm, report)
+    await _wait_for_turn(backend, journal, [each.vm for each in safeguards.vms], report)
     entry = journal.create_entry(_make_intent(backend, safeguards), backend.cluster)
     pilots = [_Pilot(backend, journal, entry, each, report) for each in safeguards.vms]
     tasks: list[asyncio.Task[None]] = []
@@ -107,6 +107,24 @@ async def finish_supervision(
     if errors := await _wind_up(backend, entry, (), report):
         raise _join(errors)
     report(Progress("", Stage.DONE, "the settings for the migrations have been taken back"))
+
+
+async def _wait_for_turn(
+    backend: Backend, journal: Journal, vms: Sequence[str], report: ProgressCallback
+) -> None:
+    """An earlier operation on the same VMs would take its protection back during this one."""
+
+    def is_taken() -> bool:
+        others = (each for each in journal.running(backend.cluster) if each.kind == SUPERVISION)
+        return any(each.vm in vms for intent in others for each in intent.evacuees)
+
+    if is_taken():
+        report(Progress(vms[0], Stage.PREPARING, "waiting until an earlier move has ended"))
+    async with aclosing(ticking(backend)) as states:
+        async for _ in states:
+            await report_until_no_migration(backend, vms[0], report)
+            if not is_taken():
+                return
 
 
 def _make_intent(backend: Backend, safeguards: Safeguards) -> Intent:
@@ -148,7 +166,9 @@ async def _set_safeguards(
         report(sending(vm, Stage.PREPARING, command))
         try:
             await send(backend, entry, Stage.PREPARING, command)
-        except NotPermitted as error:  # the plan has said that this was not known
+        except NotPermitted as error:
+            if not safeguards.may_be_denied:
+                raise
             protected = [each for each in protected if each != vm]
             report(Progress(vm, Stage.PREPARING, f"{vm} is not protected: {error.what}"))
     await backend.refresh()

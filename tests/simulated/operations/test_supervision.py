@@ -269,3 +269,13 @@ async def test_a_timeout_that_the_doctor_finds_too_short_is_no_obstacle(scene):
     assert (proposal.verdicts[0].kind, proposal.warnings) == (VerdictKind.LIVE, ())
     await carry_out(run_proposal, proposal, Consent())
     await scene.check(TARGET)
+
+
+async def test_a_move_does_not_rely_on_the_protection_of_an_earlier_one(scene):
+    await scene.given(fails_next="migrate_to")
+    async with supervise(scene.backend, scene.journal, await scene.plan(), lambda _: None):
+        later = asyncio.create_task(failure_of(scene.run()))
+        await scene.backend.advance(5)
+        assert not any("--move" in each for each in written(scene.backend))
+    assert "keeps running on alpha" in str(await later)
+    await scene.check(SOURCE)

@@ -258,7 +258,7 @@ async def test_speed_says_what_is_known_and_what_is_not(
     async with at_the_app(backend, journal) as operator:
         stubborn(backend, "web1", timeout_s=600)
         colleague_moves(operator, "web1", "bravo")
-        await until_copying(operator, "web1")
+        await operator.until_sees("REBOOT in")
         operator.board.select("web1")
         await operator.press("S")
         await operator.until_sees("no speed limit is set")
