@@ -17,7 +17,7 @@ from backends.model.change import Hold
 from backends.model.cluster import Cluster
 from backends.model.plan import Action, Command, drop_pending
 from backends.model.resources import ResourceKind
-from backends.operations.core.simulation import predict_side_effects
+from backends.operations.core.simulation import predict_lasting_effects, predict_side_effects
 
 _MOST_ROUNDS = 4
 """Once a resource is held, the scheduler may move another one instead."""
@@ -43,7 +43,7 @@ async def find_bystanders(
     cluster = backend.cluster
     holds: tuple[Hold, ...] = ()
     actions = await predict_side_effects(backend, commands_with(holds))
-    lasting = await backend.simulate(commands_with(holds)) if actions else ()
+    lasting = await predict_lasting_effects(backend, commands_with(holds)) if actions else []
     for _ in range(_MOST_ROUNDS):
         names = _disturbed(cluster, actions, lasting) - {resource}
         needed = filter(None, (_plan_hold(cluster, name) for name in sorted(names)))

@@ -8,7 +8,14 @@ from itertools import groupby
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.model.cluster import Cluster
-from backends.model.commands import SET_OPERATION, begins_maintenance, moves, probed_by
+from backends.model.commands import (
+    SET_OPERATION,
+    begins_maintenance,
+    delete_option,
+    moves,
+    probed_by,
+    set_option,
+)
 from backends.model.plan import Action, Command, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.operations.core.unmounts import add_killed_guests
@@ -22,6 +29,13 @@ async def predict_side_effects(backend: Backend, commands: Sequence[Command]) ->
     transitions = await backend.simulate_states(_group_steps(backend.cluster, commands))
     actions = await add_killed_guests(backend, transitions)
     return tuple({action.what: action for action in actions}.values())
+
+
+async def predict_lasting_effects(backend: Backend, commands: Sequence[Command]) -> list[Action]:
+    """The actions if Pacemaker saw none of the states before the last command and its probes."""
+    unseen = (set_option("maintenance-mode", "true"), *commands)
+    transitions = await backend.simulate_states([unseen, [delete_option("maintenance-mode")]])
+    return await add_killed_guests(backend, transitions)
 
 
 async def add_later_stops(backend: Backend, verdict: Verdict) -> Verdict:

@@ -190,3 +190,12 @@ async def test_a_move_names_the_guest_whose_attribute_moves_along(tools: Tools) 
     async with RecordedCluster(tools, data) as backend:
         verdict = (await backend.plan(["web"], "bravo")).verdict
         assert (await add_later_stops(backend, verdict)).reboots == ("db",)
+
+
+async def test_what_a_cleanup_is_meant_to_start_is_not_held(tools: Tools) -> None:
+    resources = clone("ping", {"host_list": "gateway"}) + vm("db")
+    counts = {"fail-count-one#start_0": "INFINITY", "last-failure-one#start_0": "1"}
+    data = at_rest(tools, resources, needs("pingd"), counts)
+    predicted = await predict(tools, data, ChangeKind.REFRESH, "one")
+    assert str(predicted.actions[-1]).startswith("start db")
+    assert {step.bystander for step in predicted.change.steps} == {None}
