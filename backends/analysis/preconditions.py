@@ -27,17 +27,14 @@ _RELEASE = re.compile(r"(\d+)\.(\d+)(?:\.\d+)?")
 
 
 class Workflow(StrEnum):
-    """The workflows that change a cluster."""
+    """The workflows that rescue a guest."""
 
-    MOVE = "move"
-    EVACUATE = "evacuate"
     ABORT = "abort"
     GUARD = "guard"
     RECOVER = "recover"
     END_COPY = "cut"
     """The abort of a VM that is already guarded. It only ends the copy, and the guard does the
     rest."""
-    END_STANDBY = "bring back"
 
 
 class Need(StrEnum):
@@ -50,23 +47,12 @@ class Need(StrEnum):
 _SAVES_GUEST = (Need.MAINTENANCE, Need.PROBES)
 
 NEEDED: Mapping[Workflow, tuple[Need, ...]] = {
-    Workflow.MOVE: (),
-    Workflow.EVACUATE: (),
     Workflow.ABORT: (*_SAVES_GUEST, Need.JOB),
     Workflow.GUARD: _SAVES_GUEST,
     Workflow.RECOVER: _SAVES_GUEST,
     Workflow.END_COPY: (Need.JOB,),
-    Workflow.END_STANDBY: (),
 }
 """A workflow is refused if one of these is missing."""
-
-NEEDED_IN_TROUBLE: Mapping[Workflow, tuple[Need, ...]] = {
-    Workflow.MOVE: _SAVES_GUEST,
-    Workflow.EVACUATE: _SAVES_GUEST,
-    Workflow.END_STANDBY: _SAVES_GUEST,
-}
-"""If one of these is missing, a migrating guest cannot be protected when the cluster changes during
-the copy."""
 
 
 class Unmet(Struct, frozen=True):

@@ -17,6 +17,7 @@ _ENABLED = Probe(
     "units at boot",
     f"""
 set -- $(systemctl is-active {" ".join(_UNITS)})
+[ $# != 0 ] || exit 0
 for unit in {" ".join(_UNITS)}; do
   if [ "$1" = active ] || [ "$unit" = pacemaker ]; then
     echo "$unit $(systemctl is-enabled "$unit")"
@@ -25,7 +26,7 @@ for unit in {" ".join(_UNITS)}; do
 done
 """,
 )
-"""Prints the units that are in use, each with whether it is enabled."""
+"""Prints the units that are in use, each with whether it is enabled; nothing without systemd."""
 _AUTOSTART = Probe(
     "autostart",
     r"""

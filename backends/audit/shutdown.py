@@ -16,13 +16,14 @@ from backends.audit import boot
 from backends.audit.fencing import why_unfenced
 from backends.audit.replicas import judge_replicas, replica_probes
 from backends.audit.storage import describe_fault, find_fault, storage_faults
-from backends.audit.survey import Survey, survey_nodes
+from backends.audit.survey import Survey, find_late, survey_nodes
 from backends.backend import Backend
 from backends.doctor.probes import PROCESSES
 from backends.model.audit import Loss, Shutdown
 from backends.model.cluster import Cluster
 from backends.model.findings import NO_ANSWER, ProbeResult, Report, State
 from backends.model.reboot import Problem
+from backends.model.replace import replace
 from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.xml import parse
 
@@ -30,6 +31,7 @@ from backends.pacemaker.xml import parse
 class _Answers(Struct, frozen=True):
     outputs: Mapping[str, ProbeResult]
     daemons: frozenset[str]
+    late: tuple[str, ...]
 
 
 async def judge_shutdowns(
@@ -52,12 +54,15 @@ async def judge_shutdowns(
 
 
 async def _ask(backend: Backend, node: str) -> _Answers:
-    outputs = (await backend.collect(node, [PROCESSES, *boot.BOOT_PROBES])).outputs
+    first = (PROCESSES, *boot.BOOT_PROBES)
+    facts = await backend.collect(node, first)
+    outputs = facts.outputs
     processes = (line.split() for line in outputs.get(PROCESSES.name, NO_ANSWER).lines)
     daemons = frozenset(words[1] for words in processes if len(words) > 1)
     if probes := replica_probes(daemons):
         outputs = {**outputs, **(await backend.collect(node, probes)).outputs}
-    return _Answers(outputs, daemons)
+    late = find_late(replace(facts, outputs=outputs), (*first, *probes))
+    return _Answers(outputs, daemons, tuple(late))
 
 
 def _managed_directories(cib: bytes) -> set[str]:
@@ -89,7 +94,12 @@ def _judge(
             *(each.text for each in stale if not each.passes),
             *boot.find_second_copies(cluster, node, own.outputs),
         ),
-        waits=tuple(each.text for each in (*stale, *served) if each.passes),
+        waits=(
+            *(each.text for each in (*stale, *served) if each.passes),
+            *_find_silent_replicas(node, report),
+            *survey.late,
+            *own.late,
+        ),
         warnings=tuple(warnings),
         doubts=tuple(doubts),
         start=boot.start_commands(node, own.outputs),
@@ -108,6 +118,14 @@ def _find_last_replicas(cluster: Cluster, node: str, report: Report) -> Iterator
         if reasons and len(reasons) == len(places):
             text = f"without {node}, {vm.id} has no good disk ({describe_fault(reasons[0])})"
             yield Problem(vm.id, text, any(each.passes for each in reasons))
+
+
+def _find_silent_replicas(node: str, report: Report) -> Iterator[str]:
+    """The DRBD devices on other nodes whose state is not known."""
+    for each in report.unchecked.findings:
+        is_device = each.check == "drbd" and each.seen.startswith("/dev/")
+        if is_device and each.node not in (node, *report.restricted_nodes):
+            yield describe_fault(each)
 
 
 def _find_boot_faults(node: str, report: Report) -> Iterator[str]:

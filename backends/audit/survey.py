@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 from msgspec import Struct
 
@@ -32,6 +32,8 @@ class Survey(Struct, frozen=True):
     fencing: FenceSetup
     sbd: Mapping[str, Sbd]
     doubts: tuple[str, ...]
+    late: tuple[str, ...]
+    """The answers about quorum and SBD that are missing for now."""
 
     def lose(self, *nodes: str) -> Loss:
         return Loss(nodes, self.votes.suffice_without([self.ids[name] for name in nodes]))
@@ -62,7 +64,19 @@ async def survey_nodes(backend: Backend, cluster: Cluster) -> Survey:
         for target, user in _questions(device, names):
             probes[user].add(_list_devices(target))
     facts = await backend.examine({name: tuple(each) for name, each in probes.items()})
-    return _read_survey(cluster, setup, facts, has_sbd=has_sbd)
+    late = tuple(
+        text
+        for name, each in probes.items()
+        for text in find_late(facts[name], each & {QUORUM, SBD})
+    )
+    return _read_survey(cluster, setup, facts, late, has_sbd=has_sbd)
+
+
+def find_late(facts: Facts, probes: Iterable[Probe]) -> Iterator[str]:
+    """A login that can never ask is not late."""
+    names = sorted(p.name for p in probes if not facts.outputs.get(p.name, NO_ANSWER).answered)
+    if names and not facts.denied:
+        yield f"{facts.node} has not answered in time about: {', '.join(names)}"
 
 
 def _read_fencing(cib: bytes) -> tuple[FenceSetup, bool]:
@@ -83,7 +97,12 @@ def _questions(device: FenceDevice, names: tuple[str, ...]) -> Iterator[tuple[st
 
 
 def _read_survey(
-    cluster: Cluster, setup: FenceSetup, facts: Mapping[str, Facts], *, has_sbd: bool
+    cluster: Cluster,
+    setup: FenceSetup,
+    facts: Mapping[str, Facts],
+    late: tuple[str, ...],
+    *,
+    has_sbd: bool,
 ) -> Survey:
     names, doubts = members(cluster), []
     ids = {node.name: node.id for node in cluster.nodes if node.name in names}
@@ -99,7 +118,7 @@ def _read_survey(
     if unchecked := [name for name in answers if name not in sbd or sbd[name].unchecked]:
         doubts.append(f"whether SBD can read its disks on {all_of(unchecked)}")
     devices = tuple(_with_answers(device, names, facts, sbd) for device in setup.devices)
-    return Survey(ids, votes, replace(setup, devices=devices), sbd, tuple(doubts))
+    return Survey(ids, votes, replace(setup, devices=devices), sbd, tuple(doubts), late)
 
 
 def _with_answers(

@@ -179,7 +179,7 @@ class Shutdown(Struct, frozen=True):
     objections: tuple[str, ...] = ()
     """Why guests would be harmed. No confirmation covers these."""
     waits: tuple[str, ...] = ()
-    """Objections that end by themselves, such as a resync."""
+    """Objections that end by themselves, such as a resync, or an answer that is late."""
     warnings: tuple[str, ...] = ()
     """What it will lack after its boot, and the storage that it serves and vmferry cannot judge."""
     doubts: tuple[str, ...] = ()

@@ -89,7 +89,11 @@ class Operators:
         if predicted.objection is None:
             self.named.update(predicted.stopped)
             await carry_out(
-                make_change, self.backend, change, self.journal, confirmed=predicted.stopped
+                make_change,
+                self.backend,
+                predicted.change,
+                self.journal,
+                confirmed=predicted.stopped,
             )
         return predicted.objection is None
 

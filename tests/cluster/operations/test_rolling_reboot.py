@@ -57,8 +57,8 @@ async def test_a_fence_device_is_believed_only_with_a_new_boot_id(
         async def test() -> None:
             await asyncio.to_thread(lab.wait, lab.cluster.is_idle, PATIENCE_S, "rest")
             await until(lambda: objection(backend.cluster, "charlie") is None, "all in service")
-            command = await plan_fence_test(backend, "charlie")
-            await carry_out(prove_fencing, backend, "charlie", command, journal)
+            plan = await plan_fence_test(backend, "charlie")
+            await carry_out(prove_fencing, backend, "charlie", plan, journal)
 
         await test()
         lab.break_fencing()

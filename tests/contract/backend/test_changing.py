@@ -32,7 +32,9 @@ async def test_only_the_vm_that_was_named_is_stopped(stage: Stage, tmp_path: Pat
         predicted = await predict_change(stage.backend, change)
         assert predicted.objection is None
         assert set(predicted.stopped) <= {vm}
-        await carry_out(make_change, stage.backend, change, journal, confirmed=predicted.stopped)
+        await carry_out(
+            make_change, stage.backend, predicted.change, journal, confirmed=predicted.stopped
+        )
     assert stage.vm(vm).state is VMState.RUNNING
     assert stage.vm(vm).own_target_role is None
     assert stage.cluster.failures == ()

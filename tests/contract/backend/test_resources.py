@@ -46,7 +46,7 @@ async def test_groups_clones_and_fencing_are_a_tree_and_can_be_left_alone(
             assert isinstance(change, Change), change
             predicted = await predict_change(stage.backend, change)
             assert predicted.stopped == ()
-            await carry_out(make_change, stage.backend, change, journal)
+            await carry_out(make_change, stage.backend, predicted.change, journal)
         assert stage.vm(vm.id).maintenance is alone
         resource = stage.cluster.resource(clone.id)
         assert resource is not None and resource.maintenance is alone

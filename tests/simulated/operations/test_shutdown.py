@@ -295,3 +295,10 @@ async def test_what_no_boot_brings_back_is_in_the_plan(backend: SmallCluster) ->
     report = Report((), devices={"web1": GuestDevices((GuestDisk("vda", "/srv/a/web1.img"),), ())})
     unit, mount = (await judge_shutdowns(backend, ["alpha"], report))["alpha"].warnings
     assert "systemctl enable sanlock" in unit and "nothing mounts /srv/a" in mount
+
+
+@pytest.mark.parametrize("probe", ["quorum", "autostart", "processes"])
+async def test_a_late_answer_is_waited_for(backend: SmallCluster, probe: str) -> None:
+    backend.answers[probe] = ProbeResult()
+    [wait] = (await judge_shutdowns(backend, ["bravo"]))["bravo"].waits
+    assert wait.endswith(f"has not answered in time about: {probe}")
