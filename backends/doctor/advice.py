@@ -1,4 +1,4 @@
-"""What a doctor's report changes in a verdict and a plan. Pure.
+"""What a doctor's report changes in a verdict. Pure.
 
 The scheduler predicts what Pacemaker would do, not whether a live migration succeeds. After a
 failed one, Pacemaker stops the guest and starts it again, unless the operation has `on-fail=block`.
@@ -9,11 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from backends.analysis.moves.estimate import can_fit_timeout
-from backends.analysis.moves.verdict import make_plan
-from backends.analysis.stops import shutdown_warnings
 from backends.model.cluster import VM, Cluster, ConstraintKind
 from backends.model.findings import Doubt, Effect, Finding, Report, State, Topic
-from backends.model.plan import Action, ActionKind, Plan, Unchecked, Verdict, VerdictKind
+from backends.model.plan import Action, ActionKind, Unchecked, Verdict, VerdictKind
 from backends.model.replace import replace
 
 FRESH_S = 180.0
@@ -108,36 +106,6 @@ def list_unchecked(report: Report, actions: Iterable[Action]) -> tuple[Unchecked
 
 def _is_news(finding: Finding) -> bool:
     return not finding.in_plan and not _of_the_cluster(finding)
-
-
-def adjust_plan(cluster: Cluster, plan: Plan, report: Report, now: float) -> Plan:
-    """Adjust the plan's verdict, and add the report's other remarks as warnings."""
-    verdict = adjust_verdict(cluster, plan.verdict, report)
-    if verdict.kind is VerdictKind.REFUSED and verdict != plan.verdict:
-        age = age_in_words(report, now)
-        return replace(make_plan(cluster, verdict, keep=plan.keep), warnings=(age,) if age else ())
-    told = [f"the doctor: {remark}" for remark in remarks(plan.verdict, report)]
-    age = age_in_words(report, now)
-    if age is not None and (told or verdict != plan.verdict):
-        told.append(age)
-    known = dict(plan.shutdown_limits_s)
-    stopped = [vm for vm in map(cluster.vm, verdict.reboots) if vm is not None]
-    also = tuple((vm.id, vm.shutdown_limit_s) for vm in stopped if vm.id not in known)
-    return replace(
-        plan,
-        verdict=verdict,
-        steps=_steps(cluster, plan, verdict),
-        warnings=(*shutdown_warnings(also), *plan.warnings, *told),
-        shutdown_limits_s=(*plan.shutdown_limits_s, *also),
-    )
-
-
-def _steps(cluster: Cluster, plan: Plan, verdict: Verdict) -> tuple[str, ...]:
-    """The steps for the adjusted verdict. Those that a caller has put first stay."""
-    if not verdict.expected_failures:
-        return plan.steps
-    old, new = (make_plan(cluster, each, keep=plan.keep).steps for each in (plan.verdict, verdict))
-    return (*plan.steps[: max(0, len(plan.steps) - len(old))], *new)
 
 
 def age_in_words(report: Report, now: float) -> str | None:

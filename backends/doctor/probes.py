@@ -13,7 +13,7 @@ from lxml import etree
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.model.cluster import VM
 from backends.model.errors import BadAnswer
-from backends.model.findings import Doubt, Finding, Probe, ProbeResult, State, Topic
+from backends.model.findings import NOT_ASKED, Doubt, Finding, Probe, ProbeResult, State, Topic
 from backends.pacemaker import domains as config_names
 from backends.pacemaker.xml import number, parse
 
@@ -36,15 +36,14 @@ T = TypeVar("T")
 def probes(context: CheckContext, node: str) -> Iterator[Probe]:
     yield from (OS_RELEASE, CAPABILITIES, PROCESSES, USER)
     yield from domain_probes(context, node)
-    files = _files_to_name(context)
-    if files:
-        yield Probe.of("domain names", *config_names.command(files))
 
 
 def domain_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     """Get the live XML of the VMs' domains on one node."""
     if names := names_of_domains(context, node):
         yield Probe(DOMAINS, f"{names}{_DUMP}")
+    if files := _files_to_name(context):
+        yield Probe.of("domain names", *config_names.command(files))
 
 
 def names_of_domains(context: CheckContext, node: str) -> str | None:
@@ -159,9 +158,7 @@ def memory_bytes(context: CheckContext, vm: VM) -> int | None:
 def unanswered(topic: Topic, check: str, node: str, what: str, output: ProbeResult) -> Finding:
     """An unknown finding, for a probe that did not answer or could not run."""
     if not output.answered:
-        seen = (
-            f"{what}: {output.said if output.said.startswith('not asked') else 'no answer in time'}"
-        )
+        seen = f"{what}: {output.said if output == NOT_ASKED else 'no answer in time'}"
     elif output.missing:
         seen = f"{what}: the command for it is not installed there"
     else:

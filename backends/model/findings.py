@@ -239,6 +239,7 @@ class ProbeResult(msgspec.Struct, frozen=True):
 
 
 NO_ANSWER = ProbeResult()
+NOT_ASKED = ProbeResult(stderr="not asked, since an earlier call to libvirt has not returned")
 
 
 class Facts(msgspec.Struct, frozen=True):
@@ -254,6 +255,8 @@ class Facts(msgspec.Struct, frozen=True):
     answered_at: float = 0.0
     denied: bool = False
     """Whether the error is that this login cannot ask the node at all."""
+    timed_out: bool = False
+    """Whether the error is that there was a connection, but no answer in time."""
 
 
 @dataclass(frozen=True)

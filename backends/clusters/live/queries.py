@@ -18,7 +18,7 @@ from backends.clusters.ssh import Host, HostPool
 from backends.doctor import script as doctor_round
 from backends.model.audit import Loss, PlannedMoves
 from backends.model.errors import BadAnswer, CommandFailed, TimedOut, VmferryError, is_denial
-from backends.model.findings import Facts, Probe, ProbeResult
+from backends.model.findings import NOT_ASKED, Facts, Probe
 from backends.model.plan import Action, Command, FailedOperation, Prediction, Transition
 from backends.pacemaker.scheduler import failures as simulate_failed_migration
 from backends.pacemaker.scheduler import losses as simulate_losses
@@ -32,7 +32,6 @@ MOST_TOGETHER = 1000
 """The number of moves in one simulation. Each adds the history of its VM to the CIB."""
 LOSSES_AT_ONCE = 4
 """The number of losses that one command simulates."""
-_NOT_ASKED = ProbeResult(stderr="not asked, since an earlier call to libvirt has not returned")
 DOCTOR_GRACE_S = 5.0
 
 T = TypeVar("T")
@@ -226,9 +225,10 @@ class Queries:
                 timeout_s=doctor_round.longest_s(probes) + DOCTOR_GRACE_S,
             )
         except VmferryError as error:
-            return Facts(node, {}, error.what, asked_at, time.time(), is_denial(error))
+            timed_out = isinstance(error, TimedOut)
+            return Facts(node, {}, error.what, asked_at, time.time(), is_denial(error), timed_out)
         outputs = await run_in_thread(doctor_round.parse, answer.stdout, probes)
-        outputs = {**outputs, **{probe.name: _NOT_ASKED for probe in unasked}}
+        outputs = {**outputs, **{probe.name: NOT_ASKED for probe in unasked}}
         return Facts(node, outputs, None, asked_at, time.time())
 
 

@@ -100,7 +100,8 @@ async def _require_silence(backend: Backend, node: str) -> Unchecked | None:
     """stonith_admin(8) requires that a node is down before its fencing is confirmed."""
     facts = await backend.collect(node, (DOMAINS, PROCESSES))
     if facts.error is not None:
-        return Unchecked(f"whether {node} is off", facts.error) if facts.denied else None
+        doubt = Unchecked(f"whether {node} is off", facts.error, needs_consent=True)
+        return doubt if facts.denied or facts.timed_out else None
     guests = list_guests(facts)
     running = f", and runs {all_of(sorted(guests))}" if guests else ""
     raise Refused(f"{node} is not powered off: it answers{running}", fix="cut its power first")

@@ -151,7 +151,7 @@ async def test_sanlock_lets_a_guest_go_to_where_there_is_none_and_back(
         lab.run(node, "virsh", "-c", URI, "create", "/tmp/spare.xml")
         assert " spare" in lab.run(node, "sanlock", "client", "status"), "it holds its lease"
         (finding,) = [each for each in wrong(await look(lab)) if each.check == "manager"]
-        assert finding.node == node and finding.effect is None
+        assert finding.node == node and not finding.hinders
         assert finding.affects("web2", node, other) and finding.affects("web2", other, node)
         migrate(lab, "spare", node, other)
         assert " spare" not in lab.run(node, "sanlock", "client", "status")

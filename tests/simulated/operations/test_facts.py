@@ -1,5 +1,7 @@
 """Every operation is judged by what the nodes tell, and a missing answer is not a good one."""
 
+import time
+
 import pytest
 
 from backends.analysis.health.assessment import HealthAssessor
@@ -12,7 +14,7 @@ from backends.journal.store import Journal
 from backends.model.change import ChangeKind
 from backends.model.cluster import UnmanagedDomain
 from backends.model.errors import Refused, WorkflowFailed
-from backends.model.findings import Facts, ProbeResult
+from backends.model.findings import Effect, Facts, Finding, ProbeResult, Report, State, Topic
 from backends.model.replace import replace
 from backends.operations.change.proposal import propose_change
 from backends.operations.change.rules import plan_change
@@ -190,3 +192,20 @@ async def test_no_side_effect_takes_a_guest_to_a_stale_replica(backend, context,
     assert "web1 would lose data" in (await propose(context, kind, "web1", node)).refusal
     with pytest.raises(Refused, match="web1 would lose data"):
         await run_proposal(earlier, Consent(("web1",), unchecked=True), lambda _: None)
+
+
+@pytest.mark.parametrize(("minutes", "faults"), [(1, 1), (12, 1), (12, 0)])
+async def test_an_old_fault_is_in_the_plan_with_its_age(context, minutes, faults):
+    fault = Finding(Topic.CPU, "cpu", State.WRONG, "older", vm="web1", effect=Effect.SENDING_FAILS)
+    report = Report((fault,) * faults, at=time.time() - 60 * minutes)
+    proposal = await propose_move(replace(context, report=report), ["web1"], "bravo")
+    assert sum("expected to fail" in step for step in proposal.steps) == faults
+    assert any("minutes ago" in text for text in proposal.warnings) is (minutes * faults > 3)
+
+
+@pytest.mark.parametrize("sign_of_life", [{}, {"denied": True}, {"timed_out": True}])
+async def test_a_slow_node_does_not_count_as_powered_off(backend, context, sign_of_life):
+    backend.world.state.hosts["bravo"].unclean = True
+    backend.failure = Facts("bravo", error="nothing came", **sign_of_life)
+    proposal = await propose(context, ChangeKind.CONFIRM_FENCING, "bravo")
+    assert (proposal.refusal, proposal.needs_unchecked) == (None, bool(sign_of_life))

@@ -7,8 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from backends.analysis.moves.queue import Move, confirmed
-from backends.analysis.moves.verdict import make_plan
-from backends.doctor.advice import FRESH_S, adjust_plan, adjust_verdict, failures, remarks
+from backends.doctor.advice import adjust_verdict, failures, remarks
 from backends.model.cluster import VM, Cluster
 from backends.model.findings import Doubt, Effect, Finding, MigrationPath, Report, State, Topic
 from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
@@ -296,38 +295,3 @@ def test_lesser_findings_on_the_way_are_remarks(finding: Finding, said: str) -> 
 )
 def test_what_the_plan_says_or_what_is_not_about_the_move_is_no_remark(finding: Finding) -> None:
     assert remarks(live(), Report((finding,))) == ()
-
-
-def test_a_plan_has_the_doctor_s_words_behind_its_own() -> None:
-    plan = make_plan(cluster(), live())
-    told = adjust_plan(
-        cluster(),
-        plan,
-        Report((REFUSED_THERE, replace(UNKNOWN, doubt=Doubt.CANNOT_JUDGE)), at=100.0),
-        101.0,
-    )
-    assert (told.verdict.kind, told.commands) == (REBOOT, plan.commands)
-    assert told.steps[0] == plan.steps[0] and "expected to fail" in told.steps[1]
-    assert told.warnings == (
-        "it is not known how much time web1 has to shut down",
-        *plan.warnings,
-        "the doctor: not known: ssh on alpha (no answer in time)",
-    )
-    assert told.reboots and not plan.reboots
-
-
-@pytest.mark.parametrize(
-    ("findings", "age_s", "told"),
-    [
-        ((REFUSED_THERE,), FRESH_S, False),
-        ((REFUSED_THERE,), 12 * 60, True),
-        ((UNKNOWN,), 12 * 60, True),
-        ((), 12 * 60, False),
-    ],
-)
-def test_an_old_word_is_told_with_its_age(
-    findings: tuple[Finding, ...], age_s: float, told: bool
-) -> None:
-    plan = make_plan(cluster(), live())
-    after = adjust_plan(cluster(), plan, Report(findings, at=1000.0), 1000.0 + age_s)
-    assert ("the doctor examined the cluster 12 minutes ago" in after.warnings) is told

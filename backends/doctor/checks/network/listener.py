@@ -68,7 +68,6 @@ UNIT = Probe(
 ACTIVE = Probe("libvirt units", f"systemctl is-active {' '.join(UNITS)}; true")
 SOCKETS = Probe.of("listening sockets", "ss", "-Hltn")
 
-DEFAULT_PORTS = {TCP: 16509, TLS: 16514}
 _LISTEN_OPTION = re.compile(r"(?:^|[\s\"'=])(?:--listen|-[a-zA-Z]*l[a-zA-Z]*)(?=$|[\s\"'])")
 
 

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.doctor.advice import adjust_plan
+from backends.doctor.advice import adjust_verdict
 from backends.doctor.checks.storage import drbd, suite
 from backends.doctor.checks.storage.disks import PLACES, Storage
 from backends.doctor.checks.storage.drbd_config import parse_configured
@@ -317,8 +317,7 @@ async def test_a_move_is_refused_if_the_link_broke_after_the_examination(vm, tmp
             await migrate(backend, plan, Journal(tmp_path), lambda _: None, [vm])
         assert written(backend) == []
         old = await examine(backend)
-        refused = adjust_plan(backend.cluster, plan, old, 0)
-        assert (refused.verdict.kind, refused.commands) == (VerdictKind.REFUSED, ())
+        assert adjust_verdict(backend.cluster, plan.verdict, old).kind is VerdictKind.REFUSED
 
 
 async def test_only_an_answer_of_drbd_lifts_the_refusal() -> None:
@@ -328,10 +327,9 @@ async def test_only_an_answer_of_drbd_lifts_the_refusal() -> None:
         old = await examine(backend)
         for proc, refused in (("?", True), (answer("proc-drbd-8.4"), False)):
             on_drbd(backend, "web1", proc)
-            new = adjust_plan(
-                backend.cluster, plan, await check_migrations(backend, {"web1": "bravo"}, old), 0
-            )
-            assert (new.verdict.kind is VerdictKind.REFUSED) is refused
+            report = await check_migrations(backend, {"web1": "bravo"}, old)
+            verdict = adjust_verdict(backend.cluster, plan.verdict, report)
+            assert (verdict.kind is VerdictKind.REFUSED) is refused
 
 
 @pytest.mark.parametrize("examined", [True, False])
