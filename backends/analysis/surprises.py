@@ -48,14 +48,21 @@ class GuestLedger:
                 sentences[vm.id] = f"{vm.id} RUNS TWICE, on {all_of(nodes)}"
         return sentences
 
+    def missing(self) -> set[str]:
+        """The guests that libvirt no longer finds, though Pacemaker has not noticed their end."""
+        unknown = (vm for vm in self._last.vms if vm.state is VMState.UNKNOWN)
+        return {vm.id for vm in unknown if vm.id in self.guests and not self._fate(vm.id)}
+
     def _fate(self, name: str) -> str | None:
         vm = self._last.vm(name)
         if vm is None:
             return "was removed from the configuration"
         if name in self._restarted and vm.nodes:
             return "was restarted"
-        if vm.state is VMState.STOPPED or not vm.nodes or _is_lost(self._last, vm.node):
+        if vm.state is VMState.STOPPED or _is_lost(self._last, vm.node):
             return "was stopped"
+        if vm.state in (VMState.FAILED, VMState.BLOCKED) and failed_migration(vm) is None:
+            return "has failed, and may have stopped"
         return None
 
 

@@ -36,7 +36,7 @@ class QueueService:
     def objection(self, *, alone: bool = False) -> str | None:
         """Why moves cannot be added now; `alone`: why nothing else may start."""
         state = self.state
-        if alone and state is not None and not state.finished:
+        if alone and state is not None and (not state.finished or self._takes_more):
             return f"a queue of {len(state.items)} is running: press t to see or stop it"
         for action in self._runner.under_way:
             if action.whole_node:

@@ -83,7 +83,7 @@ class ClosingCheck:
                 try:
                     if not (pending := await self._pending()):
                         return
-                    doubt = f"Pacemaker has not finished with {some_of(sorted(pending))}"
+                    doubt = f"the state of {some_of(sorted(pending))} has not settled"
                     if is_busy(cluster) and cluster.stale_pacemaker() is None:
                         active_at = time.monotonic()
                 except VmferryError as error:
@@ -121,7 +121,9 @@ class ClosingCheck:
         cluster = self._backend.cluster
         if silence := cluster.stale_pacemaker():
             raise TimedOut(f"Pacemaker does not answer on any node: {silence.reason}")
-        return self._awaited((*cluster.busy_resources, *(each.vm for each in cluster.migrations)))
+        self._ledger.take(cluster)
+        busy = (*cluster.busy_resources, *(each.vm for each in cluster.migrations))
+        return self._awaited((*busy, *self._ledger.missing().difference(self._consented)))
 
     def _awaited(self, resources: Iterable[str]) -> set[str]:
         """Those of the plan, and every guest but those that somebody else moves."""

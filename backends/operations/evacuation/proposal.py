@@ -149,7 +149,8 @@ def _effects(
         if is_whole or each.fate(way) is Outcome.LIVE:
             yield describe_fate(each, way)
         elif not each.is_elsewhere:
-            yield Remark(f"{each.vm} stays: {each.why}", Level.CAUTION)
+            otherwise = f"; if you confirm, it {each.fate(way).value}" if each.vm in stopped else ""
+            yield Remark(f"{each.vm} stays: {each.why}{otherwise}", Level.CAUTION)
     for action in plan.side_effects(way, standby=is_whole):
         onto = ", onto the node that is being emptied" if action.target == node else ""
         level = Level.CAUTION if cluster.vm(action.resource) else Level.PLAIN
@@ -181,7 +182,9 @@ def _describe_load(load: Load) -> str:
 
 def _fixable(report: Report | None, stopped: Collection[str]) -> Iterator[str]:
     for fix in vm_fixes(report) if report is not None and stopped else ():
-        if fix.vm in stopped and any("allow-migrate" in each.argv for each in fix.commands):
+        if fix.vm in stopped and any(
+            {"allow-migrate", "true"} <= {*each.argv} for each in fix.commands
+        ):
             yield f"{fix.vm} could move live, but is not allowed to: the doctor can change that"
 
 

@@ -159,6 +159,7 @@ async def test_two_go_side_by_side_a_node_is_emptied_and_its_vms_come_home(
             await operator.copying(*BOTH)
         with hurried(lab):
             await operator.sees("✔ finished.*2 of 2 done")
+        await until(lambda: not operator.app.screen.controller.runner.under_way, "the end")
 
         await operator.press("1")
         await operator.select("charlie")
@@ -178,6 +179,7 @@ async def test_two_go_side_by_side_a_node_is_emptied_and_its_vms_come_home(
             await operator.confirm(*(rf"LIVE +{vm} → charlie" for vm in home))
             await operator.press("t")
             await operator.sees("✔ finished.*3 of 3 done")
+        await until(lambda: not operator.app.screen.controller.runner.under_way, "the end")
         assert {vm: lab.where(vm) for vm in home} == dict.fromkeys(home, "charlie")
     assert not list(journal.interrupted())
     for section in ("resources", "nodes"):  # on-fail=block stays, and so does standby=off

@@ -59,6 +59,7 @@ async def follow_to_the_end(
         )
 
     await until(arrived, f"{vm} on {target}")
+    await until(lambda: not app.screen.controller.runner.under_way, "the closing check")
     return seen, drawn
 
 

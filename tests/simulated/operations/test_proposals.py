@@ -14,7 +14,7 @@ from backends.clusters.simulated.state import MiB
 from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.change import ChangeKind
-from backends.model.cluster import Phase, UnmanagedDomain
+from backends.model.cluster import VM, Cluster, Phase, UnmanagedDomain, VMState
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.migration import MigrationPolicy
 from backends.model.plan import Command
@@ -39,6 +39,7 @@ from backends.operations.rescue.steps import RescueMode
 from backends.operations.runner import run_proposal
 from backends.operations.undo import past_actions, propose_undo
 from backends.operations.unstandby import propose_unstandby
+from support.cli.still_backend import StillBackend
 from support.faulty_cluster import Faulty
 from support.operations.scene import HookedWriter, boots, living, place, typed
 from support.recording_ui import Table, text
@@ -337,3 +338,12 @@ async def test_findings_of_the_doctor_are_in_the_plan_with_their_age(journal, mi
     assert "to shut down" in failing.warnings[0]
     age = f"the doctor examined the cluster {minutes} minutes ago"
     assert (age in failing.warnings, age in routine.warnings) == (bool(minutes), False)
+
+
+async def test_a_guest_whose_domain_has_vanished_is_not_taken_for_running(journal, monkeypatch):
+    monkeypatch.setattr("backends.operations.core.closing.IDLE_S", 0.0)
+    vm = VM("web1", VMState.RUNNING, node="alpha", nodes=("alpha",))
+    async with StillBackend(Cluster(vms=(vm,))) as backend:
+        with pytest.raises(WorkflowFailed, match=r"not known whether .* web1"):
+            async with ClosingCheck(backend, journal, ()).watching():
+                backend._states.publish(Cluster(vms=(replace(vm, state=VMState.UNKNOWN),)))

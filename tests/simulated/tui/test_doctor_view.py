@@ -40,7 +40,7 @@ async def propose(operator: Operator, text: str, title: str) -> None:
     await choose(operator, text)
     await operator.press("f")
     await operator.until_sees(title)
-    await operator.until_sees(" to be run")
+    await operator.until(lambda: operator.sees(" $ ") or operator.sees("d Details"), "its commands")
 
 
 def turn(operator: Operator, vm: str, role: str) -> None:

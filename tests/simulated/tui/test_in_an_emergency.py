@@ -125,7 +125,7 @@ async def test_a_second_evacuation_does_not_count_the_moves_of_the_first(journal
         await operator.until_sees("alpha is NOT empty")
         assert operator.backend.cluster.vm("vpn").constraints
         await operator.press("e")
-        await operator.until_sees("to stop and start")
+        await operator.until_sees("to accept the stop of")
         await operator.press(*"REBOOT", "enter")
         await operator.until_sees("in standby and empty")
         assert (
@@ -357,6 +357,8 @@ async def test_an_evacuation_says_that_a_restart_would_fail_without_libvirt(jour
         await operator.until_sees("libvirt on delta")
         operator.board.select("legacy-erp")
         await operator.press("e")
+        await operator.until_sees("Move the others", step_s=0)
+        await operator.type("R")
         await operator.until_sees("the start of legacy-erp on delta is expected to fail", step_s=0)
 
 

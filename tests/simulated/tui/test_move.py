@@ -56,9 +56,9 @@ async def test_a_second_drop_waits_until_the_first_has_arrived(
         def both_arrived() -> bool:
             nonlocal at_once
             at_once = max(at_once, len(backend.cluster.migrations))
-            return arrived(operator, "web1", "bravo") and arrived(operator, "cache", "charlie")
+            return arrived(operator, "web1", "bravo") and arrived(operator, "db-replica", "bravo")
 
-        for vm, node in (("web1", "bravo"), ("cache", "charlie")):
+        for vm, node in (("web1", "bravo"), ("db-replica", "bravo")):
             await operator.drag(vm, node)
             await operator.until_sees(f"crm_resource --move --resource {vm} --node {node}")
             operator.step_s = 0.0
