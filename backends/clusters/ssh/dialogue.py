@@ -17,6 +17,8 @@ from backends.model.prompts import Prompt
 
 _PASSWORD = re.compile(r"(\S+'s )?password( for \S+)?: *", re.IGNORECASE)
 """Any other question may be for a one-time code, so its answer is never reused."""
+_OPTIONAL = re.compile(r"optional|press enter", re.IGNORECASE)
+"""Here an empty answer is an answer, as to SSSD's second factor."""
 
 
 class Dialogue:
@@ -56,7 +58,7 @@ class Dialogue:
         answers = []
         for question, echo in questions:
             answers.append(await self._answer_one(question.strip(), explanation, echo))
-            if not answers[-1]:
+            if not answers[-1] and not _OPTIONAL.search(question):
                 self.was_declined = True
                 return None
             self.has_answered, explanation = True, ""

@@ -31,6 +31,7 @@ from backends.clusters.ssh.timeouts import Lifetime
 from backends.command_log import CommandLog
 from backends.model.errors import (
     HostKeyChanged,
+    HostUnknown,
     LoginAbandoned,
     LoginRefused,
     Unreachable,
@@ -286,7 +287,7 @@ class SshHost(Host):
         try:
             return await self._dial(way)
         except Unreachable as direct:
-            if type(direct) is not Unreachable or way.proxied:
+            if type(direct) not in (Unreachable, HostUnknown) or way.proxied:
                 raise
             return await self._second_way(way, direct)
 
