@@ -116,6 +116,10 @@ class Backend(ABC):
     def use_dialogs(self, ask: Ask) -> None:  # noqa: B027  # only a live cluster has logins
         """Let `ask` show the prompts of logins, in place of the terminal."""
 
+    async def why_no_login(self, node: str) -> str | None:
+        """Why this login cannot run commands on the node, however often it tries."""
+        return None
+
     @abstractmethod
     async def open(self) -> None:
         """Connect and read the first state.

@@ -9,9 +9,8 @@ from support.terminal import Terminal
 
 
 def migrate_with_progress(lab, vmferry, target, *options):
-    """Move web1 from alpha, and return what was printed. `vmferry`: the words that start it."""
+    """Move web1, and return what was printed. `vmferry`: the words that start it."""
     before = lab.guest("web1")
-    lab.run("alpha", "virsh", "migrate-setspeed", "web1", "8")
     command = [*vmferry, "migrate", "web1", target, "--yes", "--json", *options]
     moved = subprocess.run(command, input="", capture_output=True, text=True, env=ENVIRONMENT)
     assert moved.returncode == 0, moved.stdout + moved.stderr

@@ -1,5 +1,5 @@
 """The fixtures of this folder."""
 
-from support.cli.fixtures import home
+from support.cli.fixtures import home, vmferry
 
-__all__ = ["home"]
+__all__ = ["home", "vmferry"]

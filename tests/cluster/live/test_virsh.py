@@ -1,0 +1,43 @@
+"""`virsh` tells the same as libvirt-python."""
+
+import asyncio
+from contextlib import AsyncExitStack
+
+from backends.clusters.hypervisor.client import LibvirtClient
+from backends.clusters.hypervisor.tunnel import libvirt_socket
+from backends.clusters.hypervisor.virsh import VirshClient
+from backends.clusters.ssh import HostPool, Login
+from backends.command_log import CommandLog
+from support.waiting import PATIENCE_S, until
+
+
+def sizes(sample):
+    domains = {name: (d.state, d.vcpus, d.memory_bytes) for name, d in sample.domains.items()}
+    return domains, sample.cpus, sample.memory_bytes
+
+
+async def test_samples_versions_and_events(settled_lab):
+    lab, changed = settled_lab, asyncio.Event()
+    pool = HostPool(["alpha"], Login(ssh_config=lab.ssh_config), CommandLog())
+    async with AsyncExitStack() as stack, asyncio.timeout(PATIENCE_S):
+        stack.push_async_callback(pool.close)
+        host, library = await pool.first_reachable(), LibvirtClient("alpha", lambda: None)
+        stack.push_async_callback(library.ended)
+        await library.open(await stack.enter_async_context(libvirt_socket(host)))
+        stack.push_async_callback(library.close)
+        virsh = await stack.enter_async_context(VirshClient.start(host, "alpha", changed.set))
+
+        await virsh.listen()
+        abandoned = asyncio.create_task(virsh.versions())
+        await asyncio.sleep(0)
+        abandoned.cancel()
+        before, sample, after = await library.sample(), await virsh.sample(), await library.sample()
+        assert "web1" in sample.domains and sizes(sample) == sizes(after)
+        assert sample.cpu_busy_ns >= before.cpu_busy_ns
+        assert await virsh.versions() == await library.versions()
+        assert await virsh.job("web1") is None and await virsh.job("no; such") is None
+        while not changed.is_set():
+            await host.run(["virsh", "suspend web1; resume web1"])
+    await until(
+        lambda: not lab.run("alpha", "pgrep", "-f", "^virsh event", check=False), "virsh ends"
+    )
