@@ -274,18 +274,6 @@ def delete_standby(node: str) -> Command:
     return Command(("crm_standby", "--node", node, "--delete"), f"take {node} out of standby")
 
 
-def block_on_failure(vm: str, op_id: str) -> Command:
-    """Let a failed migrate_to leave the guest where it is. No other tool sets this on every
-    distribution.
-
-    `--modify` finds the operation by its id and keeps its other attributes. If the id no longer
-    exists, the command ends with 105 (2.1.5).
-    """
-    operation = f'<op id="{escaped(op_id)}" on-fail="block"/>'
-    purpose = f"keep {vm} running if its migration fails (on-fail=block)"
-    return Command(("cibadmin", "--modify", "--xml-text", operation), purpose)
-
-
 def block_failed_migrations(vm: str, operations: Sequence[Options]) -> Command:
     """Let a failed migration leave the guest where it is, whichever of its two operations fails.
 

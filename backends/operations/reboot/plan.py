@@ -13,6 +13,7 @@ from backends.model.audit import Shutdown
 from backends.model.cluster import Cluster, NodeKind
 from backends.model.errors import BadConfiguration, Refused, Unknown
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
+from backends.model.plan import ActionKind
 from backends.model.reboot import Pause, Problem, RollingReboot
 from backends.model.replace import replace
 from backends.operations.core.marks import new_mark
@@ -151,6 +152,13 @@ def _require_known(cluster: Cluster, nodes: Sequence[str], vms: Sequence[str]) -
             raise Unknown(f"no VM {vm!r} in this cluster")
 
 
+def list_moved(cluster: Cluster, plan: EvacuationPlan) -> list[str]:
+    """The VMs that leave the node, and those that migrate to make room for them."""
+    actions = plan.actions(WAY, standby=True)
+    migrated = (each.resource for each in actions if each.kind is ActionKind.MIGRATE)
+    return [*dict.fromkeys((*(each.vm for each in plan.vms), *filter(cluster.vm, migrated)))]
+
+
 def make_turn(
     cluster: Cluster,
     whole: EvacuationPlan,
@@ -163,7 +171,7 @@ def make_turn(
     ended = tuple(vm for vm in whole.interrupted(WAY) if vm in reboot.shut_down)
     rest = without(whole, ended)
     if reboot.protect:
-        names = [each.vm for each in rest.vms]
+        names = list_moved(cluster, rest)
         rest = replace(rest, protections=protections([require_vm(cluster, vm) for vm in names]))
         cluster = with_on_fail_block(cluster, names)
     forgotten = earlier if reboot.command else ()

@@ -10,10 +10,12 @@ from backends.backend import Backend
 from backends.journal.store import JournalEntry, Note
 from backends.model.errors import Refused
 from backends.model.plan import Command
+from backends.operations.core import protection
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
     ProgressCallback,
     Stage,
+    require_vm,
     send,
     sending,
     wait_until_no_migration,
@@ -22,13 +24,15 @@ from backends.operations.reboot.progress import Mark, notes
 from backends.pacemaker.cib.overrides import overridden_by, restoring
 
 
-async def note_protections(
-    backend: Backend, entry: JournalEntry, protections: Sequence[Command]
+async def protect(
+    backend: Backend, entry: JournalEntry, vms: Sequence[str], report: ProgressCallback
 ) -> None:
-    """Note which operations these commands are about to change, and what they are like now."""
-    if protections:
-        blocked = overridden_by(await backend.configuration(), protections)
+    """Note what the operations of these VMs are like now, and set `on-fail=block` on them."""
+    await wait_until_no_migration(backend)
+    if commands := protection.protections([require_vm(backend.cluster, vm) for vm in vms]):
+        blocked = overridden_by(await backend.configuration(), commands)
         entry.write(Note(time.time(), Mark.PROTECTED, Mark.PROTECTED.value, blocked=blocked))
+        await protection.set_on_fail_block(backend, vms, report)
 
 
 async def unprotecting(

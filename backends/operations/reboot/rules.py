@@ -234,8 +234,10 @@ def way_home(
     for vm, undo in shut_down.items():
         yield from (step.command for step in start_there(vm, node, undo).steps)
     away = dict(sorted(away_from(cluster, homes).items(), key=lambda each: each[0] in restarted))
+    # A VM that has made room can return only after the one that took its place.
+    alone = {*restarted, *(vm for vm, home in away.items() if home != node)}
     for wave in order_that_fits(cluster, away) or [away]:
-        yield from move_commands(cluster, wave, alone=restarted)
+        yield from move_commands(cluster, wave, alone=alone)
     yield build_commands.unmark_for_reboot(node)
 
 

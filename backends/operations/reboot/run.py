@@ -59,7 +59,7 @@ from backends.operations.reboot.boot_id import (
 )
 from backends.operations.reboot.failback import ReturnOfVMs
 from backends.operations.reboot.outdated import outdated
-from backends.operations.reboot.plan import plan_turn
+from backends.operations.reboot.plan import list_moved, plan_turn
 from backends.operations.reboot.progress import (
     GIVE_UP,
     GO_ON,
@@ -73,7 +73,7 @@ from backends.operations.reboot.progress import (
     standing,
     unfinished_reboot,
 )
-from backends.operations.reboot.protection import note_protections, unprotect
+from backends.operations.reboot.protection import protect, unprotect
 from backends.operations.reboot.readiness import (
     examine_after_resync,
     require_in_service,
@@ -211,7 +211,8 @@ class _Run:
         self._reboot = reboot_of(entry)
         confirmed = self._reboot.policy
         self._policy = MigrationPolicy(
-            confirmed.protect and policy.protect, policy.max_pause_ms or confirmed.max_pause_ms
+            self._reboot.protect or (confirmed.protect and policy.protect),
+            policy.max_pause_ms or confirmed.max_pause_ms,
         )
 
     async def run(self) -> None:
@@ -342,23 +343,21 @@ class _Run:
         )
         if evacuation.queue is not None:
             self._on_queue(evacuation.queue)
-        await note_protections(backend, self._entry, plan.protections)
+        if self._reboot.protect:
+            await protect(backend, self._entry, list_moved(backend.cluster, plan), self._report)
         targets = {move.vm: move.node for move in plan.moves}
         moves = [commands.moves(targets)] if targets else []
-        async with self._supervise([*moves, commands.standby(node, on=True)], plan.protections):
+        async with self._supervise([*moves, commands.standby(node, on=True)]):
             await evacuation.run(self._report)
         if not require_node(backend.cluster, node).standby:
             raise WorkflowFailed(f"{node} is not in standby: its evacuation was stopped")
 
     @asynccontextmanager
-    async def _supervise(
-        self, planned: Sequence[Command], protections: Sequence[Command] = ()
-    ) -> AsyncIterator[None]:
-        """Each step has safeguards of its own: a forecast does not hold for hours, and none is left
-        on a VM while the rolling reboot pauses."""
+    async def _supervise(self, planned: Sequence[Command]) -> AsyncIterator[None]:
+        """Each step has safeguards of its own: a forecast does not hold for hours."""
         backend, journal = self._backend, self._journal
         actions = await predict_side_effects(backend, planned)
-        safeguards = await plan_safeguards(backend, journal, actions, self._policy, protections)
+        safeguards = await plan_safeguards(backend, journal, actions, self._policy)
         async with supervise(backend, journal, safeguards, self._report):
             yield
 

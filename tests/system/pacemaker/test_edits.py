@@ -67,7 +67,16 @@ def meaning(text: bytes) -> tuple[object, ...]:
         [commands.set_maintenance("vm2")],
         [commands.set_maintenance("vm1"), commands.restore_maintenance("vm1", None)],
         [commands.set_maintenance("vm1"), commands.restore_maintenance("vm1", "false")],
-        [commands.block_on_failure("vm1", "vm1-migrate_to")],
+        [
+            commands.override_migration(
+                "vm1",
+                (("id", "vm1-migrate_to"),),
+                NEW,
+                block=True,
+                timeout_s=240,
+                parameters={"migrate_options": "--auto-converge"},
+            )
+        ],
         [commands.block_failed_migrations("vm1", [(("id", "vm1-migrate_to"),), NEW])],
         [commands.move("vm1", "bravo"), commands.delete_constraint("cli-prefer-vm1")],
         [commands.delete_constraint("cli-prefer-vm1")],

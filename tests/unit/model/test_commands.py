@@ -47,7 +47,11 @@ def test_no_name_adds_anything_to_what_is_sent(vm: str, node: str) -> None:
     assert [(each.get("rsc"), each.get("node")) for each in wishes] == [(vm, node), ("web2", node)]
     primitive = parsed(commands.set_operation(vm, {"id": node, "name": "migrate_to"}).argv[-1])
     assert [each.tag for each in primitive.iter()] == ["primitive", "operations", "op"]
-    operation = parsed(commands.block_on_failure(vm, node).argv[-1])
+    override = commands.override_migration(
+        vm, (("id", node),), None, block=True, timeout_s=None, parameters={"migrate_options": vm}
+    )
+    [operation] = parsed(override.argv[-1]).iter("op")
+    assert [pair.get("value") for pair in operation.iter("nvpair")] == [vm]
     assert operation.items() == [("id", node), ("on-fail", "block")]
 
 
