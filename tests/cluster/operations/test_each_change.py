@@ -97,7 +97,7 @@ def test_a_refresh_finds_a_guest_that_virsh_has_migrated(settled_lab: Lab, run: 
     lab.run("alpha", "virsh", "migrate", "--live", "--unsafe", "web2", "qemu+tcp://bravo/system")
     named = run("refresh web2") | run("maintenance web2 --end")
     assert named == ended(before, running_guests(lab)) == set()
-    assert lab.where("web2") == "bravo"
+    lab.wait_for_vm("web2", "bravo")
 
 
 def test_the_migration_of_a_ban_survives_a_ban_from_its_target(settled_lab: Lab, run: Run) -> None:
