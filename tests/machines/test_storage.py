@@ -35,7 +35,7 @@ def drag(rack):
         wait_for("crm_resource --move --resource web --node bravo")
         print(board.text, flush=True)
         board.type("\r")
-        wait_for("web is on bravo (live")
+        wait_for("web is on bravo: ")
 
 
 @pytest.mark.parametrize("profile", PROFILES)

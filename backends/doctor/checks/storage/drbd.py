@@ -218,98 +218,123 @@ def _agent_allows_two_primaries(context: CheckContext, vms: tuple[str, ...]) -> 
 
 def _of_view(context: CheckContext, node: str, use: _Use) -> Iterator[Finding]:
     view = use.views[node]
-    resource, net, name = view.resource, view.net, shlex.quote(view.resource.name)
-    problems: list[Finding] = []
+    problems = [*_of_settings(context, view, use), *_of_replica(node, view)]
+    for peer in view.resource.peers:
+        problems += _of_peer(context, node, peer, use)
+    primaries = "two primaries allowed"
+    if use.local_filesystem:
+        primaries = "one primary"
+    elif _agent_allows_two_primaries(context, use.vms):
+        primaries = "the agent allows two primaries"
+    for finding in problems or [_finding(State.OK, f"{primaries}, connected, up to date", "")]:
+        yield replace(finding, seen=f"{view.resource.name}: {finding.seen}", node=node)
 
-    def add(
-        state: State,
-        seen: str,
-        why: str,
-        *fixes: Fix,
-        effect: Effect | None = None,
-        paths: tuple[MigrationPath, ...] = (),
-        passes: bool = False,
-    ) -> None:
-        text = f"{resource.name}: {seen}"
-        finding = Finding(Topic.STORAGE, "drbd", state, text, why, node, fixes=fixes, effect=effect)
-        loses = effect is Effect.HARMS
-        problems.append(
-            replace(finding, paths=paths, passes=passes, loses_data=loses, doubt=Doubt.CANNOT_JUDGE)
-        )
 
-    fails = Effect.SENDING_FAILS
+def _of_settings(context: CheckContext, view: View, use: _Use) -> Iterator[Finding]:
+    net = view.net
     adjust = drbd_fixes.allow_two_primaries(view)
     opened = _agent_allows_two_primaries(context, use.vms)
     both = "during a migration both nodes have its disk open: DRBD must let both be primary"
     if use.local_filesystem:
         why = f"a second mount destroys the {use.local_filesystem} on it"
         if net.two_primaries:
-            add(State.WARNING, "two primaries are allowed", f"{why}: remove allow-two-primaries")
+            yield _finding(
+                State.WARNING, "two primaries are allowed", f"{why}: remove allow-two-primaries"
+            )
         elif any(resource.allow_migrate for vm, resource in context.vms if vm.id in use.vms):
             why = f"no live migration is possible, and that has to stay so: {why}"
-            add(State.WRONG, "only one node may be primary", why, effect=fails)
+            yield _finding(
+                State.WRONG, "only one node may be primary", why, effect=Effect.SENDING_FAILS
+            )
     elif net.two_primaries is None and not opened:
-        add(State.UNKNOWN, "it is not known whether two primaries are allowed", both)
+        yield _finding(State.UNKNOWN, "it is not known whether two primaries are allowed", both)
     elif not net.two_primaries and not opened:
-        add(State.WRONG, "allow-two-primaries is off", both, *adjust, effect=fails)
+        yield _finding(
+            State.WRONG, "allow-two-primaries is off", both, *adjust, effect=Effect.SENDING_FAILS
+        )
     if net.protocol not in (None, "C") and not use.local_filesystem:
         why = "with two primaries, a write must be on both nodes before it is complete: protocol C"
-        add(State.WRONG, f"protocol {net.protocol}", why, *adjust, effect=fails)
+        yield _finding(
+            State.WRONG, f"protocol {net.protocol}", why, *adjust, effect=Effect.SENDING_FAILS
+        )
+    if net.fencing == "dont-care" and not net.quorum:
+        why = "a lost connection may cause a split brain unless the peer is fenced"
+        yield _finding(State.WARNING, "fencing is dont-care", why, *drbd_fixes.enable_fencing(view))
+
+
+def _of_replica(node: str, view: View) -> Iterator[Finding]:
+    resource, name = view.resource, shlex.quote(view.resource.name)
     attach = Fix((f"drbdadm attach {name}    # once its disk works again",))
     if "Diskless" in resource.disks and view.series != "9":
-        add(State.WARNING, "it has lost its local disk", "only one replica is left", attach)
+        yield _finding(
+            State.WARNING, "it has lost its local disk", "only one replica is left", attach
+        )
     bad, syncing = stale_volumes(resource)
     here = (MigrationPath(target=node),)
     if bad:
         why = "a replica that is not up to date cannot become primary: the guest cannot move there"
         seen = f"its local replica is {', '.join(bad)}"
         fix = attach if "Failed" in bad else Fix((f"drbdadm status {name}",))
-        add(State.WRONG, seen, why, fix, effect=fails, paths=here)
+        yield _finding(State.WRONG, seen, why, fix, effect=Effect.SENDING_FAILS, paths=here)
     elif syncing:
         why = (
             "a guest here reads the missing data over the network, which is slow; if the other "
             "replica is lost before the resync is over, this one has no good data"
         )
         seen = f"its local replica is {', '.join(syncing)}, and another one is up to date"
-        add(State.WARNING, seen, why, Fix((f"drbdadm status {name}",)), paths=here, passes=True)
-    for peer in resource.peers:
-        # A peer that is not recognized may be any node.
-        anywhere = () if context.cluster.node(peer.name) else (MigrationPath(),)
-        if not peer.connected:
-            why = "disconnected replicas diverge; the other one cannot become primary safely"
-            advice: tuple[Fix, ...] = (drbd_fixes.reconnect(view, peer),)
-            seen = f"not connected to {peer.name} ({peer.connection})"
-            between = anywhere or (MigrationPath(node, peer.name), MigrationPath(peer.name, node))
-            passes = peer.connection != "StandAlone"
-            sides = {each: use.views[each] for each in (node, peer.name) if each in use.views}
-            if _is_split_brain(sides):
-                seen, passes = f"{seen}: a split brain", False
-                why = "both sides count as current: the changes of one have to be discarded"
-                in_use = {vm.node for vm, _ in context.vms if vm.id in use.vms}
-                advice = drbd_fixes.resolve_split_brain(sides, in_use)
-            add(State.WRONG, seen, why, *advice, effect=Effect.HARMS, paths=between, passes=passes)
-            continue
-        behind, syncing = peer_behind(resource, peer)
-        fix = Fix((f"drbdadm status {name}",))
-        if behind:
-            why = "until the copy is complete, the other replica cannot become primary"
-            seen = f"the replica on {peer.name} is {', '.join(behind)}"
-            there = anywhere or (MigrationPath(target=peer.name),)
-            add(State.WRONG, seen, why, fix, effect=fails, paths=there, passes=True)
-        elif syncing:
-            why = "until the resync ends, disk I/O of a guest there uses the network, which is slow"
-            seen = (
-                f"the replica on {peer.name} is {', '.join(syncing)}, and another one is up to date"
-            )
-            add(State.WARNING, seen, why, fix, passes=True)
-    if net.fencing == "dont-care" and not net.quorum:
-        why = "a lost connection may cause a split brain unless the peer is fenced"
-        add(State.WARNING, "fencing is dont-care", why, *drbd_fixes.enable_fencing(view))
-    allowed = "the agent allows two primaries" if opened else "two primaries allowed"
-    if use.local_filesystem:
-        allowed = "one primary"
-    seen = f"{resource.name}: {allowed}, connected, up to date"
-    yield from problems or [Finding(Topic.STORAGE, "drbd", State.OK, seen, node=node)]
+        yield _finding(
+            State.WARNING, seen, why, Fix((f"drbdadm status {name}",)), paths=here, passes=True
+        )
+
+
+def _of_peer(context: CheckContext, node: str, peer: answers.Peer, use: _Use) -> Iterator[Finding]:
+    view = use.views[node]
+    resource, name = view.resource, shlex.quote(view.resource.name)
+    # A peer that is not recognized may be any node.
+    anywhere = () if context.cluster.node(peer.name) else (MigrationPath(),)
+    if not peer.connected:
+        why = "disconnected replicas diverge; the other one cannot become primary safely"
+        advice: tuple[Fix, ...] = (drbd_fixes.reconnect(view, peer),)
+        seen = f"not connected to {peer.name} ({peer.connection})"
+        between = anywhere or (MigrationPath(node, peer.name), MigrationPath(peer.name, node))
+        passes = peer.connection != "StandAlone"
+        sides = {each: use.views[each] for each in (node, peer.name) if each in use.views}
+        if _is_split_brain(sides):
+            seen, passes = f"{seen}: a split brain", False
+            why = "both sides count as current: the changes of one have to be discarded"
+            in_use = {vm.node for vm, _ in context.vms if vm.id in use.vms}
+            advice = drbd_fixes.resolve_split_brain(sides, in_use)
+        yield _finding(
+            State.WRONG, seen, why, *advice, effect=Effect.HARMS, paths=between, passes=passes
+        )
+        return
+    behind, syncing = peer_behind(resource, peer)
+    fix = Fix((f"drbdadm status {name}",))
+    if behind:
+        why = "until the copy is complete, the other replica cannot become primary"
+        seen = f"the replica on {peer.name} is {', '.join(behind)}"
+        there = anywhere or (MigrationPath(target=peer.name),)
+        yield _finding(
+            State.WRONG, seen, why, fix, effect=Effect.SENDING_FAILS, paths=there, passes=True
+        )
+    elif syncing:
+        why = "until the resync ends, disk I/O of a guest there uses the network, which is slow"
+        seen = f"the replica on {peer.name} is {', '.join(syncing)}, and another one is up to date"
+        yield _finding(State.WARNING, seen, why, fix, passes=True)
+
+
+def _finding(
+    state: State,
+    seen: str,
+    why: str,
+    *fixes: Fix,
+    effect: Effect | None = None,
+    paths: tuple[MigrationPath, ...] = (),
+    passes: bool = False,
+) -> Finding:
+    finding = Finding(Topic.STORAGE, "drbd", state, seen, why, fixes=fixes, effect=effect)
+    loses = effect is Effect.HARMS
+    return replace(finding, paths=paths, passes=passes, loses_data=loses, doubt=Doubt.CANNOT_JUDGE)
 
 
 def _is_split_brain(sides: Mapping[str, View]) -> bool:
