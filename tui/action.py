@@ -50,12 +50,7 @@ class ActionSpec(Struct, frozen=True):
     view_key: str = ""
     """The key in the views that bind it."""
     show: bool = False
-    """Whether it is in the footer."""
-    listed: str | None = None
-    """The text in the palette, with `{0}` for the name of the VM or node; `None`: not
-    listed there."""
-    help: str = ""
-    """The explanation beside it in the palette."""
+    """Whether it leads the footer while it is possible; for urgent ones."""
     urgent: bool = False
     """If the action does not suit the selection, it applies to the only migrating VM, or to the
     only node that it suits."""

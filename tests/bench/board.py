@@ -27,7 +27,7 @@ def board(ssh_config: Path, home: Path) -> Iterator[Terminal]:
     """The board on the lab, from its first numbers on."""
     argv = [str(VMFERRY), "--ssh-config", str(ssh_config), "alpha"]
     with Terminal(argv, environment(home)) as terminal:
-        terminal.until(lambda text: "web1" in text and "online" in text, "the board")
+        terminal.until(lambda text: "web1" in text and "cpu" in text, "the board")
         terminal.until(lambda text: "? %" not in text, "its numbers")
         yield terminal
 

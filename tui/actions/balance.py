@@ -20,8 +20,6 @@ BALANCE = ActionSpec(
     "Propose a few live moves that spread the load more evenly",
     Scope.CLUSTER,
     key="B",
-    listed="Balance the nodes",
-    help="Propose a few live moves",
 )
 
 

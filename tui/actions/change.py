@@ -47,9 +47,7 @@ def _meant(cluster: Cluster, chosen: Selection, about: Scope, kinds: Kinds) -> C
     return next((each for each in planned if isinstance(each, Change)), planned[-1])
 
 
-def _spec(
-    name: str, about: Scope, kinds: Kinds, tooltip: str, key: str, listed: str | None
-) -> ActionSpec:
+def _spec(name: str, about: Scope, kinds: Kinds, tooltip: str, key: str) -> ActionSpec:
     """An action whose label is that of the change that is meant."""
 
     def label(cluster: Cluster, chosen: Selection) -> str | None:
@@ -62,20 +60,17 @@ def _spec(
         tooltip,
         about,
         key,
-        listed=listed,
-        help=tooltip,
         by_state=label,
     )
 
 
-_ROWS: tuple[tuple[str, Scope, Kinds, str, str, str | None], ...] = (
+_ROWS: tuple[tuple[str, Scope, Kinds, str, str], ...] = (
     (
         "power",
         Scope.RESOURCE,
         (ChangeKind.STOP, ChangeKind.START),
         "Shut the guest down, or start it (halt, boot, disable, enable)",
         "P",
-        None,
     ),
     (
         "restart",
@@ -83,7 +78,6 @@ _ROWS: tuple[tuple[str, Scope, Kinds, str, str, str | None], ...] = (
         (ChangeKind.RESTART,),
         "Shut the guest down, and start it again (reboot, reset)",
         "O",
-        None,
     ),
     (
         "maintenance",
@@ -91,7 +85,6 @@ _ROWS: tuple[tuple[str, Scope, Kinds, str, str, str | None], ...] = (
         (ChangeKind.MAINTENANCE, ChangeKind.END_MAINTENANCE),
         "Pacemaker leaves the running VM alone, or monitors it again (freeze, unfreeze)",
         "H",
-        None,
     ),
     (
         "cleanup",
@@ -99,7 +92,6 @@ _ROWS: tuple[tuple[str, Scope, Kinds, str, str, str | None], ...] = (
         (ChangeKind.CLEANUP,),
         "Pacemaker forgets the failures of the VM, and tries again (failcount)",
         "C",
-        None,
     ),
     (
         "ban",
@@ -107,7 +99,6 @@ _ROWS: tuple[tuple[str, Scope, Kinds, str, str, str | None], ...] = (
         (ChangeKind.LIFT_BAN, ChangeKind.BAN),
         "Ban the VM from its node, so that Pacemaker moves it away now; or lift its ban",
         "",
-        None,
     ),
     (
         "prefer",
@@ -115,7 +106,6 @@ _ROWS: tuple[tuple[str, Scope, Kinds, str, str, str | None], ...] = (
         (ChangeKind.LIFT_PREFERENCE, ChangeKind.PREFER),
         "Keep the VM on its node whenever it can run there, or undo that (pin)",
         "",
-        None,
     ),
     (
         "reprobe",
@@ -123,7 +113,6 @@ _ROWS: tuple[tuple[str, Scope, Kinds, str, str, str | None], ...] = (
         (ChangeKind.REFRESH,),
         "Pacemaker checks on all nodes whether it runs there (refresh, reprobe)",
         "",
-        None,
     ),
     (
         "power_off",
@@ -131,7 +120,6 @@ _ROWS: tuple[tuple[str, Scope, Kinds, str, str, str | None], ...] = (
         (ChangeKind.POWER_OFF,),
         "Cut the power to a guest that does not respond (kill, destroy)",
         "",
-        None,
     ),
     (
         "manage",
@@ -139,7 +127,6 @@ _ROWS: tuple[tuple[str, Scope, Kinds, str, str, str | None], ...] = (
         (ChangeKind.UNMANAGE, ChangeKind.MANAGE),
         "Pacemaker only monitors the VM, or starts, stops and moves it again",
         "",
-        None,
     ),
     (
         "node_maintenance",
@@ -147,7 +134,6 @@ _ROWS: tuple[tuple[str, Scope, Kinds, str, str, str | None], ...] = (
         (ChangeKind.NODE_MAINTENANCE, ChangeKind.END_NODE_MAINTENANCE),
         "Pacemaker leaves the running VMs of the node alone, or monitors them again (freeze)",
         "",
-        "Maintenance of node {0}",
     ),
     (
         "confirm_fencing",
@@ -155,7 +141,6 @@ _ROWS: tuple[tuple[str, Scope, Kinds, str, str, str | None], ...] = (
         (ChangeKind.CONFIRM_FENCING,),
         "Confirm that the node is powered off, after its fencing has failed (stonith)",
         "",
-        "Confirm that node {0} is powered off",
     ),
     (
         "cluster_maintenance",
@@ -163,7 +148,6 @@ _ROWS: tuple[tuple[str, Scope, Kinds, str, str, str | None], ...] = (
         (ChangeKind.CLUSTER_MAINTENANCE, ChangeKind.END_CLUSTER_MAINTENANCE),
         "Pacemaker leaves all running VMs alone, or monitors them again (maintenance-mode)",
         "",
-        "Maintenance of the whole cluster",
     ),
 )
 
@@ -176,8 +160,8 @@ class OfferedChange(NamedTuple):
 
 
 CHANGES = tuple(
-    OfferedChange(_spec(name, about, kinds, tooltip, key, listed), kinds)
-    for name, about, kinds, tooltip, key, listed in _ROWS
+    OfferedChange(_spec(name, about, kinds, tooltip, key), kinds)
+    for name, about, kinds, tooltip, key in _ROWS
 )
 
 

@@ -16,8 +16,6 @@ CHECKLIST = ActionSpec(
     Scope.VM,
     key="v",
     changes=False,
-    listed="Checklist of VM {0}",
-    help="What prevents a live migration",
 )
 
 

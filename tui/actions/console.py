@@ -17,11 +17,9 @@ if TYPE_CHECKING:
 CONSOLE = ActionSpec(
     "console",
     "Console",
-    "Open the guest's console",
+    "Open the guest's serial console",
     Scope.VM,
     "V",
-    listed="Console of {0}",
-    help="The guest's output, even during and after a migration (serial, terminal, virsh)",
     changes=False,
 )
 _MOST_TERMINALS = 8

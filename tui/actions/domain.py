@@ -20,8 +20,6 @@ DOMAIN_XML = ActionSpec(
     "Show the domain's XML, without secrets",
     Scope.VM,
     "X",
-    listed="XML of {0}",
-    help="The running domain, as virsh dumpxml prints it",
     changes=False,
 )
 

@@ -35,9 +35,6 @@ EVACUATE = ActionSpec(
     "Move all VMs off the selected node, then put it into standby",
     Scope.NODE,
     key="e",
-    show=True,
-    listed="Evacuate node {0}",
-    help="Empty it, then put it into standby",
     command="evacuate",
 )
 

@@ -37,8 +37,6 @@ PICK_UP = ActionSpec(
     "Move the VM to another node; you choose which next",
     Scope.VM,
     view_key="m",
-    listed="Pick up VM {0}",
-    help="Then choose the node to move it to",
     command="migrate",
 )
 """The board binds its key, because only the board has nodes to drop a VM on."""

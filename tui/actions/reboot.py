@@ -45,8 +45,6 @@ ROLLING_REBOOT = ActionSpec(
     "Rolling reboot",
     "Reboot the nodes one after the other, while their VMs keep running elsewhere",
     Scope.CLUSTER,
-    listed="Reboot the nodes one after the other",
-    help="Rolling reboot; their VMs keep running",
     command="rolling-reboot",
 )
 
@@ -173,6 +171,10 @@ class RollingRebootAction:
 
     def _start(self, proposal: RebootProposal) -> None:
         action = RunningAction(
-            (), proposal.doing, "The rolling reboot has stopped", whole_node=True
+            (),
+            proposal.doing,
+            "The rolling reboot has stopped",
+            whole_node=True,
+            reboots_nodes=True,
         )
         self._runner.start(proposal, action=action)

@@ -13,8 +13,6 @@ SHELL = ActionSpec(
     "Open a shell on the node",
     Scope.NODE,
     "$",
-    listed="Shell on {0}",
-    help="A terminal over vmferry's own SSH connection",
 )
 
 

@@ -35,8 +35,6 @@ UNDO = ActionSpec(
     "Undo the last thing that vmferry did (revert, roll back)",
     Scope.CLUSTER,
     key="u",
-    listed="Undo",
-    help="Shows the last actions, and how to undo each of them",
 )
 _NOTHING = "vmferry has done nothing on this cluster that can be undone."
 

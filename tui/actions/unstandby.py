@@ -38,8 +38,6 @@ BRING_BACK = ActionSpec(
     show=True,
     urgent=True,
     by_state=_move_back_label,
-    listed="End the standby of node {0}",
-    help="Then offer to move its VMs back",
     command="unstandby",
 )
 

@@ -40,7 +40,6 @@ WHY = ActionSpec(
     "Explain its placement and recent events",
     Scope.EITHER,
     key="w",
-    show=True,
     changes=False,
 )
 GROUP = "why"

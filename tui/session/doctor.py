@@ -25,8 +25,6 @@ EXAMINE = ActionSpec(
     "Run the doctor",
     Scope.CLUSTER,
     changes=False,
-    listed="Examine the cluster",
-    help="Check again whether VMs can migrate live",
 )
 GROUP = "examination"
 RESTING = "rest from an examination"

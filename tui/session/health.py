@@ -66,7 +66,7 @@ class HealthMonitor:
         the last one."""
         silent = cluster.stale_pacemaker() is not None
         rescues = (vm for each in self._runner.under_way if each.is_rescue for vm in each.vms)
-        is_waiting = any(each.whole_node and not each.node for each in self._runner.under_way)
+        is_waiting = any(each.reboots_nodes for each in self._runner.under_way)
         known = HealthInputs(
             self._doctor.report,
             {} if silent else self._mobilities,

@@ -54,6 +54,7 @@ class RunningAction(Struct, frozen=True):
     """The node that it evacuates."""
     is_rescue: bool = False
     """Whether it aborts, guards or recovers a migration."""
+    reboots_nodes: bool = False
 
 
 def running_action(proposal: AnyProposal) -> RunningAction:

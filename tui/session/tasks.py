@@ -40,7 +40,7 @@ class TaskList:
         self._gone_since = {
             node: self._gone_since.get(node, cluster.taken_at) for node in assessment.rebooting
         }
-        reboot = next((each for each in actions if due and each.whole_node and not each.node), None)
+        reboot = next((each for each in actions if due and each.reboots_nodes), None)
         tasks = list(self._rolling_reboot(cluster, due, reboot, queue)) if due else []
         moving = {migration.vm for migration in cluster.migrations}
         shows_queue = queue is not None and bool(queue.items[1:] or queue.having(ItemState.QUEUED))

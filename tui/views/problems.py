@@ -57,7 +57,7 @@ class ProblemsView(View[KeyedTable]):
 def _rows(cluster: Cluster, health: Health) -> Iterator[tuple[str, _Row]]:
     """By keys that stay the same while a text counts down."""
     if not health.urgent:
-        text = "Nothing is wrong now. Tab shows what could go wrong."
+        text = "No problem was found. Tab shows what could go wrong."
         yield "fine", (GRADE_MARKS[Grade.FINE], text, Selection())
     for problem in (*health.urgent, *filter(_is_note, health.problems)):
         key = problem.text if _is_note(problem) else problem.fault or problem.text

@@ -190,7 +190,7 @@ class StatusLine(Widget):
         if audit.is_survived and audit.nodes_without_libvirt and len(text) > longest:
             # Cut off, the summary would say the opposite.
             text = f"failover at risk: libvirt is down on {all_of(audit.nodes_without_libvirt)}"
-        if self.health.worst is not None:
+        if self.health.worst is not None and len(text) > longest:
             text = text.partition(":")[0]  # one message at a time
             text = text if len(text) <= longest else "failover"
         elif len(text) > longest:

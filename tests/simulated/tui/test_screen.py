@@ -96,7 +96,7 @@ async def test_the_theme_of_the_configuration_is_used_and_a_wrong_one_told(
         ("timeline", "what"),
         ("doctor", "finding"),
         ("commands", "Nothing was changed"),
-        ("problems", "Nothing is wrong"),
+        ("problems", "No problem was found"),
         ("board", "web1"),
     ],
 )
