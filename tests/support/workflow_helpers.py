@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Collection, Iterable
 from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -18,8 +18,11 @@ from backends.model.plan import Plan
 from backends.operations.core.proposal import AnyProposal, Context
 from backends.operations.core.safeguards import plan_safeguards
 from backends.operations.core.steps import Progress, ProgressCallback, Stage
+from backends.operations.evacuation.rules import EvacuationPlan, EvacuationWay
+from backends.operations.evacuation.run import Evacuation
 from backends.operations.move.proposal import plan_of, propose_move
-from backends.operations.move.run import migrate
+from backends.operations.move.run import complete_migration
+from backends.operations.move.start import open_entries, send_moves
 from backends.operations.reboot.progress import unfinished_reboot
 from backends.operations.reboot.run import continue_rolling_reboot
 from backends.operations.rescue.supervision import supervise
@@ -146,3 +149,40 @@ async def preview_plan(backend: Backend, vm: str, node: str) -> Plan:
 def interrupted(backend: Backend, journal: Journal) -> tuple[JournalEntry, ...]:
     """The unfinished workflows that can be finished here."""
     return find_interrupted(backend, journal).entries
+
+
+async def evacuate(
+    backend: Backend,
+    plan: EvacuationPlan,
+    way: EvacuationWay,
+    journal: Journal,
+    report: ProgressCallback,
+    *,
+    allow_reboot: bool = False,
+) -> None:
+    """`Evacuation.run` for callers that need no queue."""
+    await Evacuation(backend, plan, way, journal, allow_reboot=allow_reboot).run(report)
+
+
+async def migrate(
+    backend: Backend,
+    plan: Plan,
+    journal: Journal,
+    report: ProgressCallback,
+    may_restart: Collection[str] = (),
+) -> None:
+    """Carry out the confirmed plan of one VM and verify the result. For several VMs use
+    `MoveQueue`.
+
+    `may_restart`: the VMs whose guests may be restarted if the migration fails. The operator has
+    accepted that, though the plan expects a live migration. Raises `Refused` before the move was
+    sent; `WorkflowFailed`, with the state of the VM, afterwards.
+    """
+    if len(plan.vms) != 1:
+        raise ValueError(f"{len(plan.vms)} VMs in one move")
+    [entry] = open_entries(backend, [plan], journal)
+    try:
+        await send_moves(backend, [entry], [plan], report, may_restart)
+        await complete_migration(backend, entry, report, entry.intent.confirmed)
+    finally:
+        entry.release()

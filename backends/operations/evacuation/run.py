@@ -164,19 +164,6 @@ def _left_of_the_last(
             yield Evacuee(vm.id, evacuee.target, False, calls(vm))
 
 
-async def evacuate(
-    backend: Backend,
-    plan: EvacuationPlan,
-    way: EvacuationWay,
-    journal: Journal,
-    report: ProgressCallback,
-    *,
-    allow_reboot: bool = False,
-) -> None:
-    """`Evacuation.run` for callers that need no queue."""
-    await Evacuation(backend, plan, way, journal, allow_reboot=allow_reboot).run(report)
-
-
 async def finish_evacuation(
     backend: Backend, entry: JournalEntry, report: ProgressCallback
 ) -> None:

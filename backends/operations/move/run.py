@@ -27,7 +27,7 @@ from backends.journal.store import Intent, Journal, JournalEntry, Note
 from backends.model import commands
 from backends.model.cluster import VM, Cluster
 from backends.model.errors import Refused, WorkflowFailed
-from backends.model.plan import Action, ActionKind, Plan
+from backends.model.plan import Action, ActionKind
 from backends.operations.core.measurements import record_result
 from backends.operations.core.preflight import wait_until_safe
 from backends.operations.core.simulation import predict_side_effects
@@ -44,37 +44,12 @@ from backends.operations.core.steps import (
     wait_for,
 )
 from backends.operations.move.failure import failed_move
-from backends.operations.move.start import open_entries, send_moves
 from backends.operations.rescue.hazards import EndangeredCopies, UntrackedCopies
 from backends.operations.rescue.recovery import blocking_migration, is_protected, recover
 from backends.operations.rescue.steps import finish_rescue
 
 IDLE_S = 60.0
 """If the cluster does nothing at all about a move for this long, it will not do it."""
-
-
-async def migrate(
-    backend: Backend,
-    plan: Plan,
-    journal: Journal,
-    report: ProgressCallback,
-    may_restart: Collection[str] = (),
-) -> None:
-    """Carry out the confirmed plan of one VM and verify the result. For several VMs use
-    `MoveQueue`.
-
-    `may_restart`: the VMs whose guests may be restarted if the migration fails. The operator has
-    accepted that, though the plan expects a live migration. Raises `Refused` before the move was
-    sent; `WorkflowFailed`, with the state of the VM, afterwards.
-    """
-    if len(plan.vms) != 1:
-        raise ValueError(f"{len(plan.vms)} VMs in one move")
-    [entry] = open_entries(backend, [plan], journal)
-    try:
-        await send_moves(backend, [entry], [plan], report, may_restart)
-        await complete_migration(backend, entry, report, entry.intent.confirmed)
-    finally:
-        entry.release()
 
 
 async def complete_migration(

@@ -8,11 +8,11 @@ from backends.audit.impact import audit_moves
 from backends.audit.run import audit
 from backends.journal.store import Journal
 from backends.model.audit import PlannedMoves
-from backends.operations.move.run import migrate
 from cluster.operations.test_losses import is_measured
 from lab import Lab
 from support.engine.fixtures import Connect
 from support.waiting import until
+from support.workflow_helpers import migrate
 
 
 @pytest.mark.loss

@@ -15,11 +15,10 @@ from backends.operations.core.proposal import Context
 from backends.operations.core.steps import Stage
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationPlan, EvacuationWay
-from backends.operations.evacuation.run import evacuate
 from backends.operations.unstandby import end_standby, find_returns
 from lab import Lab
 from support.waiting import until
-from support.workflow_helpers import carry_out
+from support.workflow_helpers import carry_out, evacuate
 
 LIVE, COLD, NODE = ("web1", "web2"), "db1", "alpha"
 

@@ -9,7 +9,6 @@ import pytest
 
 from backends.journal.store import Journal
 from backends.model.errors import Refused, WorkflowFailed
-from backends.operations.move.run import migrate
 from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
 from lab import Lab
@@ -18,7 +17,7 @@ from support.engine.acting import copied, foreign_move, moving, to_and_fro
 from support.engine.aftermath import Aftermath
 from support.engine.fixtures import Connect
 from support.waiting import until
-from support.workflow_helpers import carry_out, failure_of, found
+from support.workflow_helpers import carry_out, failure_of, found, migrate
 
 
 @pytest.mark.long

@@ -15,7 +15,6 @@ from backends.model.plan import VerdictKind
 from backends.operations.core.steps import Stage
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.evacuation.run import evacuate
 from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
 from lab import Lab
@@ -23,7 +22,7 @@ from lab.pace import held
 from support.engine.acting import copied, move, moving
 from support.engine.aftermath import Aftermath
 from support.upgrade.fixtures import Connect
-from support.workflow_helpers import carry_out, failure_of, preview_plan
+from support.workflow_helpers import carry_out, evacuate, failure_of, preview_plan
 
 pytestmark = [pytest.mark.lab, pytest.mark.upgrade]
 OLD, NEW = "alpha", "charlie"

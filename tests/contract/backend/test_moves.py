@@ -12,9 +12,8 @@ from backends.model.cluster import Cluster, NodeState, VMState
 from backends.model.errors import CommandFailed, Unknown
 from backends.model.plan import Command, Verdict, VerdictKind
 from backends.operations.core import steps
-from backends.operations.move.run import migrate
 from support.stages.stage import Build, Stage
-from support.workflow_helpers import carry_out
+from support.workflow_helpers import carry_out, migrate
 
 
 async def test_a_migratable_vm_would_go_live(stage: Stage) -> None:

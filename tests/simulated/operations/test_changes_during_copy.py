@@ -12,10 +12,9 @@ from backends.model import commands
 from backends.operations.core.steps import Progress
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.evacuation.run import evacuate
 from backends.operations.rescue.hazards import EndangeredCopies
 from support.waiting import until
-from support.workflow_helpers import cut_short, found, unfinished, written
+from support.workflow_helpers import cut_short, evacuate, found, unfinished, written
 
 VM = "web1"
 

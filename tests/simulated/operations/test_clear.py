@@ -15,7 +15,7 @@ from backends.operations.core.proposal import Context
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.move.clear import propose_clear
-from backends.operations.move.run import clear, migrate
+from backends.operations.move.run import clear
 from backends.operations.resume import resume
 from support.operations.scene import boots, calm, place, rebooted, typed
 from support.waiting import until
@@ -27,6 +27,7 @@ from support.workflow_helpers import (
     found,
     interrupted,
     is_copying,
+    migrate,
     unfinished,
     written,
 )

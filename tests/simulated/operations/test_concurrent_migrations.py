@@ -15,11 +15,9 @@ from backends.model.plan import Command
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.evacuation.run import evacuate
-from backends.operations.move.run import migrate
 from support.operations.scene import HookedWriter, boots, place, rebooted, running_on
 from support.waiting import until
-from support.workflow_helpers import Workflow, carry_out
+from support.workflow_helpers import Workflow, carry_out, evacuate, migrate
 
 
 @pytest.fixture

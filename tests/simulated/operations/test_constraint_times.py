@@ -6,10 +6,9 @@ from backends.journal.store import Journal, constraint_times
 from backends.model import commands
 from backends.model.replace import replace
 from backends.model.text import moment_text
-from backends.operations.move.run import migrate
 from support.app_operator import at_the_app
 from support.operations.scene import calm, place
-from support.workflow_helpers import carry_out, found
+from support.workflow_helpers import carry_out, found, migrate
 
 
 async def test_a_constraint_that_a_move_of_ours_has_left_is_dated(journal: Journal) -> None:

@@ -17,7 +17,6 @@ from backends.operations.core.proposal import Context
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.evacuation.run import evacuate
 from backends.operations.resume import resume
 from backends.operations.unstandby import (
     end_standby,
@@ -31,6 +30,7 @@ from support.workflow_helpers import (
     at,
     carry_out,
     cut_short,
+    evacuate,
     failure_of,
     interrupted,
     unfinished,

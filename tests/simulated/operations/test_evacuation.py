@@ -18,7 +18,7 @@ from backends.operations.core.proposal import Context
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay, Outcome
-from backends.operations.evacuation.run import Evacuation, evacuate
+from backends.operations.evacuation.run import Evacuation
 from backends.operations.resume import describe, resume
 from backends.operations.unstandby import (
     end_standby,
@@ -33,6 +33,7 @@ from support.workflow_helpers import (
     carry_out,
     confirm_and_run,
     cut_short,
+    evacuate,
     failure_of,
     found,
     interrupted,

@@ -16,7 +16,7 @@ from backends.model.cluster import Phase, VMState
 from backends.model.errors import CommandFailed, Refused, WorkflowFailed
 from backends.model.plan import Command, VerdictKind
 from backends.operations.core.steps import Progress, Stage
-from backends.operations.move.run import clear, complete_migration, migrate
+from backends.operations.move.run import clear, complete_migration
 from support.operations.scene import calm
 from support.waiting import until
 from support.workflow_helpers import (
@@ -25,6 +25,7 @@ from support.workflow_helpers import (
     cut_short,
     failure_of,
     found,
+    migrate,
     unfinished,
     written,
 )

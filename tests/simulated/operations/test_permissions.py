@@ -18,10 +18,9 @@ from backends.operations.change.run import make_change
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
 from backends.operations.evacuation.run import Evacuation
-from backends.operations.move.run import migrate
 from backends.operations.rescue.run import RescueMode, rescue
 from backends.operations.unstandby import end_standby
-from support.workflow_helpers import carry_out, failure_of, found, unfinished, written
+from support.workflow_helpers import carry_out, failure_of, found, migrate, unfinished, written
 
 
 class Forbidding(Writer):

@@ -20,15 +20,21 @@ from backends.model.replace import replace
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay, Outcome
-from backends.operations.evacuation.run import evacuate
-from backends.operations.move.run import migrate
 from backends.operations.rescue import steps
 from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
 from backends.operations.resume import resume
 from support.operations.scene import HookedWriter, boots, left_behind, place, rebooted
 from support.waiting import until
-from support.workflow_helpers import carry_out, found, interrupted, unfinished, written
+from support.workflow_helpers import (
+    carry_out,
+    evacuate,
+    found,
+    interrupted,
+    migrate,
+    unfinished,
+    written,
+)
 
 VM = "web1"
 

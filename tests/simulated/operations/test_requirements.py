@@ -20,14 +20,14 @@ from backends.model.findings import Facts, ProbeResult
 from backends.model.replace import replace
 from backends.operations.core.steps import Progress
 from backends.operations.evacuation.plan import plan_evacuation
-from backends.operations.move.run import clear, migrate
+from backends.operations.move.run import clear
 from backends.operations.rescue.absence import PROCESSES, is_absent, nodes_in_doubt
 from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
 from backends.operations.unstandby import end_standby
 from support.operations.scene import boots, left_behind, place, rebooted, running_on
 from support.waiting import until
-from support.workflow_helpers import carry_out, failure_of, found, unfinished, written
+from support.workflow_helpers import carry_out, failure_of, found, migrate, unfinished, written
 
 VM = "web1"
 NO_PROBES = commands.set_option("enable-startup-probes", "false").argv

@@ -16,13 +16,20 @@ from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.evacuation.run import evacuate
 from backends.operations.move.queue import MoveQueue
 from backends.operations.reboot.failback import ReturnOfVMs
 from backends.operations.reboot.plan import plan_rolling_reboot
 from backends.operations.reboot.run import continue_rolling_reboot, rolling_reboot
 from support.operations.scene import boots, left_behind, living, place, rebooted
-from support.workflow_helpers import carry_out, failure_of, found, go_on, stopped_reboot, written
+from support.workflow_helpers import (
+    carry_out,
+    evacuate,
+    failure_of,
+    found,
+    go_on,
+    stopped_reboot,
+    written,
+)
 
 VM = "db-primary"
 """It runs on charlie, and `db-replica` on alpha."""

@@ -11,10 +11,8 @@ from backends.model.errors import Refused
 from backends.model.plan import VerdictKind
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.evacuation.run import evacuate
-from backends.operations.move.run import migrate
 from support.operations.scene import calm, place
-from support.workflow_helpers import carry_out, failure_of, written
+from support.workflow_helpers import carry_out, evacuate, failure_of, migrate, written
 
 
 def silence(backend: SimulatedBackend, for_s: float) -> None:

@@ -24,7 +24,6 @@ from backends.operations.core.protection import protections
 from backends.operations.core.safeguards import plan_safeguards
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.move.proposal import propose_move
-from backends.operations.move.run import migrate
 from backends.operations.rescue.supervision import supervise
 from backends.operations.resume import find_interrupted, resume
 from backends.operations.runner import run_proposal
@@ -34,6 +33,7 @@ from support.workflow_helpers import (
     failure_of,
     found,
     is_copying,
+    migrate,
     migrate_supervised,
     unfinished,
     written,

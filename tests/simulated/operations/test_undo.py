@@ -11,11 +11,10 @@ from backends.model.change import ChangeKind
 from backends.model.cluster import VMState
 from backends.operations.core.proposal import Context
 from backends.operations.move.queue import MoveQueue
-from backends.operations.move.run import migrate
 from backends.operations.undo import past_actions, propose_undo
 from simulated.operations.test_changes import make
 from support.operations.scene import boots, calm, rebooted
-from support.workflow_helpers import carry_out, confirm_and_run, found
+from support.workflow_helpers import carry_out, confirm_and_run, found, migrate
 
 
 async def undo(backend: Backend, journal: Journal) -> None:

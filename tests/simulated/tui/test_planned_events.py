@@ -13,10 +13,9 @@ from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model import commands
 from backends.operations.fence_test import plan_fence_test, prove_fencing
-from backends.operations.move.run import migrate
 from support.operations.scene import calm, running_on
 from support.waiting import until
-from support.workflow_helpers import carry_out
+from support.workflow_helpers import carry_out, migrate
 from tui.session.events import SessionEvents
 
 

@@ -17,14 +17,13 @@ from backends.model import commands
 from backends.model.cluster import Migration, VMState
 from backends.model.errors import WorkflowFailed
 from backends.operations.core.steps import Progress
-from backends.operations.move.run import migrate
 from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
 from backends.operations.resume import resume
 from lab import Lab
 from support.paths import ROOT
 from support.waiting import PATIENCE_S, until
-from support.workflow_helpers import Workflow, carry_out, found, interrupted
+from support.workflow_helpers import Workflow, carry_out, found, interrupted, migrate
 
 
 async def killed(lab: Lab, directory: Path, act: str, point: str, what: str = "web2") -> None:

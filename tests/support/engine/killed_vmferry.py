@@ -18,13 +18,12 @@ from backends.clusters.ssh import Login
 from backends.journal.store import Journal
 from backends.model.plan import Command
 from backends.operations.core.steps import Progress, Stage
-from backends.operations.move.run import migrate
 from backends.operations.reboot.plan import plan_rolling_reboot
 from backends.operations.reboot.run import rolling_reboot
 from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
 from support.engine.acting import copied
-from support.workflow_helpers import carry_out, migrate_supervised
+from support.workflow_helpers import carry_out, migrate, migrate_supervised
 
 MIDDLE = 30.0
 

@@ -352,10 +352,10 @@ def test_names_on_disk_stay() -> None:
     ]
     assert fields(RollingReboot) == [
         *("nodes", "mark", "command", "pauses", "restarted", "shut_down", "accepted"),
-        *("left_out", "protect", "targets"),
+        *("left_out", "protect", "targets", "policy", "starts", "voters", "without_libvirt"),
     ]
     assert fields(BlockedOperation) == [
-        *("vm", "id", "on_fail", "created"),
+        *("vm", "id", "on_fail", "created", "timeouts", "parameters"),
     ]
     assert fields(Closed) == ["at", "outcome"]
     assert fields(Fingerprint) == ["nodes", "operations"]
@@ -367,5 +367,6 @@ def test_names_on_disk_stay() -> None:
         *("maintenance", "end maintenance", "unmanage", "manage"),
         *("node maintenance", "end node maintenance"),
         *("cluster maintenance", "end cluster maintenance", "confirm fencing", "fence test"),
+        "supervise",
     }
     assert {each.value for each in When} == {"now", "at its next stop"}

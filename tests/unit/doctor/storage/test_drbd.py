@@ -27,11 +27,9 @@ from backends.model.findings import Effect, Finding, State
 from backends.model.plan import VerdictKind
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay, Outcome
-from backends.operations.evacuation.run import evacuate
-from backends.operations.move.run import migrate
 from support.storage.cases import Outputs, answer, bad, context, disk, places
 from support.storage.replicas import BELOW, DISK, on_drbd, split
-from support.workflow_helpers import written
+from support.workflow_helpers import evacuate, migrate, written
 
 
 def test_the_json_of_9_is_understood() -> None:
