@@ -115,14 +115,13 @@ def _began_here(cluster: Cluster, entry: JournalEntry) -> bool | None:
         return cluster.vm(intent.vm) is not None
     if intent.rolling_reboot is not None:
         return is_marked(cluster, intent)
-    if intent.fingerprint is not None and intent.fingerprint.operations:
-        fits = _left_a_trace(cluster, intent)
-    else:  # format 1 recorded no more than the VMs concerned
+    if intent.fingerprint is None or not intent.fingerprint.operations:
+        # Format 1 recorded no more than the VMs concerned, whose history a move replaces.
         has_node = intent.source is None or cluster.node(intent.source) is not None
-        fits = has_node and (not intent.vm or cluster.vm(intent.vm) is not None)
-    if not fits or not intent.recorded:
-        return fits
-    vms = filter(None, map(cluster.vm, {each[0] for each in intent.recorded}))
+        return has_node and (not intent.vm or cluster.vm(intent.vm) is not None)
+    if not _left_a_trace(cluster, intent):
+        return False
+    vms = filter(None, map(cluster.vm, (intent.vm, *(each.vm for each in intent.evacuees))))
     times = (operation.at or 0.0 for vm in vms for operation in vm.history)
     return any(abs(at - entry.lines[-1].at) < _SAME_TIME_S for at in times) or None
 

@@ -109,13 +109,10 @@ async def test_two_nodes_with_one_vm_are_recognized_by_what_the_move_left(journa
         entry.release()
 
 
-@pytest.mark.parametrize("first_format", [False, True])
 async def test_a_twin_that_made_the_same_move_later_finishes_it_only_after_asking(
-    journal: Journal, first_format: bool
+    journal: Journal,
 ) -> None:
-    path = leave_a_move_open(cluster_of(400), journal)
-    if first_format:
-        without_fingerprint(path)
+    leave_a_move_open(cluster_of(400), journal)
     twin = cluster_of(1)
     twin.world.execute(commands.move("web1", "bravo").argv)
     twin.world.advance(600)
