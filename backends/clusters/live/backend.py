@@ -78,7 +78,7 @@ class LiveBackend(Backend):
         """By the id of the VM, as `_domains` is."""
         self._silence: StaleSource | None = None
         self._pacemaker: Cluster | None = None
-        self._joined = MergeCache()
+        self._merge_cache = MergeCache()
         self._sightings = Sightings()
         self._rested_at = 0.0
         self._later: asyncio.TimerHandle | None = None
@@ -86,7 +86,7 @@ class LiveBackend(Backend):
     def _connect(self) -> None:
         self._host_pool = HostPool(self._hosts, self._login, self.commands)
         self._pacemaker_watcher = PacemakerWatcher(
-            self._host_pool, self.agents, self._watch, self._heard, self._lost
+            self._host_pool, self.agents, self._watch, self._take_state, self._mark_stale
         )
         self._watchers: dict[str, Watcher] = {}
         self._wants_events = False
@@ -117,7 +117,7 @@ class LiveBackend(Backend):
         try:
             await self._host_pool.start_with(self._pacemaker_watcher.open)
         except BaseException:
-            await self._let_go()
+            await self._disconnect()
             self._connect()  # so that the next attempt starts afresh
             raise
         self._tasks += map(asyncio.create_task, (self._listen(), self._listen_to_libvirt()))
@@ -139,9 +139,9 @@ class LiveBackend(Backend):
 
     async def close(self) -> None:
         self._states.close()
-        await self._let_go()
+        await self._disconnect()
 
-    async def _let_go(self) -> None:
+    async def _disconnect(self) -> None:
         await cancel(*self._tasks, *self._following.values())
         if self._later is not None:
             self._later.cancel()
@@ -157,10 +157,10 @@ class LiveBackend(Backend):
         await self._pacemaker_watcher.read_now()
 
     async def predict(self, vms: Sequence[str], nodes: Sequence[str]) -> Mapping[str, Prediction]:
-        found: dict[str, Prediction] = {}
+        predictions: dict[str, Prediction] = {}
         async for some in self.predict_each(vms, nodes):
-            found |= some
-        return found
+            predictions |= some
+        return predictions
 
     def predict_each(
         self, vms: Sequence[str], nodes: Sequence[str]
@@ -171,9 +171,9 @@ class LiveBackend(Backend):
         self, vms: Sequence[str], nodes: Sequence[str]
     ) -> Mapping[str, Mapping[str, Prediction]]:
         kept = ids_kept_by_moves(self.cluster, vms)
-        known = await self._questions.predict_separately(vms, nodes, kept)
-        rest = [vm for vm in vms if vm not in known]
-        return {**known, **await super().predict_separately(rest, nodes)}
+        predictions = await self._questions.predict_separately(vms, nodes, kept)
+        rest = [vm for vm in vms if vm not in predictions]
+        return {**predictions, **await super().predict_separately(rest, nodes)}
 
     async def simulate(self, commands: Sequence[Command]) -> tuple[Action, ...]:
         self._require_supported()
@@ -237,11 +237,11 @@ class LiveBackend(Backend):
         if node not in self._watchers:
             host = self._host_pool.host(node)
             self._watchers[node] = Watcher(
-                host, node, self._sampled, lambda: self._wants_events, len(self._watchers)
+                host, node, self._take_sample, lambda: self._wants_events, len(self._watchers)
             )
             self._tasks.append(asyncio.create_task(self._watchers[node].run()))
 
-    def _heard(self, reading: PacemakerState) -> None:
+    def _take_state(self, reading: PacemakerState) -> None:
         self._silence = None
         before, self._pacemaker = self._pacemaker, reading.cluster
         for node in self._pacemaker.nodes:
@@ -254,7 +254,7 @@ class LiveBackend(Backend):
             self._watchers[name].wake()
         self._publish()
 
-    def _lost(self, error: VmferryError) -> None:
+    def _mark_stale(self, error: VmferryError) -> None:
         since = self._silence.since if self._silence else time.time()
         self._silence = StaleSource("pacemaker", error.where, since, error.what)
         self._publish()
@@ -310,7 +310,7 @@ class LiveBackend(Backend):
         self._domains = domains.by_vm(vms, self._names)
         self._huge_pages = {vm.id: files[vm.config] for vm in vms if vm.config in files}
 
-    def _sampled(self) -> None:
+    def _take_sample(self) -> None:
         """Merge a node's new statistics now, or after the pause that follows a merge, together with
         those of other nodes. Otherwise each of many nodes would cause a merge of the whole cluster.
         """
@@ -337,7 +337,7 @@ class LiveBackend(Backend):
             self._progress,
             self._silence,
             before,
-            self._joined,
+            self._merge_cache,
             self._huge_pages,
         )
         cluster = self._sightings.add_to(cluster, views, before)

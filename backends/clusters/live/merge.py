@@ -43,27 +43,27 @@ class Progress(Struct, frozen=True):
     job: Job | None = None
 
 
-Said = tuple[tuple[str, Domain], ...]
+DomainsByNode = tuple[tuple[str, Domain], ...]
 """What libvirt reports of the domains of one name: pairs of a node and its domain."""
 
 
 class MergedVM(Struct, frozen=True):
     """One VM of the last merge. `vm`: Pacemaker's part. `name`: the domain's name, where known.
-    `said`: libvirt's part. `whole`: the merged VM."""
+    `reported`: libvirt's part. `merged`: the merged VM."""
 
     vm: VM
     name: str | None
-    said: Said
-    whole: VM
+    reported: DomainsByNode
+    merged: VM
 
 
 @dataclass(slots=True)
 class MergeCache:
-    """The last merge. `halves`: by the VM's id. They are valid only while `among` is the same: the
+    """The last merge. `vms`: by the VM's id. They are valid only while `scope` is the same: the
     live nodes, the sampled nodes, and who uses huge pages."""
 
-    among: tuple[object, ...] = ()
-    halves: dict[str, MergedVM] = field(default_factory=dict)
+    scope: tuple[object, ...] = ()
+    vms: dict[str, MergedVM] = field(default_factory=dict)
 
 
 def merge(
@@ -73,14 +73,14 @@ def merge(
     progress: Mapping[str, Progress],
     silence: StaleSource | None,
     before: Cluster | None = None,
-    joined: MergeCache | None = None,
+    cache: MergeCache | None = None,
     on_huge_pages: Mapping[str, bool] = _NONE,
 ) -> Cluster:
     """Merge both into one cluster state.
 
     `domains`: the domain name of each VM, where known. `progress`: of each VM that migrates.
     `silence`: since when and why no node answers for Pacemaker. `before`: the previous state; a
-    guest keeps its size from it when its libvirt stops answering. `joined`: the last merge, which
+    guest keeps its size from it when its libvirt stops answering. `cache`: the last merge, which
     is updated in place. `on_huge_pages`: whether a VM uses huge pages, where known.
 
     Nodes and VMs that equal those of `before` are the same objects, so that nobody needs to compare
@@ -97,18 +97,18 @@ def merge(
     alive = tuple(
         n.name for n in pacemaker.nodes if n.state not in LOST and n.kind is not NodeKind.GUEST
     )
-    before, joined = before or Cluster(), joined or MergeCache()
-    if joined.among != (among := (alive, tuple(samples), on_huge_pages)):
-        joined.among, joined.halves = among, {}
-    said = _by_domain(samples)
-    earlier, joined.halves = joined.halves, {}
+    before, cache = before or Cluster(), cache or MergeCache()
+    if cache.scope != (scope := (alive, tuple(samples), on_huge_pages)):
+        cache.scope, cache.vms = scope, {}
+    reported = _index_domains(samples)
+    earlier, cache.vms = cache.vms, {}
     for vm in pacemaker.vms:
         name = domains.get(vm.id) or vm.domain
-        seen, last = said.get(name or vm.id, ()), earlier.get(vm.id)
-        if last is None or last.vm is not vm or last.name != name or last.said != seen:
+        seen, last = reported.get(name or vm.id, ()), earlier.get(vm.id)
+        if last is None or last.vm is not vm or last.name != name or last.reported != seen:
             huge = on_huge_pages.get(vm.id)
             last = _merge_vm(vm, name, huge, seen, alive, samples, before.vm(vm.id))
-        joined.halves[vm.id] = last
+        cache.vms[vm.id] = last
     stale = tuple(
         StaleSource("libvirt", node.name, libvirt.since or 0.0, libvirt.reason or "")
         for node in pacemaker.nodes
@@ -117,14 +117,14 @@ def merge(
     return replace(
         pacemaker,
         nodes=tuple(
-            _node(node, views.get(node.name, _UNKNOWN), samples, before.node(node.name))
+            _merge_node(node, views.get(node.name, _UNKNOWN), samples, before.node(node.name))
             for node in pacemaker.nodes
         ),
-        vms=tuple([halves.whole for halves in joined.halves.values()]),
+        vms=tuple([each.merged for each in cache.vms.values()]),
         migrations=tuple(
             track_passes(
                 before.migration(m.vm),
-                _migration(m, joined.halves[m.vm].whole, samples, progress.get(m.vm)),
+                _merge_migration(m, cache.vms[m.vm].merged, samples, progress.get(m.vm)),
             )
             for m in pacemaker.migrations
         ),
@@ -132,46 +132,52 @@ def merge(
     )
 
 
-def _node(node: Node, view: NodeSample, samples: Mapping[str, Sample], known: Node | None) -> Node:
+def _merge_node(
+    node: Node, view: NodeSample, samples: Mapping[str, Sample], previous: Node | None
+) -> Node:
     sample = samples.get(node.name)
-    now = replace(
+    merged = replace(
         node,
         hypervisor=view.hypervisor,
         cpus=sample.cpus if sample else None,
         cpu_percent=sample.cpu_percent if sample else None,
         memory_bytes=sample.memory_bytes if sample else None,
-        memory_used_bytes=_coarse(sample.memory_used_bytes) if sample else None,
+        memory_used_bytes=_round_memory(sample.memory_used_bytes) if sample else None,
         free_huge_pages_bytes=sample.free_huge_pages_bytes if sample else None,
     )
-    return known if known is not None and known == now else now
+    return previous if previous is not None and previous == merged else merged
 
 
-def _coarse(used_bytes: int | None) -> int | None:
+def _round_memory(used_bytes: int | None) -> int | None:
     """Round down to 16 MiB: smaller changes would redraw the screen with no visible effect."""
     return None if used_bytes is None else used_bytes >> 24 << 24
 
 
-def _by_domain(samples: Mapping[str, Sample]) -> dict[str, Said]:
-    said: dict[str, list[tuple[str, Domain]]] = defaultdict(list)
+def _index_domains(samples: Mapping[str, Sample]) -> dict[str, DomainsByNode]:
+    reported: dict[str, list[tuple[str, Domain]]] = defaultdict(list)
     for node, sample in samples.items():
         for name, domain in sample.domains.items():
-            said[name].append((node, domain))
-    return {name: tuple(each) for name, each in said.items()}
+            reported[name].append((node, domain))
+    return {name: tuple(each) for name, each in reported.items()}
 
 
 def _merge_vm(
     vm: VM,
     name: str | None,
     on_huge_pages: bool | None,
-    said: Said,
+    reported: DomainsByNode,
     alive: Sequence[str],
     sampled: Collection[str],
-    known: VM | None,
+    previous: VM | None,
 ) -> MergedVM:
-    seen = dict(said)
-    found = _correct_stopped(vm, alive, sampled, seen, name)
-    whole = replace(_with_libvirt(found, sampled, seen, name, known), on_huge_pages=on_huge_pages)
-    return MergedVM(vm, name, said, known if known is not None and known == whole else whole)
+    seen = dict(reported)
+    corrected = _correct_stopped(vm, alive, sampled, seen, name)
+    merged = replace(
+        _with_libvirt(corrected, sampled, seen, name, previous), on_huge_pages=on_huge_pages
+    )
+    return MergedVM(
+        vm, name, reported, previous if previous is not None and previous == merged else merged
+    )
 
 
 def _correct_stopped(
@@ -190,10 +196,10 @@ def _correct_stopped(
         return vm
     unmanaged = vm.maintenance or not vm.managed
     absent = {node for node in alive if vm.history and _is_absent(vm, node)}
-    open_ = [node for node in alive if unmanaged or node not in absent]
+    candidates = [node for node in alive if unmanaged or node not in absent]
     states = {
         node: domain.state
-        for node in open_
+        for node in candidates
         if name is not None
         and (domain := seen.get(node)) is not None
         and domain.state is not DomainState.OFF
@@ -203,7 +209,7 @@ def _correct_stopped(
     if len(places) == 1:
         return replace(vm, state=VMState.RUNNING, node=places[0])
     asked = unmanaged or any(operation.pending for operation in vm.history)
-    silent = [n for n in open_ if n not in absent and (name is None or n not in sampled)]
+    silent = [n for n in candidates if n not in absent and (name is None or n not in sampled)]
     return replace(vm, state=VMState.UNKNOWN) if places or (asked and silent) else vm
 
 
@@ -218,19 +224,23 @@ def _is_absent(vm: VM, node: str) -> bool:
     )
 
 
-def _sized(vm: VM, known: VM | None) -> VM:
+def _keep_size(vm: VM, previous: VM | None) -> VM:
     """Use the last known size where libvirt reports none now."""
-    if vm.node is None or known is None:
+    if vm.node is None or previous is None:
         return vm
-    memory_bytes = vm.memory_bytes if vm.memory_bytes is not None else known.memory_bytes
-    return replace(vm, vcpus=known.vcpus, memory_bytes=memory_bytes)
+    memory_bytes = vm.memory_bytes if vm.memory_bytes is not None else previous.memory_bytes
+    return replace(vm, vcpus=previous.vcpus, memory_bytes=memory_bytes)
 
 
 def _with_libvirt(
-    vm: VM, sampled: Collection[str], seen: Mapping[str, Domain], name: str | None, known: VM | None
+    vm: VM,
+    sampled: Collection[str],
+    seen: Mapping[str, Domain],
+    name: str | None,
+    previous: VM | None,
 ) -> VM:
     if vm.node not in sampled:
-        return replace(_sized(vm, known), domain=name)
+        return replace(_keep_size(vm, previous), domain=name)
     domain = seen.get(vm.node or "")
     if domain is None:
         # Pacemaker may be a monitor interval behind. An uncertain name proves nothing.
@@ -239,7 +249,7 @@ def _with_libvirt(
     return replace(
         vm,
         domain=domain.name,
-        state=_state(vm, domain),
+        state=_merge_state(vm, domain),
         vcpus=domain.vcpus,
         memory_bytes=domain.memory_bytes or vm.memory_bytes,
         cpu_percent=domain.cpu_percent,
@@ -247,13 +257,13 @@ def _with_libvirt(
     )
 
 
-def _state(vm: VM, domain: Domain) -> VMState:
+def _merge_state(vm: VM, domain: Domain) -> VMState:
     if vm.state is VMState.RUNNING and domain.state is DomainState.PAUSED:
         return VMState.PAUSED
     return vm.state
 
 
-def _migration(
+def _merge_migration(
     migration: Migration, vm: VM, samples: Mapping[str, Sample], progress: Progress | None
 ) -> Migration:
     if progress is None:
@@ -294,17 +304,17 @@ def affected_nodes(before: Cluster | None, after: Cluster) -> frozenset[str]:
     """
     if before is None:
         return frozenset()
-    names = {node.name for node in _changed(before.nodes, after.nodes)}
-    for vm in _changed(before.vms, after.vms):
+    names = {node.name for node in _find_changes(before.nodes, after.nodes)}
+    for vm in _find_changes(before.vms, after.vms):
         names.update(vm.nodes)
-    for migration in _changed(before.migrations, after.migrations):
+    for migration in _find_changes(before.migrations, after.migrations):
         names.update(filter(None, (migration.source, migration.target)))
     return frozenset(names)
 
 
-def _changed(before: Collection[T], after: Collection[T]) -> set[T]:
+def _find_changes(before: Collection[T], after: Collection[T]) -> set[T]:
     """Items that only one of them has. Identical objects are left out first, because they need no
     comparison."""
-    kept = set(map(id, before)) & set(map(id, after))
-    old, new = ({each for each in some if id(each) not in kept} for some in (before, after))
+    identical = set(map(id, before)) & set(map(id, after))
+    old, new = ({each for each in some if id(each) not in identical} for some in (before, after))
     return old ^ new

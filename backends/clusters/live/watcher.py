@@ -51,8 +51,8 @@ the scheduler slow down a read, and a longer pause would then delay the next cha
 class PacemakerWatcher:
     """Reads Pacemaker through one node after each change, and fails over to another node.
 
-    `met` is called with the name of each member node before the first read, so that connections to
-    them open meanwhile; `heard` with each state that was read; `lost` with the error when no
+    `on_member` is called with the name of each member node before the first read, so that connections to
+    them open meanwhile; `on_state` with each state that was read; `on_error` with the error when no
     current state can be read.
     """
 
@@ -60,21 +60,21 @@ class PacemakerWatcher:
         self,
         host_pool: HostPool,
         agents: Agents,
-        met: Callable[[str], None],
-        heard: Callable[[PacemakerState], None],
-        lost: Callable[[VmferryError], None],
+        on_member: Callable[[str], None],
+        on_state: Callable[[PacemakerState], None],
+        on_error: Callable[[VmferryError], None],
     ) -> None:
         self._host_pool = host_pool
         self._agents = agents
-        self._met = met
-        self._heard = heard
-        self._lost = lost
+        self._on_member = on_member
+        self._on_state = on_state
+        self._on_error = on_error
         self._changed = asyncio.Event()
-        self._heard_somebody = asyncio.Event()
+        self._has_host = asyncio.Event()
         self._host: Host | None = None
         self._reading: PacemakerState | None = None
-        self._heard_at = 0.0
-        self._told: CibVersion | None = None
+        self._last_line_at = 0.0
+        self._announced_version: CibVersion | None = None
         self._read_at = 0.0
         self._reads = 0
 
@@ -87,7 +87,7 @@ class PacemakerWatcher:
         while self._host is None and time.monotonic() < end:
             with suppress(TimeoutError):
                 async with asyncio.timeout(end - time.monotonic()):
-                    await self._heard_somebody.wait()
+                    await self._has_host.wait()
         return self.host
 
     @property
@@ -105,13 +105,13 @@ class PacemakerWatcher:
 
     async def open(self, host: Host) -> None:
         """Start with this host, and find out which node it is. Raises what `fetch_state` raises."""
-        introduction = asyncio.create_task(ask_node_names(host, self._host_pool, self._met))
+        introduction = asyncio.create_task(ask_node_names(host, self._host_pool, self._on_member))
         try:
             reading = await self._read(host)
             node = await introduction
         finally:
             await cancel(introduction)
-        self._take(host, replace(reading, host=node) if node else reading)
+        self._publish(host, replace(reading, host=node) if node else reading)
 
     def look(self) -> None:
         """Read soon, because vmferry has changed something."""
@@ -120,8 +120,8 @@ class PacemakerWatcher:
     async def read_now(self) -> None:
         """Read at once. Raises what `active_host` and `fetch_state` raise."""
         host = await self.active_host()
-        self._take(host, await self._read(host))
-        self._consider()
+        self._publish(host, await self._read(host))
+        self._read_if_outdated()
 
     async def run(self) -> None:
         """Watch for changes and read them, until cancelled."""
@@ -129,74 +129,76 @@ class PacemakerWatcher:
         while True:
             try:
                 if self._host is None:
-                    self._take(*await self._fail_over())
+                    self._publish(*await self._fail_over())
                 failures = 0
                 await self._listen(self.host)
             except VmferryError as error:
                 self._host = None
-                self._heard_somebody.clear()
-                self._lost(error)
+                self._has_host.clear()
+                self._on_error(error)
                 await asyncio.sleep(min(SHORTEST_PAUSE_S * failures, LONGEST_PAUSE_S))
                 failures += 1
 
     async def _listen(self, host: Host) -> None:
-        self._heard_at = time.monotonic()
+        self._last_line_at = time.monotonic()
         async with host.stream(polling.COMMAND) as lines:
             await until_one_ends(
-                self._hear(host, lines), self._read_if_silent(host), self._read_on_change(host)
+                self._read_lines(host, lines),
+                self._read_if_silent(host),
+                self._read_on_change(host),
             )
 
-    async def _hear(self, host: Host, lines: AsyncIterator[str]) -> None:
+    async def _read_lines(self, host: Host, lines: AsyncIterator[str]) -> None:
         async for line in lines:
-            self._heard_at = time.monotonic()
-            self._take_in(line)
+            self._last_line_at = time.monotonic()
+            self._handle_line(line)
         raise TimedOut("it no longer sends anything", where=host.name)
 
-    def _take_in(self, line: str) -> None:
+    def _handle_line(self, line: str) -> None:
         if line.startswith(polling.SIGN_OF_LIFE):
             return
         version = polling.parse_version(line)
         if version is None:
             self._changed.set()
         else:
-            self._told = version
-            self._consider()
+            self._announced_version = version
+            self._read_if_outdated()
 
-    def _consider(self) -> None:
+    def _read_if_outdated(self) -> None:
         """Read again if the watch has reported an unknown version. During a read this waits for its
         result, which may already have that version."""
-        if self._told is None or self._reads:
+        if self._announced_version is None or self._reads:
             return
-        told, self._told = self._told, None
-        if told != self.reading.cib.version:
+        version, self._announced_version = self._announced_version, None
+        if version != self.reading.cib.version:
             self._changed.set()
 
     async def _read_if_silent(self, host: Host) -> None:
-        missed, heard_at, answered_bytes = 0, self._heard_at, host.answered_bytes
+        missed, last_line_at, answered_bytes = 0, self._last_line_at, host.answered_bytes
         while True:
             limit_s = SILENT_AFTER_S * host.pace.factor
-            silent_in_s = self._heard_at + limit_s - time.monotonic()
-            if silent_in_s > 0 or self._heard_at != heard_at:
+            silent_in_s = self._last_line_at + limit_s - time.monotonic()
+            if silent_in_s > 0 or self._last_line_at != last_line_at:
                 missed = 0
             elif host.answering and host.answered_bytes != answered_bytes:
                 missed = max(0, missed - 1)  # its lines wait behind a large answer
             elif missed == MOST_MISSED:
-                silent_s = time.monotonic() - self._heard_at
+                silent_s = time.monotonic() - self._last_line_at
                 raise TimedOut(f"it sent nothing for {silent_s:.0f} s", where=host.name)
             else:
                 missed += 1
-            heard_at, answered_bytes = self._heard_at, host.answered_bytes
+            last_line_at, answered_bytes = self._last_line_at, host.answered_bytes
             if silent_in_s <= 0:
                 self._changed.set()
                 silent_in_s = limit_s
-                self._say_how_old(host)
+                self._report_delay(host)
             await asyncio.sleep(silent_in_s)
 
-    def _say_how_old(self, host: Host) -> None:
+    def _report_delay(self, host: Host) -> None:
         """Report a node that is not given up, but has sent no whole line or answer for too long."""
-        behind_s = time.monotonic() - max(self._heard_at, self._read_at)
+        behind_s = time.monotonic() - max(self._last_line_at, self._read_at)
         if behind_s > (MOST_MISSED + 1) * SILENT_AFTER_S * host.pace.factor:
-            self._lost(TimedOut("its answer is still incomplete", where=host.name))
+            self._on_error(TimedOut("its answer is still incomplete", where=host.name))
 
     async def _read_on_change(self, host: Host) -> None:
         took_s: deque[float] = deque(maxlen=RECENT_READS)
@@ -205,8 +207,8 @@ class PacemakerWatcher:
             await asyncio.sleep(COALESCE_S)
             self._changed.clear()
             started = time.monotonic()
-            self._take(host, reading := await self._read(host))
-            self._consider()
+            self._publish(host, reading := await self._read(host))
+            self._read_if_outdated()
             took_s.append((time.monotonic() - started) / reading.attempts)
             await asyncio.sleep(REST_FACTOR * min(took_s))
 
@@ -217,14 +219,14 @@ class PacemakerWatcher:
         finally:
             self._reads -= 1
 
-    def _take(self, host: Host, reading: PacemakerState) -> None:
+    def _publish(self, host: Host, reading: PacemakerState) -> None:
         self._host = host
         self._reading = reading
         self._read_at = time.monotonic()
         if not reading.proven:
             self._changed.set()
-        self._heard_somebody.set()
-        self._heard(reading)
+        self._has_host.set()
+        self._on_state(reading)
 
     async def _fail_over(self) -> tuple[Host, PacemakerState]:
         """The first node that answers. Raises the error of the last one that did not."""

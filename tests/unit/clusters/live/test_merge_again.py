@@ -86,4 +86,4 @@ def test_what_is_as_it_was_in_both_halves_is_the_same_object_and_what_is_not_is_
     gone = after(again, unmanaged, *busier[:2])
     assert gone.vms[2].state is VMState.UNKNOWN, "libvirt does not know it any more"
     assert after(gone, replace(unmanaged, vms=unmanaged.vms[:1]), *busier).vms == again.vms[:1]
-    assert so_far.halves.keys() == {"web1"}
+    assert so_far.vms.keys() == {"web1"}
