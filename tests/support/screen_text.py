@@ -5,9 +5,12 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from rich.style import Style
 from textual.app import App
 
 from support.waiting import PATIENCE_S, until
+from widgets.base.lines import Background, Line
+from widgets.base.marks import Tone
 
 
 def lines(app: App[None]) -> list[str]:
@@ -41,3 +44,12 @@ def percentages(line: str) -> Iterator[int]:
     """The numbers before a percent sign."""
     for found in re.finditer(r"(\d+) ?%", line):
         yield int(found[1])
+
+
+def plain_look(tone: Tone, ground: Background) -> Style:
+    """Styles without any colour."""
+    return Style()
+
+
+def text_of(line: Line) -> str:
+    return "".join(segment.text for segment in line)

@@ -36,11 +36,6 @@ StyleLookup: TypeAlias = Callable[[Tone, Background], Style]
 Span: TypeAlias = tuple[str, Tone]
 
 
-def plain_look(tone: Tone, ground: Background) -> Style:
-    """Styles without any colour."""
-    return Style()
-
-
 Line: TypeAlias = list[Segment]
 """One line of a card or header: segments, which are cheaper to make than a `Strip`."""
 
@@ -90,10 +85,6 @@ def _fitting_text(text: str, room: int) -> tuple[str, int]:
 def _anew(text: str, room: int) -> tuple[str, int]:
     text = cut(escape_control(text), room)
     return text, cell_len(text)
-
-
-def text_of(line: Line) -> str:
-    return "".join(segment.text for segment in line)
 
 
 def changed_spans(before: Sequence[Segment], now: Sequence[Segment]) -> Iterator[tuple[int, int]]:

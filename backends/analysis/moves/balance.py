@@ -14,7 +14,7 @@ from backends.model.replace import replace
 
 MOST_PROPOSALS = 5
 LEAST_GAIN = 0.002
-"""The smallest reduction of `imbalance` that is worth a migration."""
+"""The smallest reduction of `_imbalance` that is worth a migration."""
 FULL = 0.9
 """No proposal fills more than this share of a node's memory."""
 
@@ -76,15 +76,8 @@ class _Load(Struct, frozen=True):
         return replace(self, memory=memory, cores=self.cores + sign * (_work(vm) or 0.0))
 
 
-def imbalance(cluster: Cluster) -> float:
-    """How unevenly the nodes are used: 0 if all use the same share of memory and of CPU.
-
-    This is the variance of both shares, over the nodes that can host VMs and whose usage is known.
-    """
-    return _imbalance(_loads(cluster))
-
-
 def _imbalance(loads: Mapping[str, _Load]) -> float:
+    """The variance of the nodes' shares of memory and of CPU: 0 if all are used alike."""
     if not loads:
         return 0.0
     total = 0.0

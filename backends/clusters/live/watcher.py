@@ -51,9 +51,9 @@ the scheduler slow down a read, and a longer pause would then delay the next cha
 class PacemakerWatcher:
     """Reads Pacemaker through one node after each change, and fails over to another node.
 
-    `on_member` is called with the name of each member node before the first read, so that connections to
-    them open meanwhile; `on_state` with each state that was read; `on_error` with the error when no
-    current state can be read.
+    `on_member` is called with the name of each member node before the first read, so that
+    connections to them open meanwhile; `on_state` with each state that was read; `on_error` with
+    the error when no current state can be read.
     """
 
     def __init__(

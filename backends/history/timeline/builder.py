@@ -78,19 +78,6 @@ class UngroupedTimeline(Struct, frozen=True):
         return grouped(self.entries, causes, quiet)
 
 
-def build_timeline(
-    inputs: Sequence[TransitionInput], fencings: Sequence[Entry] = ()
-) -> tuple[Entry, ...]:
-    """The entries between the first and the last of these inputs, sorted by time.
-
-    `fencings`: the fencing history. For the nodes that it says were fenced, no fencing is derived
-    from the inputs. Causes are found by the order of events alone; `explain_timeline` also asks the
-    scheduler.
-    """
-    found = ungrouped_timeline(inputs, fencings)
-    return found.grouped(found.causes())
-
-
 def ungrouped_timeline(
     inputs: Sequence[TransitionInput],
     fencings: Sequence[Entry] = (),

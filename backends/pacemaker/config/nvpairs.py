@@ -18,7 +18,6 @@ from backends.pacemaker.config.upgrade import Upgrade
 from backends.pacemaker.xml import number
 
 INFINITY = 1_000_000
-_COLOURS = ("red", "yellow", "green")
 
 
 def score_of(text: str | None) -> int | None:

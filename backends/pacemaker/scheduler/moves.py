@@ -252,11 +252,6 @@ def _document(text: bytes, status: int, stderr: bytes) -> etree._Element:
     return root
 
 
-def parse_actions(text: bytes) -> tuple[Action, ...]:
-    """The actions of one simulation, in the scheduler's order. Raises `BadAnswer`."""
-    return tuple(_actions(_document(text, 0, b"")))
-
-
 def _actions(root: etree._Element) -> Iterator[Action]:
     for element in root.iterfind("actions/node_action"):
         if element.get("task", _FENCES) in _HARMLESS:

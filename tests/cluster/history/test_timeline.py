@@ -15,10 +15,10 @@ from backends.clusters.ssh import HostPool, Login
 from backends.command_log import CommandLog
 from backends.history.backend import PastBackend
 from backends.history.remote import NodeHistory
-from backends.history.timeline.builder import build_timeline
 from backends.model.timeline import Entry
 from lab.lab import Lab
 from lab.system import wait
+from support.history.timeline import build_timeline
 from support.history.witness import NEAR_S, Seen, as_seen, calm, seen
 
 WHO = "root (with crm_(resource|standby|attribute) )?on (alpha|bravo|charlie)"

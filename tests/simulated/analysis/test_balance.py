@@ -7,7 +7,13 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backends.analysis.moves.balance import MOST_PROPOSALS, best_target, imbalance, proposals
+from backends.analysis.moves.balance import (
+    MOST_PROPOSALS,
+    _imbalance,
+    _loads,
+    best_target,
+    proposals,
+)
 from backends.analysis.moves.queue import Move
 from backends.clusters.simulated import SimulatedBackend
 from backends.model.cluster import (
@@ -226,3 +232,11 @@ async def test_on_a_cluster_every_proposal_is_live() -> None:
         for move in moves:
             verdict = (await backend.preview([move.vm], [move.node]))[move.node]
             assert not verdict.reboots
+
+
+def imbalance(cluster: Cluster) -> float:
+    """How unevenly the nodes are used: 0 if all use the same share of memory and of CPU.
+
+    This is the variance of both shares, over the nodes that can host VMs and whose usage is known.
+    """
+    return _imbalance(_loads(cluster))

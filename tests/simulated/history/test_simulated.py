@@ -10,11 +10,11 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.cib import FENCE_PASSWORD
 from backends.history.backend import PastBackend
-from backends.history.timeline.builder import build_timeline
 from backends.history.why.explain import explain
 from backends.model.errors import Refused, Unknown
 from backends.model.plan import ActionKind
 from backends.model.timeline import Entry, OutageKind
+from support.history.timeline import build_timeline
 from support.history.witness import as_seen
 
 

@@ -30,7 +30,8 @@ from backends.model.text import (
     rate_text,
 )
 from support.sample_clusters import node, vm
-from widgets.base.lines import Background, plain_look, text_of
+from support.screen_text import plain_look, text_of
+from widgets.base.lines import Background
 from widgets.base.text import cut, escape_control, fit, gauge_parts, sparkline, wrap
 from widgets.board.cards import paint_card
 from widgets.board.headers import Frame, Header, paint_header, paint_row

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from backends.history.timeline.builder import build_timeline
 from backends.history.why.explain import chain_of
 from backends.history.why.text import summary
 from backends.model.explanation import Explanation
+from support.history.timeline import build_timeline
 from support.incidents.saved_incident import Kept
 from support.paths import TESTS
 from tui.cli.formats.history import why_document

@@ -6,11 +6,11 @@ import pytest
 
 from backends.model.audit import Loss, PlannedMoves
 from backends.pacemaker.scheduler import losses
-from backends.pacemaker.scheduler.moves import parse_actions
 from support.options.clusters import Options, cluster
 from support.options.comparison import question
 from support.options.recorded_cluster import Tools
 from support.options.scheduled import active
+from support.pacemaker.actions import parse_actions
 
 INJECTED = """
 crm_simulate -p "$@" --save-input /tmp/lost >/dev/null &&

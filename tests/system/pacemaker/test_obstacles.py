@@ -14,8 +14,8 @@ from backends.model.plan import ActionKind, Prediction, VerdictKind
 from backends.pacemaker.cib.parser import parse_cib
 from backends.pacemaker.cluster import build_cluster
 from backends.pacemaker.dates import Clock
-from backends.pacemaker.scheduler.moves import parse_actions
 from backends.pacemaker.status import parse_status
+from support.pacemaker.actions import parse_actions
 from support.pacemaker.cibs import cib, history, nvpairs, op, vm
 
 MON = b"""<pacemaker-result api-version="2.25"><summary>

@@ -17,6 +17,7 @@ from backends.model.cluster import CibVersion
 from backends.model.errors import BadAnswer, CommandFailed
 from backends.model.plan import Action, ActionKind, Prediction
 from backends.pacemaker.scheduler import moves
+from support.pacemaker.actions import parse_actions
 from support.pacemaker.cibs import cib, history, nvpairs, op, sample, vm
 from support.waiting import until
 
@@ -203,7 +204,7 @@ def test_more_vms_and_nodes_than_a_command_line_holds() -> None:
 
 
 def test_the_real_sample_is_read() -> None:
-    assert seen(moves.parse_actions(sample("simulate-sim"))) == [
+    assert seen(parse_actions(sample("simulate-sim"))) == [
         (MIGRATE, "vm1", "alpha", "bravo"),
         (MOVE, "vm3", "bravo", "alpha"),
     ]
@@ -222,7 +223,7 @@ def test_fencing_and_blocked_actions_are_told() -> None:
         b'<rsc_action action="frobnicate" resource="vm2" node="alpha"/>'
         b"</actions></pacemaker-result>"
     )
-    fence, stop, odd = moves.parse_actions(text)
+    fence, stop, odd = parse_actions(text)
     assert (fence.kind, fence.source) == (ActionKind.FENCE, "bravo")
     assert str(fence) == "fence bravo"
     assert (stop.kind, stop.target) == (ActionKind.STOP, None)
@@ -299,7 +300,7 @@ def test_what_the_scheduler_says_reads_as_plain_english(
     attributes: str, action: str, reason: str | None
 ) -> None:
     text = f'<pacemaker-result><actions><rsc_action resource="vm1" {attributes}/></actions>'
-    (found,) = moves.parse_actions(f"{text}</pacemaker-result>".encode())
+    (found,) = parse_actions(f"{text}</pacemaker-result>".encode())
     assert (str(found), found.reason) == (action, reason)
 
 

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 import pytest
 
 from backends.history.inputs.fencings import entry as fencing
-from backends.history.timeline.builder import build_timeline
 from backends.history.why.explain import EventRef, chain_of, recorded_until
 from backends.model.timeline import Entry
 from support.history.cibs import cib, operation, taken
+from support.history.timeline import build_timeline
 
 RUNS = {("web", "alpha"): [operation("start", 900)]}
 COPYING = operation("migrate_to", 1000, 20, rc=1, status=4, call=20, to="bravo", reason="broken")

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from backends.history.inputs.fencings import parse_history
-from backends.history.timeline.builder import build_timeline
 from support.history.cibs import cib, operation, taken
+from support.history.timeline import build_timeline
 
 ANSWER = b"""<pacemaker-result api-version="2.25" request="stonith_admin --history *">
   <list name="fencing history" count="1">

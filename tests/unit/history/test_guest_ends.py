@@ -5,9 +5,10 @@ from __future__ import annotations
 import pytest
 
 from backends.history.inputs.guest_ends import GuestEnd, parse
-from backends.history.timeline.builder import build_timeline, ungrouped_timeline
+from backends.history.timeline.builder import ungrouped_timeline
 from backends.model.timeline import OutageKind, outages
 from support.history.cibs import cib, operation, taken
+from support.history.timeline import build_timeline
 
 LOGGED = b"""\
 /var/log/libvirt/qemu/web.log:2026-12-17 02:13:07.250+0000: shutting down, reason=destroyed

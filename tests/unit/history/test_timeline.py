@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from backends.history.timeline.builder import build_timeline, worst_first
+from backends.history.timeline.builder import worst_first
 from backends.model.timeline import Entry, Severity
 from support.history.cibs import cib, operation, taken
+from support.history.timeline import build_timeline
 
 
 def kinds(entries: Iterable[Entry]) -> list[str]:

@@ -22,6 +22,7 @@ from backends.pacemaker.cib.parser import parse_cib
 from backends.pacemaker.cluster import build_cluster
 from backends.pacemaker.scheduler import moves
 from backends.pacemaker.status import parse_status
+from support.pacemaker.actions import parse_actions
 from support.pacemaker.cibs import answer, cib, op, sample, vm
 from support.pacemaker.mutations import mutated
 
@@ -32,9 +33,9 @@ ANSWERS: list[tuple[Parser, bytes]] = [
     (parse_status, answer("crm_mon-2.0.2")),
     (parse_cib, sample("cib-during")),
     (parse_cib, answer("cib-everything")),
-    (moves.parse_actions, sample("simulate-sim")),
+    (parse_actions, sample("simulate-sim")),
 ]
-PARSERS = [parse_status, parse_cib, moves.parse_actions]
+PARSERS = [parse_status, parse_cib, parse_actions]
 MUTATED = int(os.environ.get("VMFERRY_TEST_MUTATIONS", "300"))
 """How many mutated answers are tried; a hundred thousand take some minutes."""
 NASTY = st.sampled_from([b'"', b"<", b">", b"&", b"&#0;", b"]]>", b"\x00", b"\xff", b"\x1b[2J"])

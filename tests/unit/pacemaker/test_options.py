@@ -10,8 +10,8 @@ from backends.model.cluster import VM, Cluster
 from backends.model.plan import Prediction, VerdictKind
 from backends.pacemaker.cib.parser import parse_cib
 from backends.pacemaker.cluster import build_cluster
-from backends.pacemaker.scheduler.moves import parse_actions
 from backends.pacemaker.status import parse_status
+from support.pacemaker.actions import parse_actions
 from support.pacemaker.cibs import cib, nvpairs, vm
 from system.pacemaker.test_obstacles import MON, status
 
