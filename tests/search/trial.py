@@ -110,6 +110,7 @@ class _Trial:
     def __init__(self, lab: Lab, script: Script, program: Path) -> None:
         self._lab, self._program = lab, program
         self._quiet_s = 0.3 + DAMPEN_S * ("ping" in other_resources(script.traits))
+        self._log = lab.base / "vmferry.log"
         self.result = Result(script)
         self._wait_idle()
         self.state = observe(lab)
@@ -142,12 +143,13 @@ class _Trial:
             result.faults.append(f"exit code {done.returncode}: {reason}")
         if result.faults:
             logs = (read_log(lab, node)[start:] for node, start in logged.items())
-            result.evidence = "\n".join((done.stdout, done.stderr, *logs))
+            result.evidence = "\n".join((done.stdout, done.stderr, self._log.read_text(), *logs))
 
     def _run(self, words: Sequence[str]) -> subprocess.CompletedProcess[str]:
+        self._log.write_text("")
         login = ("--host", "alpha", "--ssh-config", self._lab.ssh_config)
         return subprocess.run(
-            (self._program, *login, *words, "--yes", "--json"),
+            (self._program, *login, *words, "--yes", "--json", "--log", self._log),
             env={"PATH": os.environ["PATH"], "HOME": str(self._lab.base / "home")},
             stdin=subprocess.DEVNULL,
             capture_output=True,
