@@ -7,7 +7,7 @@ on everything that connects them with it, so the scheduler is asked.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from backends.analysis.preconditions import unprotected
 from backends.analysis.stops import stopped_guests
@@ -125,14 +125,19 @@ def _span(timeout_s: float | None) -> str:
     return f"{timeout_s:.0f} s" if timeout_s is not None else "its timeout, which is not known"
 
 
-def unknown_libvirt(cluster: Cluster, actions: Sequence[Action]) -> Iterator[str]:
-    """Warnings for nodes whose libvirt could not be asked. If it is down, the migration fails."""
+def unknown_libvirt(
+    cluster: Cluster, actions: Sequence[Action], unchecked: Collection[str] = ()
+) -> Iterator[str]:
+    """Warnings for nodes whose libvirt could not be asked. If it is down, the migration fails.
+
+    `unchecked`: nodes that the plan already lists as out of reach.
+    """
     migrating = [a for a in actions if a.kind is ActionKind.MIGRATE]
     for name in dict.fromkeys(n for a in migrating for n in (a.source, a.target) if n):
         node = cluster.node(name)
         if node is not None and node.hypervisor.state is HypervisorState.UNKNOWN:
             reason = node.hypervisor.reason
-            if reason is not None:
+            if reason is not None and name not in unchecked:
                 yield (
                     f"the state of libvirt on {name} is not known ({reason}): if it is down, the "
                     "migration fails"

@@ -18,7 +18,7 @@ from backends.model.audit import AuditChange
 from backends.model.cluster import Cluster
 from backends.model.commands import standby
 from backends.model.errors import CommandFailed, VmferryError
-from backends.model.findings import Finding, Report, State, Topic
+from backends.model.findings import Doubt, Finding, Report, State, Topic
 from backends.model.plan import ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.operations.core.facts import Judgement, find_moves, judge_actions
@@ -32,6 +32,8 @@ _MOST_MAIN_COMMANDS = 3
 
 async def complete(draft: Proposal[P]) -> Proposal[P]:
     """Raises what `Backend.simulate` raises."""
+    if draft.refusal is None:
+        draft = await _check_logins(draft)
     if draft.refusal is not None:
         return draft
     is_short = len(draft.commands) <= _MOST_MAIN_COMMANDS
@@ -78,6 +80,26 @@ async def with_report(context: Context) -> Context:
 def advise(context: Context, verdict: Verdict) -> Verdict:
     """The verdict with the doctor's findings."""
     return adjust_verdict(context.backend.cluster, verdict, context.report or Report(()))
+
+
+async def _check_logins(draft: Proposal[P]) -> Proposal[P]:
+    """Pacemaker takes commands from any node, but libvirt only on its own."""
+    needed = {command.node: command for command in reversed(draft.commands) if command.node}
+    sources = {a.source for a in draft.actions if a.kind is ActionKind.MIGRATE and a.source}
+    nodes = sorted({*needed, *sources})
+    reasons = await asyncio.gather(*map(draft.context.backend.why_no_login, nodes))
+    denials = {node: reason for node, reason in zip(nodes, reasons, strict=True) if reason}
+    for node, reason in denials.items():
+        if node in needed:
+            refusal = (
+                f"{needed[node].argv[0]} has to run on {node}, which is out of reach: {reason}"
+            )
+            return replace(draft, refusal=refusal, commands=(), main_commands=())
+    warnings = (
+        f"without a login to {node}, vmferry cannot show, tune or abort a copy from there"
+        for node in denials
+    )
+    return replace(draft, warnings=(*draft.warnings, *warnings))
 
 
 async def _read_facts(draft: AnyProposal) -> Judgement:
@@ -174,6 +196,8 @@ def _add_risks(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
     actions = draft.actions
     targets = {a.resource: a.target for a in reversed(actions) if a.kind is ActionKind.MIGRATE}
     live = [vm for vm in cluster.vms if vm.id in targets and vm.id not in draft.stopped]
+    doubts = (each for each in draft.facts.report.findings if each.doubt is Doubt.CANNOT_ASK)
+    unanswered = {each.node for each in doubts if each.node and each.check == "answers"}
     standing = (*failed_stops(cluster, live), *automatic_protection(cluster, live))
     warnings = (
         *limits_of(cluster, (vm for vm in draft.stopped if vm not in draft.powered_off)),
@@ -183,7 +207,7 @@ def _add_risks(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
             for action in actions
             if (why := why_migration_fails(cluster, action))
         ),
-        *unknown_libvirt(cluster, actions),
+        *unknown_libvirt(cluster, actions, unanswered),
         *(risk for risk in risks(cluster, live, targets) if risk not in standing),
     )
     return replace(draft, warnings=(*warnings, *draft.warnings), risks=(*draft.risks, *standing))
