@@ -21,7 +21,7 @@ from backends.clusters.live.watcher import PacemakerWatcher
 from backends.clusters.live.writer import LiveWriter
 from backends.clusters.ssh import HostPool, Login
 from backends.model.cluster import Cluster, Migration, NodeKind, Phase, StaleSource
-from backends.model.errors import Refused, Unreachable, VmferryError
+from backends.model.errors import Refused, Unreachable, VmferryError, is_denial
 from backends.model.plan import Action, Command, FailedOperation, Prediction, Transition
 from backends.model.replace import replace
 from backends.pacemaker import domains
@@ -111,6 +111,13 @@ class LiveBackend(Backend):
 
     def use_dialogs(self, ask: Ask) -> None:
         self._login.credentials.use_dialogs(ask)
+
+    async def why_no_login(self, node: str) -> str | None:
+        try:
+            await self._host_pool.host(node).log_in()
+        except VmferryError as error:
+            return error.what if is_denial(error) else None
+        return None
 
     async def open(self) -> None:
         self._tasks.append(asyncio.create_task(asyncio.to_thread(_load)))
