@@ -181,7 +181,7 @@ class Picture(NamedTuple):
 
 
 PICTURES = {
-    "drag": Picture(drag, cluster=(3, 12), size=(104, 28)),
+    "drag": Picture(drag, cluster=(3, 12), size=(104, 30)),
     "board": Picture(board),
     "plan": Picture(plan, size=(80, 24)),
     "migrating": Picture(migrating, cluster=(3, 12), size=(140, 32)),

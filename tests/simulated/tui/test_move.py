@@ -316,16 +316,18 @@ async def test_the_columns_in_sight_have_their_verdicts_before_the_others(
     journal: Journal,
 ) -> None:
     backend = Slowly()
-    async with at_the_app(backend, journal) as operator:
+    async with at_the_app(backend, journal, size=(80, 20)) as operator:
         board = operator.main.board
         await operator.until(lambda: 0 < len(board.viewport.nodes()) < 20, "a part is in sight")
-        board.scroll_end(animate=False)
+        board.select(None, backend.cluster.nodes[-1].name)
         await operator.until(
             lambda: backend.cluster.nodes[-1].name in board.viewport.nodes(), "the end is in sight"
         )
         seen = set(board.viewport.nodes())
         last = next(
-            vm for vm in backend.cluster.vms if vm.node in seen and vm.live_migration.possible
+            vm
+            for vm in backend.cluster.vms
+            if vm.node == board.selection.node and vm.live_migration.possible
         )
         backend.asked.clear()
         others = {node.name for node in backend.cluster.nodes} - {last.node}
