@@ -314,7 +314,9 @@ class MoveQueue:
         return node == item.source
 
     def _on_progress(self, progress: Progress) -> None:
-        if progress.vm in self._aborting:
+        """A move also reports about other VMs, such as one that it takes along."""
+        running = {item.vm for item in self._state.having(ItemState.RUNNING)}
+        if progress.vm not in running - self._aborting:
             self._report(progress)
             return
         now = self._state.item(progress.vm)

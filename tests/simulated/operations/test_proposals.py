@@ -347,3 +347,12 @@ async def test_a_guest_whose_domain_has_vanished_is_not_taken_for_running(journa
         with pytest.raises(WorkflowFailed, match=r"not known whether .* web1"):
             async with ClosingCheck(backend, journal, ()).watching():
                 backend._states.publish(Cluster(vms=(replace(vm, state=VMState.UNKNOWN),)))
+
+
+async def test_a_queue_passes_on_reports_about_a_vm_that_is_not_in_it(context):
+    """The companion returns with vpn, to a node where its history has to be deleted first."""
+    context.backend.world.guest("web1").colocated_with = "vpn"
+    context.backend.world.guest("vpn").preferences = {"alpha": 1000}
+    reports = await confirm_and_run(await propose_move(context, ["vpn"], "charlie"))
+    assert any(each.vm == "web1" and "history" in each.text for each in reports)
+    assert [place(context.backend, vm) for vm in ("vpn", "web1")] == ["alpha", "alpha"]
