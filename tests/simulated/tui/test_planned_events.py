@@ -74,10 +74,10 @@ async def test_the_reboot_of_a_node(journal: Journal, planned: bool) -> None:
 async def test_a_fencing(journal: Journal, planned: bool) -> None:
     async with calm() as backend:
         await empty(backend, "charlie")
-        command = await plan_fence_test(backend, "charlie")
+        plan = await plan_fence_test(backend, "charlie")
         async with notified(backend, journal) as told:
             if planned:
-                await carry_out(prove_fencing, backend, "charlie", command, journal)
+                await carry_out(prove_fencing, backend, "charlie", plan, journal)
             else:
-                await backend.writer.send(command)
+                await backend.writer.send(plan.fence)
     assert len(told) == (not planned)

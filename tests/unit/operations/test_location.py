@@ -55,5 +55,5 @@ async def test_a_migration_that_ends_after_its_history_was_deleted_is_looked_at_
     monkeypatch.setattr(location, "require_maintenance", in_maintenance)
     backend = SimpleNamespace(cluster=make_cluster(running))
     entry = SimpleNamespace(intent=SimpleNamespace(vm="web1", source="alpha"))
-    await location.locate_guest(backend, entry, (), lambda _: None, ends=False)
+    await location.locate_guest(backend, entry, entry.intent, (), lambda _: None, ends=False)
     assert not answers
