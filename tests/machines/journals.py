@@ -24,12 +24,14 @@ def assert_logs_complete(rack):
     lines = [json.loads(line) for line in printed.splitlines()]
     print(f"journalctl: {expected.total()}, logs: {Counter(line['source'] for line in lines)}")
     assert {node for node, _ in expected} == set(rack.machines)
-    assert not expected - Counter((line["node"], _plain(line["text"])) for line in lines)
+    missing = expected - Counter((line["node"], _plain(line["text"])) for line in lines)
+    assert not missing, missing
 
 
 def _concerns_cluster(entry):
     names = (entry.get(field, "") for field in ("_SYSTEMD_UNIT", "UNIT", "SYSLOG_IDENTIFIER"))
-    return entry.get("_TRANSPORT") == "kernel" or any(
+    # Not by its transport: the generators of systemd also write to /dev/kmsg.
+    return entry.get("SYSLOG_IDENTIFIER") == "kernel" or any(
         name.removesuffix(".service") in UNITS.split() or AGENT.fullmatch(name) for name in names
     )
 
