@@ -67,17 +67,20 @@ class _Draft:
     ) -> Iterator[Switch]:
         live = {turn.node: f"{len(turn.evacuation.moves)} live" for turn in turns}
         nodes, chosen = members(cluster), self.chosen_nodes(cluster)
+        obstacle = "left out: see above" + (", and the choices below" if undecided else "")
         for node, key in zip(nodes, chain("123456789", repeat("")), strict=False):
             notes = "; ".join(
                 filter(
                     None,
                     (
-                        live.get(node, "not possible" if node in chosen else ""),
+                        live.get(node, obstacle if node in chosen else ""),
                         self.needing.get(node),
                     ),
                 )
             )
             switch = self.nodes.switch(node, key, f"{node:<{max(map(len, nodes))}}  {notes}")
+            if node in chosen and node not in live:  # unchosen, it would hide what it needs
+                switch = replace(switch, turn=lambda: None)
             yield replace(switch, on=node in live)
         if undecided:
             yield self.options.switch("restart", "r", f"restart {some_of(undecided)} elsewhere")

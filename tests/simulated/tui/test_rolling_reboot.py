@@ -79,6 +79,7 @@ async def test_it_is_confirmed_once_and_goes_on_after_a_node_that_stayed_off(
     switches["1"].turn()
     assert "Reboots 1 of 3 nodes" in text(await table.proposal())
     switches["1"].turn()
+    switches["2"].turn()  # the empty box of bravo, which mail keeps out
     switches["r"].turn()
     restarting = await table.proposal()
     switches["r"].turn()
