@@ -27,14 +27,12 @@ _REMOVE_BANS = frozenset({"leftover constraints", "location"})
 """The checks whose fix removes the bans of a VM."""
 
 
-def adjust_verdict(
-    cluster: Cluster, verdict: Verdict, report: Report, *, as_configured: bool = False
-) -> Verdict:
+def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdict:
     """If a live migration in a verdict is expected to fail, add why, and which guests would reboot.
 
     The actions stay as the scheduler predicted them. What the doctor could not find out is marked
     as not checked. A move that would lose data is refused, be it live or with a restart.
-    `as_configured`: for a migration that is not vmferry's, and so gets no longer timeout.
+    A timeout that is too short does not count where the move makes it longer.
     """
     if verdict.kind is not VerdictKind.REFUSED:
         lost = tuple(filter(None, (why_data_is_lost(report, each) for each in verdict.actions)))
@@ -53,7 +51,7 @@ def adjust_verdict(
     stopped: list[str] = []
     for action in migrations(verdict):
         vm, bad = cluster.vm(action.resource), failures(report, action)
-        if vm is not None and not as_configured and can_fit_timeout(vm):
+        if vm is not None and can_fit_timeout(vm):
             bad = tuple(finding for finding in bad if finding.check != _TIMEOUT)
         if vm is not None and bad:
             reasons += _reasons(vm, action, bad)

@@ -15,7 +15,7 @@ from backends.analysis.moves.mobility import (
     of_verdict,
 )
 from backends.backend import Backend
-from backends.doctor.advice import adjust_verdict, failures
+from backends.doctor.advice import adjust_verdict
 from backends.model import commands
 from backends.model.cluster import Cluster
 from backends.model.findings import Report
@@ -47,8 +47,9 @@ async def assess_mobility(backend: Backend, report: Report) -> Mapping[str, Mobi
 
 def mobility_of(cluster: Cluster, verdict: Verdict, report: Report) -> Mobility:
     """What a verdict means for the VM's mobility, given the doctor's findings."""
-    fails = any(failures(report, action) for action in _migrations(verdict))
-    return of_verdict(adjust_verdict(cluster, verdict, report, as_configured=True), fails=fails)
+    adjusted = adjust_verdict(cluster, verdict, report)
+    fails = any(each.resource in adjusted.expected_failures for each in _migrations(verdict))
+    return of_verdict(adjusted, fails=fails)
 
 
 def best_mobility(cluster: Cluster, verdicts: Iterable[Verdict], report: Report) -> Mobility:

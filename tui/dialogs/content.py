@@ -51,7 +51,10 @@ _MEANINGS = {
     VerdictKind.SIDE_EFFECTS: (Tone.WARN, "No guest stops, but there are side effects:"),
     VerdictKind.RETURNS: (Tone.WARN, "No guest stops, but the VM will not stay there:"),
     VerdictKind.NO_ROOM: (Tone.WARN, "No guest stops, but the node has too little memory:"),
-    VerdictKind.FAILS: (Tone.BAD, "The guest keeps running, but you would have to recover the VM:"),
+    VerdictKind.FAILS: (
+        Tone.BAD,
+        "The guest keeps running, but its migration is expected to fail:",
+    ),
     VerdictKind.REBOOT: (Tone.BAD, "This is not a live migration: a guest is shut down."),
     VerdictKind.REFUSED: (Tone.BAD, "This cannot be done now."),
 }

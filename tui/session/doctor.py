@@ -14,6 +14,7 @@ from backends.model.errors import VmferryError
 from backends.model.findings import Finding, Report, State, Topic
 from backends.model.plan import Verdict
 from backends.model.replace import replace
+from backends.operations.core.completion import expect_protection
 from tui.action import ActionSpec, Scope
 from tui.session.runner import ActionRunner
 from widgets.base.selection import Selection
@@ -74,7 +75,13 @@ class DoctorService:
         """The verdict with the doctor's findings applied, if there are any."""
         if self.report is None:
             return verdict
-        return adjust_verdict(self._runner.backend.cluster, verdict, self.report)
+        adjusted = adjust_verdict(self._runner.backend.cluster, verdict, self.report)
+        if not adjusted.expected_failures:
+            return adjusted
+        cluster = expect_protection(
+            self._runner.context, adjusted.expected_failures, for_good=False
+        )
+        return adjust_verdict(cluster, verdict, self.report)
 
     def examine(self) -> None:
         """Examine the cluster; if an examination runs, once more after it."""

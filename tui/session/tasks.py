@@ -9,7 +9,7 @@ from backends.analysis.moves.forecast import Forecast, reboots_in_s
 from backends.analysis.moves.queue import ItemState, QueueState
 from backends.model.cluster import VM, Cluster, Migration, Phase
 from backends.model.replace import replace
-from backends.model.text import bytes_text, duration_text, percent_text, rate_text, some_of
+from backends.model.text import duration_text, percent_text, rate_text, some_of
 from backends.operations.reboot.boot_id import BOOTS_WITHIN_S
 from tui.session.runner import ActionRunner, RunningAction
 from widgets.bars.tasks import Task
@@ -124,8 +124,7 @@ def _migration(vm: VM, migration: Migration, forecast: Forecast | None) -> Task:
             word, tone = f"{word}, REBOOT in {duration_text(left_s)}", Tone.BAD
         facts.append((word, tone))
         if migration.pass_bytes:
-            left = bytes_text(migration.pass_bytes[-1])
-            facts[0] = (f"pass {migration.iteration}: {left}", Tone.STRONG)
+            facts[0] = (f"pass {migration.iteration}", Tone.STRONG)
         keys.insert(0, ("D", "Finish"))
     else:
         facts.append((rate_text(migration.rate_bytes_per_s), Tone.MUTED))

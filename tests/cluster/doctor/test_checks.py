@@ -101,7 +101,7 @@ async def test_a_libvirtd_that_does_not_listen(
     assert places(found, "tcp") == {("alpha", None), ("charlie", None)}
     assert {each.check for each in found} == {"tcp listener", "tcp"}
     assert (there.verdict.kind, there.reboots) == (VerdictKind.REBOOT, True)
-    assert "qemu+tcp://bravo/system cannot be reached" in there.verdict.reasons[0]
+    assert "qemu+tcp://bravo/system cannot be reached" in "; ".join(there.verdict.reasons)
     assert elsewhere.verdict.kind is VerdictKind.LIVE
     silent = next(each for each in found if each.check == "tcp listener")
     assert told in silent.seen
