@@ -14,7 +14,7 @@ from backends.model.cluster import VM, Cluster
 from backends.model.findings import Report
 from backends.operations.evacuation.plan import objection, plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay, Outcome, on_node
-from widgets.base.marks import MOBILITY_BADGES, MOBILITY_MARKS, VM_MARKS, badges
+from widgets.base.marks import MOBILITY_BADGES, MOBILITY_MARKS, badges, state_mark
 from widgets.details.pane import vm_lines
 from widgets.listing.columns import VM_COLUMNS, Entry
 
@@ -64,7 +64,7 @@ def shown(cluster: Cluster, vm: VM, assessment: Assessment, report: Report) -> I
     complained = any(each.kind is ProblemKind.MOVE for each in entry.problems)
     if complained != (kind in (MobilityKind.FAILS, MobilityKind.REBOOT)):
         yield f"its health says {entry.problems}, not {kind}"
-    state = VM_MARKS[vm.state].word
+    state = state_mark(vm).word
     if state not in LIST["state"].span(entry)[0] or state not in details.splitlines()[1]:
         yield f"list or details do not say that it is {state}"
 

@@ -107,7 +107,10 @@ def test_hosts_may_be_words_or_options(vmferry: Vmferry) -> None:
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        ("lgo = 'file'", ("lgo", "default, read_only, log, theme, agents, clusters")),
+        (
+            "lgo = 'file'",
+            ("lgo", "default, read_only, log, theme, protect, max_pause, agents, clusters"),
+        ),
         ("agents = ['VirtualDomain']", ("agents", "ocf:")),
         ("agents = [{ agent = 'ocf:a:b', name = 'c' }]", ("agents", "`name`", "hypervisor")),
         ("read_only = 'yes'", ("read_only: true or false is needed", "read_only = true")),

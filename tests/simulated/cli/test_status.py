@@ -88,9 +88,11 @@ def test_json_names_every_node_on_which_a_vm_is_active(vmferry: Vmferry) -> None
 
 def test_what_is_not_known_is_null_and_never_zero(vmferry: Vmferry) -> None:
     document = json.loads(vmferry("status", "--json", on=StillBackend(UNKNOWING)).out)
-    assert set(document["migrations"][0].values()) == {"web01", "alpha", "requested", None}
+    values = [value for value in document["migrations"][0].values() if value not in (None, [])]
+    assert values == ["web01", "alpha", "requested"]
     stated = {"id", "state", "live_migration", "orphan", "managed", "failed", "constraints"}
     vm = document["vms"][0]
+    assert vm.pop("found_on") == []
     assert all(vm[key] is None for key in vm.keys() - stated)
     assert vm["live_migration"] == {"possible": None, "reason": None}
     for key in ("cpu_percent", "memory_bytes", "memory_used_bytes"):

@@ -78,7 +78,8 @@ def test_a_host_with_such_a_name_can_be_meant(
         ("--readonly status", "--read-only"),
         ("--json status", "`vmferry status --json`"),
         ("demo --jsn", "`vmferry demo --help`"),
-        ("demo --json", "`vmferry demo --help`"),
+        ("demo --json", "`vmferry demo status --json`"),
+        ("status --xyzzy", "`vmferry status --help`"),
     ],
 )
 def test_a_misspelt_option_leads_to_the_right_one_or_to_the_help(

@@ -36,6 +36,7 @@ from tui.cli.options import Command
 COMMANDS = [
     *(
         "status",
+        "check",
         "resources",
         "watch",
         "since",

@@ -24,7 +24,7 @@ def test_the_actions_are_those_for_the_whole_cluster(scenario, monkeypatch):
         with monkeypatch.context() as patch:
             patch.setattr(excerpt, "_settled", lambda *_: {})
             assert predicted == dict(predict_losses.responses(world.state, losses))
-        assert any(predicted.values())
+        assert any(predicted.values()) or not world.state.quorum  # then all have stopped
 
 
 async def test_no_moment_of_a_migration_looks_like_a_lost_guest():

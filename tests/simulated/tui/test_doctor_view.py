@@ -75,7 +75,7 @@ async def test_the_cluster_is_examined_by_itself_and_4_shows_what_was_found(
         assert operator.sees("→ on alpha: in /etc/hosts: 10.0.0.13 charlie")
         assert not operator.sees("vmferry can do this"), "it changes no file on a node"
         await operator.press("down", "down")
-        await operator.until_sees(f"c {TRANSPORT}")
+        await operator.until_sees(f"f {TRANSPORT}")
         assert operator.sees("restarts the VM")
         assert operator.sees("vmferry can do this")
         assert not writes(operator)

@@ -75,7 +75,7 @@ async def test_a_failure_leads_to_its_whole_reason_and_to_its_vm(journal: Journa
         await operator.press("enter")
 
         def said() -> str:
-            return " ".join(" ".join(line.strip(" │┃") for line in operator.lines()).split())
+            return " ".join(" ".join(line.strip(" │┃─╭╮╰╯") for line in operator.lines()).split())
 
         await operator.until(
             lambda: len(operator.app.screen_stack) > 1 and failure.reason in said(), "it is open"
