@@ -18,7 +18,8 @@ ENTER = 'for each in dev proc; do mount --rbind /$each "$0/$each"; done; exec ch
 
 
 def built(pattern):
-    (path,) = (ROOT / "dist").glob(pattern)
+    path = next((ROOT / "dist").glob(pattern), None)
+    assert path, f"there is no dist/{pattern}: `make test-lab SUITE=dist` builds it"
     return path
 
 

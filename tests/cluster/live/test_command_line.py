@@ -145,26 +145,28 @@ class TestLogins:
 class TestHalves:
     """One half of the truth is missing; the other one is told, and what is missing is named."""
 
-    def test_without_libvirt_python_the_pacemaker_half_works(
-        self, settled_lab: Lab, tmp_path: Path
-    ) -> None:
+    def test_without_libvirt_python_virsh_answers(self, settled_lab: Lab, tmp_path: Path) -> None:
         program = "import sys; sys.modules['libvirt'] = None; from tui.cli import main; main()"
         words = ("status", "--json", "--ssh-config", str(settled_lab.ssh_config), "alpha")
-        done = subprocess.run(
-            [sys.executable, "-c", program, *words],
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            timeout=PATIENCE_S,
-            env={"PATH": "/usr/bin:/bin", "HOME": str(tmp_path)},
-        )
-        assert done.returncode == 0, done.stderr
-        status = json.loads(done.stdout)
-        assert {vm["state"] for vm in status["vms"]} == {"running"}
-        for node in status["nodes"]:
-            assert node["hypervisor"]["state"] == "unknown"
-            assert "libvirt-python" in node["hypervisor"]["reason"]
-            assert node["cpu_percent"] is None
+
+        def complete_status():
+            """A node that is busy may answer too late for one look."""
+            done = subprocess.run(
+                [sys.executable, "-c", program, *words],
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                text=True,
+                timeout=PATIENCE_S,
+                env={"PATH": "/usr/bin:/bin", "HOME": str(tmp_path)},
+            )
+            assert done.returncode == 0, done.stderr
+            status = json.loads(done.stdout)
+            states = {node["hypervisor"]["state"] for node in status["nodes"]}
+            return status if states == {"up"} else None
+
+        status = settled_lab.wait(complete_status, PATIENCE_S, "virsh answers on all nodes")
+        assert {(vm["state"], vm["vcpus"]) for vm in status["vms"]} == {("running", 1)}
+        assert all(node["memory_bytes"] for node in status["nodes"])
 
     def test_a_node_whose_pacemaker_is_stopped_says_so(
         self, settled_lab: Lab, tmp_path: Path
