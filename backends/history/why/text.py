@@ -166,7 +166,8 @@ def _first_failure(chain: Sequence[Entry], outage: Outage) -> Entry:
     event = chain[-1]
     if not event.kind.startswith("start-"):
         return event
-    own = (each for each in chain if each.vm == event.vm and each.severity is Severity.BAD)
+    others = (each for each in chain if not each.kind.startswith("start-"))
+    own = (each for each in others if each.vm == event.vm and each.severity is Severity.BAD)
     recent = (each for each in own if each.at >= outage.noticed - _LEADS_TO_STOP_S)
     return next((each for each in recent if each.outage in (None, outage)), event)
 

@@ -72,14 +72,16 @@ async def test_a_failure_leads_to_its_whole_reason_and_to_its_vm(journal: Journa
         await operator.until_sees("exit code")
         await operator.press("slash", *"exit", "enter")
         [failure] = backend.cluster.failures
+        await operator.until_sees("Broken")
         await operator.press("enter")
 
         def said() -> str:
             return " ".join(" ".join(line.strip(" │┃─╭╮╰╯") for line in operator.lines()).split())
 
         await operator.until(
-            lambda: len(operator.app.screen_stack) > 1 and failure.reason in said(), "it is open"
+            lambda: len(operator.app.screen_stack) > 1 and "Broken" in said(), "it is open"
         )
+        assert "pipe" in said()
         await operator.press("escape")
         await operator.until(lambda: operator.main.selection.vm == failure.resource, "its VM")
 
