@@ -305,14 +305,14 @@ class Migration(msgspec.Struct, frozen=True):
 
     @property
     def percent(self) -> float | None:
-        """How much memory has been sent once, 0–100. It rests at 99 during further passes."""
+        """How much memory is copied, 0–100. After the first pass it is what the last whole pass
+        has achieved, so that it does not swing with each."""
         if self.phase in (Phase.SWITCHING, Phase.STOPPING):
             return 100.0
         if not self.total_bytes or self.remaining_bytes is None:
             return None
-        if self.pass_bytes:
-            return 99.0
-        return 100.0 * max(0.0, min(0.99, 1 - self.remaining_bytes / self.total_bytes))
+        left_bytes = self.pass_bytes[-1] if self.pass_bytes else self.remaining_bytes
+        return 100.0 * max(0.0, min(1.0, 1 - left_bytes / self.total_bytes))
 
 
 class Failure(msgspec.Struct, frozen=True):

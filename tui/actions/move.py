@@ -10,11 +10,9 @@ from typing import Protocol
 from backends.analysis.constraints import deliberate_removed_by_move
 from backends.analysis.moves.balance import best_target
 from backends.analysis.moves.verdict import deciding_state
-from backends.doctor.advice import adjust_verdict
 from backends.model.cluster import VM, Cluster
 from backends.model.errors import VmferryError
 from backends.model.plan import Verdict
-from backends.operations.core.completion import expect_protection
 from backends.operations.core.protection import protections
 from backends.operations.core.steps import require_vm
 from backends.operations.move.proposal import MoveOptions, MoveProposal, propose_move
@@ -138,13 +136,7 @@ class MoveAction:
         cluster = self._runner.backend.cluster
         if not self._verdicts:
             return
-        vms = filter(cluster.vm, self._dragged)
-        protected = expect_protection(self._runner.context, vms, for_good=False)
-        report = self._doctor.report
-        verdicts = {
-            node: adjust_verdict(protected, verdict, report) if report else verdict
-            for node, verdict in self._verdicts.items()
-        }
+        verdicts = {node: self._doctor.adjust(each) for node, each in self._verdicts.items()}
         complete = verdicts.keys() >= {node.name for node in cluster.nodes}
         self._board.show_verdicts(verdicts, best_target(cluster, verdicts) if complete else None)
 

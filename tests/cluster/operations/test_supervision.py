@@ -28,6 +28,8 @@ both_commands = pytest.mark.parametrize("words", [MIGRATE, EVACUATE], ids=lambda
 
 @pytest.fixture
 def vmferry(settled_lab, tmp_path):
+    for node in settled_lab.nodes:  # a new libvirtd is slow until it knows its QEMU
+        settled_lab.run(node, "virsh", "capabilities")
     return CommandLine(settled_lab, tmp_path)
 
 
@@ -94,7 +96,7 @@ def test_an_idle_guest_without_a_timeout_of_its_own(vmferry, aftermath, words):
 @pytest.mark.variant
 @both_commands
 def test_a_busy_guest(vmferry, aftermath, words):
-    with dirtying(vmferry.lab, VM, 16, 60):
+    with dirtying(vmferry.lab, VM, 36, 40):
         aftermath.begin()
         result = vmferry.run(*words)
         assert any("--unsafe --auto-converge" in each for each in result.sent)

@@ -125,7 +125,7 @@ def test_passes_that_do_not_shrink_count_more_than_a_low_dirty_rate() -> None:
     seen = (at(1, 4000, 0), at(2, 900, 60), at(2, 300, 60), at(3, 880, 70), at(3, 10, 70))
     tracked = list(accumulate(seen, track_passes))
     assert {each.eta_s for each in tracked} == {None}
-    assert [each.percent for each in tracked] == [90, 99, 99, 99, 99]
+    assert [round(each.percent, 2) for each in tracked] == [90, 97.75, 97.75, 97.8, 97.8]
     assert kind(*seen) is ForecastKind.STALLED
     assert progress_text(replace(tracked[-1], throttle_percent=30)) == (
         "pass 3, leaves 900 MiB → 880 MiB, throttled 30 %, does not converge"

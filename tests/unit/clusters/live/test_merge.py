@@ -253,7 +253,7 @@ def followed(
 
 def test_a_job_fills_the_migration() -> None:
     found = followed(JOB)
-    assert (found.percent, found.remaining_bytes, found.total_bytes) == (99.0, 25 << 20, 100 << 20)
+    assert (found.percent, found.remaining_bytes, found.total_bytes) == (75.0, 25 << 20, 100 << 20)
     assert (found.rate_bytes_per_s, found.dirty_rate_bytes_per_s) == (10 << 20, 5 << 20)
     assert (found.iteration, found.downtime_ms, found.elapsed_s) == (3, 300, 30.0)
     assert (found.pass_bytes, found.eta_s, found.deadline_s) == ((25 << 20,), None, 90.0)
