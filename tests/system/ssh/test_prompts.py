@@ -30,9 +30,13 @@ def log_in(request, accounts):
             accounts.vmferry(*words, *options, "alpha"), accounts.environment
         ) as terminal:
             yield terminal
-            while accounts.count("Accepted") < len(NODES) and terminal.read(PATIENCE_S):
-                pass
-            terminal.until(lambda text: "vm1" in text and "Log in to" not in text, "the cluster")
+
+            def all_logged_in():
+                terminal.quiet(0.01)
+                return accounts.count("Accepted") >= len(NODES)
+
+            wait(all_logged_in, PATIENCE_S, "all nodes have accepted the login")
+            terminal.until(shows_cluster, "the cluster")
             terminal.type("q")
             assert terminal.end() == 0
             assert terminal.echoes
@@ -42,6 +46,12 @@ def log_in(request, accounts):
             assert not any(secret in text for secret in (PASSWORD[:6], *CODES))
 
     return start
+
+
+def shows_cluster(screen):
+    """The name of a VM alone is no proof: while connecting, the board shows its last command."""
+    is_covered = "Log in to" in screen or "connecting to" in screen
+    return "vm1" in screen and "quorum" in screen and not is_covered
 
 
 def answer(terminal, question, text):
