@@ -28,8 +28,18 @@ def plan_cleanup(request: Request) -> Change | str:
     if lost:
         return f"the failures on {all_of(lost)} stay until Pacemaker runs there again"
     if (vm := cluster.vm(name)) is not None:
-        return _of_vm(cluster, ChangeKind.CLEANUP, vm, nodes)
+        return _of_vm(cluster, ChangeKind.CLEANUP, vm, [*_former_hosts(cluster, vm, nodes), *nodes])
     return _of_resource(cluster, ChangeKind.CLEANUP, name, nodes)
+
+
+def _former_hosts(cluster: Cluster, vm: VM, nodes: Sequence[str]) -> list[str]:
+    """The other nodes whose history has to go with that on these. A `migrate_to` without its
+    `migrate_from` looks like a migration that never arrived, and restarts the guest (2.1.5)."""
+    departures = [op for op in vm.history if op.task == "migrate_to"]
+    if not any(op.target in nodes for op in departures):
+        return []
+    sources = {op.node for op in departures} - {*nodes, *vm.settings.unprobed_nodes}
+    return [node.name for node in cluster.nodes if node.name in sources and node.state not in LOST]
 
 
 def plan_refresh(request: Request) -> Change | str:

@@ -185,9 +185,19 @@ def _forget(cib: etree._Element, resource: str, node: str) -> None:
     for history in _histories(cib, resource, node):
         if _runs_there(history):
             history[:] = [each for each in history if each.get("rc-code") in _ACTIVE]
+            _forget_migrations(history)
         else:
             _remove(history)
     _clear_fail_counts(cib, resource, node)
+
+
+def _forget_migrations(history: etree._Element) -> None:
+    """A probe shows that the resource runs, but not how it came there."""
+    for operation in history.findall("lrm_rsc_op[@operation='migrate_to']"):
+        history.remove(operation)
+    for operation in history.iterfind("lrm_rsc_op[@operation='migrate_from']"):
+        operation.set("operation", "start")
+        operation.set("operation_key", f"{history.get('id')}_start_0")
 
 
 def _clear_fail_counts(cib: etree._Element, resource: str, node: str | None) -> None:

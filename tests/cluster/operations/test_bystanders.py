@@ -36,6 +36,11 @@ def variant(script: str, codes: list[int], name: str):
             id="without history",
         ),
         variant(
+            "2 | | migrate web2 bravo, hand fail web2 bravo, cleanup web2",
+            [0, 0],
+            "after a migration",
+        ),
+        variant(
             "2 | set order app1 web2 db1, clone web1 db1, utilization utilization 5, stickiness 0 "
             "| refresh web2, refresh storage",
             [0, 0],
