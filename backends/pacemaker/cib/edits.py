@@ -192,12 +192,14 @@ def _forget(cib: etree._Element, resource: str, node: str) -> None:
 
 
 def _forget_migrations(history: etree._Element) -> None:
-    """A probe shows that the resource runs, but not how it came there."""
-    for operation in history.findall("lrm_rsc_op[@operation='migrate_to']"):
-        history.remove(operation)
-    for operation in history.iterfind("lrm_rsc_op[@operation='migrate_from']"):
-        operation.set("operation", "start")
-        operation.set("operation_key", f"{history.get('id')}_start_0")
+    """A probe shows that a VM runs, but not how it came there."""
+    if history.find("lrm_rsc_op[@operation='migrate_from']") is None:
+        return
+    once = [each for each in history if each.get("interval", "0") == "0"]
+    probe = max(once, key=lambda each: number(each.get("call-id")) or 0)
+    probe.set("operation", "monitor")
+    probe.set("operation_key", f"{history.get('id')}_monitor_0")
+    history[:] = [probe]
 
 
 def _clear_fail_counts(cib: etree._Element, resource: str, node: str | None) -> None:

@@ -199,3 +199,16 @@ async def test_what_a_cleanup_is_meant_to_start_is_not_held(tools: Tools) -> Non
     predicted = await predict(tools, data, ChangeKind.REFRESH, "one")
     assert str(predicted.actions[-1]).startswith("start db")
     assert {step.bystander for step in predicted.change.steps} == {None}
+
+
+async def test_a_cleanup_leaves_no_half_of_an_earlier_migration(tools: Tools) -> None:
+    trip = {"source": "alpha", "target": "bravo"}
+    failure = op("db", "monitor", 6, rc=1).replace("db_last_0", "db_last_failure_0")
+    left = [op("db", "migrate_to", 5, **trip), op("db", "stop", 6)]
+    arrived = [op("db", "migrate_from", 5, **trip), failure, op("db", "start", 8)]
+    status = history(1, "alpha", db=left) + history(2, "bravo", db=arrived)
+    rule = prefers("db", "bravo")
+    data = cib(vm("db", LIVE), constraints=rule, status=status, nodes=NODES, schema=tools.schema)
+    predicted = await predict(tools, data, ChangeKind.CLEANUP, "db")
+    assert commands.probed_by(predicted.change.commands) == [("db", "alpha"), ("db", "bravo")]
+    assert predicted.actions == ()
