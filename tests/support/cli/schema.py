@@ -115,7 +115,7 @@ class MigrationSchema(Strict):
     deadline_s: float | None
     pass_bytes: list[int]
     throttle_percent: int | None
-    stalled: bool
+    stalled: bool | None
 
 
 class ForecastSchema(Strict):

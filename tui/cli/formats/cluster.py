@@ -185,7 +185,7 @@ def migration_document(migration: Migration) -> Document:
         "deadline_s": _number(migration.deadline_s),
         "pass_bytes": list(migration.pass_bytes),
         "throttle_percent": migration.throttle_percent,
-        "stalled": migration.stalled,
+        "stalled": migration.stalled or (None if migration.eta_s is None else False),
     }
 
 
