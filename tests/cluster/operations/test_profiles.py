@@ -208,11 +208,16 @@ async def test_a_copy(
 async def test_vmferry_dies_during_the_copy(
     _mishap: None, connect: Connect, aftermath: Aftermath, settled_lab: Lab, tmp_path: Path
 ) -> None:
+    async with connect(TARGET) as backend:
+        await backend.settled()
+        returns_to = (await backend.plan(["web2"], TARGET)).verdict.returns_to
     with slowed(settled_lab, "web2"):
         await killed(settled_lab, tmp_path, "supervised move", "copying")
     async with connect(TARGET) as backend:
         await finish(backend, Journal(tmp_path))
-        assert found(backend, "web2").node == TARGET
+        assert [each.target for each in Journal(tmp_path).results.read(backend.cluster)] == [TARGET]
+        # With little stickiness it goes home again, and stays protected until it is there.
+        assert found(backend, "web2").node == (returns_to or TARGET)
     aftermath.check_harm(set(), Cause.WARNED)
 
 
