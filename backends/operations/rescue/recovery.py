@@ -24,13 +24,16 @@ from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
     Stage,
+    is_busy,
     require_node,
     require_vm,
     send,
     sending,
     settled,
+    wait_for,
 )
 from backends.operations.rescue.absence import is_absent
+from backends.operations.rescue.location import FENCED_WITHIN_S
 from backends.operations.rescue.run import rescue, steps
 from backends.operations.rescue.steps import RescueMode
 
@@ -82,7 +85,12 @@ async def recover(
             report(sending(vm.id, Stage.CLEARING, anchor))
             await send(backend, entry, Stage.CLEARING, anchor)
             await settled(backend, [each.id for each in backend.cluster.vms])
-        await rescue(backend, vm.id, RescueMode.RECOVER, journal, report_step)
+        try:
+            await rescue(backend, vm.id, RescueMode.RECOVER, journal, report_step)
+        except Refused:
+            # While Pacemaker deals with a lost node, its stops may look like the recovery's.
+            await _wait_for_failover(backend, vm.id)
+            await rescue(backend, vm.id, RescueMode.RECOVER, journal, report_step)
     except VmferryError as error:
         if blocking_migration(require_vm(backend.cluster, vm.id)) is not None:
             return WorkflowFailed(
@@ -96,6 +104,15 @@ async def recover(
     return WorkflowFailed(
         f"{what}: its guest keeps running on {node}, and Pacemaker manages it again{held}", fix=why
     )
+
+
+async def _wait_for_failover(backend: Backend, vm: str) -> None:
+    def has_ended(_: VM) -> bool:
+        cluster = backend.cluster
+        return not is_busy(cluster) and not any(node.unclean for node in cluster.nodes)
+
+    await backend.refresh()
+    await wait_for(backend, vm, has_ended, "the cluster to settle", within_s=FENCED_WITHIN_S)
 
 
 async def _choose_anchor(
