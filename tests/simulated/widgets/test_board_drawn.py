@@ -42,7 +42,9 @@ async def test_every_node_state_is_glyph_and_word(state: NodeState) -> None:
 @pytest.mark.parametrize("dense", [True, False])
 @pytest.mark.parametrize("state", [s for s in VMState if s is not VMState.MIGRATING])
 async def test_every_vm_state_is_glyph_and_word(state: VMState, dense: bool) -> None:
-    async with on_board(with_vm(make_cluster(), vm("web01", "node01", state))) as hands:
+    role = "Stopped" if state is VMState.STOPPED else None  # otherwise it would be DOWN
+    shown = replace(vm("web01", "node01", state), target_role=role)
+    async with on_board(with_vm(make_cluster(), shown)) as hands:
         hands.board.dense = dense
         await hands.pilot.pause()
         assert f"{VM_MARKS[state].glyph} web01" in hands.screen_text()
