@@ -75,3 +75,10 @@ def test_console_is_not_taken_for_a_host(vmferry) -> None:
     ended = vmferry("console", "web1")
     assert ended.code == 2
     assert "press V" in ended.err
+
+
+@pytest.mark.parametrize(("options", "verdict"), [((), "REFUSED"), (("--no-protect",), "REBOOT")])
+def test_no_script_reads_live_for_a_move_that_will_fail(vmferry, options, verdict) -> None:
+    demo = ("demo", "--speed", "50", "--scenario", "unfit")
+    plan = json.loads(vmferry(*demo, "preview", "web1", "bravo", "--json", *options).out)
+    assert (plan["verdict"], plan["expected_failures"]) == (verdict, ["web1"])

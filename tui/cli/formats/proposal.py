@@ -66,7 +66,15 @@ def proposal_document(proposal: AnyProposal) -> dict[str, object]:
 
 def move_document(proposal: MoveProposal) -> dict[str, object]:
     """What `preview` and `migrate` print."""
-    return {**plan_document(plan_of(proposal)), **proposal_document(proposal)}
+    plan, cluster = plan_of(proposal), proposal.context.backend.cluster
+    document = {**plan_document(plan), **proposal_document(proposal)}
+    failing = {*plan.verdict.expected_failures} - {*proposal.protected}
+    if plan.verdict.kind is VerdictKind.FAILS and any(
+        vm.id in failing and vm.migrate_to_on_fail != "block" for vm in cluster.vms
+    ):
+        # Without the default protection it is REBOOT. No script may take it for a live move.
+        document["verdict"] = VerdictKind.REFUSED.value
+    return document
 
 
 def actions_document(proposal: AnyProposal) -> dict[str, object]:
