@@ -13,7 +13,13 @@ from backends.clusters.live.backend import LiveBackend
 from backends.model.cluster import HypervisorState
 from backends.model.findings import Probe
 from lab import Lab
-from support.live.hanging import blocked_domain, busy_workers, clients, halted_libvirtd
+from support.live.hanging import (
+    blocked_domain,
+    busy_workers,
+    clients,
+    halted_libvirtd,
+    occupy_workers,
+)
 from support.waiting import until
 
 Connect = Callable[..., LiveBackend]
@@ -67,18 +73,14 @@ async def test_the_last_half_of_the_workers_is_left_to_others(
 ) -> None:
     """Each start of vmferry would cost one more."""
     with blocked_domain(settled_lab, "bravo"):
-        # More than are needed: not all are there at the same time on a busy machine.
-        more = "for each in $(seq 17); do setsid virsh domstats --state & done"
-        settled_lab.run("bravo", "sh", "-c", f"({more}) >/run/hung/more 2>&1 </dev/null")
-        await until(lambda: busy_workers(settled_lab, "bravo") >= 12, "most of them busy")
-        busy = busy_workers(settled_lab, "bravo")
+        occupy_workers(settled_lab, "bravo", 12)
         async with connect("alpha") as backend:
             await until(lambda: (n := backend.cluster.node("bravo")) and n.hypervisor.reason, "why")
             node = backend.cluster.node("bravo")
             assert node is not None and "of libvirt's 20 workers are busy" in str(node.hypervisor)
             facts = await backend.collect("bravo", (ASKS_LIBVIRT,))
             assert not facts.outputs[ASKS_LIBVIRT.name].answered
-            await until(lambda: busy_workers(settled_lab, "bravo") <= busy, "no call of vmferry's")
+            await until(lambda: busy_workers(settled_lab, "bravo") <= 12, "no call of vmferry's")
 
 
 async def test_a_halted_libvirtd_is_not_shown_as_up(settled_lab: Lab, connect: Connect) -> None:

@@ -71,6 +71,18 @@ def busy_workers(lab: Lab, node: str) -> int:
     return counts["nWorkers"] - counts["freeWorkers"]
 
 
+def occupy_workers(lab: Lab, node: str, count: int) -> None:
+    """Have this many workers wait for the blocked domain.
+
+    All workers are started first: libvirt's pool stops growing once more calls wait than workers
+    are free (`virThreadPoolSendJob`).
+    """
+    lab.run(node, "virt-admin", "srv-threadpool-set", "libvirtd", "--min-workers", "20")
+    for busy in range(busy_workers(lab, node), count):
+        lab.run(node, "sh", "-c", "setsid -f virsh domstats --state >/dev/null 2>&1 </dev/null")
+        lab.wait(lambda n=busy: busy_workers(lab, node) > n, PATIENCE_S, f"{busy + 1} busy workers")
+
+
 def clients(lab: Lab, node: str) -> int:
     """How many connections libvirtd has."""
     told = lab.run(node, "virt-admin", "srv-clients-list", "libvirtd")
