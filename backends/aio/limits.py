@@ -27,10 +27,15 @@ class Pace:
         self._starts_s.append(start_s)
 
     @property
-    def factor(self) -> float:
-        """By how much its limits are stretched. A single slow start among quick ones is ignored."""
+    def slowness(self) -> int:
+        """1 for a healthy node. A single slow start among quick ones is ignored."""
         median_s = sorted(self._starts_s)[len(self._starts_s) // 2] if self._starts_s else 0.0
-        return stretch(min(max(1, int(median_s / BRISK_START_S)), MOST_SLOWNESS))
+        return min(max(1, int(median_s / BRISK_START_S)), MOST_SLOWNESS)
+
+    @property
+    def factor(self) -> float:
+        """By how much its limits are stretched."""
+        return stretch(self.slowness)
 
 
 def stretch(limit_s: float) -> float:

@@ -4,6 +4,9 @@ A few probes run at a time, two for each CPU, and the time limit of each counts 
 Their number grows while time passes, so that probes that hang hold up the others only briefly, even
 if no signal can end them. Their output is kept in a private directory in memory, which the script
 deletes at its end.
+
+The script times its own first commands, and stretches all limits on a slow node. That also works
+for the first command on a connection, before which `Pace` knows nothing.
 """
 
 from __future__ import annotations
@@ -13,6 +16,7 @@ import shlex
 from collections.abc import Sequence
 from math import ceil
 
+from backends.aio.limits import MOST_SLOWNESS, stretch
 from backends.model.findings import Probe, ProbeResult
 from backends.model.shell import TEMPORARY_DIRECTORY
 
@@ -27,32 +31,42 @@ _HEAD = rf"""
 main() {{
 LC_ALL=C PATH=$PATH:/usr/sbin:/sbin; export LC_ALL PATH; unset DISPLAY SSH_ASKPASS
 umask 077
+read -r began _ </proc/uptime || began=0
 {TEMPORARY_DIRECTORY}
 trap : ALRM
 ulimit -c 0; ulimit -f {MOST_BYTES // 512}
 """
 
-# Each line in the pipe lets one probe start.
+# A healthy node runs mktemp, mkfifo and nproc within a hundredth of a second; the clock may add one.
+# Each line in the pipe lets one probe start. Each line on stderr tells the caller to wait on.
 _TURNS = r"""mkfifo "$dir/turns" && exec 8<>"$dir/turns" || exec 8<>/dev/null
 cpus=$(nproc 2>/dev/null) || cpus=2
+read -r now _ </proc/uptime || now=0
+slow=$((${{now%.*}}${{now#*.}} - ${{began%.*}}${{began#*.}} - 1))
+slow=$((slow < {least} ? {least} : slow > {most} ? {most} : slow))
 i=0
 while [ $i -lt $((2 * cpus + 2)) ]; do echo; i=$((i + 1)); done >&8
-(while sleep {tick} && [ -d "$dir" ]; do printf '{more}' >&8; done) </dev/null >/dev/null 2>&1 &
+(
+  while (exec sleep $(({tick} * slow)) 2>/dev/null) && [ -d "$dir" ]; do
+    printf '{more}' >&8; echo >&2
+  done
+) </dev/null >/dev/null & ticker=$!
 """
 
 _EACH = r"""read -r _ <&8
 (
-  timeout -k 1 {limit} sh -c {script} >"$dir/{n}.out" 2>"$dir/{n}.err" 8>&-
+  timeout -k 1 $(({limit} * slow)) sh -c {script} >"$dir/{n}.out" 2>"$dir/{n}.err" 8>&-
   echo $? >"$dir/{n}.rc"; echo >&8
 ) </dev/null >/dev/null 2>&1 & all="$all $!"
 """
 
 _TAIL = r"""(
   i=0
-  while [ -d "$dir" ] && [ $i -lt {longest} ]; do sleep 1; i=$((i + 1)); done
+  while [ -d "$dir" ] && [ $i -lt $(({longest} * slow + {grace})) ]; do sleep 1; i=$((i + 1)); done
   [ -d "$dir" ] && kill -s ALRM $$
 ) </dev/null >/dev/null 2>&1 &
 wait $all
+kill -s KILL $ticker
 cd "$dir"
 n=0
 finished=
@@ -81,15 +95,17 @@ _TIMED_OUT = frozenset({124, 137})
 """Exit codes of timeout(1) after it ended the command, by SIGTERM or by SIGKILL."""
 
 
-def script(probes: Sequence[Probe], factor: float = 1.0) -> bytes:
-    """The input for `COMMAND`. `factor` stretches all limits, for a slow node."""
-    limits = [ceil(probe.limit_s * factor) for probe in probes]
-    turns = _TURNS.format(tick=int(factor), more=r"\n" * _MORE_EACH_TICK)
+def script(probes: Sequence[Probe], slowness: int = 1) -> bytes:
+    """The input for `COMMAND`. `slowness`: by how much all limits are stretched at least."""
+    limits = [ceil(stretch(probe.limit_s)) for probe in probes]
+    turns = _TURNS.format(
+        least=slowness, most=MOST_SLOWNESS, tick=ceil(stretch(1)), more=r"\n" * _MORE_EACH_TICK
+    )
     parts = [
         _EACH.format(limit=limits[n], script=shlex.quote(probe.script), n=n)
         for n, probe in enumerate(probes)
     ]
-    tail = _TAIL.format(longest=max(limits, default=0) + _GRACE_S, count=len(probes))
+    tail = _TAIL.format(longest=max(limits, default=0), grace=_GRACE_S, count=len(probes))
     return "".join((_HEAD, turns, *parts, tail)).encode()
 
 

@@ -221,7 +221,7 @@ class Queries:
             host = self._host_pool.host(node)
             answer = await host.run(
                 doctor_round.COMMAND,
-                stdin=doctor_round.script(probes, host.pace.factor),
+                stdin=doctor_round.script(probes, host.pace.slowness),
                 timeout_s=doctor_round.longest_s(probes) + DOCTOR_GRACE_S,
             )
         except VmferryError as error:
