@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from typing import Any
 
 from backends.aio.race import cancel
 from backends.audit.text import audit_change
@@ -16,23 +17,36 @@ _NOT_KNOWN = "not known which nodes the cluster can lose afterwards"
 
 
 async def audit_moves(
-    backend: Backend, planned: PlannedMoves, before: Audit | None = None, when: str = "afterwards"
+    backend: Backend,
+    planned: PlannedMoves,
+    before: Audit | None = None,
+    when: str = "afterwards",
+    beside: asyncio.Future[Any] | None = None,
 ) -> AuditChange:
-    """What these moves would break or mend. `before`: the audit of the cluster as it is, if the
-    caller has it. If the scheduler fails or needs too long, a warning says so."""
+    """What these moves would break or mend. If the scheduler fails or needs too long, a warning
+    says so.
+
+    `before`: the audit of the cluster as it is, if the caller has it. `beside`: other work for the
+    same plan. It keeps the nodes busy, so the time limit counts from its end.
+    """
     # Imported here, so that the board appears before all this is loaded.
     from backends.audit.run import audit
+
+    async def audit_present() -> Audit:
+        return before or await audit(backend)
 
     if not planned.commands:
         return AuditChange()
     after = asyncio.create_task(audit(backend, planned=planned))
+    present = asyncio.create_task(audit_present())
     try:
+        if beside is not None:
+            await asyncio.wait([beside])
         async with asyncio.timeout(limit_s := backend.limit_s(WITHIN_S)):
-            before = before or await audit(backend)
-            return audit_change(before, await after, backend.cluster.taken_at, when)
+            return audit_change(await present, await after, backend.cluster.taken_at, when)
     except TimeoutError:
         return AuditChange((f"{_NOT_KNOWN}: the scheduler did not answer within {limit_s:g} s",))
     except VmferryError as error:
         return AuditChange((f"{_NOT_KNOWN}: {error.what}",))
     finally:
-        await cancel(after)
+        await cancel(present, after)

@@ -37,7 +37,7 @@ trap : ALRM
 ulimit -c 0; ulimit -f {MOST_BYTES // 512}
 """
 
-# A healthy node runs mktemp, mkfifo and nproc within a hundredth of a second; the clock may add one.
+# A healthy node runs mktemp, mkfifo and nproc within one step of /proc/uptime, or at most two.
 # Each line in the pipe lets one probe start. Each line on stderr tells the caller to wait on.
 _TURNS = r"""mkfifo "$dir/turns" && exec 8<>"$dir/turns" || exec 8<>/dev/null
 cpus=$(nproc 2>/dev/null) || cpus=2

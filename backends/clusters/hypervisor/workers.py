@@ -26,7 +26,9 @@ def check(answer: str, node: str) -> None:
     counts = {name: int(count) for name, count in _FIELD.findall(answer)}
     if not {"maxWorkers", "nWorkers", "freeWorkers"} <= counts.keys():
         return
-    busy, most = counts["nWorkers"] - counts["freeWorkers"], counts["maxWorkers"]
+    # Calls may wait although not all workers are started: the pool does not grow under a backlog.
+    calls = counts["nWorkers"] - counts["freeWorkers"] + counts.get("jobQueueDepth", 0)
+    busy, most = min(calls, counts["maxWorkers"]), counts["maxWorkers"]
     if 2 * busy >= most:
         raise Unreachable(
             f"{busy} of libvirt's {most} workers are busy, and vmferry leaves the others free",

@@ -38,8 +38,9 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
         return draft
     is_short = len(draft.commands) <= _MOST_MAIN_COMMANDS
     main_commands = draft.main_commands or (draft.commands if is_short else ())
+    reading = asyncio.create_task(_read_facts(draft))
     facts, losses, draft = await asyncio.gather(
-        _read_facts(draft), _audit(draft), _add_safeguards(draft)
+        reading, _audit(draft, reading), _add_safeguards(draft)
     )
     context = replace(
         draft.context, report=facts.report if facts.report.findings else draft.context.report
@@ -112,12 +113,14 @@ async def _read_facts(draft: AnyProposal) -> Judgement:
     )
 
 
-async def _audit(draft: AnyProposal) -> AuditChange:
+async def _audit(draft: AnyProposal, beside: asyncio.Task[Judgement]) -> AuditChange:
     if draft.audited is None:
         return AuditChange()
     in_standby = standby(draft.name, on=True) in draft.commands
     when = f"with {draft.name} in standby" if in_standby else "afterwards"
-    return await audit_moves(draft.context.backend, draft.audited, draft.context.audit, when)
+    return await audit_moves(
+        draft.context.backend, draft.audited, draft.context.audit, when, beside
+    )
 
 
 def expect_protection(context: Context, vms: Iterable[str], *, for_good: bool) -> Cluster:
@@ -170,7 +173,13 @@ def _apply_findings(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
         )
         verdicts = tuple(refused)
         return replace(
-            draft, verdicts=verdicts, refusal=refusal, commands=(), main_commands=(), forecast=()
+            draft,
+            verdicts=verdicts,
+            refusal=refusal,
+            commands=(),
+            main_commands=(),
+            forecast=(),
+            risks=(),
         )
     warnings = [f"the doctor: {remark}" for remark in remarks(predicted, report)]
     if (warnings or whole.reasons) and (age := age_in_words(report, time.time())):

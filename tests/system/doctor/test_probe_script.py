@@ -120,3 +120,11 @@ async def test_on_a_slow_node_probes_take_turns_and_get_more_time(
     answer = await host.run(one_cpu, stdin=one_round.script(probes, 30), timeout_s=60)
     outputs = one_round.parse(answer.stdout, probes).values()
     assert [output.ok and int(output.stdout) <= 4 for output in outputs] == [True] * 8
+
+
+async def test_a_node_that_nobody_has_timed_yet_finds_itself_slow(host, tmp_path):
+    (tmp_path / "nproc").write_text("#!/bin/sh\nsleep 0.2; echo 1")
+    (tmp_path / "nproc").chmod(0o755)
+    slow = ("env", f"PATH={tmp_path}:/usr/bin:/bin", *one_round.COMMAND)
+    outputs = await ask(host, Probe("late", "sleep 2; echo here", limit_s=1), shell=slow)
+    assert outputs["late"] == ProbeResult(0, "here\n")
