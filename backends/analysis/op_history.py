@@ -24,6 +24,11 @@ def last_operation(vm: VM, node: str) -> Operation | None:
     return done[-1] if done else None
 
 
+def last_stopped_on(vm: VM) -> str | None:
+    stops = [op for op in vm.history if op.task == "stop" and op.succeeded]
+    return max(stops, key=lambda op: op.at or 0).node if stops else None
+
+
 def ran_on_before(vm: VM, node: str) -> bool:
     """Whether the history shows an earlier stay on a node where the VM is not active now."""
     return node not in vm.nodes and last_operation(vm, node) is not None

@@ -13,6 +13,7 @@ from weakref import WeakKeyDictionary
 from msgspec import Struct
 
 from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
+from backends.analysis.op_history import last_stopped_on
 from backends.backend import Backend
 from backends.doctor.advice import (
     failures,
@@ -66,6 +67,7 @@ async def judge_actions(
         warnings, doubts = await rule_out_copies(backend, commands, actions)
     except Refused as error:
         return replace(judgement, refusal=str(error))
+    doubts += await _check_starts(backend, actions)
     if moves:
         report = await _update_report(backend, moves, report, is_fresh=is_fresh)
     losses = filter(None, (why_data_is_lost(report, move) for move in moves))
@@ -86,6 +88,7 @@ async def confirm_facts(
     `Refused`."""
     _, doubts = await rule_out_copies(backend, judgement.commands, judgement.actions)
     if not allow_unchecked:
+        doubts += await _check_starts(backend, judgement.actions)
         _require_checked((*judgement.not_checked, *doubts))
     vms = frozenset(action.resource for action in judgement.actions if allow_unchecked)
     _consents.setdefault(backend, []).append(vms)
@@ -139,6 +142,21 @@ def find_moves(cluster: Cluster, actions: Iterable[Action]) -> tuple[Action, ...
         if action.target and not action.is_blocked and (vm := cluster.vm(action.resource))
         if (source := action.source or vm.node) not in (None, action.target, *lost)
     )
+
+
+async def _check_starts(backend: Backend, actions: Iterable[Action]) -> tuple[Unchecked, ...]:
+    targets = {
+        vm.id: action.target
+        for action in actions
+        if action.revives and action.target and (vm := backend.cluster.vm(action.resource))
+        if vm.node is None and last_stopped_on(vm) != action.target
+    }
+    if not targets:
+        return ()
+    # Imported here, so that the board appears before the doctor is loaded.
+    from backends.doctor.starts import check_starts
+
+    return await check_starts(backend, targets)
 
 
 async def _update_report(

@@ -194,6 +194,20 @@ async def test_no_side_effect_takes_a_guest_to_a_stale_replica(backend, context,
         await run_proposal(earlier, Consent(("web1",), unchecked=True), lambda _: None)
 
 
+@pytest.mark.parametrize("node", ["alpha", "bravo"])
+async def test_a_start_on_the_other_side_of_a_split_needs_a_consent(backend, context, node):
+    await confirm_and_run(await propose(context, ChangeKind.STOP, "web1"))
+    await confirm_and_run(await propose(context, ChangeKind.PREFER, "web1", node))
+    on_drbd(backend, "web1", connected())
+    earlier = await propose(context, ChangeKind.START, "web1")
+    assert not earlier.not_checked
+    on_drbd(backend, "web1", split(node))
+    assert (await propose(context, ChangeKind.START, "web1")).needs_unchecked is (node == "bravo")
+    if node == "bravo":
+        with pytest.raises(Refused, match="whether web1 finds its newest data on bravo"):
+            await run_proposal(earlier, Consent(), lambda _: None)
+
+
 @pytest.mark.parametrize(("minutes", "faults"), [(1, 1), (12, 1), (12, 0)])
 async def test_an_old_fault_is_in_the_plan_with_its_age(context, minutes, faults):
     fault = Finding(Topic.CPU, "cpu", State.WRONG, "older", vm="web1", effect=Effect.SENDING_FAILS)

@@ -1,0 +1,48 @@
+"""Checks before a stopped VM starts on another node than it last ran on.
+
+libvirt has forgotten the domain, so its disks are not known: any DRBD device there may be one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from functools import partial
+
+from backends.aio.threads import run_in_thread
+from backends.backend import Backend
+from backends.doctor.checks.storage import drbd
+from backends.doctor.context import CheckContext
+from backends.doctor.resources import parse_vms
+from backends.model.cluster import LOST
+from backends.model.plan import Unchecked
+
+
+async def check_starts(backend: Backend, targets: Mapping[str, str]) -> tuple[Unchecked, ...]:
+    """`targets`: node by VM. Raises what `Backend.configuration` raises."""
+    cib = await backend.configuration()
+    resources = await run_in_thread(partial(parse_vms, cib, targets, backend.agents))
+    context = CheckContext(backend.cluster, resources)
+    probes = {node: tuple(drbd.probes(context, node)) for node in targets.values()}
+    context = context.with_facts(await backend.examine(probes))
+    reasons = {node: "; ".join(dict.fromkeys(_why_stale(context, node))) for node in probes}
+    return tuple(
+        Unchecked(f"whether {vm} finds its newest data on {node}", reasons[node], True)
+        for vm, node in targets.items()
+        if reasons[node]
+    )
+
+
+def _why_stale(context: CheckContext, node: str) -> Iterator[str]:
+    """A peer that is down or in standby is expected to be away. A node that does not answer at all
+    is named by the search for second copies."""
+    if context.answered(node) and not all(
+        context.output(node, probe.name).answered for probe in (drbd.STATUS, drbd.PROC)
+    ):
+        yield "DRBD did not answer in time"
+    others = [each for each in context.cluster.nodes if each.name != node]
+    in_service = {each.name for each in others if not each.standby and each.state not in LOST}
+    for view in drbd.views(context, node).values():
+        for peer in view.resource.peers:
+            may_be_any = bool(in_service) and context.cluster.node(peer.name) is None
+            if not peer.connected and (peer.name in in_service or may_be_any):
+                yield f"DRBD's {view.resource.name} is not connected to {peer.name}"
