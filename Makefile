@@ -58,7 +58,7 @@ test: $(STAMP)
 test-system: $(STAMP)
 	$(PYTEST) --prepare -m 'not variant' tests/system
 
-# The suites of the lab, as arguments of pytest. docs/testing.md says what each is for.
+# The suites of the lab, as arguments of pytest. docs/development/testing.md says what each is for.
 SUITES  := usual main long short all operations upgrade incidents losses profiles options moves install dist
 SUITE   ?= usual
 CLUSTER := tests/cluster tests/contract

@@ -1,1 +1,1 @@
-"""Two emulated machines with a kernel, systemd and shared storage: see docs/testing.md."""
+"""Two emulated machines with systemd and shared storage: see docs/development/testing.md."""

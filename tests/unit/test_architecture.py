@@ -90,7 +90,7 @@ def test_pages_name_files_that_are_there() -> None:
 
 
 def test_the_page_of_the_architecture_names_functions_and_classes_that_are_there() -> None:
-    page = (ROOT / "docs" / "architecture.md").read_text()
+    page = (ROOT / "docs/development/architecture.md").read_text()
     sources = [f.read_text() for name in (*PACKAGES, "tests") for f in (ROOT / name).rglob("*.py")]
     definition = re.compile(r"^ *(?:async def|def|class) (\w+)|^(\w+)(?:: .*)? = ", re.M)
     defined = {name for source in sources for found in definition.findall(source) for name in found}

@@ -9,7 +9,7 @@ import pytest
 from support.paths import ROOT
 from support.terminal import Terminal
 
-PAGES = [ROOT / "README.md", *sorted((ROOT / "docs/guides").glob("*.md"))]
+PAGES = [ROOT / "README.md", ROOT / "docs/json.md", *sorted((ROOT / "docs/guides").glob("*.md"))]
 EXAMPLES = {
     command.partition("#")[0].strip(): output
     for page in PAGES

@@ -34,7 +34,7 @@ from tui.cli.session import Session
     short_help="Move all VMs away from a node.",
     examples={
         "vmferry evacuate alpha --dry-run": "Show where each VM would go, and change nothing",
-        "vmferry evacuate alpha --yes && ssh alpha reboot": "Reboot alpha once it is empty",
+        "vmferry evacuate alpha --yes": "Empty alpha; the last line warns if it has to stay up",
     },
 )
 @click.argument("node", shell_complete=names_of("nodes"))
