@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -169,20 +169,17 @@ async def migrate(
     plan: Plan,
     journal: Journal,
     report: ProgressCallback,
-    may_restart: Collection[str] = (),
 ) -> None:
     """Carry out the confirmed plan of one VM and verify the result. For several VMs use
     `MoveQueue`.
 
-    `may_restart`: the VMs whose guests may be restarted if the migration fails. The operator has
-    accepted that, though the plan expects a live migration. Raises `Refused` before the move was
-    sent; `WorkflowFailed`, with the state of the VM, afterwards.
+    Raises `Refused` before the move was sent; `WorkflowFailed`, with the state of the VM, afterwards.
     """
     if len(plan.vms) != 1:
         raise ValueError(f"{len(plan.vms)} VMs in one move")
     [entry] = open_entries(backend, [plan], journal)
     try:
-        await send_moves(backend, [entry], [plan], report, may_restart)
+        await send_moves(backend, [entry], [plan], report)
         await complete_migration(backend, entry, report, entry.intent.confirmed)
     finally:
         entry.release()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from itertools import chain
 
 from backends.analysis.hosts import why_start_fails
@@ -150,14 +150,23 @@ async def _add_safeguards(draft: Proposal[P]) -> Proposal[P]:
     # The last note holds for every migration. Those of many VMs would hide the warnings.
     shown = -1 if len(safeguards.vms) == 1 else 0
     own = (command for command in draft.commands if command not in first)
+    later = _describe_later_tuning(safeguards) if draft.in_turns else ()
     return replace(
         draft,
         safeguards=safeguards,
         commands=draft.commands if draft.in_turns else (*before, *own, *safeguards.after),
         forecast=(*draft.forecast, *safeguards.notes[:shown]),
-        risks=(*draft.risks, *safeguards.notes[shown:]),
+        risks=(*draft.risks, *safeguards.notes[shown:], *later),
         warnings=(*draft.warnings, *safeguards.warnings, *chain.from_iterable(failures)),
     )
+
+
+def _describe_later_tuning(safeguards: Safeguards) -> Iterator[str]:
+    """These commands are made anew in each turn, so they are not among those of the plan."""
+    if safeguards.vms:
+        yield "in its turn, each migration gets a timeout and options that fit its guest then"
+    for command in safeguards.before:
+        yield f"as things stand, this is sent for the move and taken back: {command}"
 
 
 def _apply_findings(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:

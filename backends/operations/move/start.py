@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 
@@ -81,18 +81,16 @@ async def send_moves(
     entries: Sequence[JournalEntry],
     plans: Sequence[Plan],
     report: ProgressCallback,
-    may_restart: Collection[str] = (),
 ) -> None:
     """Send these moves to the cluster in one write, once no other migration is running.
 
-    `may_restart`: the VMs whose guests may be restarted if their migration fails. Raises `Refused`
-    if the moves are no longer what was confirmed; then their journal entries are closed.
+    Raises `Refused` if the moves are no longer what was confirmed; then their entries are closed.
     """
     vms = tuple(entry.intent.vm for entry in entries)
     for entry in entries:
         vm, target = entry.intent.vm, entry.intent.target
         report(Progress(vm, Stage.PREPARING, f"moving {vm} to {target}"))
-    check = partial(_wait_until_as_confirmed, backend, plans, may_restart, report)
+    check = partial(_wait_until_as_confirmed, backend, plans, report)
     moving = [(require_vm(backend.cluster, vm), plan.node) for plan in plans for vm in plan.vms]
     needed = [command for vm, node in moving for command in commands_of_move(vm, node)]
     try:
@@ -120,27 +118,24 @@ async def send_moves(
 
 
 async def _wait_until_as_confirmed(
-    backend: Backend, plans: Sequence[Plan], may_restart: Collection[str], report: ProgressCallback
+    backend: Backend, plans: Sequence[Plan], report: ProgressCallback
 ) -> None:
     """Wait until no migration is running and the moves can be sent as they were confirmed. Raises
     `Refused` if they no longer can."""
     checked = False
     while not (checked and has_no_migration(backend.cluster)):  # the checks may take a while
         await report_until_no_migration(backend, plans[0].vms[0], report)
-        await _require_live(backend, plans, may_restart, report)
+        await _require_live(backend, plans, report)
         await backend.refresh()
         await _require_no_worse(backend, plans)
         checked = True
 
 
-async def _require_live(
-    backend: Backend, plans: Sequence[Plan], may_restart: Collection[str], report: ProgressCallback
-) -> None:
+async def _require_live(backend: Backend, plans: Sequence[Plan], report: ProgressCallback) -> None:
     """Raises `Refused` if a migration would fail of which the confirmed plan does not say so."""
-    known = (
+    accepted = {
         vm for plan in plans for vm in (*plan.verdict.reboots, *plan.verdict.expected_failures)
-    )
-    accepted = {*may_restart, *known}
+    }
     own = {vm: plan.node for plan in plans for vm in plan.vms}
     beside = moved_vms(backend, [action for plan in plans for action in plan.verdict.actions])
     accepted |= beside.keys() - own.keys()

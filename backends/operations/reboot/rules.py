@@ -83,7 +83,9 @@ class RollingRebootPlan(Struct, frozen=True):
     def duration_text(self) -> str | None:
         """`None` if no VM migrates."""
         if self.eta_s is None:
-            return "not known how long the migrations take: none was measured, or a size is missing"
+            return (
+                "not known how long it takes in all: no migration was timed, or a size is missing"
+            )
         if not self.eta_s:
             return None
         return (

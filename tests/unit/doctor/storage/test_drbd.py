@@ -312,7 +312,7 @@ async def test_a_move_is_refused_if_the_link_broke_after_the_examination(vm, tmp
         plan = await backend.plan([vm], "bravo")
         on_drbd(backend, vm, split("alpha"))
         with pytest.raises(Refused, match="lose data"):
-            await migrate(backend, plan, Journal(tmp_path), lambda _: None, [vm])
+            await migrate(backend, plan, Journal(tmp_path), lambda _: None)
         assert written(backend) == []
         old = await examine(backend)
         assert adjust_verdict(backend.cluster, plan.verdict, old).kind is VerdictKind.REFUSED
