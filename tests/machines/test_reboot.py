@@ -12,6 +12,8 @@ FAILING_AGENT = (
     "HA_LOGFACILITY=daemon OCF_ROOT=/usr/lib/ocf OCF_RESOURCE_INSTANCE=web "
     "OCF_RESKEY_config=/missing /usr/lib/ocf/resource.d/heartbeat/VirtualDomain start"
 )
+USUAL_MONITOR = """cibadmin --modify --xml-text '<op id="drbd-monitor-600" interval="31s"/>'"""
+"""A replica is promoted only after a monitor, and the profiles have few to spare the machines."""
 
 
 def boot_ids(rack):
@@ -22,6 +24,7 @@ def test_a_rolling_reboot_on_drbd_restarts_no_guest_and_starts_the_cluster():
     with start("drbd") as rack, guest_survives(rack, ends_on=rack.alpha):
         for machine in rack.machines.values():
             assert machine.run("systemctl is-enabled pacemaker", check=False) == "disabled\n"
+        rack.alpha.run(USUAL_MONITOR)
         before = boot_ids(rack)
         assert vmferry(rack, "rolling-reboot", "--yes") == 0
         assert boot_ids(rack).isdisjoint(before)

@@ -173,7 +173,7 @@ async def migrate(
     """Carry out the confirmed plan of one VM and verify the result. For several VMs use
     `MoveQueue`.
 
-    Raises `Refused` before the move was sent; `WorkflowFailed`, with the state of the VM, afterwards.
+    Raises `Refused` before the move was sent; `WorkflowFailed` afterwards.
     """
     if len(plan.vms) != 1:
         raise ValueError(f"{len(plan.vms)} VMs in one move")

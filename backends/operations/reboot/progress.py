@@ -23,6 +23,8 @@ class Mark(StrEnum):
 
     BEGUN = "turn begun"
     """Its `places` are those of all VMs, to which they return at the end of the turn."""
+    PROMOTED = "promoted"
+    """Its `places` are the instances of clones that were promoted when the turn began."""
     REBOOTING = "rebooting"
     """Its text is the boot id before the reboot."""
     REBOOTED = "rebooted"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import aclosing, suppress
 
@@ -11,8 +12,9 @@ from backends.journal.store import JournalEntry
 from backends.model.cluster import LOST, Cluster, HypervisorState, Node
 from backends.model.errors import TimedOut, VmferryError, WorkflowFailed
 from backends.model.plan import Command
-from backends.model.text import span_text
+from backends.model.text import all_of, span_text
 from backends.operations.core.steps import Progress, ProgressCallback, Stage, send, sending
+from backends.operations.reboot.readiness import examine_after_resync
 
 JOINS_WITHIN_S = 600.0
 _REPORT_EVERY_S = 60.0
@@ -50,6 +52,39 @@ async def rejoin(
 async def wait_for_libvirt(backend: Backend, node: str, report: ProgressCallback) -> None:
     """Raises `WorkflowFailed`."""
     await _wait(backend, node, has_libvirt, "libvirt does not answer", report)
+
+
+def list_promoted(cluster: Cluster) -> tuple[tuple[str, str], ...]:
+    """Resource and node of each promoted instance."""
+    roles = ((each.id, node, role) for each in cluster.resources for node, role in each.roles)
+    return tuple((name, node) for name, node, role in roles if role in ("Promoted", "Master"))
+
+
+async def wait_for_promotions(
+    backend: Backend, before: Sequence[tuple[str, str]], report: ProgressCallback
+) -> None:
+    """Wait until each clone has as many promoted instances as `before`, on whichever nodes.
+
+    DRBD's agent asks for the promotion only at its first monitor after the resync. Until then the
+    cluster is idle, and no VM can run on that node. If it stays so, the next checks name the VMs.
+    """
+
+    def find_missing() -> list[str]:
+        promoted = Counter(name for name, _ in list_promoted(backend.cluster))
+        return sorted(Counter(name for name, _ in before) - promoted)
+
+    if not (missing := find_missing()):
+        return
+    report(Progress("", Stage.PROVING, f"waiting for the promotion of {all_of(missing)}"))
+    await examine_after_resync(backend, report)
+    end = backend.cluster.taken_at + stretch(JOINS_WITHIN_S)
+    async with aclosing(ticking(backend)) as states:
+        async for cluster in states:
+            if not (missing := find_missing()):
+                return
+            if cluster.taken_at > end:
+                report(Progress("", Stage.PROVING, f"not promoted again: {all_of(missing)}"))
+                return
 
 
 async def _wait(

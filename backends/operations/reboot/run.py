@@ -80,7 +80,13 @@ from backends.operations.reboot.readiness import (
     require_ready,
     wait_until_dispensable,
 )
-from backends.operations.reboot.rejoin import manages_libvirt, rejoin, wait_for_libvirt
+from backends.operations.reboot.rejoin import (
+    list_promoted,
+    manages_libvirt,
+    rejoin,
+    wait_for_libvirt,
+    wait_for_promotions,
+)
 from backends.operations.reboot.remaining import (
     boot_id_before,
     is_being_rebooted,
@@ -327,6 +333,8 @@ class _Run:
         if not notes(self._entry, Mark.BEGUN, node):
             places = tuple((vm.id, vm.node) for vm in backend.cluster.vms if vm.node is not None)
             self._note(Mark.BEGUN, node, places=places)
+            if promoted := list_promoted(backend.cluster):
+                self._note(Mark.PROMOTED, node, places=promoted)
         if ended := [vm for vm in plan.interrupted(WAY) if vm in self._reboot.shut_down]:
             for vm in ended:
                 await self._change(plan_change(backend.cluster, ChangeKind.STOP, vm), (vm,))
@@ -399,6 +407,8 @@ class _Run:
             async with self._supervise([commands.delete_standby(node)]):
                 await end_standby(backend, node, self._journal, self._report, confirmed=restarted)
         await self._wait_for_libvirt(node)
+        for note in notes(self._entry, Mark.PROMOTED, node):
+            await wait_for_promotions(backend, note.places, self._report)
         for vm in shut_down_there(backend.cluster, self._entry, node):
             undo = undo_of_shutdown(self._journal, backend.cluster, vm)
             await self._change(start_there(vm, node, undo))
