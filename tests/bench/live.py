@@ -105,8 +105,8 @@ def cold(lab: Lab, home: Path) -> Iterator[Row]:
     loading = statistics.median(command_s(load, home) for _ in range(5))
     limit = f"of it Python with asyncssh alone takes {loading:.2g} s to load"
     for command, beside, times, wanted in (
-        ("status", ["crm_mon", "-1", "--output-as=xml"], 9, "2.5 times it"),
-        ("doctor", ["virsh", "-c", "qemu:///system", "capabilities"], 5, ""),
+        ("status", ["crm_mon", "-1", "--output-as=xml"], 9, "2 times it"),
+        ("doctor", ["virsh", "-c", "qemu:///system", "capabilities"], 5, "4 times it"),
     ):
         pairs = [
             (command_s([*ssh, *beside], home), command_s([str(VMFERRY), command, *ours], home))

@@ -60,16 +60,18 @@ def _next_node(lab: Lab, vm: str) -> str:
 
 def arrival(lab: Lab, home: Path) -> Iterator[Row]:
     """In turns with Pacemaker's own tools, which leave their constraint behind."""
-    ours, theirs = [], []
+    arrived, ended, theirs = [], [], []
     for _ in range(PAIRS):
         with Terminal(_command(lab, "web2"), environment(home)) as terminal:
             terminal.until_writes("[y/N]")
             terminal.type("y\r")
-            ours.append(timed_s(partial(terminal.until_writes, ", paused ")))
+            arrived.append(timed_s(partial(terminal.until_writes, ": moved live")))
+            ended.append(arrived[-1] + timed_s(partial(terminal.until_writes, ", paused ")))
             terminal.end()
         move = f"crm_resource --move -r web2 -N {_next_node(lab, 'web2')} && crm_resource --wait"
         theirs.append(timed_s(partial(lab.run, "alpha", "sh", "-c", move)))
         lab.run("alpha", "crm_resource", "--clear", "-r", "web2")
     lab.reset()
-    what, beside = "from Enter to the arrival", "crm_resource --move and --wait"
-    yield Row(what, statistics.median(ours), "s", beside, statistics.median(theirs), "2 s more")
+    beside = "crm_resource --move and --wait", statistics.median(theirs)
+    yield Row("from Enter to the arrival", statistics.median(arrived), "s", *beside, "2 s more")
+    yield Row("and to the result, after the closing check", statistics.median(ended), "s", *beside)

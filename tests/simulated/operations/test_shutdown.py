@@ -11,6 +11,7 @@ from backends.audit.run import audit
 from backends.audit.shutdown import judge_shutdowns
 from backends.audit.text import summary
 from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.resources import resources
 from backends.clusters.simulated.state import MiB
 from backends.doctor.examine import examine
 from backends.journal.store import Journal
@@ -30,6 +31,7 @@ from backends.model.findings import (
 )
 from backends.model.reboot import Pause
 from backends.model.replace import replace
+from backends.model.resources import Resource
 from backends.operations.core.proposal import Context
 from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.fence_test import plan_fence_test
@@ -241,6 +243,27 @@ async def test_a_cluster_that_is_not_enabled_is_started(
     assert starts == [("bravo", "systemctl start corosync pacemaker")]
     result = (await carry_out(rolling_reboot, backend, plan, journal))[-1].text
     assert result.startswith("2 nodes done, and all VMs are back; bravo is still outdated")
+
+
+async def test_the_next_turn_waits_until_the_storage_is_promoted_again(
+    backend, journal, monkeypatch
+):
+    back_at, alone = {}, []
+
+    def with_late_promotions(state):
+        hosts = [host for host in state.hosts.values() if host.online and not host.stands_by]
+        now, roles = backend.cluster.taken_at, {}
+        for host in hosts:
+            is_late = host.boots > 1 and now < back_at.setdefault(host.name, now) + 400
+            roles[host.name] = "Unpromoted" if is_late else "Promoted"
+        if len(roles) == 1:
+            alone.extend(roles.values())
+        return (*resources(state), Resource("drbd", roles=tuple(roles.items())))
+
+    monkeypatch.setattr("backends.clusters.simulated.resources.resources", with_late_promotions)
+    await backend.advance(1)
+    await carry_out(rolling_reboot, backend, await plan_rolling_reboot(backend), journal)
+    assert len(back_at) == 2 and set(alone) == {"Promoted"}
 
 
 async def test_a_node_that_only_votes_stands_in_no_way(journal: Journal) -> None:
