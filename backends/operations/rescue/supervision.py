@@ -29,7 +29,7 @@ from backends.backend import Backend, ticking
 from backends.journal.store import Evacuee, Intent, Journal, JournalEntry, Note
 from backends.model import commands
 from backends.model.cluster import VM, Migration, NodeState, Phase
-from backends.model.errors import NotPermitted, VmferryError, WorkflowFailed
+from backends.model.errors import CommandFailed, NotPermitted, VmferryError, WorkflowFailed
 from backends.model.plan import ActionKind
 from backends.model.text import all_of
 from backends.operations.core.measurements import read_pause_ms, record_result
@@ -334,9 +334,24 @@ class _Pilot:
             copy.pause_ms = due_ms
             # A longer pause that an operator has allowed meanwhile is not taken back.
             if is_too_long or due_ms > (await read_pause_ms(self._backend, vm, copy.source) or 0):
-                command = commands.set_downtime(vm.domain or vm.id, copy.source, due_ms)
-                self._report(sending(vm.id, Stage.FOLLOWING, command))
-                await send(self._backend, self._entry, Stage.FOLLOWING, command)
+                await self._allow_pause(vm, copy.source, due_ms)
+
+    async def _allow_pause(self, vm: VM, source: str, pause_ms: int) -> None:
+        """The copy may end at any moment, and take the domain on the source with it."""
+
+        def is_copying() -> bool:
+            migration = self._backend.cluster.migration(vm.id)
+            return migration is not None and migration.phase is Phase.COPYING
+
+        if not is_copying():
+            return
+        command = commands.set_downtime(vm.domain or vm.id, source, pause_ms)
+        self._report(sending(vm.id, Stage.FOLLOWING, command))
+        try:
+            await send(self._backend, self._entry, Stage.FOLLOWING, command)
+        except CommandFailed:
+            if is_copying():
+                raise
 
     async def _abort(self, vm: VM, migration: Migration) -> None:
         if self._safeguard.protect and vm.blocks_on_failure:
