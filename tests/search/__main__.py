@@ -10,14 +10,15 @@ from pathlib import Path
 import click
 
 from search.steps import CONSENT
-from search.trial import FAILED, REFUSED, THIS_VMFERRY, Result, Script, replay, search, shorten
+from search.trial import FAILED, REFUSED, Result, Script, replay, search, shorten
+from support.paths import PROGRAM
 
 
 @click.command(help=__doc__)
 @click.option("--seeds", default="1-20", metavar="FIRST-LAST", help="One cluster for each.")
 @click.option("--operations", default=15, help="For each seed.")
 @click.option("--jobs", default=3, help="Labs side by side.")
-@click.option("--program", default=THIS_VMFERRY, type=Path, help="Another vmferry to try.")
+@click.option("--program", default=PROGRAM, type=Path, help="Another vmferry to try.")
 @click.option("--replay", "scripts", type=Script.parse, multiple=True, help="A printed sequence.")
 @click.option("--shorten/--no-shorten", "short", default=True, help="Shorten failing sequences.")
 def main(

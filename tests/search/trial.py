@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import subprocess
-import sys
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -20,9 +19,9 @@ from lab.reset import REPLACE
 from search.oracle import find_faults, observe, read_log
 from search.steps import CONSENT, HAND, do_by_hand, draw_steps, set_speed
 from search.traits import DAMPEN_S, configure, draw_traits, other_resources
+from support.paths import PROGRAM
 from support.waiting import PATIENCE_S
 
-THIS_VMFERRY = Path(sys.executable).with_name("vmferry")
 FAILED, REFUSED = 1, 4
 NODES = ("alpha", "bravo", "charlie")
 
@@ -59,7 +58,7 @@ class Result:
         return "\n".join((*self.faults, f"  make test-search REPLAY='{self.script}'"))
 
 
-def search(seed: int, operations: int, program: Path = THIS_VMFERRY) -> Result:
+def search(seed: int, operations: int, program: Path = PROGRAM) -> Result:
     random = Random(seed)
     nodes = NODES[: random.choice((2, 3))]
     traits = draw_traits(random, nodes)
@@ -70,7 +69,7 @@ def search(seed: int, operations: int, program: Path = THIS_VMFERRY) -> Result:
         return trial.result
 
 
-def replay(script: Script, program: Path = THIS_VMFERRY) -> Result:
+def replay(script: Script, program: Path = PROGRAM) -> Result:
     with _begin(replace(script, steps=()), program) as trial:
         for step in script.steps:
             if not trial.result.faults:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import subprocess
-import sys
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -14,9 +13,10 @@ import pytest
 
 from lab import Lab
 from lab.pace import held
+from support.engine.acting import modify
 from support.engine.aftermath import configuration, in_maintenance
 from support.engine.running_guests import ended, running_guests
-from support.paths import ROOT
+from support.paths import PROGRAM
 from support.waiting import PATIENCE_S
 
 pytestmark = pytest.mark.variant
@@ -31,15 +31,15 @@ def run(settled_lab: Lab, tmp_path: Path) -> Run:
         login = ("--host", "alpha", "--ssh-config", settled_lab.ssh_config)
         words = (*login, *line.split(), "--yes", "--allow-reboot", "--json")
         done = subprocess.run(
-            (sys.executable, "-m", "tui.cli", *words),
-            env={**os.environ, "PYTHONPATH": str(ROOT), "XDG_STATE_HOME": str(tmp_path)},
+            (PROGRAM, *words),
+            env={**os.environ, "XDG_STATE_HOME": str(tmp_path)},
             capture_output=True,
             text=True,
             check=False,
             timeout=2 * PATIENCE_S,
         )
         assert done.returncode == 0, f"{line}: {done.stderr}"
-        return set(json.loads(done.stdout.splitlines()[0])["stopped"])
+        return set(json.loads(done.stdout.splitlines()[0]).get("stopped", ()))
 
     return vmferry
 
@@ -153,3 +153,31 @@ def test_a_guest_that_was_moved_by_hand_gets_no_second_copy(settled_lab: Lab, ru
     run("maintenance cluster --end")
     assert lab.where("web2") == "bravo"
     assert not ended(before, running_guests(lab))
+
+
+SLOW_STORAGE = """<resources><clone id="slow-clone">
+<primitive id="slow" class="ocf" provider="heartbeat" type="Delay"><instance_attributes id="slow-a">
+<nvpair id="slow-start" name="startdelay" value="0"/>
+<nvpair id="slow-monitor" name="mondelay" value="0"/>
+<nvpair id="slow-stop" name="stopdelay" value="12"/>
+</instance_attributes></primitive></clone></resources>"""
+SCRATCH = """<domain type='qemu'><name>scratch</name><memory unit='MiB'>16</memory>
+<os><type arch='x86_64' machine='pc'>hvm</type></os>
+<devices><emulator>/opt/lab/qemu-system-x86_64</emulator></devices></domain>"""
+
+
+def test_a_node_is_not_empty_while_its_storage_stops(settled_lab: Lab, run: Run) -> None:
+    modify(settled_lab, SLOW_STORAGE)
+    active = ".//resource[@id='slow']/node[@name='charlie']"
+    settled_lab.wait(lambda: settled_lab.crm_mon().findall(active), PATIENCE_S, "the storage runs")
+    run("evacuate charlie")
+    assert not settled_lab.crm_mon().findall(active)
+
+
+def test_a_node_is_not_empty_with_a_domain_of_its_own(settled_lab: Lab, run: Run) -> None:
+    settled_lab.run("charlie", "virsh", "create", "--paused", "/dev/stdin", stdin=SCRATCH)
+    try:
+        with pytest.raises(AssertionError, match="scratch runs on charlie"):
+            run("evacuate charlie")
+    finally:
+        settled_lab.run("charlie", "virsh", "destroy", "scratch")
