@@ -151,8 +151,8 @@ def test_a_guest_that_was_moved_by_hand_gets_no_second_copy(settled_lab: Lab, ru
         run("maintenance cluster --end")
     run("refresh web2")
     run("maintenance cluster --end")
-    assert lab.where("web2") == "bravo"
     assert not ended(before, running_guests(lab))
+    lab.wait_for_vm("web2", "bravo")  # its first monitor may be pending
 
 
 SLOW_STORAGE = """<resources><clone id="slow-clone">
@@ -167,6 +167,7 @@ SCRATCH = """<domain type='qemu'><name>scratch</name><memory unit='MiB'>16</memo
 
 
 def test_a_node_is_not_empty_while_its_storage_stops(settled_lab: Lab, run: Run) -> None:
+    run("stop app1")
     modify(settled_lab, SLOW_STORAGE)
     active = ".//resource[@id='slow']/node[@name='charlie']"
     settled_lab.wait(lambda: settled_lab.crm_mon().findall(active), PATIENCE_S, "the storage runs")
