@@ -17,6 +17,7 @@ from backends.model.errors import BadAnswer
 from backends.model.plan import Action, ActionKind, Command, Transition, drop_pending
 from backends.model.shell import TEMPORARY_DIRECTORY
 from backends.pacemaker.cib.agent_attributes import set_agent_attributes
+from backends.pacemaker.cib.arrivals import record_arrivals
 from backends.pacemaker.cib.edits import erase_history
 from backends.pacemaker.scheduler.moves import commands_request, parse_single
 from backends.pacemaker.xml import number, parse
@@ -26,6 +27,8 @@ RunScript = Callable[[Sequence[str], bytes], Awaitable[CommandResult]]
 
 MOST_TRANSITIONS = 6
 """After one step. With some configurations the scheduler never comes to rest."""
+MANY_MIGRATIONS = 5
+"""From here on, one more run of the scheduler costs less than their simulated actions."""
 
 _CARRY_OUT = (
     TEMPORARY_DIRECTORY
@@ -56,7 +59,7 @@ async def simulate_states(
             earlier.update(action.what for action in actions)
             if all(action.is_blocked for action in actions):
                 break
-            cib = await scheduler.carry_out(cib, actions)
+            cib = await scheduler.carry_out(argv, cib, actions)
     return tuple(filter(None, transitions))
 
 
@@ -66,6 +69,7 @@ class _Scheduler:
         self._run = run
         self._pending: Transition | None = None
         self._decisions: list[Transition] = []
+        self._last: tuple[bytes, Transition] | None = None
 
     async def decide(self, argv: Sequence[str], cib: bytes) -> Transition:
         """The actions in this state, without those that the cluster takes anyway."""
@@ -81,11 +85,23 @@ class _Scheduler:
         return action.kind is not ActionKind.MIGRATE or all(action in d for d in self._decisions)
 
     async def _ask(self, argv: Sequence[str], cib: bytes) -> Transition:
-        answer = await self._run(argv, cib)
-        return await run_in_thread(parse_single, answer.stdout, answer.stderr, answer.exit_status)
+        if self._last is None or self._last[0] != cib:
+            answer = await self._run(argv, cib)
+            output = answer.stdout, answer.stderr, answer.exit_status
+            self._last = cib, await run_in_thread(parse_single, *output)
+        return self._last[1]
 
-    async def carry_out(self, cib: bytes, actions: Transition) -> bytes:
-        """The CIB once its transition has succeeded."""
+    async def carry_out(self, argv: Sequence[str], cib: bytes, actions: Transition) -> bytes:
+        """The CIB once the transition that was decided last has succeeded."""
+        decided = self._decisions[-1]
+        if sum(action.kind is ActionKind.MIGRATE for action in decided) >= MANY_MIGRATIONS:
+            arrived, recorded = await run_in_thread(record_arrivals, cib, decided)
+            rest = {action.what for action in decided if action not in recorded}
+            # Anything else would belong to the next transition, and be carried out unseen.
+            if {action.what for action in await self._ask(argv, arrived)} == rest:
+                if not rest:
+                    return arrived
+                cib = arrived
         saved = await self._run(("sh", "-c", _CARRY_OUT, "vmferry"), cib)
         return await run_in_thread(self._with_status, cib, saved.stdout, actions)
 
