@@ -54,6 +54,8 @@ class MigrationResult(Struct, frozen=True):
     pause_ms: int | None = None
     passes: int | None = None
     speed_limit_bytes_per_s: int | None = None
+    resident_bytes: int | None = None
+    """Of its QEMU process on the target."""
 
     def __str__(self) -> str:
         duration = f"{self.duration_s:.1f} s" if self.duration_s < 3 else span_text(self.duration_s)

@@ -32,6 +32,8 @@ _SETUP_S = (0.6, 1.1)
 _SWITCH_MS = (10, 200)
 """The pause for the state of the devices, which QEMU's limit leaves out."""
 _RECENT = 5
+_SHOWS_RATE_BYTES = 64 * MiB
+"""The duration of a smaller copy is mostly that of its setup."""
 _MOST_PASSES = 30
 _THROTTLED_PASSES = 20
 """Auto-converge has reached its strongest throttle by then."""
@@ -71,7 +73,7 @@ def estimate_migration(
     )
     if not vm.memory_bytes:
         return estimate
-    least, most = _estimate_bytes(vm, sample, earlier)
+    least, most = _estimate_bytes(vm, sample, earlier, fast)
     estimate = replace(estimate, first_pass_s=vm.memory_bytes / slow)
     best = _run_copy(least, fast, dirty or 0, dirty or 0, max_pause_ms)
     worst = _run_copy(most, slow, dirty or 0, most, max_pause_ms)
@@ -95,6 +97,7 @@ def _estimate_rate(
     rates = [
         rate
         for each in between
+        if each.sent_bytes >= _SHOWS_RATE_BYTES
         if (rate := each.sent_bytes / max(each.duration_s - _SETUP_S[0], 0.1))
         and rate < 0.7 * (each.speed_limit_bytes_per_s or math.inf)
     ]
@@ -119,16 +122,21 @@ def speed_limit_bytes_per_s(vm: VM) -> int | None:
 
 
 def _estimate_bytes(
-    vm: VM, sample: GuestSample, earlier: Sequence[MigrationResult]
+    vm: VM, sample: GuestSample, earlier: Sequence[MigrationResult], rate: float
 ) -> tuple[float, float]:
     """What the first pass sends. Pages of zeros cost nothing, and only an earlier migration shows
-    how many there are."""
+    how many there are. The guest may have touched more of its memory since."""
     resident = None if vm.on_huge_pages else max(0, (sample.resident_bytes or 0) - _QEMU_BYTES)
     most = min(filter(None, (vm.memory_bytes, resident)))
-    sent = [each.sent_bytes for each in earlier if each.vm == vm.id][-_RECENT:]
-    if not sent:
+    last = next((each for each in reversed(earlier) if each.vm == vm.id), None)
+    if last is None:
         return 0.65 * most, most
-    return 0.85 * min(most, *sent), min(most, 1.15 * sent[-1])
+    sent = last.sent_bytes
+    if sample.resident_bytes and last.resident_bytes:
+        sent = max(MiB, sent + sample.resident_bytes - last.resident_bytes)
+    # That includes the later passes, which sent what the guest had written meanwhile.
+    first = sent * max(0.5, 1 - (sample.dirty_rate_bytes_per_s or 0) / rate)
+    return 0.85 * min(most, first), min(most, 1.15 * sent)
 
 
 def _run_copy(

@@ -134,8 +134,9 @@ async def record_result(
     domain = vm.domain or vm.id
     options = ("--completed", "--keep-completed", "--rawstats", "--domain", domain)
     probe = Probe.of(f"completed {domain}", "virsh", "domjobinfo", *options)
-    facts = await backend.collect(target, [probe])
-    stats = _parse_numbers(facts.outputs.get(probe.name, NO_ANSWER).stdout)
+    resident = Probe("resident memory", f"set -- {shlex.quote(domain)}\n{_RESIDENT}")
+    facts = await backend.collect(target, [probe, resident])
+    stats = _parse_numbers("\n".join(output.stdout for output in facts.outputs.values()))
     # The gross times include the difference between the clocks of both nodes.
     elapsed_ms = stats.get("time_elapsed_net", stats.get("time_elapsed"))
     if elapsed_ms is None or "data_processed" not in stats:
@@ -149,6 +150,7 @@ async def record_result(
         pause_ms=stats.get("downtime_net", stats.get("downtime")),
         passes=stats.get("memory_iteration"),
         speed_limit_bytes_per_s=speed_limit_bytes_per_s(vm),
+        resident_bytes=stats.get("balloon.rss", 0) << 10 or None,
     )
     journal.results.add(backend.cluster, result)
     return result

@@ -47,6 +47,20 @@ def test_only_an_unlimited_copy_between_the_same_nodes_measures_the_link(source,
     assert (estimate.duration_s[0] > 1000) is counts
 
 
+def test_a_tiny_copy_does_not_measure_the_link():
+    tiny = MigrationResult("web", "bravo", "alpha", 8, GiB // 500)
+    estimate = estimate_migration(large_vm(), "bravo", GuestSample(0, None, GiB), [tiny], 500)
+    assert estimate.duration_s[1] < 400
+
+
+@pytest.mark.parametrize("resident_gib", [30, 60, 200])
+def test_the_forecast_follows_the_memory_in_use_since_the_last_migration(resident_gib):
+    last = MigrationResult("db", "bravo", "alpha", 50, 50 * GiB, resident_bytes=60 * GiB)
+    sample = GuestSample(0, resident_gib * GiB)
+    least, most = estimate_migration(large_vm(), "bravo", sample, [last], 500).duration_s
+    assert least < resident_gib - 10 < most <= 2 * least
+
+
 @pytest.mark.parametrize("text", ["", "0", "-1", "1.5", "2 ticks", "nan", "3000s"])
 def test_what_is_no_pause_is_refused(text):
     with pytest.raises(ValueError, match="800ms"):
