@@ -160,7 +160,9 @@ SLOW_STORAGE = """<resources><clone id="slow-clone">
 <nvpair id="slow-start" name="startdelay" value="0"/>
 <nvpair id="slow-monitor" name="mondelay" value="0"/>
 <nvpair id="slow-stop" name="stopdelay" value="12"/>
-</instance_attributes></primitive></clone></resources>"""
+</instance_attributes><operations>
+<op id="slow-stop-0" name="stop" interval="0" timeout="60s" record-pending="false"/>
+</operations></primitive></clone></resources>"""
 SCRATCH = """<domain type='qemu'><name>scratch</name><memory unit='MiB'>16</memory>
 <os><type arch='x86_64' machine='pc'>hvm</type></os>
 <devices><emulator>/opt/lab/qemu-system-x86_64</emulator></devices></domain>"""
