@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from types import MappingProxyType
 
 from backends.analysis.hosts import why_cannot_host, why_no_libvirt
@@ -12,7 +12,7 @@ from backends.analysis.moves.memory import targets_that_fit
 from backends.analysis.moves.verdict import refusal
 from backends.analysis.preconditions import standby_unset, why_unsupported
 from backends.analysis.quorum import why_no_move
-from backends.analysis.stops import stopped_guests
+from backends.analysis.stops import stopped_guests, stops_guest
 from backends.backend import Backend
 from backends.doctor.advice import adjust_verdict, age_in_words, failures, why_data_is_lost
 from backends.model import commands
@@ -73,9 +73,11 @@ async def plan_evacuation(
     plan = make_evacuation_plan(cluster, node, standby, targets)
     if any(load.fits is False for load in plan.loads(EvacuationWay.VM_BY_VM)):
         targets = await _with_room(backend, cluster, plan, report) or targets
-    plan = make_evacuation_plan(
-        cluster, node, standby, targets, await _predict_moves(backend, targets)
-    )
+    moves = await _predict_moves(backend, targets)
+    arriving = {each.resource for each in moves if each.target == node != each.source}
+    if newcomers := {*filter(cluster.vm, arriving)} - {each.resource for each in standby}:
+        standby += await _predict_stops(backend, node, targets, newcomers)
+    plan = make_evacuation_plan(cluster, node, standby, targets, moves)
     if protect:
         vms = [require_vm(before, leaving.vm) for leaving in plan.vms]
         plan = replace(plan, protections=protections(vms))
@@ -84,6 +86,18 @@ async def plan_evacuation(
 
 async def _predict_moves(backend: Backend, targets: Mapping[str, str]) -> tuple[Action, ...]:
     return await predict_side_effects(backend, [commands.moves(targets)]) if targets else ()
+
+
+async def _predict_stops(
+    backend: Backend, node: str, targets: Mapping[str, str], newcomers: Collection[str]
+) -> tuple[Action, ...]:
+    """The moves may make room on the node for other VMs, which the standby then has to stop."""
+    steps = [commands.moves(targets), commands.standby(node, on=True)]
+    return tuple(
+        each
+        for each in await predict_side_effects(backend, steps)
+        if each.resource in newcomers and each.source == node and stops_guest(backend.cluster, each)
+    )
 
 
 async def without_harmful_moves(backend: Backend, plan: EvacuationPlan) -> EvacuationPlan:

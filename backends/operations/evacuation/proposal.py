@@ -168,7 +168,7 @@ def _method(plan: EvacuationPlan, way: EvacuationWay) -> str:
 
 def describe_fate(vm: EvacuatedVM, way: EvacuationWay) -> Remark:
     fate, target = vm.fate(way), vm.goes_to(way)
-    name = f"{vm.vm}, which runs on another node," if vm.is_elsewhere else vm.vm
+    name = f"{vm.vm}, which is not on this node now," if vm.is_elsewhere else vm.vm
     why = f": {vm.why}" if vm.why and fate is not Outcome.LIVE else ""
     return Remark(f"{name} {fate.value}{f' → {target}' if target else ''}{why}", _LEVELS[fate])
 

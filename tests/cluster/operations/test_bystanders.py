@@ -52,6 +52,13 @@ def variant(script: str, codes: list[int], name: str):
             [4, 4, 0, 0],
             "attributes of agents",
         ),
+        variant(
+            "2 | colocation web1 app1 -INFINITY, preference app1 alpha -INFINITY "
+            "| hand standby alpha, hand move web1 bravo, unstandby alpha --allow-reboot, "
+            "evacuate bravo --allow-reboot",
+            [0, 0],
+            "a VM starts on the node that is being emptied",
+        ),
     ],
 )
 def test_bystanders_keep_running_or_are_named(script: str, codes: list[int]) -> None:
