@@ -146,7 +146,7 @@ async def _at_rest(cib: bytes, rest_s: float) -> list[Row]:
         for second in range(round(rest_s)):
             backend.sample(second)
             service.follow()
-            assert summary(service.audit, 0) == "can lose any node"
+            assert service.audit.is_survived and summary(service.audit, 0)
             await asyncio.sleep(1)
         here = (time.process_time() - began) / rest_s
         there = max(backend.used_s.values(), default=0) / rest_s
