@@ -33,15 +33,17 @@ async def check_starts(backend: Backend, targets: Mapping[str, str]) -> tuple[Un
 
 
 def _why_stale(context: CheckContext, node: str) -> Iterator[str]:
-    """A peer that is down or in standby is expected to be away. A node that does not answer at all
-    is named by the search for second copies."""
-    if context.answered(node) and not all(
-        context.output(node, probe.name).answered for probe in (drbd.STATUS, drbd.PROC)
-    ):
+    """DRBD is expected to be stopped on a node that is down or in standby. A node that cannot be
+    reached is named by the search for second copies."""
+    views, target = drbd.views(context, node), context.cluster.node(node)
+    is_late = not all(context.output(node, p.name).answered for p in (drbd.STATUS, drbd.PROC))
+    if context.facts[node].timed_out or (context.answered(node) and is_late):
         yield "DRBD did not answer in time"
+    elif drbd.is_loaded(context, node) and not views and not (target and target.standby):
+        yield "DRBD is loaded, but the state of no device could be read"
     others = [each for each in context.cluster.nodes if each.name != node]
     in_service = {each.name for each in others if not each.standby and each.state not in LOST}
-    for view in drbd.views(context, node).values():
+    for view in views.values():
         for peer in view.resource.peers:
             may_be_any = bool(in_service) and context.cluster.node(peer.name) is None
             if not peer.connected and (peer.name in in_service or may_be_any):

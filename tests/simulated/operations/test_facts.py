@@ -208,6 +208,15 @@ async def test_a_start_on_the_other_side_of_a_split_needs_a_consent(backend, con
             await run_proposal(earlier, Consent(), lambda _: None)
 
 
+@pytest.mark.parametrize("answer", [ProbeResult(), ProbeResult(0, "a new format")])
+async def test_a_start_needs_a_consent_without_the_state_of_drbd(backend, context, answer):
+    await confirm_and_run(await propose(context, ChangeKind.STOP, "web1"))
+    await confirm_and_run(await propose(context, ChangeKind.PREFER, "web1", "bravo"))
+    assert not (await propose(context, ChangeKind.START, "web1")).not_checked
+    backend.instead = {drbd.PROC.name: answer}
+    assert (await propose(context, ChangeKind.START, "web1")).needs_unchecked
+
+
 @pytest.mark.parametrize(("minutes", "faults"), [(1, 1), (12, 1), (12, 0)])
 async def test_an_old_fault_is_in_the_plan_with_its_age(context, minutes, faults):
     fault = Finding(Topic.CPU, "cpu", State.WRONG, "older", vm="web1", effect=Effect.SENDING_FAILS)
