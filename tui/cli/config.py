@@ -37,6 +37,7 @@ from __future__ import annotations
 import codecs
 import re
 import tomllib
+from os.path import isfile
 from pathlib import Path
 from typing import Annotated, TypeVar
 
@@ -214,12 +215,13 @@ def _resolve_policy(
 
 
 def _hook(written: HookEntry, file: Path) -> tuple[str, ...]:
-    """A program without a slash is looked up in PATH."""
+    """A program without a slash is looked up in PATH; another relative one beside the file, and
+    then in the working directory."""
     program, *arguments = written.command
-    return (
-        str(file.absolute().parent / _expanded(program)) if "/" in program else program,
-        *arguments,
-    )
+    if "/" in program:
+        places = [folder / _expanded(program) for folder in (file.absolute().parent, Path())]
+        program = str(next(filter(isfile, places), places[0]).absolute())
+    return program, *arguments
 
 
 def _agent(written: AgentEntry | str) -> Agent:

@@ -6,6 +6,7 @@ import json
 from pathlib import Path
 
 import msgspec
+import pytest
 
 from backends.analysis.health.events import Event
 from backends.model.timeline import Severity
@@ -45,3 +46,24 @@ def test_the_configuration_names_hooks(vmferry: Vmferry, home: Path) -> None:
     file.write_text('[[hooks]]\ncommand = "page"\n')
     ended = vmferry("watch", "--config", str(file))
     assert ended.code == 2 and "command" in ended.err
+
+
+@pytest.mark.parametrize(
+    ("present", "run"),
+    [(["cfg"], "cfg"), (["work"], "work"), (["cfg", "work"], "cfg"), ([], "cfg")],
+)
+def test_a_relative_hook_is_beside_the_file_or_in_the_working_directory(
+    vmferry: Vmferry, home: Path, monkeypatch: pytest.MonkeyPatch, present: list[str], run: str
+) -> None:
+    for folder in ("cfg", "work"):
+        (home / folder / "bin").mkdir(parents=True)
+    for folder in present:
+        (home / folder / "bin/page").touch(0o755)
+    (home / "cfg/config.toml").write_text('[[hooks]]\ncommand = ["bin/page"]\n')
+    monkeypatch.chdir(home / "work")
+    backend = StillBackend()
+    backend._states.close()
+    vmferry("watch", "--config", "../cfg/config.toml", on=backend)
+    assert vmferry.target is not None
+    [(program,)] = vmferry.target.hooks
+    assert Path(program).resolve() == (home / run / "bin/page").resolve()
