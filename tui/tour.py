@@ -37,7 +37,8 @@ def drag_path(app: VmferryApp, vm: str, node: str, steps: int) -> Iterator[Offse
     """Places on the screen, from the card of a VM to a node."""
     board = app.get_default_screen().board
     board.select(vm)
-    start = board.cursor_at or Offset()
+    start = board.cursor_at
+    assert start is not None, "the board has not been laid out"
     for step in range(steps + 1):
         viewport = board.viewport
         head = viewport.place(viewport.scene.index(node) or 0, None)
@@ -72,7 +73,9 @@ class TourApp(VmferryApp):
             screen.query(Caption).remove()
 
     async def _play(self) -> None:
-        await self._until(lambda: bool(self.get_default_screen().board.selected_vm))
+        main = self.get_default_screen()
+        # A VM is selected before its card has a place that could be pressed.
+        await self._until(lambda: self.screen is main and main.board.cursor_at is not None)
         await self._say("A simulated Pacemaker cluster: four nodes, and their VMs.", 4)
         await self._move()
         await self._lose_a_node()
@@ -114,6 +117,7 @@ class TourApp(VmferryApp):
     async def _say(self, text: str, for_s: float) -> None:
         self._remove_captions()
         await self.screen.mount(Caption(f"{text}\n[not bold]Any key takes over."))
+        await self.screen.wait_for_refresh()  # the caption takes lines, so cards may move
         await self.rest(for_s)
 
     async def rest(self, seconds: float) -> None:

@@ -16,14 +16,14 @@ from tui.tour import TourApp
 
 
 @asynccontextmanager
-async def touring(journal, size, stop_at):
+async def touring(journal, size, stop_at, rest_s=0.01):
     """A tour without pauses, but for an endless one as soon as `stop_at` is true."""
 
     class Hurried(TourApp):
         CSS_PATH: ClassVar = [ROOT / "tui" / path for path in TourApp.CSS_PATH]
 
         async def rest(self, seconds):
-            await asyncio.sleep(0.01)
+            await asyncio.sleep(rest_s)
             if stop_at(self):
                 await asyncio.Event().wait()
 
@@ -43,6 +43,14 @@ async def test_it_moves_a_vm_loses_a_node_and_hands_over(journal, size):
         assert boots(operator)["web1"] == before["web1"]
         assert boots(operator)["web2"] == before["web2"] + 1
         await operator.until_sees("w Why")
+
+
+async def test_it_reaches_the_plan_even_if_it_is_faster_than_the_screen(journal):
+    def shows_plan(app):
+        return bool(app.screen.query("#confirm:focus"))
+
+    async with touring(journal, (80, 24), shows_plan, rest_s=0) as operator:
+        await operator.until_sees("Move web1 to charlie")
 
 
 async def test_a_key_takes_over_in_the_middle_of_the_drag_and_does_nothing_else(journal):
