@@ -265,7 +265,7 @@ async def test_speed_says_what_is_known_and_what_is_not(
         for known in ("current speed", "the guest dirties", "no limit is configured"):
             await operator.until_sees(known)
         await operator.until_sees("not known: whether libvirt")
-        assert not operator.sees("as fast as the network")
+        assert not operator.app.screen.query_one("#confirm").display
 
 
 async def test_a_late_copy_runs_faster_when_its_limit_is_raised(
