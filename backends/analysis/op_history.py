@@ -1,4 +1,5 @@
-"""Where a guest runs and has run, according to its operation history. Pure."""
+"""Where a guest runs and has run, according to its operation history. What libvirt has seen
+takes precedence. Pure."""
 
 from __future__ import annotations
 
@@ -59,11 +60,13 @@ def runs_on_after_failure(vm: VM) -> str | None:
     """Where the guest runs after a failed migration.
 
     It is still on the source if migrate_to failed. If migrate_from failed, it is on the target,
-    because libvirt has already switched over.
+    because libvirt has already switched over. But virsh may also fail after the guest has arrived.
     """
     failed = failed_migration(vm)
     if failed is None:
         return None
+    if len(vm.found_on) == 1:
+        return vm.found_on[0]
     return failed.target if failed.succeeded else failed.node
 
 
@@ -78,7 +81,10 @@ def only_possible_node(vm: VM) -> str | None:
 
 
 def places(vm: VM) -> tuple[str, ...]:
-    """The nodes where the guest may run, out of those where Pacemaker considers it active."""
+    """The nodes where the guest may run: where libvirt has found it, or else those of Pacemaker's
+    that its history leaves possible."""
+    if vm.found_on:
+        return vm.found_on
     home = (runs_on_after_failure(vm) or only_possible_node(vm)) if len(vm.nodes) > 1 else None
     return (home,) if home is not None else vm.nodes
 
@@ -88,7 +94,10 @@ def in_words_where(vm: VM) -> str:
     known = places(vm)
     rest = " and ".join(node for node in vm.nodes if node not in known)
     where = " and ".join(known) or vm.node or "no node"
-    return f"{where} (Pacemaker reports it on {rest} too, where it does not run)" if rest else where
+    if not rest:
+        return where
+    too = "" if set(known).isdisjoint(vm.nodes) else " too"
+    return f"{where} (Pacemaker reports it on {rest}{too}, where it does not run)"
 
 
 _NOT_THERE = (5, 7)

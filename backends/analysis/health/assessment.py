@@ -244,7 +244,7 @@ def _of_vm(known: _Judged) -> Iterator[Problem]:
     for text in failures:
         grade = Grade.WARNING if vm.failed else Grade.NOTE
         yield Problem(grade, ProblemKind.FAILURE, text, vm.id, fault=f"VM {vm.id}")
-    if len(places(vm)) > 1 and vm.state in (VMState.RUNNING, VMState.FAILED):
+    if not vm.found_on and len(places(vm)) > 1 and vm.state in (VMState.RUNNING, VMState.FAILED):
         text = f"Pacemaker reports {vm.id} as active on {' and '.join(vm.nodes)}"
         yield Problem(Grade.ERROR, ProblemKind.STATE, text, vm.id, fault=f"VM {vm.id}")
     if not vm.managed:

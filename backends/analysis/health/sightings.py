@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from backends.analysis.op_history import failed_migration
 from backends.model.cluster import LOST, VM, Cluster, VMState
 from backends.model.text import all_of
 
@@ -22,10 +23,22 @@ def contradicts(cluster: Cluster, vm: VM, found_on: Sequence[str]) -> bool:
 
     The two may differ while Pacemaker works on the VM, or has yet to probe it.
     """
-    if vm.state in _CHANGING or cluster.migration(vm.id) or any(op.pending for op in vm.history):
+    if _is_changing(cluster, vm):
         return False
     awaits_probes = cluster.startup_probes and not vm.nodes and not vm.history
     return len(found_on) > 1 or not (awaits_probes or set(found_on) <= set(vm.nodes))
+
+
+def corrects(cluster: Cluster, vm: VM, found_on: Sequence[str]) -> bool:
+    """Whether the guest is on another of Pacemaker's nodes than its history suggests, as when virsh
+    reports a failure although the guest has arrived."""
+    is_other = len(found_on) == 1 and found_on[0] in vm.nodes and found_on[0] != vm.node
+    return is_other and not _is_changing(cluster, vm)
+
+
+def _is_changing(cluster: Cluster, vm: VM) -> bool:
+    is_pending = any(op.pending for op in vm.history)
+    return vm.state in _CHANGING or cluster.migration(vm.id) is not None or is_pending
 
 
 def sighting_text(vm: VM) -> str:
@@ -38,6 +51,8 @@ def describe_sighting(vm: VM) -> str:
     """`found_on` as a sentence."""
     if len(vm.found_on) > 1:
         return f"{vm.id} RUNS TWICE, on {all_of(vm.found_on)}"
+    if _has_arrived(vm):
+        return f"{vm.id} runs on {vm.found_on[0]}, although its migration failed for Pacemaker"
     recorded = f"on {all_of(vm.nodes)}" if vm.nodes else "as stopped"
     return f"{vm.id} runs on {vm.found_on[0]}, but Pacemaker has it {recorded}"
 
@@ -46,5 +61,12 @@ def advise_on_sighting(cluster: Cluster, vm: VM) -> str:
     refresh = f"let Pacemaker find it with `vmferry refresh {vm.id}`"
     if len(vm.found_on) > 1:
         return f"end the copy that is not in use with `virsh destroy`, then {refresh}"
+    if _has_arrived(vm) and vm.state is VMState.BLOCKED:
+        return f"`vmferry abort {vm.id}` recovers it there, without a restart"
     node = cluster.node(vm.found_on[0])
     return f"start Pacemaker on {node.name} first" if node and node.state in LOST else refresh
+
+
+def _has_arrived(vm: VM) -> bool:
+    failed = failed_migration(vm)
+    return failed is not None and vm.found_on == (failed.target,)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 
-from backends.analysis.health.sightings import contradicts
+from backends.analysis.health.sightings import contradicts, corrects
 from backends.clusters.hypervisor.stats import Domain, DomainState, NodeSample, Sample
 from backends.model.cluster import VM, Cluster, HypervisorState, Node, UnmanagedDomain
 from backends.model.replace import replace
@@ -64,17 +64,32 @@ class Sightings:
         misplaced: dict[str, VM] = {}
         for vm in suspects:
             nodes, before = _find(vm.domain or vm.id, samples), previous.vm(vm.id)
-            if not contradicts(cluster, vm, nodes):
+            moved = _as_seen(vm, nodes[0], samples) if corrects(cluster, vm, nodes) else None
+            if moved is None and not contradicts(cluster, vm, nodes):
                 continue
             has_arisen = before and before.domain and self._sampled.issuperset(nodes)
             newest_s = max(sample.at_s for sample in samples.values())
             due_s = earlier.get((vm.id, nodes), newest_s + CONFIRMED_AFTER_S if has_arisen else 0.0)
             self._confirmed_at_s[vm.id, nodes] = due_s
             if all(samples[node].at_s >= due_s for node in nodes):
-                marked = replace(vm, found_on=nodes)
+                marked = replace(moved or vm, found_on=nodes)
                 misplaced[vm.id] = before if before and before == marked else marked
         self._sampled.update(samples)
         return misplaced
+
+
+def _as_seen(vm: VM, node: str, samples: Mapping[str, Sample]) -> VM | None:
+    """The VM on this node. A paused domain proves nothing while another node does not answer."""
+    domain = samples[node].domains[vm.domain or vm.id]
+    if domain.state is not DomainState.RUNNING and not samples.keys() >= set(vm.nodes):
+        return None
+    return replace(
+        vm,
+        node=node,
+        vcpus=domain.vcpus,
+        memory_bytes=domain.memory_bytes or vm.memory_bytes,
+        cpu_percent=domain.cpu_percent,
+    )
 
 
 def _find(name: str, samples: Mapping[str, Sample]) -> tuple[str, ...]:

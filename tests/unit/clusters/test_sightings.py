@@ -1,5 +1,7 @@
 """libvirt's samples, compared with Pacemaker's state."""
 
+from backends.analysis.health.sightings import advise_on_sighting, contradicts
+from backends.analysis.op_history import places, runs_on_after_failure
 from backends.clusters.hypervisor.stats import Domain, DomainState, NodeSample, Sample
 from backends.clusters.live.sightings import Sightings
 from backends.model.cluster import (
@@ -9,6 +11,7 @@ from backends.model.cluster import (
     LibvirtStatus,
     Node,
     NodeState,
+    Operation,
     VMState,
 )
 from backends.model.replace import replace
@@ -52,3 +55,24 @@ def test_only_running_domains_without_a_resource_are_unmanaged():
     alpha, bravo = follow((sample(1, "www", "test"), sample(1, "old", state=DomainState.OFF))).nodes
     assert [domain.name for domain in alpha.unmanaged_domains] == ["test"]
     assert not bravo.unmanaged_domains
+
+
+FAILED = Operation("alpha", "migrate_to", 7, 1, 0, 1.0, source="alpha", target="bravo")
+BLOCKED = replace(
+    CLUSTER, vms=(replace(WEB, state=VMState.BLOCKED, nodes=("alpha", "bravo"), history=(FAILED,)),)
+)
+
+
+def test_a_guest_that_arrived_although_virsh_failed_is_where_libvirt_runs_it():
+    cluster = follow((sample(1), sample(1, "www")), cluster=BLOCKED)
+    vm = cluster.vm("web")
+    assert (vm.node, places(vm), runs_on_after_failure(vm)) == ("bravo", ("bravo",), "bravo")
+    assert "vmferry abort web" in advise_on_sighting(cluster, vm)
+    assert not contradicts(cluster, vm, vm.found_on), "that would refuse its recovery"
+
+
+def test_a_guest_stays_on_its_source_unless_libvirt_proves_otherwise():
+    paused = sample(1, "www", state=DomainState.PAUSED)
+    for source in (sample(1, "www"), NodeSample(LibvirtStatus())):
+        vm = follow((source, paused), cluster=BLOCKED).vm("web")
+        assert (vm.node, vm.found_on, places(vm)) == ("alpha", (), ("alpha",))
