@@ -1,0 +1,66 @@
+"""An event loop whose time jumps to the next timer, so that waiting for an hour costs nothing."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable, Coroutine
+from contextlib import ExitStack
+from itertools import count
+from typing import Any, TypeVar
+from unittest.mock import patch
+
+import pytest
+from looptime import LoopTimeEventLoop
+
+T = TypeVar("T")
+
+_UPTIME_S = 100_000.0
+"""Code may take 0 for "long ago", as it is on a real machine."""
+
+
+class VirtualLoop(LoopTimeEventLoop, asyncio.SelectorEventLoop):
+    """Until it is closed, `time.time` and `time.monotonic` follow it. Nothing real may be waited
+    for on it: no socket, and no process.
+
+    `epoch`: what `time.time` says at first; by default, what it says now.
+    """
+
+    def __init__(self, epoch: float | None = None) -> None:
+        super().__init__(noop_cycles=0)
+        # No two readings are equal, as on a real machine: journals are sorted by them.
+        base = count(time.time() if epoch is None else epoch, 1e-6)
+        self._patches = ExitStack()
+        self._patches.enter_context(patch("time.time", lambda: next(base) + self.time()))
+        self._patches.enter_context(patch("time.monotonic", lambda: _UPTIME_S + self.time()))
+
+    def run_in_executor(self, executor: Any, func: Callable[..., Any], *args: Any) -> Any:
+        """Without a thread, whose end would depend on the machine. The work takes no time."""
+        outcome = self.create_future()
+
+        def work() -> None:
+            if outcome.cancelled():
+                return
+            try:
+                outcome.set_result(func(*args))
+            except Exception as error:  # noqa: BLE001  the caller gets every error
+                outcome.set_exception(error)
+
+        self.call_soon(work)
+        return outcome
+
+    def close(self) -> None:
+        self._patches.close()
+        super().close()
+
+
+def run_virtually(work: Coroutine[Any, Any, T], epoch: float | None = None) -> T:
+    """As `asyncio.run`, on a `VirtualLoop`."""
+    with asyncio.Runner(loop_factory=lambda: VirtualLoop(epoch)) as runner:
+        return runner.run(work)
+
+
+@pytest.fixture(autouse=True)
+def virtual_clock(monkeypatch: pytest.MonkeyPatch) -> None:
+    """For code that makes its own loop, as the command line does."""
+    monkeypatch.setattr(asyncio, "run", run_virtually)
