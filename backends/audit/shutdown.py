@@ -15,13 +15,13 @@ from backends.aio.threads import run_in_thread
 from backends.audit import boot
 from backends.audit.fencing import why_unfenced
 from backends.audit.replicas import judge_replicas, replica_probes
-from backends.audit.storage import describe_fault, find_fault, storage_faults
+from backends.audit.storage import Disks, describe_fault
 from backends.audit.survey import Survey, find_late, survey_nodes
 from backends.backend import Backend
 from backends.doctor.probes import PROCESSES
 from backends.model.audit import Loss, Shutdown
 from backends.model.cluster import Cluster
-from backends.model.findings import NO_ANSWER, ProbeResult, Report, State
+from backends.model.findings import NO_ANSWER, Code, ProbeResult, Report, State
 from backends.model.reboot import Problem
 from backends.model.replace import replace
 from backends.pacemaker.config.resolver import ResolvedConfig
@@ -110,21 +110,21 @@ def _judge(
 
 def _find_last_replicas(cluster: Cluster, node: str, report: Report) -> Iterator[Problem]:
     """The guests that have no good disk without this node."""
-    faults = storage_faults(report)
+    disks = Disks(report)
     others = [each.name for each in cluster.nodes if each.can_host and each.name != node]
-    for vm in cluster.vms if faults else ():
+    for vm in cluster.vms if disks else ():
         places = others if vm.node == node else list(filter(None, [vm.node]))
-        reasons = [fault for place in places if (fault := find_fault(vm, place, faults))]
-        if reasons and len(reasons) == len(places):
-            text = f"without {node}, {vm.id} has no good disk ({describe_fault(reasons[0])})"
+        found = {place: disks.shortage(vm, place, [node], in_order=True) for place in places}
+        reasons = list(filter(None, found.values()))
+        if reasons and all(why or not disks.may_be_on(vm, place) for place, why in found.items()):
+            text = f"without {node}, {vm.id} has no good disk ({reasons[0].text})"
             yield Problem(vm.id, text, any(each.passes for each in reasons))
 
 
 def _find_silent_replicas(node: str, report: Report) -> Iterator[str]:
     """The DRBD devices on other nodes whose state is not known."""
     for each in report.unchecked.findings:
-        is_device = each.check == "drbd" and each.seen.startswith("/dev/")
-        if is_device and each.node not in (node, *report.restricted_nodes):
+        if each.code is Code.REPLICA_SILENT and each.node not in (node, *report.restricted_nodes):
             yield describe_fault(each)
 
 

@@ -1,70 +1,77 @@
-"""Adds to an audit what the doctor knows about the storage on the remaining nodes. Pure."""
+"""Whether a guest has a good disk on a node once other nodes are gone. Pure."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from backends.model.audit import Audit, Fate, LossReport, VMFate
 from backends.model.cluster import VM, Cluster
-from backends.model.findings import Finding, MigrationPath, Report, State
+from backends.model.findings import Code, Finding, Report, State
 from backends.model.replace import replace
+from backends.model.replicas import ReplicaSet, Shortage
 
-_ACCESS = frozenset({"iscsi", "secrets"})
-"""The checks whose faults keep a guest from starting, not only from migrating."""
+_ACCESS = frozenset({Code.ISCSI, Code.SECRETS})
+"""Faults that keep a guest from starting, not only from migrating."""
+
+
+class Disks:
+    """What the doctor knows about the guests' disks."""
+
+    def __init__(self, report: Report) -> None:
+        self._faults = Report(tuple(filter(_is_fault, report.findings)))
+        self._sets: dict[str, list[ReplicaSet]] = {}
+        for each in report.replicas:
+            for vm in each.vms:
+                self._sets.setdefault(vm, []).append(each)
+
+    def __bool__(self) -> bool:
+        return bool(self._faults.findings or self._sets)
+
+    def may_be_on(self, vm: VM, node: str) -> bool:
+        """A VM on DRBD needs a node that has DRBD."""
+        return vm.id not in self._sets or any(each.node == node for each in self._sets[vm.id])
+
+    def shortage(
+        self, vm: VM, node: str, lost: Collection[str], *, in_order: bool = False
+    ) -> Shortage | None:
+        """Why the VM has no good disk on this node, where it runs or is to run, without the `lost`
+        nodes. `in_order`: they are put into standby first."""
+        for fault in self._faults.affecting(vm.id) if node != vm.node else ():
+            is_there = fault.code not in _ACCESS or fault.node == node
+            if is_there and fault.affects(vm.id, vm.node or "", node):
+                return Shortage(describe_fault(fault), fault.passes)
+        sets = (each for each in self._sets.get(vm.id, ()) if each.node == node)
+        concerned = (each for each in sets if node != vm.node or each.depends_on(lost))
+        found = filter(None, (each.shortage(lost, in_order=in_order) for each in concerned))
+        return min(found, key=lambda each: each.passes, default=None)
+
+
+def _is_fault(finding: Finding) -> bool:
+    is_closed = finding.code in (*_ACCESS, Code.REPLICA_UNUSABLE)
+    return finding.state is State.WRONG and (finding.loses_data or is_closed)
+
+
+def describe_fault(fault: Finding) -> str:
+    return f"{fault.check}{f' on {fault.node}' if fault.node else ''}: {fault.seen}"
 
 
 def with_storage(cluster: Cluster, audit: Audit, report: Report | None) -> Audit:
     """The audit with the VMs that would find stale data on their node, or none."""
-    faults = storage_faults(report) if report is not None else ()
-    if not faults:
+    if report is None or not (disks := Disks(report)):
         return audit
-    return replace(audit, reports=tuple(_judge(cluster, each, faults) for each in audit.reports))
+    return replace(audit, reports=tuple(_judge(cluster, each, disks) for each in audit.reports))
 
 
-def storage_faults(report: Report) -> tuple[Finding, ...]:
-    return tuple(
-        each
-        for each in report.findings
-        if each.state in (State.WRONG, State.WARNING)
-        if _is_of_replica(each) or (each.check in _ACCESS and each.state is State.WRONG)
-    )
-
-
-def _is_of_replica(finding: Finding) -> bool:
-    """Findings about DRBD's configuration have no paths."""
-    return finding.check == "drbd" and bool(finding.paths)
-
-
-def find_fault(vm: VM, node: str, faults: tuple[Finding, ...]) -> Finding | None:
-    """Why the VM has no good disk on this node after the loss. A guest that runs on a stale
-    replica has its data from the peer, which may be among the lost nodes."""
-
-    def applies(fault: Finding) -> bool:
-        if not _is_of_replica(fault):
-            return fault.node == node != vm.node
-        if node == vm.node:
-            return MigrationPath(target=node) in fault.paths
-        return any(path.covers(vm.node or "", node) for path in fault.paths)
-
-    return next((each for each in faults if each.may_affect(vm.id) and applies(each)), None)
-
-
-def describe_fault(fault: Finding) -> str:
-    return f"{fault.check} on {fault.node}: {fault.seen}"
-
-
-def _judge(cluster: Cluster, report: LossReport, faults: tuple[Finding, ...]) -> LossReport:
+def _judge(cluster: Cluster, report: LossReport, disks: Disks) -> LossReport:
     fates = {each.vm: each for each in report.vms}
-    fates |= {each.vm: each for each in _without_disks(cluster, report, faults)}
+    fates |= {each.vm: each for each in _without_disks(cluster, report, disks)}
     return replace(report, vms=tuple(fates.values()))
 
 
-def _without_disks(
-    cluster: Cluster, report: LossReport, faults: tuple[Finding, ...]
-) -> Iterator[VMFate]:
-    targets = {each.vm: each.target for each in report.vms}
+def _without_disks(cluster: Cluster, report: LossReport, disks: Disks) -> Iterator[VMFate]:
+    targets, lost = {each.vm: each.target for each in report.vms}, report.loss.nodes
     for vm in cluster.vms:
         node = targets.get(vm.id, vm.node)
-        if vm.node and node and (fault := find_fault(vm, node, faults)):
-            fate = Fate.LOST if vm.node in report.loss.nodes else Fate.STOPPED
-            yield VMFate(vm.id, vm.node, fate, reason=describe_fault(fault))
+        if vm.node and node and node not in lost and (shortage := disks.shortage(vm, node, lost)):
+            fate = Fate.LOST if vm.node in lost else Fate.STOPPED
+            yield VMFate(vm.id, vm.node, fate, reason=shortage.text)

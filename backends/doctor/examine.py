@@ -20,6 +20,7 @@ from backends.doctor.check import Check
 from backends.doctor.checks.resource import (
     dependencies,
 )
+from backends.doctor.checks.storage.suite import replica_sets
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import domains
 from backends.doctor.registry import CHECKS
@@ -180,7 +181,8 @@ def judge(context: CheckContext, checks: Sequence[Check] = CHECKS) -> Report:
     families = {node: family for node in context.nodes if (family := context.family(node))}
     answered = [facts.answered_at for facts in context.facts.values() if facts.error is None]
     answered_at = max(answered, default=None)
-    return Report(tuple(findings), families, answered_at, guest_devices(context))
+    devices, replicas = guest_devices(context), replica_sets(context)
+    return Report(tuple(findings), families, answered_at, devices, replicas=replicas)
 
 
 def _run_check(

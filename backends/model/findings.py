@@ -13,6 +13,7 @@ from msgspec import Struct
 
 from backends.model.plan import Command
 from backends.model.replace import replace
+from backends.model.replicas import ReplicaSet
 
 
 class Topic(StrEnum):
@@ -53,6 +54,20 @@ class State(StrEnum):
 
 
 _STATES = tuple(State)
+
+
+class Code(StrEnum):
+    """What a finding is about. Decisions rest on this, never on its name or its words."""
+
+    ISCSI = "iscsi"
+    SECRETS = "secrets"
+    REPLICA_SILENT = "replica-silent"
+    REPLICA_UNUSABLE = "replica-unusable"
+    REPLICA_BEHIND = "replica-behind"
+    REPLICA_CUT_OFF = "replica-cut-off"
+    REPLICA_LOST = "replica-lost"
+    REPLICA_QUORUM = "replica-quorum"
+    SPLIT_BRAIN = "split-brain"
 
 
 class Family(StrEnum):
@@ -161,6 +176,7 @@ class Finding(msgspec.Struct, frozen=True):
     """Has a meaning only in the state `UNKNOWN`."""
     in_plan: bool = False
     """Whether a plan says this anyway; see `Check.in_plan`."""
+    code: Code | None = None
 
     def __post_init__(self) -> None:
         if self.state is State.WRONG and self.effect is None:
@@ -272,6 +288,8 @@ class Report:
     """The disks and networks of each VM whose domain libvirt described."""
     worked_s: float = field(default=0.0, compare=False)
     """CPU seconds that the checks took on this machine."""
+    replicas: tuple[ReplicaSet, ...] = ()
+    """The DRBD resources below the guests' disks, as each node sees them."""
 
     @property
     def wrong(self) -> bool:

@@ -7,6 +7,8 @@ from collections.abc import AsyncIterator, Sequence
 import pytest
 from lxml import etree
 
+from backends.analysis.health.assessment import judge_health
+from backends.analysis.health.problems import HealthInputs
 from backends.audit.run import audit
 from backends.audit.shutdown import judge_shutdowns
 from backends.audit.text import summary
@@ -19,15 +21,12 @@ from backends.model import commands
 from backends.model.errors import BadConfiguration, Refused, WorkflowFailed
 from backends.model.findings import (
     Facts,
-    Finding,
     GuestDevices,
     GuestDisk,
-    MigrationPath,
     Probe,
     ProbeResult,
     Report,
     State,
-    Topic,
 )
 from backends.model.reboot import Pause
 from backends.model.replace import replace
@@ -40,6 +39,7 @@ from backends.operations.reboot.run import rolling_reboot
 from backends.pacemaker.quorum import parse_votes
 from support.operations.scene import living
 from support.pacemaker.cibs import SAMPLES, nvpairs, vm
+from support.storage.replicas import with_one_disk
 from support.workflow_helpers import carry_out, go_on, written
 
 
@@ -299,17 +299,38 @@ async def test_an_evacuation_says_before_and_afterwards_that_the_node_must_stay_
     assert "do not reboot alpha" in (await carry_out(proposal.run, proposal))[-1].text
 
 
-@pytest.mark.parametrize("resyncs", [False, True])
+@pytest.mark.parametrize(("disk", "resyncs"), [("Diskless", False), ("Inconsistent", True)])
 async def test_the_node_with_the_last_good_replica_is_needed(
-    backend: SmallCluster, resyncs: bool
+    backend: SmallCluster, disk: str, resyncs: bool
 ) -> None:
-    stale = Finding(Topic.STORAGE, "drbd", State.WARNING, "r0: its replica is behind", node="bravo")
-    report = Report((replace(stale, paths=(MigrationPath(target="bravo"),), passes=resyncs),))
+    with_one_disk(backend, next(backend.world.state.on("alpha")).id, "alpha", disk)
+    report = await examine(backend)
     losses = (await audit(backend, report=report)).reports
     assert [str(each.loss) for each in losses if not each.is_survived] == ["alpha"]
     alpha, bravo = (await judge_shutdowns(backend, ["alpha", "bravo"], report)).values()
     assert (bool(alpha.waits), bool(alpha.objections)) == (resyncs, not resyncs)
     assert not (bravo.waits or bravo.objections)
+
+
+@pytest.mark.parametrize("holder", ["alpha", "bravo"], ids=["with the guest", "without"])
+async def test_no_operation_takes_down_the_only_disk(
+    backend: SmallCluster, journal: Journal, holder: str
+) -> None:
+    with_one_disk(backend, next(backend.world.state.on("alpha")).id, holder)
+    report = await examine(backend)
+    problems = judge_health(backend.cluster, HealthInputs(report)).urgent
+    assert any("has lost its local disk" in each.text for each in problems)
+    left_out = (await plan_rolling_reboot(backend)).left_out
+    assert left_out.keys() == {holder} and f"only {holder} has the data" in left_out[holder]
+    proposal = await propose_evacuation(Context(backend, journal, report=report), holder)
+    assert any(text.startswith(f"do not reboot {holder}") for text in proposal.warnings)
+
+
+async def test_the_power_of_the_only_disk_is_not_cut(backend: SmallCluster) -> None:
+    await backend.stand_by("bravo")
+    with_one_disk(backend, next(backend.world.state.on("alpha")).id, "bravo")
+    with pytest.raises(Refused, match="only bravo has the data"):
+        await plan_fence_test(backend, "bravo")
 
 
 async def test_what_no_boot_brings_back_is_in_the_plan(backend: SmallCluster) -> None:

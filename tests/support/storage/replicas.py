@@ -29,3 +29,12 @@ def on_drbd(backend: SimulatedBackend, vm: str, proc: str) -> None:
         domain(DISK if guest.id == vm else "", name=guest.domain)
         for guest in backend.world.state.on("alpha")
     )
+
+
+def with_one_disk(backend: SimulatedBackend, vm: str, holder: str, other: str = "Diskless") -> None:
+    """As on real machines after `drbdadm detach`. `other`: the state of the other replica."""
+    on_drbd(backend, vm, "")
+    for name, host in backend.world.state.hosts.items():
+        kind = "node-with-only-disk" if name == holder else "diskless-node"
+        text = sample(f"drbd84-{kind}-proc-drbd.txt").replace("Diskless", other)
+        host.tells[drbd.PROC.name] = text.replace(" 0: cs:", " 1: cs:")

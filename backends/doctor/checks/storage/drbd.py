@@ -12,12 +12,15 @@ from backends.doctor.checks.storage import drbd_fixes
 from backends.doctor.checks.storage import drbd_status as answers
 from backends.doctor.checks.storage.disks import Storage, managed_mounts
 from backends.doctor.checks.storage.drbd_config import Configured, View, in_force, parse_configured
+from backends.doctor.checks.storage.drbd_replicas import count_replicas
 from backends.doctor.checks.storage.drbd_status import Net, Resource, peer_behind, stale_volumes
 from backends.doctor.checks.storage.filesystem_types import LOCAL
 from backends.doctor.checks.storage.paths import PathInfo, own_file_system
-from backends.doctor.context import CheckContext
+from backends.doctor.context import CheckContext, cached_per_context
+from backends.doctor.resources import Resource as CibResource
 from backends.model.errors import BadAnswer
 from backends.model.findings import (
+    Code,
     Doubt,
     Effect,
     Family,
@@ -29,6 +32,8 @@ from backends.model.findings import (
     Topic,
 )
 from backends.model.replace import replace
+from backends.model.replicas import ReplicaSet
+from backends.model.text import all_of
 
 T = TypeVar("T")
 
@@ -60,30 +65,53 @@ class _Use(Struct, frozen=True):
     vms: tuple[str, ...]
     local_filesystem: str | None
     """Its type. A second primary would allow a second mount, which destroys it."""
+    sets: Mapping[str, ReplicaSet]
+    """By node."""
 
 
 def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
+    for minor, use in _uses(context, storage).items():
+        name = next((view.resource.name for view in use.views.values()), "")
+        findings = list(_of_pacemaker(context, name, use))
+        for node in filter(context.answered, context.nodes):
+            if node in use.views:
+                findings += _of_view(context, node, use)
+            elif any(place.exists for place in _places(storage, node, minor)):
+                vms = ", ".join(use.vms)
+                seen = f"/dev/drbd{minor} ({vms}): DRBD there did not report its state"
+                silent = _finding(State.UNKNOWN, seen, "", code=Code.REPLICA_SILENT)
+                findings.append(replace(silent, node=node, doubt=Doubt.NO_ANSWER))
+        yield from (replace(finding, concerns=use.vms) for finding in findings)
+
+
+def replica_sets(context: CheckContext, storage: Storage) -> tuple[ReplicaSet, ...]:
+    return tuple(each for use in _uses(context, storage).values() for each in use.sets.values())
+
+
+def _uses(context: CheckContext, storage: Storage) -> dict[int, _Use]:
+    """The devices below the disks of VMs, by minor."""
     users: dict[int, dict[str, None]] = {}
     for vm, _ in context.vms:
         for place in storage.paths_of(vm):
             for minor in place.drbd_minors:
                 users.setdefault(minor, {})[vm.id] = None
     if not users:
-        return
-    devices = {node: views(context, node) for node in filter(context.answered, context.nodes)}
+        return {}
+    devices = _devices(context)
     local = _local_filesystems(context, storage, devices)
+    nodes = [each.name for each in (context.sampled or context.cluster).nodes]
+    uses = {}
     for minor, vms in users.items():
         sides = {node: each[minor] for node, each in devices.items() if minor in each}
         name = next((view.resource.name for view in sides.values()), "")
-        use = _Use(sides, tuple(vms), local.get(name))
-        findings = list(_of_pacemaker(context, name, use))
-        for node in devices:
-            if node in sides:
-                findings += _of_view(context, node, use)
-            elif any(place.exists for place in _places(storage, node, minor)):
-                seen = f"/dev/drbd{minor} ({', '.join(vms)}): DRBD there did not report its state"
-                findings.append(Finding(Topic.STORAGE, "drbd", State.UNKNOWN, seen, node=node))
-        yield from (replace(finding, concerns=use.vms) for finding in findings)
+        sets = count_replicas(sides, nodes, tuple(vms), is_managed=bool(_managing(context, name)))
+        uses[minor] = _Use(sides, tuple(vms), local.get(name), {each.node: each for each in sets})
+    return uses
+
+
+@cached_per_context
+def _devices(context: CheckContext) -> dict[str, dict[int, View]]:
+    return {node: views(context, node) for node in filter(context.answered, context.nodes)}
 
 
 def _local_filesystems(
@@ -109,10 +137,14 @@ def _local_filesystems(
 
 def is_in_sync(context: CheckContext, name: str | None) -> bool:
     """Whether a resource is known to be connected, with all replicas up to date."""
-    everywhere = (view.resource for node in context.nodes for view in views(context, node).values())
-    pairs = [(each, peer) for each in everywhere if each.name == name for peer in each.peers]
+    everywhere = (view for node in context.nodes for view in views(context, node).values())
+    named = (view for view in everywhere if view.resource.name == name)
+    pairs = [(view, peer) for view in named for peer in view.resource.peers]
     return bool(pairs) and all(
-        peer.connected and {*each.disks, *peer.disks} <= answers.GOOD for each, peer in pairs
+        peer.connected
+        and {*view.resource.disks, *peer.disks} <= answers.NOT_STALE
+        and not any(answers.has_lost_disk(host, view.series) for host in (view.resource, peer))
+        for view, peer in pairs
     )
 
 
@@ -163,11 +195,12 @@ def _inside(
     others = [host for host in hosts if _node_named(context, host) != node]
     if [peer.name for peer in peers] == ["peer"] and len(others) == 1:  # DRBD 8 names no peer
         peers = (replace(peers[0], name=others[0]),)
-    peers = tuple(
-        replace(peer, name=_node_named(context, peer.name) or peer.name)
-        for peer in _peers_in_cluster(context, node, peers, lambda each: each.name)
+    inside = _peers_in_cluster(context, node, peers, lambda each: each.name)
+    named = tuple(
+        replace(peer, name=_node_named(context, peer.name) or peer.name) for peer in inside
     )
-    return replace(view, resource=replace(view.resource, peers=peers))
+    outside = tuple(peer for peer in peers if peer not in inside)
+    return replace(view, resource=replace(view.resource, peers=named), outside=outside)
 
 
 def _node_named(context: CheckContext, host: str) -> str | None:
@@ -206,7 +239,8 @@ def _weakest_settings(nets: tuple[Net, ...]) -> Net:
         two_primaries=False if False in allowed else None if None in allowed else True,
         protocol=next((p for p in protocols if p != "C"), "C"),
         fencing="dont-care" if "dont-care" in fencing else next(iter(fencing)),
-        quorum=all(net.quorum for net in nets),
+        quorum=nets[0].quorum,
+        redundancy=nets[0].redundancy,
     )
 
 
@@ -219,6 +253,7 @@ def _agent_allows_two_primaries(context: CheckContext, vms: tuple[str, ...]) -> 
 def _of_view(context: CheckContext, node: str, use: _Use) -> Iterator[Finding]:
     view = use.views[node]
     problems = [*_of_settings(context, view, use), *_of_replica(node, view)]
+    problems += _of_count(use.sets[node], view, use)
     for peer in view.resource.peers:
         problems += _of_peer(context, node, peer, use)
     primaries = "two primaries allowed"
@@ -257,34 +292,75 @@ def _of_settings(context: CheckContext, view: View, use: _Use) -> Iterator[Findi
         yield _finding(
             State.WRONG, f"protocol {net.protocol}", why, *adjust, effect=Effect.SENDING_FAILS
         )
-    if net.fencing == "dont-care" and not net.quorum:
+    if net.fencing == "dont-care" and net.quorum in (None, "1"):
         why = "a lost connection may cause a split brain unless the peer is fenced"
         yield _finding(State.WARNING, "fencing is dont-care", why, *drbd_fixes.enable_fencing(view))
 
 
 def _of_replica(node: str, view: View) -> Iterator[Finding]:
     resource, name = view.resource, shlex.quote(view.resource.name)
-    attach = Fix((f"drbdadm attach {name}    # once its disk works again",))
-    if "Diskless" in resource.disks and view.series != "9":
-        yield _finding(
-            State.WARNING, "it has lost its local disk", "only one replica is left", attach
-        )
     bad, syncing = stale_volumes(resource)
     here = (MigrationPath(target=node),)
     if bad:
         why = "a replica that is not up to date cannot become primary: the guest cannot move there"
         seen = f"its local replica is {', '.join(bad)}"
-        fix = attach if "Failed" in bad else Fix((f"drbdadm status {name}",))
-        yield _finding(State.WRONG, seen, why, fix, effect=Effect.SENDING_FAILS, paths=here)
+        fix = _attach(view) if "Failed" in bad else Fix((f"drbdadm status {name}",))
+        yield _unusable(seen, why, fix, here)
     elif syncing:
         why = (
             "a guest here reads the missing data over the network, which is slow; if the other "
             "replica is lost before the resync is over, this one has no good data"
         )
         seen = f"its local replica is {', '.join(syncing)}, and another one is up to date"
+        fix = Fix((f"drbdadm status {name}",))
         yield _finding(
-            State.WARNING, seen, why, Fix((f"drbdadm status {name}",)), paths=here, passes=True
+            State.WARNING, seen, why, fix, paths=here, passes=True, code=Code.REPLICA_BEHIND
         )
+
+
+def _of_count(own: ReplicaSet, view: View, use: _Use) -> Iterator[Finding]:
+    """What the node lacks without a disk, and the losses after which it has no quorum."""
+    resource, status = view.resource, Fix((f"drbdadm status {shlex.quote(own.resource)}",))
+    holders = [each for each in own.replicas if each.has_disk]
+    last = holders[0] if len(holders) == 1 and holders[0].nodes else None
+    state = State.WRONG if last else State.WARNING
+    why = "fewer replicas are left than were configured"
+    if last is not None:
+        why = f"only one replica is left: without {last}, its guests have no disk"
+    hosts: list[Resource | answers.Peer] = [resource]
+    hosts += (peer for peer in resource.peers if peer.connected and peer.name not in use.views)
+    for host in hosts:
+        if answers.has_lost_disk(host, view.series):
+            whose = "it" if host is resource else host.name
+            fix = _attach(view) if host is resource else status
+            seen = f"{whose} has lost its local disk"
+            yield _finding(state, seen, why, fix, effect=Effect.NONE, code=Code.REPLICA_LOST)
+    if not own.replicas[0].has_disk:
+        if not any(each.current and each.is_reached for each in own.replicas):
+            seen = "it has no disk, and reaches no replica that is up to date"
+            here = (MigrationPath(target=own.node),)
+            yield _unusable(seen, "the guest cannot move there", status, here)
+        elif last is not None and not answers.has_lost_disk(resource, view.series):
+            seen = "it has no disk of its own"
+            yield _finding(state, seen, why, status, effect=Effect.NONE, code=Code.REPLICA_LOST)
+    peers = sorted({node for each in own.replicas[1:] for node in each.nodes})
+    if needed := [peer for peer in peers if own.loses_quorum([peer])]:
+        seen = f"it has no quorum if {all_of(needed)} fails"
+        why = "the writes of its guests then freeze or fail: it needs one more host that votes"
+        yield _finding(State.WARNING, seen, why, status, code=Code.REPLICA_QUORUM)
+
+
+def _attach(view: View) -> Fix:
+    return Fix(
+        (f"drbdadm attach {shlex.quote(view.resource.name)}    # once its disk works again",)
+    )
+
+
+def _unusable(seen: str, why: str, fix: Fix, paths: tuple[MigrationPath, ...]) -> Finding:
+    code = Code.REPLICA_UNUSABLE
+    return _finding(
+        State.WRONG, seen, why, fix, effect=Effect.SENDING_FAILS, paths=paths, code=code
+    )
 
 
 def _of_peer(context: CheckContext, node: str, peer: answers.Peer, use: _Use) -> Iterator[Finding]:
@@ -299,13 +375,21 @@ def _of_peer(context: CheckContext, node: str, peer: answers.Peer, use: _Use) ->
         between = anywhere or (MigrationPath(node, peer.name), MigrationPath(peer.name, node))
         passes = peer.connection != "StandAlone"
         sides = {each: use.views[each] for each in (node, peer.name) if each in use.views}
+        code = Code.REPLICA_CUT_OFF
         if _is_split_brain(sides):
-            seen, passes = f"{seen}: a split brain", False
+            seen, passes, code = f"{seen}: a split brain", False, Code.SPLIT_BRAIN
             why = "both sides count as current: the changes of one have to be discarded"
             in_use = {vm.node for vm, _ in context.vms if vm.id in use.vms}
             advice = drbd_fixes.resolve_split_brain(sides, in_use)
         yield _finding(
-            State.WRONG, seen, why, *advice, effect=Effect.HARMS, paths=between, passes=passes
+            State.WRONG,
+            seen,
+            why,
+            *advice,
+            effect=Effect.HARMS,
+            paths=between,
+            passes=passes,
+            code=code,
         )
         return
     behind, syncing = peer_behind(resource, peer)
@@ -314,13 +398,11 @@ def _of_peer(context: CheckContext, node: str, peer: answers.Peer, use: _Use) ->
         why = "until the copy is complete, the other replica cannot become primary"
         seen = f"the replica on {peer.name} is {', '.join(behind)}"
         there = anywhere or (MigrationPath(target=peer.name),)
-        yield _finding(
-            State.WRONG, seen, why, fix, effect=Effect.SENDING_FAILS, paths=there, passes=True
-        )
+        yield replace(_unusable(seen, why, fix, there), passes=True)
     elif syncing:
         why = "until the resync ends, disk I/O of a guest there uses the network, which is slow"
         seen = f"the replica on {peer.name} is {', '.join(syncing)}, and another one is up to date"
-        yield _finding(State.WARNING, seen, why, fix, passes=True)
+        yield _finding(State.WARNING, seen, why, fix, passes=True, code=Code.REPLICA_BEHIND)
 
 
 def _finding(
@@ -331,8 +413,11 @@ def _finding(
     effect: Effect | None = None,
     paths: tuple[MigrationPath, ...] = (),
     passes: bool = False,
+    code: Code | None = None,
 ) -> Finding:
-    finding = Finding(Topic.STORAGE, "drbd", state, seen, why, fixes=fixes, effect=effect)
+    finding = Finding(
+        Topic.STORAGE, "drbd", state, seen, why, fixes=fixes, effect=effect, code=code
+    )
     loses = effect is Effect.HARMS
     return replace(finding, paths=paths, passes=passes, loses_data=loses, doubt=Doubt.CANNOT_JUDGE)
 
@@ -348,12 +433,15 @@ def _is_split_brain(sides: Mapping[str, View]) -> bool:
     return len(sides) == 2 and (gave_up or all(each.role == "Primary" for each in resources))
 
 
+def _managing(context: CheckContext, name: str) -> list[CibResource]:
+    resources = context.configuration.of_agent(*_AGENTS)
+    return [each for each in resources if each.parameters.get("drbd_resource") == name]
+
+
 def _of_pacemaker(context: CheckContext, name: str, use: _Use) -> Iterator[Finding]:
     auto_promotes = all(view.series == "9" for view in use.views.values())
-    for resource in context.configuration.of_agent(*_AGENTS):
-        if resource.parameters.get("drbd_resource") != name or resource.clone is None:
-            continue
-        if resource.promoted_max == "1" and not use.local_filesystem:
+    for resource in _managing(context, name):
+        if resource.clone and resource.promoted_max == "1" and not use.local_filesystem:
             clone = shlex.quote(resource.clone)
             yield Finding(
                 Topic.STORAGE,

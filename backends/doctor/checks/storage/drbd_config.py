@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from lxml import etree
 from msgspec import Struct
 
-from backends.doctor.checks.storage.drbd_status import Net, Resource
+from backends.doctor.checks.storage.drbd_status import Net, Peer, Resource
 from backends.model.replace import replace
 from backends.pacemaker.xml import number, parse, truth
 
@@ -34,6 +34,8 @@ class View(Struct, frozen=True):
     """The file that configures it."""
     configured: Net | None = None
     """What that file says. `net` is what is in force."""
+    outside: tuple[Peer, ...] = ()
+    """The peers that are no nodes of this cluster. `resource` has only the others."""
 
     @property
     def by_linstor(self) -> bool:

@@ -10,7 +10,7 @@ A node can become primary if its own data, or that of a connected peer, is up to
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 import msgspec
 
@@ -28,6 +28,8 @@ class Peer(msgspec.Struct, frozen=True):
     role: str = "Unknown"
     disks: tuple[str, ...] = ()
     replication: tuple[str, ...] = ()
+    is_client: bool | None = None
+    """Whether it is meant to have no disk; `None` if DRBD does not say."""
 
     @property
     def connected(self) -> bool:
@@ -41,6 +43,7 @@ class Resource(msgspec.Struct, frozen=True):
     """The disk state of each volume on this node."""
     minors: tuple[int, ...] = ()
     peers: tuple[Peer, ...] = ()
+    is_client: bool | None = None
 
 
 class Net(msgspec.Struct, frozen=True):
@@ -51,18 +54,22 @@ class Net(msgspec.Struct, frozen=True):
     fencing: str | None = None
     peer: str | None = None
     """The name of the peer, where it is known."""
-    quorum: bool = False
-    """Whether a node that has lost most of its peers stops by itself (DRBD 9)."""
+    quorum: str | None = None
+    """How many votes a node needs to write (DRBD 9); `None` if that is off."""
+    redundancy: str | None = None
+    """How many of them have to be up to date."""
 
 
 class _Device(msgspec.Struct, frozen=True, rename="kebab"):
     minor: int
     disk_state: str
+    client: bool | str | None = None
 
 
 class _PeerDevice(msgspec.Struct, frozen=True, rename="kebab"):
     replication_state: str
     peer_disk_state: str
+    peer_client: bool | str | None = None
 
 
 class _Connection(msgspec.Struct, frozen=True, rename="kebab"):
@@ -99,12 +106,19 @@ def _json_status(text: str) -> tuple[Resource, ...]:
                     role=peer.peer_role,
                     disks=tuple(device.peer_disk_state for device in peer.peer_devices),
                     replication=tuple(device.replication_state for device in peer.peer_devices),
+                    is_client=_is_client(device.peer_client for device in peer.peer_devices),
                 )
                 for peer in each.connections
             ),
+            is_client=_is_client(device.client for device in each.devices),
         )
         for each in decode(text, tuple[_Resource, ...], "drbdsetup status")
     )
+
+
+def _is_client(volumes: Iterable[bool | str | None]) -> bool | None:
+    said = set(volumes)
+    return False if said & {False, "no"} else True if said & {True, "yes"} else None
 
 
 def _text_status(text: str) -> tuple[Resource, ...]:
@@ -145,6 +159,7 @@ def _with_own_words(resource: Resource, pairs: dict[str, str]) -> Resource:
         resource,
         disks=(*resource.disks, disk) if disk else resource.disks,
         minors=resource.minors if minor is None else (*resource.minors, minor),
+        is_client=_is_client([resource.is_client, pairs.get("client")]),
     )
 
 
@@ -155,6 +170,7 @@ def _with_peer_words(resource: Resource, pairs: dict[str, str]) -> Resource:
         replication = pairs.get("replication") or ("Established" if peer.connected else "Off")
         disks, states = (*peer.disks, disk), (*peer.replication, replication)
         peer = replace(peer, disks=disks, replication=states)
+    peer = replace(peer, is_client=_is_client([peer.is_client, pairs.get("peer-client")]))
     return replace(resource, peers=(*resource.peers[:-1], peer))
 
 
@@ -226,6 +242,7 @@ class _Net(msgspec.Struct, frozen=True, rename="kebab"):
 
 class _ShownOptions(msgspec.Struct, frozen=True):
     quorum: str | int | None = None
+    redundancy: str | int | None = msgspec.field(name="quorum-minimum-redundancy", default=None)
 
 
 class _ShownConnection(msgspec.Struct, frozen=True):
@@ -251,7 +268,8 @@ def parse_show(text: str) -> dict[str, tuple[Net, ...]]:
                 c.net.protocol,
                 c.net.fencing,
                 c.net.peer,
-                quorum=each.options.quorum not in (None, "off"),
+                quorum=_votes(each.options.quorum),
+                redundancy=_votes(each.options.redundancy),
             )
             for c in each.connections
         )
@@ -259,9 +277,18 @@ def parse_show(text: str) -> dict[str, tuple[Net, ...]]:
     }
 
 
-GOOD = frozenset({"UpToDate", "Diskless"})
-"""A node without a disk of its own uses its peers' disks over the network (DRBD 9)."""
-_BEHIND = frozenset({"Inconsistent", "Outdated"})
+def _votes(setting: str | int | None) -> str | None:
+    return None if setting in (None, "off") else str(setting)
+
+
+def has_lost_disk(host: Resource | Peer, series: str) -> bool:
+    """Only DRBD 9 has hosts that are meant to have no disk."""
+    return "Diskless" in host.disks and (host.is_client is False or series != "9")
+
+
+NOT_STALE = frozenset({"UpToDate", "Diskless"})
+"""A node without a disk uses those of its peers over the network. It is no replica."""
+BEHIND = frozenset({"Inconsistent", "Outdated"})
 """States in which a node can still be primary, if a connected peer is up to date."""
 
 
@@ -290,8 +317,8 @@ def _split_stale(
     kept: list[str] = []
     made_up_for: list[str] = []
     for volume, disk in enumerate(disks):
-        if disk not in GOOD:
-            (made_up_for if disk in _BEHIND and whole(volume) else kept).append(disk)
+        if disk not in NOT_STALE:
+            (made_up_for if disk in BEHIND and whole(volume) else kept).append(disk)
     return kept, made_up_for
 
 

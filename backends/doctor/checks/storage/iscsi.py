@@ -12,6 +12,7 @@ from backends.doctor.checks.storage.disks import Storage
 from backends.doctor.context import CheckContext
 from backends.model.errors import BadAnswer
 from backends.model.findings import (
+    Code,
     Effect,
     Family,
     Finding,
@@ -100,7 +101,7 @@ def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
     vms = storage.vms_on(context, lambda place: place.carried_by("iscsi"))
     if vms:
         yield from (
-            replace(finding, concerns=finding.concerns or vms)
+            replace(finding, concerns=finding.concerns or vms, code=Code.ISCSI)
             for finding in _judge(context, storage)
         )
 

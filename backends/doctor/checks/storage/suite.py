@@ -18,10 +18,11 @@ from backends.doctor.checks.storage import (
 )
 from backends.doctor.checks.storage import paths as path_info
 from backends.doctor.checks.storage.disks import Storage
-from backends.doctor.context import CheckContext
+from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import VERSION
-from backends.model.findings import Doubt, Finding, Probe, State, Topic
+from backends.model.findings import Code, Doubt, Finding, Probe, State, Topic
 from backends.model.replace import replace
+from backends.model.replicas import ReplicaSet
 
 _PARTS = (drbd, iscsi, lvm, cluster_filesystems)
 
@@ -47,13 +48,18 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         return
     storage = _survey(context)
     yield from disks.judge(context, storage)
-    yield from secrets.judge(context)
+    yield from (replace(each, code=Code.SECRETS) for each in secrets.judge(context))
     yield from constraints.judge(context, storage)
     yield from guest_files.judge(context, storage)
     for part in _PARTS:
         yield from part.judge(context, storage)
 
 
+def replica_sets(context: CheckContext) -> tuple[ReplicaSet, ...]:
+    return drbd.replica_sets(context, _survey(context))
+
+
+@cached_per_context
 def _survey(context: CheckContext) -> Storage:
     return Storage(
         disks.known_disks(context), disks.known_places(context), lvm.same_groups(context)

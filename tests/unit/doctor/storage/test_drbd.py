@@ -244,7 +244,7 @@ def test_a_copy_at_another_site_may_be_behind() -> None:
 def test_with_quorum_no_fencing_is_needed() -> None:
     show = answer("drbdsetup-9-show.json").replace("resource-and-stonith", "dont-care")
     outputs = {**nine(), drbd.SHOW.name: show.replace('"quorum": "off"', '"quorum": "majority"')}
-    assert bad(found(outputs)) == []
+    assert not [each for each in found(outputs) if "fencing" in each.seen]
 
 
 def test_what_linstor_writes_is_changed_with_linstor() -> None:
