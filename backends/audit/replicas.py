@@ -1,6 +1,7 @@
 """Whether Ceph or Gluster on the nodes themselves can do without one of them. Pure.
 
-Sources: `ok-to-stop` in ceph(8), which exits with EBUSY; `volume heal … info` in gluster(8).
+Sources: `ok-to-stop` in ceph(8), which exits with EBUSY, or with EAGAIN while the state of
+placement groups is unknown; `volume heal … info` in gluster(8).
 """
 
 from __future__ import annotations
@@ -37,7 +38,10 @@ _NOT_JUDGED = {
     "sheep": "Sheepdog",
     "mmfsd": "Storage Scale",
 }
-_EBUSY = 16
+_EAGAIN, _EBUSY = 11, 16
+_FINAL = frozenset({0, 2, 13, 22, 126, 127})
+"""Exit statuses that waiting does not change: success, no such host, permission or command."""
+_NO_ACCESS = re.compile(r"conf_read_file|keyring|\[errno (1|2|13)\]|[Pp]ermission denied")
 _DEGRADED = re.compile(r"Degraded data|Reduced data availability|osds? down")
 _HEALING = re.compile(r"^Number of entries: (?!0$)|^Status: (?!Connected)", re.MULTILINE)
 
@@ -67,6 +71,16 @@ def judge_replicas(
 def _why_needed(probe: Probe, answer: ProbeResult) -> str | None:
     if probe is _GLUSTER:
         return "a brick is down, or still healing" if _HEALING.search(answer.stdout) else None
-    if probe is _CEPH_HEALTH:
-        return answer.lines[0] if _DEGRADED.search(answer.stdout) else None
-    return answer.said or "it is not ok to stop" if answer.exit_status == _EBUSY else None
+    if probe is _CEPH_HEALTH and _DEGRADED.search(answer.stdout):
+        return answer.lines[0]
+    if answer.exit_status == _EBUSY:
+        return answer.said or "it is not ok to stop"
+    if answer.exit_status == _EAGAIN or _is_silent(answer):
+        return f"it cannot tell yet ({answer.said or f'exit status {answer.exit_status}'})"
+    return None
+
+
+def _is_silent(answer: ProbeResult) -> bool:
+    """Whether Ceph may answer later. A probe that has not ended is late, like any other."""
+    is_lasting = answer.exit_status in _FINAL or _NO_ACCESS.search(answer.stderr)
+    return answer.answered and not is_lasting

@@ -213,6 +213,11 @@ async def test_no_node_goes_down_whose_boot_starts_a_vm(backend: SmallCluster) -
         ("ceph-osd", {"ceph osds": (0, "{}"), "ceph health": (0, "HEALTH_OK")}, False, False),
         ("ceph-osd", {"ceph osds": (16, "")}, True, False),
         ("ceph-osd", {"ceph health": (0, "HEALTH_WARN Degraded data redundancy")}, True, False),
+        ("ceph-osd", {"ceph osds": (11, ""), "ceph health": (0, "HEALTH_OK")}, True, False),
+        ("ceph-osd", {"ceph osds": (1, "", "[errno 110] RADOS timed out")}, True, False),
+        ("ceph-osd", {"ceph osds": (0, "{}"), "ceph health": (1, "", "timed out")}, True, False),
+        ("ceph-osd", {"ceph osds": (1, "", "[errno 13] RADOS permission denied")}, False, True),
+        ("ceph-mon", {"ceph monitor": (11, "")}, True, False),
         ("ceph-mon", {}, False, True),
         ("glusterfsd", {"gluster heals": (0, "Number of entries: 0\n")}, False, False),
         ("glusterfsd", {"gluster heals": (0, "Number of entries: 3\n")}, True, False),
@@ -222,7 +227,7 @@ async def test_no_node_goes_down_whose_boot_starts_a_vm(backend: SmallCluster) -
 async def test_storage_on_the_node_is_waited_for_or_named(
     backend: SmallCluster,
     daemon: str,
-    answers: dict[str, tuple[int, str]],
+    answers: dict[str, tuple],
     waits: bool,
     warns: bool,
 ) -> None:
