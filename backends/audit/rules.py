@@ -6,21 +6,12 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from backends.analysis.hosts import why_no_libvirt
 from backends.model.audit import Fate, Loss, LossReport, PlannedMoves, VMFate
-from backends.model.cluster import LOST, VM, Cluster, Node, NodeKind, NodeState, Phase, VMState
+from backends.model.cluster import VM, Cluster, Node, NodeState, Phase, VMState
 from backends.model.commands import standby
 from backends.model.plan import BLOCKED, Action, ActionKind
 from backends.model.replace import replace
 
 _INTERRUPTS = frozenset({ActionKind.MOVE, ActionKind.RESTART, ActionKind.RECOVER})
-
-
-def members(cluster: Cluster) -> tuple[str, ...]:
-    """The nodes that can fail: those of corosync that are up."""
-    return tuple(
-        node.name
-        for node in cluster.nodes
-        if node.kind is NodeKind.MEMBER and node.state not in LOST
-    )
 
 
 def judge_loss(

@@ -7,7 +7,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import combinations
 
 from backends.aio.threads import run_in_thread
-from backends.audit.fencing import is_confirmed, why_unfenced
+from backends.analysis.fencing import is_confirmed, why_unfenced
+from backends.analysis.states import is_down
 from backends.audit.memory import with_memory
 from backends.audit.obstacles import needs_explanation, read_configured
 from backends.audit.rules import cluster_after, judge_loss, without_fencing
@@ -26,7 +27,7 @@ from backends.model.audit import (
     PlannedMoves,
     VMFate,
 )
-from backends.model.cluster import Cluster, NodeKind
+from backends.model.cluster import Cluster, NodeKind, NodeState
 from backends.model.errors import Refused, VmferryError
 from backends.model.findings import Report
 from backends.model.plan import Action
@@ -62,8 +63,10 @@ async def ask_scheduler(
         raise Refused(f"the cluster state is outdated: {stale.reason}")
     survey = await survey_nodes(backend, cluster)
     losses, doubts = _losses(survey, 2 if pairs else 1), survey.doubts
+    outage = "it has no quorum" if cluster.quorum is False else None
     if not losses:
-        return cluster, Audit((), (*doubts, "what a failure would do: fewer than two nodes are up"))
+        doubts = (*doubts, "what a failure would do: fewer than two nodes are up")
+        return cluster, Audit((), doubts, outage=outage)
     responses = await backend.simulate_losses(losses, planned)
     cib = await (backend.general_configuration() if planned is None else backend.configuration())
     first = responses.get(NO_LOSS, ())
@@ -87,11 +90,12 @@ async def ask_scheduler(
                 cib = await backend.configuration() if planned is None else cib
                 configured = await run_in_thread(read_configured, cib, first)
             report = configured.explained(cluster, report, responses[loss])
-        reports.append(report)
+        reports.append(replace(report, outage=outage))
         await asyncio.sleep(0)  # each loss goes through all VMs: let keys work meanwhile
     may_expire = survey.votes.has_device or bool(doubts or survey.sbd) or _has_dates(cluster, cib)
     caveats = tuple(_caveats(cluster, survey, reports))
-    return cluster, Audit(tuple(reports), doubts, may_expire=may_expire, caveats=caveats)
+    found = Audit(tuple(reports), doubts, may_expire=may_expire, caveats=caveats, outage=outage)
+    return cluster, found
 
 
 def _all_down(cluster: Cluster, loss: Loss, reason: str) -> Iterator[VMFate]:
@@ -102,6 +106,10 @@ def _all_down(cluster: Cluster, loss: Loss, reason: str) -> Iterator[VMFate]:
 
 
 def _caveats(cluster: Cluster, survey: Survey, reports: Sequence[LossReport]) -> Iterator[str]:
+    if unfenced := [node.name for node in cluster.nodes if node.state is NodeState.UNCLEAN]:
+        yield f"the fencing of {all_of(unfenced)} has yet to succeed"
+    elif any(map(is_down, cluster.vms)) and not any(vm.node for vm in cluster.vms):
+        yield "all VMs are down already"
     if cluster.fencing_enabled is False:
         yield "fencing is off: the guests of a node that is only cut off would run twice"
     single = (each.loss for each in reports if len(each.loss.nodes) == 1 and each.is_survived)

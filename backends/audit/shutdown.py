@@ -12,8 +12,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from msgspec import Struct
 
 from backends.aio.threads import run_in_thread
+from backends.analysis.fencing import why_unfenced
 from backends.audit import boot
-from backends.audit.fencing import why_unfenced
 from backends.audit.replicas import judge_replicas, replica_probes
 from backends.audit.storage import Disks, describe_fault
 from backends.audit.survey import Survey, find_late, survey_nodes

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from msgspec import Struct
 
 from backends.aio.threads import run_in_thread
-from backends.audit.rules import members
+from backends.analysis.fencing import members
 from backends.backend import Backend
 from backends.model.audit import FenceDevice, FenceSetup, Loss
 from backends.model.cluster import Cluster, NodeKind

@@ -22,6 +22,8 @@ def summary(audit: Audit, now: float) -> str:
     epoch seconds."""
     single = [report for report in audit.reports if len(report.loss.nodes) == 1]
     fatal = [report for report in single if not report.is_survived]
+    if audit.outage is not None:
+        return f"cannot lose any node: {audit.outage}"
     if not single:
         return "cannot lose any node: no other node is up"
     if not fatal and audit.nodes_without_libvirt:

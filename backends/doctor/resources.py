@@ -11,8 +11,10 @@ from msgspec import Struct, field
 from backends.model.vm_settings import Options
 from backends.pacemaker.agents import KNOWN, Agents
 from backends.pacemaker.cib.dependencies import Dependencies, read_dependencies
+from backends.pacemaker.cib.fencing import fence_levels
 from backends.pacemaker.cib.locations import (
     Restriction,
+    favoured_nodes,
     members_of,
     permanent_bans,
     read_restrictions,
@@ -121,6 +123,9 @@ class CibResources(Struct, frozen=True):
     dependencies: Dependencies = field(default_factory=Dependencies)
     restrictions: tuple[Restriction, ...] = ()
     """Those on resources that run no VM."""
+    fence_levels: Mapping[str, tuple[tuple[str, ...], ...]] = field(default_factory=dict)
+    favoured: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    """The nodes that a resource prefers to the others, such as those of its site, by its id."""
 
     def of_agent(self, *agents: str) -> tuple[Resource, ...]:
         """The primitives of these agents, such as `ocf:linbit:drbd`."""
@@ -145,6 +150,8 @@ def parse_configuration(
         dependencies=read_dependencies(root, members),
         restrictions=tuple(read_restrictions(configured, members, services)),
         dependent=frozenset(_dependent(root, members)),
+        fence_levels=fence_levels(configured),
+        favoured=favoured_nodes(configured, members),
         barred=permanent_bans(configured, members),
         node_utilization={
             node.get("uname", ""): configured.values(node, "utilization")

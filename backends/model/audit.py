@@ -86,6 +86,8 @@ class FenceDevice(Struct, frozen=True):
     """Such as `fence_ipmilan`."""
     unconfirmed: frozenset[str] = frozenset()
     """The targets that neither the configuration nor the fencer has named."""
+    stays_off: bool = False
+    """Whether it switches a node off when it is asked to reboot it."""
 
     @property
     def isolates(self) -> bool:
@@ -134,6 +136,8 @@ class LossReport:
     vms: tuple[VMFate, ...] = ()
     collapse: str | None = None
     """Why the other nodes stop too, such as a lack of quorum."""
+    outage: str | None = None
+    """Why the cluster does not work even without the loss."""
 
     @cached_property
     def down(self) -> tuple[VMFate, ...]:
@@ -143,7 +147,7 @@ class LossReport:
     @property
     def is_survived(self) -> bool:
         """Whether every VM runs afterwards, and fits where it is."""
-        return not self.down
+        return not self.down and self.outage is None
 
 
 @dataclass(frozen=True)
@@ -160,6 +164,8 @@ class Audit:
     """Whether it can change while the CIB does not: by a rule with dates, or a quorum device."""
     caveats: tuple[str, ...] = ()
     """What has to be said whenever a loss is called survived."""
+    outage: str | None = None
+    """Why no loss can be survived now, such as a lack of quorum."""
 
     @property
     def is_survived(self) -> bool:

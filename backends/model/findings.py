@@ -59,6 +59,7 @@ _STATES = tuple(State)
 class Code(StrEnum):
     """What a finding is about. Decisions rest on this, never on its name or its words."""
 
+    FENCING = "fencing"
     ISCSI = "iscsi"
     SECRETS = "secrets"
     REPLICA_SILENT = "replica-silent"

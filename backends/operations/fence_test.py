@@ -107,7 +107,7 @@ async def plan_fence_test(backend: Backend, node: str) -> FenceTest:
     if (reason := objection(cluster, node)) is not None:
         raise Refused(reason, where=node)
     # Imported here, so that the board appears before all this is loaded.
-    from backends.audit.fencing import why_no_power_cut
+    from backends.audit.fencing import why_no_power_cut, why_stays_off
     from backends.audit.survey import survey_nodes
 
     settings = await run_in_thread(parse_resource_settings, await backend.configuration())
@@ -125,6 +125,8 @@ async def plan_fence_test(backend: Backend, node: str) -> FenceTest:
         start = start or (commands.start_units(node, ["pacemaker"]),)
         start = (commands.clear_sbd_slot(node, sbd.disks), *start)
     warnings = tuple(_warnings(shutdown, options.get("stonith-action")))
+    if stays_off := why_stays_off(survey.fencing, node):
+        warnings = (stays_off, *warnings)
     return FenceTest(commands.fence(node, others[0]), start, warnings)
 
 

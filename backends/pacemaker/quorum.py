@@ -22,7 +22,7 @@ _FIELD = re.compile(r"^(Quorum|Expected votes): +(\d{1,6})\b", re.MULTILINE)
 _FLAGS = re.compile(r"^Flags: +(.*)", re.MULTILINE)
 _MEMBER = re.compile(r"^ *([1-9]\d{0,9}) +(\d{1,6}) +(?:(NR|N?A,N?V),?\w* +)?\S", re.MULTILINE)
 _DEVICE = re.compile(r"^ +0 +(\d{1,6}) +\S*(?: ?\(votes (\d{1,6})\))?", re.MULTILINE)
-_TIE_BREAKER = re.compile(r"auto_tie_breaker_node \(str\) = *(\S+)")
+_TIE_BREAKER = re.compile(r"auto_tie_breaker_node \(str\) = *(.*)")
 
 
 class Votes(Struct, frozen=True):
@@ -75,16 +75,16 @@ def parse_votes(text: str, configured: Collection[str] = ()) -> Votes | None:
         frozenset(node_id for node_id, _, state in members if device_votes and state != "A,V"),
         two_node="2Node" in flags,
         wait_for_all="WaitForAll" in flags,
-        tie_breaker=_tie_breaker(text, {*by_id, *configured})
-        if "AutoTieBreaker" in flags
-        else None,
+        tie_breaker=_tie_breaker(text, by_id) if "AutoTieBreaker" in flags else None,
     )
 
 
-def _tie_breaker(text: str, ids: Collection[str]) -> str:
-    setting = "".join(_TIE_BREAKER.findall(text)) or "lowest"
-    ordered = sorted(filter(str.isdecimal, ids), key=int)
-    return {"lowest": ordered[0], "highest": ordered[-1]}.get(setting, setting)
+def _tie_breaker(text: str, members: Collection[str]) -> str | None:
+    """corosync chooses among the current members (`get_lowest_node_id`), also from a list."""
+    listed = "".join(_TIE_BREAKER.findall(text)).split() or ["lowest"]
+    ordered = sorted(members, key=int)
+    named = {"lowest": ordered[:1], "highest": ordered[-1:]}.get(listed[0], listed)
+    return next((each for each in named if each in members), None)
 
 
 def majority(members: Collection[str]) -> Votes:

@@ -9,7 +9,7 @@ from textual.content import Content
 from backends.analysis.health.problems import Assessment, ProblemKind
 from backends.analysis.moves.memory import without_room
 from backends.model.cluster import Cluster, HypervisorState, Node
-from backends.model.findings import Report
+from backends.model.findings import Code, Report
 from backends.model.text import bytes_text, moment_text, percent_text
 from widgets.base.content import heading, marked, styled
 from widgets.base.facts import completed_text, failures_of, field, keyed, problems_of
@@ -83,7 +83,7 @@ def _fencing(cluster: Cluster, node: Node, report: Report | None) -> Iterator[Co
     """Which device would fence it, as the doctor found, and when it was fenced."""
     yield from heading("Fencing")
     found = [] if report is None else report.findings
-    of_it = [f for f in found if f.check == "fencing" and f.node in (None, node.name)]
+    of_it = [f for f in found if f.code is Code.FENCING and f.node in (None, node.name)]
     if not of_it:
         yield styled("? not examined yet", Tone.MUTED)
     for finding in of_it:

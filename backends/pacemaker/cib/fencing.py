@@ -8,9 +8,10 @@ a device that is disabled, nor on a node from which it is banned. `pcmk_host_lis
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 from lxml import etree
+from msgspec import Struct
 
 from backends.model.audit import FenceDevice
 from backends.pacemaker.cib.locations import members_of, permanent_bans
@@ -23,31 +24,50 @@ _WATCHDOG_AGENT = "fence_watchdog"
 """If there is such a resource, the watchdog counts only for its targets."""
 
 
+class Stonith(Struct, frozen=True):
+    """A resource of the class stonith. `agent` is without the class."""
+
+    id: str
+    agent: str
+    parameters: Mapping[str, str]
+    meta: Mapping[str, str]
+
+
 def fence_devices(configured: ResolvedConfig) -> tuple[FenceDevice, ...]:
     """Those in use. A watchdog counts as a device that fences each node by itself."""
-    return tuple(_devices(configured))
-
-
-def _devices(configured: ResolvedConfig) -> Iterator[FenceDevice]:
-    nodes = frozenset(configured.nodes)
-    primitives = [each for each in configured.primitives() if each.agent.startswith("stonith:")]
-    has_watchdog = by_watchdog(configured.options)
-    if has_watchdog and not any(each.agent.endswith(_WATCHDOG_AGENT) for each in primitives):
-        yield FenceDevice(WATCHDOG, nodes, nodes, _WATCHDOG_AGENT)
+    resources = [
+        Stonith(each.id, each.agent.removeprefix("stonith:"), each.parameters(), each.meta())
+        for each in configured.primitives()
+        if each.agent.startswith("stonith:")
+    ]
     barred = permanent_bans(configured, members_of(configured.root))
-    for primitive in primitives:
-        agent = primitive.agent.removeprefix("stonith:")
-        users = nodes - barred.get(primitive.id, frozenset())
-        if not users or primitive.meta().get("target-role", "").lower() == "stopped":
+    return tuple(devices_in_use(resources, configured.options, frozenset(configured.nodes), barred))
+
+
+def devices_in_use(
+    resources: Sequence[Stonith],
+    options: Mapping[str, str],
+    nodes: frozenset[str],
+    barred: Mapping[str, frozenset[str]],
+) -> Iterator[FenceDevice]:
+    has_watchdog = by_watchdog(options)
+    if has_watchdog and not any(map(is_watchdog, resources)):
+        yield FenceDevice(WATCHDOG, nodes, nodes, _WATCHDOG_AGENT)
+    for each in resources:
+        users = nodes - barred.get(each.id, frozenset())
+        if not users or each.meta.get("target-role", "").lower() == "stopped":
             continue
-        targets = targets_of(primitive.parameters(), agent)
-        if agent == _WATCHDOG_AGENT:
-            if has_watchdog:
-                yield FenceDevice(WATCHDOG, targets or nodes, nodes, agent)
-        elif primitive.parameters().get("pcmk_host_check") == "none":
-            yield FenceDevice(primitive.id, nodes, users, agent)
-        else:
-            yield FenceDevice(primitive.id, targets, users, agent)
+        targets = targets_of(each.parameters, each.agent)
+        if not is_watchdog(each):
+            targets = nodes if each.parameters.get("pcmk_host_check") == "none" else targets
+            stays_off = each.parameters.get("pcmk_reboot_action") in ("off", "poweroff")
+            yield FenceDevice(each.id, targets, users, each.agent, stays_off=stays_off)
+        elif has_watchdog:
+            yield FenceDevice(WATCHDOG, targets or nodes, nodes, each.agent)
+
+
+def is_watchdog(resource: Stonith) -> bool:
+    return resource.agent == _WATCHDOG_AGENT
 
 
 def is_sbd(agent: str) -> bool:

@@ -8,6 +8,7 @@ the constraints of moves and bans, which are meant to be removed.
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 
 from lxml import etree
@@ -88,6 +89,26 @@ def permanent_bans(
     for vm, known in looked_for.items():
         banned.setdefault(vm, set()).update(nodes.keys() - known)
     return {vm: frozenset(names) for vm, names in banned.items()}
+
+
+def favoured_nodes(
+    configured: ResolvedConfig, members: Mapping[str, tuple[str, ...]]
+) -> dict[str, frozenset[str]]:
+    """By primitive, the nodes that its permanent scores put above its last resort."""
+    root, nodes = configured.root, permanent_attributes(configured.root, configured.values)
+    release = configured.release
+    situations = {name: Situation(release, clock=None, node=node) for name, node in nodes.items()}
+    scores: dict[str, Counter[str]] = {}
+    for location in root.iterfind("configuration/constraints/rsc_location"):
+        if not is_cli_constraint(location.get("id", "")):
+            given = dict(_scores(location, configured.tree, situations))
+            for vm in {vm for name in _subjects(root, location) for vm in members.get(name, ())}:
+                scores.setdefault(vm, Counter()).update(given)
+    found = {}
+    for vm, own in scores.items():
+        lowest = min((own[node] for node in nodes if own[node] > -INFINITY // 2), default=0)
+        found[vm] = frozenset(node for node in nodes if own[node] > lowest)
+    return found
 
 
 def unprobed(

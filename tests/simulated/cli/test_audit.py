@@ -57,6 +57,7 @@ class AuditSchema(Strict):
     schema: Literal[1]
     cluster: str | None
     survives: bool
+    outage: str | None
     losses: list[LossSchema]
     not_known: list[str]
     fencing: list[ProvenSchema]
@@ -84,6 +85,20 @@ def test_a_healthy_cluster_may_lose_any_node(vmferry: Vmferry) -> None:
     assert [line.partition(":")[0] for line in rest] == [
         *("without alpha", "without bravo", "without charlie", "fencing never seen"),
     ]
+
+
+def test_without_quorum_no_loss_is_survived(vmferry: Vmferry) -> None:
+    def dead() -> SimulatedBackend:
+        backend = SimulatedBackend(4, 12, speed=0, scenario="quorum-loss")
+        backend.world.advance(70)
+        return backend
+
+    ended = vmferry("audit", on=dead())
+    assert ended.code == 1
+    assert ended.out.startswith("the cluster cannot lose any node: it has no quorum\n")
+    document = msgspec.json.decode(vmferry("audit", "--json", on=dead()).out, type=AuditSchema)
+    assert document.outage and not document.survives
+    assert not any(loss.survived for loss in document.losses)
 
 
 def test_leftover_bans_are_named_with_their_author(vmferry: Vmferry) -> None:

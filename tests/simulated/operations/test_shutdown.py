@@ -130,6 +130,14 @@ def test_half_of_the_votes_suffice_with_the_tie_breaker(setting: str, decides: s
     assert [each for each in "12" if not votes.suffice_without([each])] == [decides]
 
 
+@pytest.mark.parametrize(("setting", "decides"), [("", "2"), ("highest", "4"), ("1 3 2", "3")])
+def test_a_node_that_is_down_breaks_no_tie(setting: str, decides: str) -> None:
+    members = "".join(f"  {each}  1 node{each}\n" for each in "234")
+    text = f"Expected votes: 4\nQuorum: 3\nFlags: Quorate AutoTieBreaker\n{members}"
+    votes = parse_votes(f"{text}quorum.auto_tie_breaker_node (str) = {setting}", "1234")
+    assert [each for each in "234" if not votes.suffice_without([each])] == [decides]
+
+
 async def test_votes_are_counted_again_after_a_pause(
     backend: SmallCluster, journal: Journal
 ) -> None:
@@ -177,6 +185,8 @@ async def test_only_a_device_that_is_known_to_isolate_the_node_counts(
     backend.add_device("device", agent, **parameters)
     backend.options = {"stonith-watchdog-timeout": "10s" if "watchdog" in agent else "0"}
     assert why in await verdict(backend)
+    is_ruled_out = not (await audit(backend)).is_survived
+    assert (why in await complaints(backend, "fencing")) is is_ruled_out, "the doctor agrees"
 
 
 async def test_the_fencer_says_whom_a_device_reaches(backend: SmallCluster) -> None:
@@ -197,6 +207,14 @@ async def test_a_fence_test_needs_a_level_that_cuts_the_power(backend: SmallClus
     backend.levels = ["kdump", "scsi", "ipmilan"]
     with pytest.raises(Refused, match="fence_scsi cuts no power"):
         await plan_fence_test(backend, "bravo")
+
+
+@pytest.mark.parametrize("action", ["off", "reboot"])
+async def test_a_fence_test_says_that_the_node_stays_off(backend: SmallCluster, action) -> None:
+    await backend.stand_by("bravo")
+    backend.add_device("ipmi", "fence_ipmilan", pcmk_host_list="bravo", pcmk_reboot_action=action)
+    warnings = (await plan_fence_test(backend, "bravo")).warnings
+    assert any("bravo stays off" in text for text in warnings) is (action == "off")
 
 
 async def test_no_node_goes_down_whose_boot_starts_a_vm(backend: SmallCluster) -> None:

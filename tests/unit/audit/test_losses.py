@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from backends.audit.fencing import why_unfenced
+from backends.analysis.fencing import why_unfenced
 from backends.audit.memory import with_memory
 from backends.audit.rules import judge_loss, without_fencing
 from backends.audit.text import day_text, reasons, summary

@@ -43,10 +43,10 @@ def test_devices_that_are_disabled_fence_nobody() -> None:
 
 def test_a_device_that_is_kept_from_every_node_fences_nobody() -> None:
     context = with_devices(device("f1"))
-    for nodes, state in (({"alpha"}, State.OK), ({"alpha", "bravo"}, State.WRONG)):
+    for nodes, unfenced in (({"alpha"}, "bravo"), ({"alpha", "bravo"}, None)):
         barred = {"f1": frozenset(nodes)}
         configuration = replace(context.configuration, barred=barred)
-        assert told(replace(context, configuration=configuration)) == [(state, None)]
+        assert told(replace(context, configuration=configuration)) == [(State.WRONG, unfenced)]
 
 
 @pytest.mark.parametrize(

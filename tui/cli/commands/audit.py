@@ -86,6 +86,8 @@ def _show(found: Audit, now: float) -> None:
 
 
 def _show_loss(report: LossReport, now: float) -> None:
+    if report.outage is not None and not report.vms:
+        return
     if not report.loss.quorum:
         count = len(report.down)
         what = f"{count} VM{'s are' if count != 1 else ' is'} down"

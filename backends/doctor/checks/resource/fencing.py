@@ -5,15 +5,18 @@ Pacemaker does not use a device that is disabled or banned from every node.
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 
+from backends.analysis.fencing import members, why_not_fenced_by
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
-from backends.doctor.resources import Resource
 from backends.model import commands
+from backends.model.audit import FenceSetup
 from backends.model.cluster import NodeKind
-from backends.model.findings import Effect, Finding, Fix, State, Topic
-from backends.pacemaker.cib.fencing import by_watchdog, targets_of
+from backends.model.findings import Code, Effect, Finding, Fix, State, Topic
+from backends.model.replace import replace
+from backends.pacemaker.cib.fencing import WATCHDOG, Stonith, devices_in_use, is_watchdog
 from backends.pacemaker.config.options import STARTS_UNFENCED
 from backends.pacemaker.xml import truth
 
@@ -25,13 +28,18 @@ _ADD = Fix(("add a stonith resource for each node: see stonith_admin --list-inst
 def judge(context: CheckContext) -> Iterator[Finding]:
     yield from _judge_requires(context)
     yield from _judge_startup(context)
-    options = context.configuration.options
+    yield from (replace(each, code=Code.FENCING) for each in _judge_devices(context))
+
+
+def _judge_devices(context: CheckContext) -> Iterator[Finding]:
+    configuration = context.configuration
     devices = [
-        each
-        for each in context.configuration.resources.values()
+        Stonith(each.id, each.agent.removeprefix("stonith:"), each.parameters, each.meta)
+        for each in configuration.resources.values()
         if each.agent.startswith("stonith:")
     ]
-    used = [device for device in devices if _in_use(context, device)]
+    nodes = frozenset(node.name for node in context.cluster.nodes)
+    used = tuple(devices_in_use(devices, configuration.options, nodes, configuration.barred))
     if context.configuration.fences is None:
         seen = "whether fencing is on depends on a rule that only Pacemaker can evaluate"
         yield Finding(Topic.RESOURCE, _CHECK, State.UNKNOWN, seen)
@@ -47,10 +55,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
             fixes=(_ADD, on),
             effect=Effect.NONE,
         )
-    elif by_watchdog(options):
-        names = ", ".join(["by watchdog", *(device.id for device in used)])
-        yield Finding(Topic.RESOURCE, _CHECK, State.OK, f"on: {names}")
-    elif not devices:
+    elif not devices and not used:
         seen = "fencing is on, but no fence device is configured"
         yield Finding(
             Topic.RESOURCE, _CHECK, State.WRONG, seen, _NEVER, fixes=(_ADD,), effect=Effect.NONE
@@ -63,8 +68,8 @@ def judge(context: CheckContext) -> Iterator[Finding]:
             Topic.RESOURCE, _CHECK, State.WRONG, seen, _NEVER, fixes=fixes, effect=Effect.NONE
         )
     else:
-        yield from _covered(context, used)
-        idle = [device for device in devices if device not in used]
+        yield from _covered(context, FenceSetup(used, configuration.fence_levels))
+        idle = [each for each in devices if _is_idle(context, each, nodes)]
         if idle:
             seen = f"disabled, or banned from every node: {', '.join(device.id for device in idle)}"
             why = f"Pacemaker does not fence with {'them' if len(idle) > 1 else 'it'}"
@@ -106,42 +111,38 @@ def _judge_requires(context: CheckContext) -> Iterator[Finding]:
             )
 
 
-def _covered(context: CheckContext, used: list[Resource]) -> Iterator[Finding]:
-    listed = {device.id: targets_of(device.parameters, device.agent) for device in used}
-    alone = False
-    for node in context.cluster.nodes:
-        if node.kind is NodeKind.GUEST or any(
-            hosts is None or node.name in hosts for hosts in listed.values()
-        ):
+def _covered(context: CheckContext, setup: FenceSetup) -> Iterator[Finding]:
+    """As the audit judges it. What the configuration rules out is an error; a device that has
+    failed may work again."""
+    cluster = context.cluster
+    intact = replace(cluster, failures=(), fencing=())
+    everyone = {node.name for node in cluster.nodes if node.kind is NodeKind.MEMBER}
+    faults = []
+    for node in cluster.nodes:
+        if node.kind is NodeKind.GUEST:
             continue
-        alone = True
-        yield Finding(
-            Topic.RESOURCE,
-            _CHECK,
-            State.WRONG,
-            f"no fence device covers it; {'; '.join(map(_named, used))}",
-            "if it is lost, it cannot be fenced, and its VMs are never started again",
-            node.name,
-            fixes=(_ADD,),
-            effect=Effect.NONE,
-        )
-    if not alone:
-        yield Finding(Topic.RESOURCE, _CHECK, State.OK, f"on: {', '.join(listed)}")
+        others = everyone - {node.name} or everyone
+        up = others.intersection(members(cluster))
+        if seen := why_not_fenced_by(intact, setup, node.name, others):
+            faults.append(_unfenced(State.WRONG, node.name, seen, _ADD))
+        elif up and (seen := why_not_fenced_by(cluster, setup, node.name, up)):
+            history = Fix((shlex.join(("stonith_admin", "--history", node.name, "--verbose")),))
+            faults.append(_unfenced(State.WARNING, node.name, seen, history))
+    names = ", ".join("by watchdog" if each.id == WATCHDOG else each.id for each in setup.devices)
+    yield from faults or [Finding(Topic.RESOURCE, _CHECK, State.OK, f"on: {names}")]
 
 
-def _named(device: Resource) -> str:
-    targets = ", ".join(sorted(targets_of(device.parameters, device.agent) or ())) or "no node"
-    return f"{device.id} covers {targets}"
+def _unfenced(state: State, node: str, seen: str, fix: Fix) -> Finding:
+    why = "if it is lost, it cannot be fenced, and its VMs are never started again"
+    return Finding(Topic.RESOURCE, _CHECK, state, seen, why, node, fixes=(fix,), effect=Effect.NONE)
 
 
-def _in_use(context: CheckContext, device: Resource) -> bool:
-    role = device.meta.get("target-role", "started").lower()
-    barred = context.configuration.barred.get(device.id, frozenset())
-    members = {node.name for node in context.cluster.nodes if node.kind is NodeKind.MEMBER}
-    return role != "stopped" and (not members or not members <= barred)
+def _is_idle(context: CheckContext, device: Stonith, nodes: frozenset[str]) -> bool:
+    barred = context.configuration.barred
+    return not is_watchdog(device) and not any(devices_in_use([device], {}, nodes, barred))
 
 
-def _enable(device: Resource) -> Fix:
+def _enable(device: Stonith) -> Fix:
     return Fix((f"crm_resource --resource {device.id} --meta --delete-parameter target-role",))
 
 
