@@ -26,6 +26,9 @@ SET_CONSTRAINTS = (
     "--xml-text",
 )
 SET_OPERATION = ("cibadmin", "--modify", "--allow-create", "--scope", "resources", "--xml-text")
+LIBVIRT_URI = "qemu:///system"
+"""Without it, virsh of a login other than root asks that user's own daemon."""
+VIRSH = ("virsh", "-c", LIBVIRT_URI)
 _WHICH = frozenset({"id", "name", "interval"})
 
 
@@ -349,17 +352,17 @@ def _operation(options: Options, content: str = "") -> str:
 
 def abort_job(domain: str, source: str) -> Command:
     """Cancel the memory copy. The guest keeps running on the source."""
-    return Command(("virsh", "domjobabort", domain), f"cancel the migration of {domain}", source)
+    return Command((*VIRSH, "domjobabort", domain), f"cancel the migration of {domain}", source)
 
 
 def power_off(domain: str, node: str) -> Command:
     """End the domain at once. Only for a VM that Pacemaker is stopping, or it starts it again."""
-    return Command(("virsh", "destroy", domain), f"cut the power to {domain}", node)
+    return Command((*VIRSH, "destroy", domain), f"cut the power to {domain}", node)
 
 
 def set_downtime(domain: str, source: str, downtime_ms: int) -> Command:
     return Command(
-        ("virsh", "migrate-setmaxdowntime", domain, str(downtime_ms)),
+        (*VIRSH, "migrate-setmaxdowntime", domain, str(downtime_ms)),
         f"allow {domain} to pause for up to {downtime_ms} ms during switch-over",
         source,
     )
@@ -367,7 +370,7 @@ def set_downtime(domain: str, source: str, downtime_ms: int) -> Command:
 
 def set_speed(domain: str, source: str, mib_per_s: int) -> Command:
     return Command(
-        ("virsh", "migrate-setspeed", domain, str(mib_per_s)),
+        (*VIRSH, "migrate-setspeed", domain, str(mib_per_s)),
         f"set the migration speed limit of {domain} to {mib_per_s} MiB/s",
         source,
     )

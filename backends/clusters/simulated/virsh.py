@@ -13,7 +13,7 @@ _FAILED = 1
 
 def virsh(state: State, words: list[str], node: str | None) -> CommandResult:
     """Answer as virsh does on that node; `None` means the node where the domain runs."""
-    words = [word for word in words if not word.startswith("-")]
+    words = [word for word in words if not word.startswith(("-", "qemu:"))]
     if len(words) < 2 or words[0] not in _VERBS:
         return _no(f"unknown command: '{' '.join(words)}'")
     verb, name, *arguments = words

@@ -19,6 +19,7 @@ from backends.analysis.moves.estimate import (
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.cluster import VM
+from backends.model.commands import LIBVIRT_URI, VIRSH
 from backends.model.findings import NO_ANSWER, Probe
 from backends.model.migration import Estimate, MigrationPolicy, MigrationResult
 
@@ -26,9 +27,12 @@ Trip = tuple[VM, str]
 """A running VM and its target."""
 
 _GUESTS = "guest sample"
-_RESIDENT = 'for domain; do virsh domstats --nowait --balloon --domain "$domain"; done'
+_SYSTEM = f"export VIRSH_DEFAULT_CONNECT_URI={LIBVIRT_URI}\n"
+_RESIDENT = _SYSTEM + 'for domain; do virsh domstats --nowait --balloon --domain "$domain"; done'
 # Only page-sampling: dirty-bitmap crashes QEMU 7.2. Before libvirt 8.1 it is the only mode.
-_DIRTY_RATE = r"""
+_DIRTY_RATE = (
+    _SYSTEM
+    + r"""
 for domain; do
   shift
   virsh domjobinfo --domain "$domain" | grep -q '^Job type: *None' &&
@@ -44,6 +48,7 @@ for pause in 1.05 0.3 1; do
 done
 printf '%s\n' "$stats"
 """
+)
 _MEASURED = 2
 """`VIR_DOMAIN_DIRTYRATE_MEASURED`"""
 
@@ -133,7 +138,7 @@ async def record_result(
     if libvirt does not say. Only the target still knows the domain."""
     domain = vm.domain or vm.id
     options = ("--completed", "--keep-completed", "--rawstats", "--domain", domain)
-    probe = Probe.of(f"completed {domain}", "virsh", "domjobinfo", *options)
+    probe = Probe.of(f"completed {domain}", *VIRSH, "domjobinfo", *options)
     resident = Probe("resident memory", f"set -- {shlex.quote(domain)}\n{_RESIDENT}")
     facts = await backend.collect(target, [probe, resident])
     stats = _parse_numbers("\n".join(output.stdout for output in facts.outputs.values()))
@@ -159,6 +164,6 @@ async def record_result(
 async def read_pause_ms(backend: Backend, vm: VM, source: str) -> int | None:
     """The pause that the running migration is allowed now, whoever has set it."""
     domain = vm.domain or vm.id
-    probe = Probe.of(f"pause {domain}", "virsh", "migrate-getmaxdowntime", "--domain", domain)
+    probe = Probe.of(f"pause {domain}", *VIRSH, "migrate-getmaxdowntime", "--domain", domain)
     answer = (await backend.collect(source, [probe])).outputs.get(probe.name, NO_ANSWER).stdout
     return int(answer) if answer.strip().isdecimal() else None

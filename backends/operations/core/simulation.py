@@ -20,7 +20,7 @@ from backends.model.plan import Action, Command, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.operations.core.unmounts import add_killed_guests
 
-_ABORT = ("virsh", "domjobabort")
+_ABORT = ("domjobabort",)
 
 
 async def predict_side_effects(backend: Backend, commands: Sequence[Command]) -> tuple[Action, ...]:
@@ -73,5 +73,5 @@ def _group_steps(cluster: Cluster, commands: Sequence[Command]) -> list[list[Com
             return "during the copy"  # Pacemaker begins no transition before that has ended
         return position
 
-    noticed = [each for each in commands if each.node is None or each.argv[:2] == _ABORT]
+    noticed = [each for each in commands if each.node is None or each.argv[-2:-1] == _ABORT]
     return [[command for _, command in step] for _, step in groupby(enumerate(noticed), step_of)]

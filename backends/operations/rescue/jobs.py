@@ -46,7 +46,7 @@ class Job(Struct, frozen=True):
 
 async def ask_job(backend: Backend, node: str, domain: str) -> Job:
     """The job of the domain on that node. The request takes the same path as an abort would."""
-    probe = Probe.of(f"job {domain}", "virsh", "domjobinfo", domain)
+    probe = Probe.of(f"job {domain}", *commands.VIRSH, "domjobinfo", domain)
     facts = await backend.collect(node, [probe])
     if facts.error is not None:
         return Job(None, facts.error)

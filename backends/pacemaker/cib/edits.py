@@ -55,7 +55,7 @@ def apply_commands(cib: etree._Element, commands: Iterable[Command]) -> None:
                 _forget(cib, vm, node)
             case ("crm_resource", "--refresh", "--resource", vm, "--force"):
                 _probe_again(cib, vm)
-            case ("virsh", "domjobabort" | "destroy", _):
+            case ("virsh", *_, "domjobabort" | "destroy", _):
                 pass  # the next probes correct what Pacemaker records of it
             case (*words, text) if tuple(words) == SET_CONSTRAINTS:
                 _set_constraints(cib, text)

@@ -120,7 +120,7 @@ def test_a_line_that_slows_down(vmferry, aftermath, words):
     aftermath.begin()
     with held(vmferry.lab, VM):
         result = vmferry.run(*words, code=1)
-    assert f"virsh domjobabort {VM}" in result.sent
+    assert f"virsh -c qemu:///system domjobabort {VM}" in result.sent
     check_stayed(vmferry, aftermath)
 
 

@@ -111,7 +111,7 @@ def test_abort_asks_with_its_steps_before_it_sends_anything(vmferry: Vmferry) ->
     backend = copying()
     ended = vmferry("abort", "web1", on=backend)
     assert ended.code == 4
-    assert "virsh domjobabort web1 (on alpha)" in ended.err
+    assert "virsh -c qemu:///system domjobabort web1 (on alpha)" in ended.err
     assert "no terminal to confirm on" in ended.err
     assert written(backend) == []
 

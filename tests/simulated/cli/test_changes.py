@@ -90,7 +90,7 @@ def test_a_dry_run_shows_the_exact_commands_and_sends_none(vmferry: Vmferry) -> 
     ("args", "sent"),
     [
         (("start", "staging"), "crm_resource --resource staging --meta --delete-parameter"),
-        (("stop", "web1", "--power-off"), "virsh destroy web1"),
+        (("stop", "web1", "--power-off"), "virsh -c qemu:///system destroy web1"),
         (("maintenance", "web1"), "--set-parameter maintenance --parameter-value true"),
         (("maintenance", "alpha"), "crm_attribute --node alpha --name maintenance --update true"),
         (("maintenance", "cluster"), "crm_attribute --type crm_config --name maintenance-mode"),

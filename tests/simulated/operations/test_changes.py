@@ -78,7 +78,7 @@ async def test_the_power_is_cut_only_while_pacemaker_stops_the_vm(journal: Journ
         assert rebooted(backend, before) == set()
         stop, off = (sent for sent in backend.commands.sent if sent.writes)
         assert "target-role" in stop.command
-        assert (off.command, off.node) == ("virsh destroy web1", home)
+        assert (off.command, off.node) == ("virsh -c qemu:///system destroy web1", home)
         assert backend.cluster.failures == ()
 
 

@@ -42,7 +42,9 @@ async def test_a_colleagues_migration_is_aborted_and_its_guest_not_restarted(
         await until_copying(operator, "web1")
         operator.board.select("web1")
         await operator.press("a")
-        await operator.until_sees(f"virsh domjobabort {vm_of(operator, 'web1').domain}")
+        await operator.until_sees(
+            f"virsh -c qemu:///system domjobabort {vm_of(operator, 'web1').domain}"
+        )
         await open_details(operator)
         await operator.until_sees("crm_resource --refresh --resource web1 --force")
         assert not writes(operator)
@@ -64,7 +66,7 @@ async def test_our_own_aborted_move_ends_without_a_second_alarm(
         await until_copying(operator, "web1")
         operator.board.select("web1")
         await operator.press("a")
-        await operator.until_sees("virsh domjobabort")
+        await operator.until_sees("virsh -c qemu:///system domjobabort")
         await confirm(operator)
         await operator.until(lambda: arrived(operator, "web1", str(home)), "back at rest")
         assert operator.app.screen is operator.main
@@ -87,7 +89,7 @@ async def test_what_is_moved_right_after_an_abort_does_not_stop_with_it(
         await until_copying(operator, "web1")
         operator.board.select("web1")
         await operator.press("a")
-        await operator.until_sees("virsh domjobabort")
+        await operator.until_sees("virsh -c qemu:///system domjobabort")
         await confirm(operator)
         await operator.drag("db-replica", "bravo")
         await operator.until_sees("crm_resource --move")
@@ -186,7 +188,7 @@ async def test_an_abort_of_a_guarded_migration_only_ends_the_copy(
         await operator.until_sees("‖ guarded")
         sent = len(writes(operator))
         await operator.press("a")
-        await operator.until_sees("virsh domjobabort web1")
+        await operator.until_sees("virsh -c qemu:///system domjobabort web1")
         assert not operator.sees("--meta")
         await confirm(operator)
         await operator.until(lambda: not operator.controller.runner.under_way, "both at their end")
@@ -216,7 +218,7 @@ async def test_a_stalled_copy_is_named_once_and_more_downtime_lets_it_arrive(
         ]
         assert len(warned) == 1
         await operator.press("D")
-        await operator.until_sees("virsh migrate-setmaxdowntime")
+        await operator.until_sees("virsh -c qemu:///system migrate-setmaxdowntime")
         assert not writes(operator)
         await confirm(operator)
         await operator.until(lambda: vm_of(operator, "web1").node == "bravo", "arrived")
@@ -247,7 +249,9 @@ async def test_one_dialog_offers_to_finish_to_abort_or_to_keep_copying(
             await operator.until(lambda c=choice: operator.sees(f"▸   {c}"), choice)
         assert not writes(operator)
         await confirm(operator)
-        await operator.until(lambda: "virsh domjobabort web1" in writes(operator), "aborted")
+        await operator.until(
+            lambda: "virsh -c qemu:///system domjobabort web1" in writes(operator), "aborted"
+        )
         await operator.until(lambda: not operator.controller.runner.under_way, "recovered")
         assert (vm_of(operator, "web1").node, boots(operator)) == ("alpha", before)
 
@@ -278,7 +282,7 @@ async def test_a_late_copy_runs_faster_when_its_limit_is_raised(
         await operator.until_sees("⚠ late")
         operator.board.select("web1")
         await operator.press("S")
-        await operator.until_sees("virsh migrate-setspeed")
+        await operator.until_sees("virsh -c qemu:///system migrate-setspeed")
         await confirm(operator)
         await operator.until(lambda: not operator.controller.runner.under_way, "sent")
         assert (guest.migration_speed_bytes_per_s or 0) > 64 * MiB
