@@ -208,8 +208,14 @@ async def clear(backend: Backend, entry: JournalEntry, node: str, report: Progre
     kept = _vms_with_move_constraint(backend.cluster, entry)
     if kept and await _removal_does_harm(backend, kept, node, ends):
         kept = [vm for vm in kept if not await _removal_does_harm(backend, [vm], node, ends)]
-    for vm in kept:
+    for vm in [*kept]:
         command = clear_command(require_vm(backend.cluster, vm), ends[vm])
+        try:
+            await wait_until_safe(backend, entry, command, report, stage=Stage.CLEARING)
+        except Refused as error:
+            report(Progress(vm, Stage.CLEARING, f"its constraint remains: {error.what}"))
+            kept.remove(vm)
+            continue
         report(sending(vm, Stage.CLEARING, command))
         await send(backend, entry, Stage.CLEARING, command)
     for vm in kept:
