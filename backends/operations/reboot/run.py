@@ -191,6 +191,8 @@ async def _remove_marks(backend: Backend, entry: JournalEntry) -> None:
 
 async def _unmark(backend: Backend, entry: JournalEntry, command: Command) -> None:
     """Without marks, a later run recognizes the cluster only by a fresh fingerprint."""
+    await backend.refresh()
+    await wait_until_no_migration(backend)
     known = fingerprint(backend.cluster)
     entry.write(Note(time.time(), Stage.CLEARING, "the cluster as it is now", fingerprint=known))
     await send(backend, entry, Stage.CLEARING, command)
