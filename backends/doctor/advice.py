@@ -97,9 +97,20 @@ def list_unchecked(report: Report, actions: Iterable[Action]) -> tuple[Unchecked
             if not (of_data or (action.kind is ActionKind.MIGRATE and _is_news(finding))):
                 continue
             grave = of_data and can_ask and finding.doubt is Doubt.NO_ANSWER
+            if grave and finding.topic is Topic.NODE:
+                grave = _may_find_other_data(report, action.resource)
             if grave or _subject(finding) not in doubts:
                 doubts[_subject(finding)] = Unchecked(_subject(finding), finding.seen, grave)
     return tuple(sorted(doubts.values(), key=lambda each: not each.needs_consent))
+
+
+def _may_find_other_data(report: Report, vm: str) -> bool:
+    """Whether a node that was not asked could have other data behind the same paths. With files
+    and network disks that it cannot reach, a move only fails."""
+    devices = report.devices.get(vm)
+    if devices is None or any((disk.source or "").startswith("/dev/") for disk in devices.disks):
+        return True
+    return any(finding.check == "drbd" for finding in report.affecting(vm))
 
 
 def _is_news(finding: Finding) -> bool:

@@ -64,7 +64,8 @@ async def check_migrations(
         return report
     valid = (each for each in last.findings if not _is_superseded(each, context, report))
     findings = tuple(dict.fromkeys((*report.findings, *valid)))
-    return replace(last, findings=findings, families={**last.families, **report.families})
+    families, devices = {**last.families, **report.families}, {**last.devices, **report.devices}
+    return replace(last, findings=findings, families=families, devices=devices)
 
 
 def _common_probes(context: CheckContext, node: str) -> Iterator[Probe]:

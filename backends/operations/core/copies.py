@@ -38,12 +38,14 @@ async def rule_out_copies(
     await backend.settled()  # the names of the domains come after the first state
     nodes = [node for node in backend.cluster.nodes if _is_worth_asking(node, bool(released))]
     census = await take_census(backend, (node.name for node in nodes))
+    vms = [vm for vm in backend.cluster.vms if vm.id in released or vm.id in started]
     doubts += (
-        replace(gap, needs_consent=False) if node.state in LOST else gap
+        replace(
+            gap, needs_consent=gap.needs_consent and _may_hide(backend.cluster, node, vms, census)
+        )
         for node in nodes
         if (gap := census.gaps.get(node.name)) is not None
     )
-    vms = [vm for vm in backend.cluster.vms if vm.id in released or vm.id in started]
     _require_as_recorded(backend.cluster, vms, census)
     missing = [
         vm
@@ -85,6 +87,18 @@ def _is_worth_asking(node: Node, after_maintenance: bool) -> bool:
     if node.hypervisor.state is not HypervisorState.UNKNOWN:
         return True
     return after_maintenance and node.kind is not NodeKind.GUEST and not node.hypervisor.is_silent
+
+
+def _may_hide(cluster: Cluster, node: Node, vms: Sequence[VM], census: Census) -> bool:
+    """Whether one of these guests may run unseen on a node that has not answered. Pacemaker's own
+    probe there is an answer, unless the guest has vanished from where Pacemaker has it."""
+
+    def may_be_there(vm: VM) -> bool:
+        if vm.node is not None and not vm.failed:
+            return vm.node in census.domains and not census.nodes_of(vm)
+        return cluster.startup_probes is not True or node.name in vm.settings.unprobed_nodes
+
+    return node.state not in LOST and any(map(may_be_there, vms))
 
 
 def _require_as_recorded(cluster: Cluster, vms: Sequence[VM], census: Census) -> None:

@@ -130,16 +130,36 @@ async def test_the_fencing_of_a_node_that_answers_is_not_confirmed(backend, cont
     assert "alpha is not powered off" in refusal and "web1" in refusal
 
 
+async def test_a_silent_node_is_only_marked_where_no_data_is_at_stake(backend, context):
+    backend.failure = Facts("bravo", error="nothing came")
+    await confirm_and_run(await propose(context, ChangeKind.STOP, "web1"))
+    for make in (
+        lambda: propose(context, ChangeKind.START, "web1"),
+        lambda: propose_move(context, ["web1"], "bravo"),
+        lambda: propose(context, ChangeKind.MAINTENANCE, "web1"),
+        lambda: propose(context, ChangeKind.END_MAINTENANCE, "web1"),
+    ):
+        proposal = await make()
+        assert proposal.not_checked or "into maintenance" in proposal.title
+        await run_proposal(proposal, Consent(), lambda _: None)
+    assert backend.cluster.vm("web1").node == "bravo"
+
+
 @pytest.mark.parametrize("denied", [True, False])
-async def test_a_silent_node_needs_consent_unless_the_login_can_never_ask(backend, context, denied):
+async def test_a_silent_replica_needs_consent_unless_the_login_can_never_ask(
+    backend, context, denied
+):
+    on_drbd(backend, "web1", connected())
     backend.failure = Facts("bravo", error="nothing came", denied=denied)
     move = await propose_move(context, ["web1"], "bravo")
     assert (move.verdicts[0].title, move.needs_unchecked) == ("LIVE, NOT CHECKED", not denied)
-    await confirm_and_run(move)
-    assert backend.cluster.vm("web1").node == "bravo"
+
+
+async def test_a_guest_that_has_vanished_may_run_on_a_silent_node(backend, context):
     await confirm_and_run(await propose(context, ChangeKind.MAINTENANCE, "web1"))
-    end = await propose(context, ChangeKind.END_MAINTENANCE, "web1")
-    assert end.not_checked and end.needs_unchecked is not denied
+    backend.run_by_hand("web1", "bravo")
+    backend.failure = Facts("bravo", error="nothing came")
+    assert (await propose(context, ChangeKind.END_MAINTENANCE, "web1")).needs_unchecked
 
 
 @pytest.mark.parametrize(
