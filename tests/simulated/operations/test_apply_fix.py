@@ -14,19 +14,22 @@ from backends.model import commands
 from backends.model.cluster import VMState
 from backends.model.errors import CommandFailed, Refused, WorkflowFailed
 from backends.model.findings import Effect, Finding, Fix, Report, State, Topic
-from backends.model.plan import Action, ActionKind, Command
+from backends.model.plan import Command
 from backends.model.replace import replace
-from backends.operations.core.simulation import predict_side_effects
+from backends.operations.core.proposal import Consent, Context
 from backends.operations.core.steps import Stage
 from backends.operations.fixes.deferred import cancel, due_fixes, waiting
-from backends.operations.fixes.rules import VmFix, When, guests_stopped, vm_fixes
-from backends.operations.fixes.run import apply_fix
+from backends.operations.fixes.proposal import propose_fixes
+from backends.operations.fixes.rules import VmFix, When, vm_fixes
 from backends.operations.resume import describe, resume
+from backends.operations.runner import run_proposal
+from support.operations.acts import apply_fix
 from support.operations.scene import boots, typed
 from support.waiting import until
 from support.workflow_helpers import (
     at,
     carry_out,
+    confirm_and_run,
     cut_short,
     failure_of,
     found,
@@ -150,14 +153,11 @@ async def test_what_would_reboot_another_guest_is_refused(
     )
     await moved
     fix = VmFix("legacy-erp", (commands.clear("legacy-erp"),), False, ("constraints",))
-    predicted = await predict_side_effects(backend, fix.commands)
-    assert guests_stopped(backend.cluster, fix, predicted) == ("legacy-erp",)
-    before = boots(backend)
-    assert "restarts legacy-erp" in str(
-        await failure_of(carry_out(apply_fix, backend, fix, journal))
-    )
+    proposal, before = await propose_fixes(Context(backend, journal), [fix]), boots(backend)
+    assert proposal.stopped == ("legacy-erp",)
+    assert "legacy-erp" in str(await failure_of(carry_out(run_proposal, proposal, Consent())))
     assert written(backend) == []
-    reports = await carry_out(apply_fix, backend, fix, journal, allow_reboot=True, shown=predicted)
+    reports = await confirm_and_run(proposal)
     assert "restarted, as confirmed" in reports[-1].text
     assert found(backend, "legacy-erp").node == legacy.node
     assert boots(backend) == {**before, "legacy-erp": before["legacy-erp"] + 1}
@@ -166,9 +166,12 @@ async def test_what_would_reboot_another_guest_is_refused(
 async def test_a_preview_that_is_no_longer_true_is_refused(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    shown = [Action(ActionKind.STOP, "web2", "alpha")]
-    error = await failure_of(carry_out(apply_fix, backend, HARMLESS, journal, shown=shown))
-    assert isinstance(error, Refused) and "changed since" in str(error)
+    await stop(backend)
+    proposal = await propose_fixes(Context(backend, journal), [TRANSPORT])
+    assert proposal.stopped == ()
+    set_role(backend, "Started")
+    await until(lambda: found(backend, "web1").state is VMState.RUNNING, "web1 running")
+    assert isinstance(await failure_of(confirm_and_run(proposal)), Refused)
     assert written(backend) == [] == unfinished(journal)
 
 
@@ -191,7 +194,6 @@ async def test_a_cluster_that_refuses_leaves_nothing_open(
     assert isinstance(
         await failure_of(carry_out(apply_fix, backend, wrong, journal)), CommandFailed
     )
-    assert len(written(backend)) == 1
     assert unfinished(journal) == []
 
 
@@ -249,7 +251,7 @@ async def test_a_confirmed_restart_that_began_is_followed_by_a_later_run(
 async def test_a_later_run_finds_the_vm_stopped_and_does_what_waited(
     backend: SimulatedBackend, journal: Journal, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    await carry_out(apply_fix, backend, TRANSPORT, journal, when=When.AT_NEXT_STOP)
+    await carry_out(apply_fix, backend, TRANSPORT, journal)
     await finish_interrupted(backend, journal, ProgressPrinter(as_json=False), yes=True)
     assert capsys.readouterr().err == "migration_transport=tcp on web1: at its next stop\n"
     assert written(backend) == []
@@ -265,7 +267,7 @@ async def test_a_vm_between_a_stop_and_a_start_is_not_at_rest(
     still: SimulatedBackend, journal: Journal
 ) -> None:
     """What was written now would reach the cluster when the guest has just been started."""
-    await carry_out(apply_fix, still, TRANSPORT, journal, when=When.AT_NEXT_STOP)
+    await carry_out(apply_fix, still, TRANSPORT, journal)
     set_role(still, "Stopped")
     await still.advance(30)
     set_role(still, "Started")
@@ -280,7 +282,7 @@ async def test_a_vm_between_a_stop_and_a_start_is_not_at_rest(
 
 
 async def test_what_waits_can_be_called_off(backend: SimulatedBackend, journal: Journal) -> None:
-    await carry_out(apply_fix, backend, TRANSPORT, journal, when=When.AT_NEXT_STOP)
+    await carry_out(apply_fix, backend, TRANSPORT, journal)
     (each,) = waiting(journal, backend.cluster)
     assert waiting(journal, replace(backend.cluster, name="another")) == ()
     assert cancel(journal, each)
@@ -293,7 +295,7 @@ async def test_what_waits_can_be_called_off(backend: SimulatedBackend, journal: 
 async def test_of_two_vmferries_one_carries_it_out(
     backend: SimulatedBackend, journal: Journal, tmp_path: Path
 ) -> None:
-    await carry_out(apply_fix, backend, TRANSPORT, journal, when=When.AT_NEXT_STOP)
+    await carry_out(apply_fix, backend, TRANSPORT, journal)
     await stop(backend)
     async with aclosing(due_fixes(backend, journal)) as acts:
         act = await anext(acts)

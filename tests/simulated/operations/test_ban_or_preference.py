@@ -22,7 +22,7 @@ from simulated.operations.test_changes import make, planned
 from simulated.operations.test_undo import undo
 from support.operations.scene import boots, calm, rebooted
 from support.waiting import until
-from support.workflow_helpers import failure_of, found, unfinished
+from support.workflow_helpers import confirm_and_run, failure_of, found, unfinished
 
 
 @pytest.mark.parametrize("node", ["alpha", "bravo"])
@@ -60,17 +60,17 @@ async def test_a_constraint_counts_only_until_it_expires(
         assert found(backend, "web1").constraints == constraints
 
 
-async def test_a_lifetime_must_outlast_the_migration() -> None:
+async def test_a_lifetime_must_outlast_the_migration(journal: Journal) -> None:
     async with calm() as backend:
         short = planned(backend, ChangeKind.BAN, "web1", lifetime_s=10)
         assert "longer lifetime" in (await predict_change(backend, short)).objection
 
 
-async def test_a_preference_that_would_move_nothing_is_refused() -> None:
+async def test_a_preference_that_would_move_nothing_is_refused(journal: Journal) -> None:
     async with calm() as backend:
         backend.world.guest("web1").cannot_start_on = frozenset({"bravo"})
         change = planned(backend, ChangeKind.PREFER, "web1", node="bravo")
-        assert "would not move" in (await predict_change(backend, change)).objection
+        assert "would not move" in (await propose_change(Context(backend, journal), change)).refusal
 
 
 async def test_a_migration_that_fails_was_warned_of_and_is_no_success(journal: Journal) -> None:
@@ -79,7 +79,7 @@ async def test_a_migration_that_fails_was_warned_of_and_is_no_success(journal: J
         proposal = await propose_change(context, planned(backend, ChangeKind.BAN, "web1"))
         assert any("restarts the guest" in warning for warning in proposal.warnings)
         backend.world.fail_next_migration("web1")
-        error = await failure_of(make(backend, ChangeKind.BAN, "web1", journal))
+        error = await failure_of(confirm_and_run(proposal))
         assert "web1 restarted unexpectedly" in error.what
 
 

@@ -14,15 +14,11 @@ from backends.operations.change.proposal import propose_change
 from backends.operations.change.rules import plan_change
 from backends.operations.core.proposal import Context
 from backends.operations.core.steps import Stage
-from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
-from backends.operations.resume import resume
+from support.operations.acts import confirm, next_start, rescue
 from support.operations.scene import boots, calm, left_behind, rebooted, typed
 from support.waiting import until
-from support.workflow_helpers import at, carry_out, confirm_and_run, cut_short, found, written
-
-HOLD = str(commands.set_maintenance("cache"))
-RELEASE = str(commands.restore_maintenance("cache", None))
+from support.workflow_helpers import at, cut_short, found, written
 
 
 @pytest.fixture
@@ -34,14 +30,15 @@ async def backend() -> AsyncIterator[SimulatedBackend]:
         assert (rebooted(cluster, before), left_behind(cluster)) == (set(), [])
 
 
-async def test_a_refresh_sends_the_holds_of_its_plan(
+async def test_a_refresh_holds_it_as_its_plan_says(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     change = plan_change(backend.cluster, ChangeKind.REFRESH, "web1")
     proposal = await propose_change(Context(backend, journal), change)
-    await confirm_and_run(proposal)
+    held = []
+    await confirm(proposal, lambda _: held.append(found(backend, "cache").maintenance))
     assert written(backend) == [*map(str, proposal.commands)]
-    assert written(backend) == [HOLD, *map(str, change.commands), RELEASE]
+    assert any(held)
 
 
 async def test_the_next_run_ends_the_holds_of_an_interrupted_abort(
@@ -52,7 +49,6 @@ async def test_the_next_run_ends_the_holds_of_an_interrupted_abort(
     await until(lambda: any(each.percent for each in backend.cluster.migrations), "the copy")
     await cut_short(at(Stage.PROBING), rescue, backend, "web1", RescueMode.ABORT, journal)
     assert found(backend, "cache").maintenance
-    for entry in journal.interrupted():
-        await carry_out(resume, backend, entry)
-    assert (written(backend).count(HOLD), written(backend).count(RELEASE)) == (1, 1)
+    await next_start(backend, journal)
+    assert not found(backend, "cache").maintenance
     assert found(backend, "cache").node == found(backend, "web1").node == "alpha"

@@ -14,10 +14,13 @@ from backends.model.cluster import VMState
 from backends.model.errors import NotPermitted, Refused
 from backends.model.plan import ActionKind, Command
 from backends.operations.change.proofs import is_reached
+from backends.operations.change.proposal import propose_change
 from backends.operations.change.rules import plan_change
-from backends.operations.change.run import make_change, predict_change
+from backends.operations.core.proposal import Consent, Context
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.resume import resume
+from backends.operations.runner import run_proposal
+from support.operations.acts import make_change
 from support.operations.scene import boots, calm, rebooted, running_on
 from support.workflow_helpers import (
     at,
@@ -41,10 +44,7 @@ async def make(
     backend: Backend, kind: ChangeKind, name: str, journal: Journal, **how
 ) -> list[Progress]:
     """As an operator does who confirms what is shown."""
-    change = planned(backend, kind, name, **how)
-    predicted = await predict_change(backend, change)
-    assert predicted.objection is None
-    return await carry_out(make_change, backend, change, journal, confirmed=predicted.stopped)
+    return await carry_out(make_change, backend, planned(backend, kind, name, **how), journal)
 
 
 async def test_a_vm_is_shut_down_and_started_again(journal: Journal) -> None:
@@ -86,11 +86,9 @@ async def test_who_depends_on_it_is_named_and_must_be_confirmed(journal: Journal
     async with calm() as backend:
         backend.world.guest("web2").after = ("web1",)
         change = planned(backend, ChangeKind.STOP, "web1")
-        predicted = await predict_change(backend, change)
-        assert {*predicted.stopped} == {change.vm, "web2"}
-        error = await failure_of(
-            carry_out(make_change, backend, change, journal, confirmed=("web1",))
-        )
+        proposal = await propose_change(Context(backend, journal), change)
+        assert {*proposal.stopped} == {change.vm, "web2"}
+        error = await failure_of(carry_out(run_proposal, proposal, Consent(("web1",))))
         assert isinstance(error, Refused) and "web2" in error.what
         assert written(backend) == []
         assert unfinished(journal) == []
@@ -100,8 +98,10 @@ async def test_a_vm_that_no_node_can_take_is_not_started(journal: Journal) -> No
     async with calm() as backend:
         every = frozenset(node.name for node in backend.cluster.nodes)
         backend.world.guest("staging").cannot_start_on = every
-        predicted = await predict_change(backend, planned(backend, ChangeKind.START, "staging"))
-        assert predicted.objection is not None and "would not start" in predicted.objection
+        proposal = await propose_change(
+            Context(backend, journal), planned(backend, ChangeKind.START, "staging")
+        )
+        assert proposal.refusal is not None and "would not start" in proposal.refusal
 
 
 @pytest.mark.parametrize(
@@ -140,10 +140,7 @@ async def test_failures_are_cleaned_up_without_a_restart(journal: Journal) -> No
         assert rebooted(backend, before) == set()
 
 
-async def test_a_vm_that_failed_to_start_is_started_after_a_cleanup(
-    journal: Journal, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("backends.operations.change.run.IDLE_S", 0.5)
+async def test_a_vm_that_failed_to_start_is_started_after_a_cleanup(journal: Journal) -> None:
     async with calm() as backend:
         for node in backend.cluster.nodes:
             backend.world.stop_libvirt(node.name)
@@ -176,8 +173,8 @@ async def test_a_node_whose_fencing_failed_is_confirmed_by_hand(journal: Journal
         backend.world.state.hosts["charlie"].next_at = None
         await backend.refresh()
         change = planned(backend, ChangeKind.CONFIRM_FENCING, "charlie")
-        predicted = await predict_change(backend, change)
-        assert {a.resource for a in predicted.actions if a.kind is ActionKind.START} == lost
+        proposal = await propose_change(Context(backend, journal), change)
+        assert {a.resource for a in proposal.actions if a.kind is ActionKind.START} == lost
         await make(backend, ChangeKind.CONFIRM_FENCING, "charlie", journal)
         assert all(found(backend, vm).state is VMState.RUNNING for vm in lost)
 
@@ -185,9 +182,7 @@ async def test_a_node_whose_fencing_failed_is_confirmed_by_hand(journal: Journal
 async def test_an_interrupted_restart_is_finished_by_the_next_start(journal: Journal) -> None:
     async with calm() as backend:
         change = planned(backend, ChangeKind.RESTART, "web1")
-        await cut_short(
-            at(Stage.FOLLOWING), make_change, backend, change, journal, confirmed=("web1",)
-        )
+        await cut_short(at(Stage.FOLLOWING), make_change, backend, change, journal)
         [entry] = interrupted(backend, journal)
         await carry_out(resume, backend, entry)
         assert found(backend, "web1").state is VMState.RUNNING
@@ -197,9 +192,7 @@ async def test_an_interrupted_restart_is_finished_by_the_next_start(journal: Jou
 async def test_what_was_not_sent_is_not_sent_later(journal: Journal) -> None:
     async with calm() as backend:
         change = planned(backend, ChangeKind.STOP, "web1")
-        await cut_short(
-            at(Stage.CHANGING), make_change, backend, change, journal, confirmed=("web1",)
-        )
+        await cut_short(at(Stage.CHANGING), make_change, backend, change, journal)
         for entry in interrupted(backend, journal):
             await carry_out(resume, backend, entry)
         assert written(backend) == []
@@ -264,10 +257,12 @@ async def test_the_restart_of_a_resource_names_the_guests_that_need_it(
 ) -> None:
     async with calm() as backend:
         before = boots(backend)
-        predicted = await predict_change(backend, planned(backend, ChangeKind.RESTART, name))
-        assert len(predicted.stopped) == (name != "fencing")
+        proposal = await propose_change(
+            Context(backend, journal), planned(backend, ChangeKind.RESTART, name)
+        )
+        assert len(proposal.stopped) == (name != "fencing")
         await make(backend, ChangeKind.RESTART, name, journal)
-        assert rebooted(backend, before) == set(predicted.stopped)
+        assert rebooted(backend, before) == set(proposal.stopped)
 
 
 async def test_an_interrupted_restart_of_a_resource_is_finished(journal: Journal) -> None:

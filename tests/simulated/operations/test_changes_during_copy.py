@@ -10,11 +10,11 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model import commands
 from backends.operations.core.steps import Progress
-from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
 from backends.operations.rescue.hazards import EndangeredCopies
+from support.operations.acts import evacuate
 from support.waiting import until
-from support.workflow_helpers import cut_short, evacuate, found, unfinished, written
+from support.workflow_helpers import cut_short, found, unfinished
 
 VM = "web1"
 
@@ -30,7 +30,6 @@ async def test_a_standby_of_the_target_during_a_standby_is_guarded(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     """Two colleagues empty two nodes at once."""
-    plan = await plan_evacuation(backend, "bravo")
     vm, target = "", ""
 
     def is_guarded(progress: Progress) -> bool:
@@ -42,8 +41,8 @@ async def test_a_standby_of_the_target_during_a_standby_is_guarded(
         return found(backend, vm or VM).maintenance
 
     way = EvacuationWay.STANDBY
-    await cut_short(is_guarded, evacuate, backend, plan, way, journal, allow_reboot=True)
-    assert str(commands.set_maintenance(vm)) in written(backend)
+    await cut_short(is_guarded, evacuate, backend, "bravo", way, journal, allow_reboot=True)
+    assert found(backend, vm).maintenance
     assert "guard" in unfinished(journal)
 
 

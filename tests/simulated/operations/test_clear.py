@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator
 
 import pytest
 
@@ -10,26 +10,23 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.errors import Refused, Unknown, WorkflowFailed
-from backends.model.plan import Action
-from backends.operations.core.proposal import Context
-from backends.operations.core.simulation import predict_side_effects
+from backends.operations.core.proposal import AnyProposal, Context
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.move.clear import propose_clear
-from backends.operations.move.run import clear
-from backends.operations.resume import resume
-from support.operations.scene import boots, calm, place, rebooted, typed
+from support.operations.acts import UNPROTECTED, clear, confirm, next_start, planned_move
+from support.operations.scene import boots, calm, configured, place, rebooted, typed
 from support.waiting import until
 from support.workflow_helpers import (
     at,
     carry_out,
+    confirm_and_run,
     cut_short,
     failure_of,
     found,
-    interrupted,
     is_copying,
-    migrate,
     unfinished,
     written,
+    written_as_planned,
 )
 
 VM = "web1"
@@ -52,8 +49,8 @@ async def held_away(backend: SimulatedBackend) -> tuple[str, str]:
     return home, away
 
 
-async def shown(backend: SimulatedBackend) -> Sequence[Action]:
-    return await predict_side_effects(backend, [commands.clear(VM)])
+async def shown(backend: SimulatedBackend, journal: Journal) -> AnyProposal:
+    return await propose_clear(Context(backend, journal), VM)
 
 
 async def test_leftovers_of_somebody_else_are_removed(
@@ -78,11 +75,11 @@ async def test_nothing_is_removed_under_a_migration(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     away = next(n.name for n in backend.cluster.nodes if n.name != place(backend, VM))
-    plan = await backend.plan([VM], away)
-    await cut_short(is_copying, migrate, backend, plan, journal)
+    plan = await planned_move(backend, VM, away, journal)
+    await cut_short(is_copying, confirm, plan)
     error = await failure_of(carry_out(clear, backend, VM, journal))
     assert isinstance(error, Refused) and VM in str(error)
-    assert str(commands.clear(VM)) not in written(backend)
+    assert found(backend, VM).constraints
 
 
 async def test_who_goes_back_live_goes_to_a_node_that_has_forgotten_it(
@@ -90,15 +87,10 @@ async def test_who_goes_back_live_goes_to_a_node_that_has_forgotten_it(
 ) -> None:
     """As with a move: an earlier stay there could have the guest restarted during its copy."""
     home, _ = await held_away(backend)
-    before, predicted = boots(backend), await shown(backend)
-    proposal = await propose_clear(Context(backend, journal), VM)
-    await carry_out(clear, backend, VM, journal, shown=predicted)
-    assert written(backend) == [
-        str(commands.clear_node_history(VM, home)),
-        str(commands.clear(VM)),
-    ]
-    told = list(map(str, proposal.commands))
-    assert all(command in told for command in written(backend))
+    before, proposal = boots(backend), await shown(backend, journal)
+    await confirm_and_run(proposal)
+    assert str(commands.clear_node_history(VM, home)) in written(backend)
+    assert written_as_planned(backend) == [*map(str, proposal.commands)]
     await until(lambda: place(backend, VM) == home and not backend.cluster.migrations, "it home")
     assert (rebooted(backend, before), unfinished(journal)) == (set(), [])
 
@@ -106,16 +98,22 @@ async def test_who_goes_back_live_goes_to_a_node_that_has_forgotten_it(
 async def test_a_restart_that_was_not_shown_is_not_begun(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    await held_away(backend)
-    predicted = await shown(backend)
+    _, away = await held_away(backend)
+    proposal = await shown(backend, journal)
     backend.world.guest(VM).allow_migrate = False
     await backend.refresh()
-    error = await failure_of(carry_out(clear, backend, VM, journal, shown=predicted))
+    before = await configured(backend)
+    error = await failure_of(confirm_and_run(proposal))
     assert isinstance(error, Refused) and "the cluster has changed since" in str(error)
-    assert isinstance(await failure_of(carry_out(clear, backend, VM, journal)), WorkflowFailed)
-    assert (written(backend), unfinished(journal)) == ([], [])
-    await carry_out(clear, backend, VM, journal, shown=await shown(backend))
-    assert written(backend) == [str(commands.clear(VM))]
+    assert (place(backend, VM), await configured(backend), unfinished(journal)) == (
+        away,
+        before,
+        [],
+    )
+    proposal = await shown(backend, journal)
+    assert proposal.stopped == (VM,)
+    await confirm_and_run(proposal)
+    assert found(backend, VM).constraints == ()
 
 
 async def test_a_later_run_begins_no_restart_that_was_confirmed(
@@ -124,11 +122,10 @@ async def test_a_later_run_begins_no_restart_that_was_confirmed(
     await held_away(backend)
     backend.world.guest(VM).allow_migrate = False
     await backend.refresh()
-    before, predicted = boots(backend), await shown(backend)
-    await cut_short(at(Stage.CLEARING), clear, backend, VM, journal, shown=predicted)
+    before = boots(backend)
+    await cut_short(at(Stage.CLEARING), clear, backend, VM, journal)
     assert written(backend) == []
-    (act,) = interrupted(backend, journal)
-    await carry_out(resume, backend, act)
+    assert await next_start(backend, journal)
     assert (written(backend), rebooted(backend, before), unfinished(journal)) == ([], set(), [])
     assert found(backend, VM).constraints
 
@@ -141,12 +138,12 @@ async def test_a_vm_whose_migration_failed_is_not_sent_back_by_another(
     away = next(n.name for n in backend.cluster.nodes if n.can_host and n.name != home)
     assert home is not None
     backend.world.guest(VM).preferences[home] = 500
-    plan = await backend.plan([VM], away)
+    plan = await planned_move(backend, VM, away, journal, UNPROTECTED)
     backend.world.fail_next_migration(VM)
     with pytest.raises(WorkflowFailed, match=f"on {away} after the move"):
-        await carry_out(migrate, backend, plan, journal)
+        await confirm_and_run(plan)
     assert (place(backend, VM), unfinished(journal)) == (away, [])
-    assert not any("--clear" in command for command in written(backend))
+    assert found(backend, VM).constraints
 
 
 async def test_a_move_leaves_its_constraint_where_its_removal_would_restart_the_guest_now(
@@ -155,14 +152,14 @@ async def test_a_move_leaves_its_constraint_where_its_removal_would_restart_the_
     home = place(backend, VM)
     away = next(n.name for n in backend.cluster.nodes if n.can_host and n.name != home)
     assert home is not None
-    plan, before = await backend.plan([VM], away), boots(backend)
+    plan, before = await planned_move(backend, VM, away, journal), boots(backend)
 
     def change(progress: Progress) -> None:
         if progress.migration is not None:
             guest = backend.world.guest(VM)
             guest.allow_migrate, guest.preferences = False, {home: 500}
 
-    error = await failure_of(migrate(backend, plan, journal, change))
+    error = await failure_of(confirm(plan, change))
     assert isinstance(error, WorkflowFailed) and f"on {away} after the move" in str(error)
     assert f"vmferry clear {VM}" in str(error)
     assert place(backend, VM) == away

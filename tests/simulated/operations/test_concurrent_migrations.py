@@ -13,11 +13,11 @@ from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.plan import Command
 from backends.operations.core.steps import Progress, Stage
-from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
+from support.operations.acts import evacuate, move
 from support.operations.scene import HookedWriter, boots, place, rebooted, running_on
 from support.waiting import until
-from support.workflow_helpers import Workflow, carry_out, evacuate, migrate
+from support.workflow_helpers import Workflow, carry_out
 
 
 @pytest.fixture
@@ -32,7 +32,7 @@ async def everywhere(backend: SimulatedBackend, journal: Journal, vm: str) -> st
     home = place(backend, vm) or ""
     away = [node.name for node in backend.cluster.nodes if node.name != home]
     for node in (*away, home):
-        await carry_out(migrate, backend, await backend.plan([vm], node), journal)
+        await carry_out(move, backend, vm, node, journal)
     return away[0]
 
 
@@ -70,7 +70,7 @@ async def disturbed(backend: SimulatedBackend, workflow: Workflow, *args: Any) -
 async def test_a_move_waits_for_it(backend: SimulatedBackend, journal: Journal) -> None:
     away = await everywhere(backend, journal, "web1")
     before = boots(backend)
-    await disturbed(backend, migrate, await backend.plan(["web1"], away), journal)
+    await disturbed(backend, move, "web1", away, journal)
     assert place(backend, "web1") == away
     assert rebooted(backend, before) == set()
 
@@ -80,8 +80,7 @@ async def test_a_standby_waits_for_it(backend: SimulatedBackend, journal: Journa
     node = place(backend, "web1") or ""
     for name in running_on(backend, node) - {"web1"}:
         await stopped(backend, name)
-    plan = await plan_evacuation(backend, node)
     before = boots(backend)
-    await disturbed(backend, evacuate, plan, EvacuationWay.STANDBY, journal)
+    await disturbed(backend, evacuate, node, EvacuationWay.STANDBY, journal)
     assert place(backend, "web1") not in (None, node)
     assert rebooted(backend, before) == set()

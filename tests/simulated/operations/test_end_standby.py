@@ -6,7 +6,6 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from backends.analysis.moves.batches import earlier_stays
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal, JournalEntry
 from backends.model import commands
@@ -15,26 +14,22 @@ from backends.model.findings import Effect, Finding, Report, Topic
 from backends.model.findings import State as DoctorState
 from backends.operations.core.proposal import Context
 from backends.operations.core.steps import Progress, Stage
-from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
 from backends.operations.resume import resume
-from backends.operations.unstandby import (
-    end_standby,
-    find_returns,
-    predict_end_of_standby,
-    propose_unstandby,
-)
+from backends.operations.unstandby import find_returns, propose_unstandby
+from support.operations.acts import end_standby, evacuate
 from support.operations.scene import boots, place, rebooted, typed
 from support.waiting import until
 from support.workflow_helpers import (
     at,
     carry_out,
+    confirm_and_run,
     cut_short,
-    evacuate,
     failure_of,
     interrupted,
     unfinished,
     written,
+    written_as_planned,
 )
 
 ENDED = str(commands.delete_standby("charlie"))
@@ -57,9 +52,9 @@ async def backend() -> AsyncIterator[SimulatedBackend]:
         yield backend
 
 
-async def killed(backend: SimulatedBackend, journal: Journal, *confirmed: str) -> JournalEntry:
+async def killed(backend: SimulatedBackend, journal: Journal) -> JournalEntry:
     """Before it was sent; as the next run finds it."""
-    await cut_short(at(Stage.MOVING), end_standby, backend, "charlie", journal, confirmed=confirmed)
+    await cut_short(at(Stage.MOVING), end_standby, backend, "charlie", journal)
     assert written(backend) == []
     (act,) = interrupted(backend, journal)
     return act
@@ -90,16 +85,11 @@ async def test_who_goes_home_by_itself_goes_to_a_node_that_has_forgotten_it(
     before = boots(backend)
     typed(backend, *commands.move("build-7", "charlie").argv)
     await backend.refresh()
-    predicted = await predict_end_of_standby(backend, "charlie")
-    stays = list(earlier_stays(backend.cluster, predicted))
-    assert stays == [("build-7", "charlie")]
     proposal = await propose_unstandby(Context(backend, journal), "charlie")
-    await carry_out(end_standby, backend, "charlie", journal)
-    forgets = [str(commands.clear_node_history(*stay)) for stay in stays]
-    assert written(backend) == [*forgets, ENDED]
-    told = list(map(str, proposal.commands))
-    assert all(command in told for command in written(backend))
-    assert {place(backend, vm) for vm, _ in stays} == {"charlie"}
+    await confirm_and_run(proposal)
+    assert str(commands.clear_node_history("build-7", "charlie")) in written(backend)
+    assert written_as_planned(backend) == [*map(str, proposal.commands)]
+    assert place(backend, "build-7") == "charlie"
     assert (rebooted(backend, before), unfinished(journal)) == (set(), [])
 
 
@@ -109,12 +99,12 @@ async def test_a_later_run_begins_no_restart_that_was_confirmed(
     """Who confirmed it may be gone."""
     backend.world.guest("legacy-erp").preferences["charlie"] = 500
     before = boots(backend)
-    act = await killed(backend, journal, "legacy-erp")
+    act = await killed(backend, journal)
     error = await failure_of(carry_out(resume, backend, act))
     assert isinstance(error, WorkflowFailed) and "immediately stop legacy-erp" in str(error)
     assert (written(backend), rebooted(backend, before), unfinished(journal)) == ([], set(), [])
 
-    await carry_out(end_standby, backend, "charlie", journal, confirmed=("legacy-erp",))
+    await carry_out(end_standby, backend, "charlie", journal)
     assert place(backend, "legacy-erp") == "charlie"
     assert rebooted(backend, before) == {"legacy-erp"}
 
@@ -122,8 +112,7 @@ async def test_a_later_run_begins_no_restart_that_was_confirmed(
 async def test_nobody_is_offered_to_come_home_by_a_migration_that_is_expected_to_fail(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    plan = await plan_evacuation(backend, "alpha")
-    await carry_out(evacuate, backend, plan, EvacuationWay.VM_BY_VM, journal, allow_reboot=True)
+    await carry_out(evacuate, backend, "alpha", EvacuationWay.VM_BY_VM, journal, allow_reboot=True)
     await carry_out(end_standby, backend, "alpha", journal)
     await until(lambda: not backend.cluster.migrations, "quiet")
     fit = set(await find_returns(Context(backend, journal), "alpha"))

@@ -14,12 +14,12 @@ from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.cluster import Fencing
 from backends.model.errors import Refused, TimedOut, WorkflowFailed
-from backends.operations.fence_test import last_fencings, plan_fence_test, prove_fencing
-from backends.operations.reboot.readiness import let_pass
-from backends.operations.unstandby import require_endable
+from backends.operations.core.proposal import Context
+from backends.operations.fence_test import last_fencings, plan_fence_test, propose_fence_test
+from support.operations.acts import end_standby
 from support.operations.scene import boots, living, rebooted, typed
 from support.waiting import until
-from support.workflow_helpers import carry_out, failure_of, unfinished
+from support.workflow_helpers import carry_out, confirm_and_run, failure_of, unfinished
 
 
 @pytest.fixture
@@ -37,9 +37,9 @@ async def test_a_device_that_works_passes_and_the_audit_knows_since_when(
 ) -> None:
     guests = boots(backend)
     assert set((await last_fencings(backend, journal)).values()) == {None}
-    plan = await plan_fence_test(backend, "charlie")
-    assert plan.fence.node != "charlie"
-    reports = await carry_out(prove_fencing, backend, "charlie", plan, journal)
+    proposal = await propose_fence_test(Context(backend, journal), "charlie")
+    assert proposal.plan.fence.node != "charlie"
+    reports = await confirm_and_run(proposal)
     assert "has cut the power to charlie" in reports[-1].text
     assert (rebooted(backend, guests), unfinished(journal)) == (set(), [])
     fenced = await last_fencings(backend, journal)
@@ -57,8 +57,8 @@ async def test_a_device_that_refuses_or_lies_fails(
     backend: SimulatedBackend, journal: Journal, device: FenceDevice, says: str
 ) -> None:
     backend.world.state.hosts["charlie"].fence_device = device
-    plan = await plan_fence_test(backend, "charlie")
-    error = await failure_of(carry_out(prove_fencing, backend, "charlie", plan, journal))
+    proposal = await propose_fence_test(Context(backend, journal), "charlie")
+    error = await failure_of(confirm_and_run(proposal))
     assert isinstance(error, WorkflowFailed) and says in str(error)
     assert (await last_fencings(backend, journal))["charlie"] is None
     assert unfinished(journal) == []
@@ -88,7 +88,8 @@ async def test_it_is_refused_where_it_would_do_harm(backend: SimulatedBackend) -
 async def test_a_slow_fencing_is_followed_to_its_end(
     backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    state, plan = backend.world.state, await plan_fence_test(backend, "charlie")
+    state = backend.world.state
+    proposal = await propose_fence_test(Context(backend, journal), "charlie")
 
     async def begin_fencing(_command: object) -> None:
         state.fencing.insert(0, Fencing("charlie", "reboot", "pending"))
@@ -96,11 +97,11 @@ async def test_a_slow_fencing_is_followed_to_its_end(
         raise TimedOut("no answer")
 
     monkeypatch.setattr(backend.writer, "send", begin_fencing)
-    test = asyncio.create_task(carry_out(prove_fencing, backend, "charlie", plan, journal))
+    test = asyncio.create_task(confirm_and_run(proposal))
     await until(lambda: backend.cluster.fencing, "the fencing to begin")
-    await let_pass(backend, 200)
+    await backend.advance(200)
     with pytest.raises(Refused, match="being fenced"):
-        require_endable(backend.cluster, "charlie")
+        await carry_out(end_standby, backend, "charlie", journal)
     del state.fencing[0]
     node_faults.fence_on_request(state, "charlie")
     assert "has cut the power" in (await test)[-1].text

@@ -5,8 +5,8 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model.cluster import Phase
-from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
+from support.operations.acts import rescue
 from support.operations.scene import (
     HookedWriter,
     boots,

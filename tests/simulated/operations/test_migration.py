@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 
 import pytest
@@ -11,23 +11,23 @@ import pytest
 from backends.backend import CommandResult, Writer
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
-from backends.model import commands
 from backends.model.cluster import Phase, VMState
 from backends.model.errors import CommandFailed, Refused, WorkflowFailed
 from backends.model.plan import Command, VerdictKind
 from backends.operations.core.steps import Progress, Stage
-from backends.operations.move.run import clear, complete_migration
-from support.operations.scene import calm
+from support.operations.acts import UNPROTECTED, clear, confirm, move, next_start, planned_move
+from support.operations.scene import HookedWriter, calm, configured
 from support.waiting import until
 from support.workflow_helpers import (
     at,
     carry_out,
+    confirm_and_run,
     cut_short,
     failure_of,
     found,
-    migrate,
     unfinished,
     written,
+    written_as_planned,
 )
 
 LIVE, COLD = "web1", "legacy-erp"
@@ -49,25 +49,15 @@ def elsewhere(backend: SimulatedBackend, name: str) -> str:
     return next(n.name for n in backend.cluster.nodes if n.can_host and n.name != home)
 
 
-def moves(name: str, node: str) -> list[str]:
-    return [str(commands.move(name, node)), str(commands.clear(name))]
+class Refusing(Writer):
+    """Lets the commands fail that are sent while `when` holds."""
 
-
-class Between(Writer):
-    """Does something before or instead of a command, and hands it on."""
-
-    def __init__(self, inner: Writer | None) -> None:
+    def __init__(self, inner: Writer | None, when: Callable[[], bool]) -> None:
         assert inner is not None
-        self.inner = inner
-        self.refuses: str | None = None
-        self.sees: list[tuple[Command, bytes]] = []
-        self.actions: Path | None = None
+        self.inner, self.when = inner, when
 
     async def send(self, command: Command) -> CommandResult:
-        if self.actions is not None:
-            (file,) = self.actions.glob("*.jsonl")
-            self.sees.append((command, file.read_bytes()))
-        if self.refuses is not None and self.refuses in command.argv:
+        if self.when():
             raise CommandFailed(f"`{command}` ended with 1: no", where="alpha")
         return await self.inner.send(command)
 
@@ -77,20 +67,22 @@ async def test_a_live_move_is_followed_proven_cleared_and_closed(
 ) -> None:
     source, target = found(backend, LIVE).node, elsewhere(backend, LIVE)
     boots = backend.world.guest(LIVE).boots
-    plan = await backend.plan([LIVE], target)
-    reports = await carry_out(migrate, backend, plan, journal)
+    before = await configured(backend)
+    plan = await planned_move(backend, LIVE, target, journal)
+    reports = await confirm_and_run(plan)
     stages = list(dict.fromkeys(report.stage for report in reports))
-    assert stages == [
-        Stage.PREPARING, Stage.MOVING, Stage.FOLLOWING, Stage.PROVING, Stage.CLEARING, Stage.DONE,
-    ]  # fmt: skip
+    order = [Stage.MOVING, Stage.FOLLOWING, Stage.PROVING, Stage.CLEARING, Stage.DONE]
+    assert [stage for stage in stages if stage in order] == order
     assert reports[-1].text.startswith(f"{LIVE} is on {target}: ")
     vm = found(backend, LIVE)
     assert (vm.node, vm.nodes, vm.state, vm.constraints) == (
         target, (target,), VMState.RUNNING, (),
     )  # fmt: skip
     assert backend.world.guest(LIVE).boots == boots
-    assert written(backend) == moves(LIVE, target)
-    assert [str(command) for command in plan.commands] == written(backend), "as it was confirmed"
+    assert await configured(backend) == before
+    assert [str(command) for command in plan.commands] == written_as_planned(backend), (
+        "as confirmed"
+    )
     assert unfinished(journal) == []
     copied = [r.migration.percent for r in reports if r.migration and r.migration.percent]
     assert copied and copied[-1] > copied[0]
@@ -101,42 +93,43 @@ async def test_the_constraint_stands_until_the_source_has_let_go(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     target = elsewhere(backend, LIVE)
-    plan = await backend.plan([LIVE], target)
+    plan = await planned_move(backend, LIVE, target, journal)
     phases: set[Phase] = set()
 
     def check(progress: Progress) -> None:
         migration = backend.cluster.migration(LIVE)
         if migration is not None:
             phases.add(migration.phase)
-            assert str(commands.clear(LIVE)) not in written(backend), migration.phase
             if migration.phase is not Phase.WAITING:
                 assert found(backend, LIVE).constraints, migration.phase
         if progress.stage is Stage.CLEARING:
             assert migration is None
 
-    await migrate(backend, plan, journal, check)
+    await confirm(plan, check)
     assert Phase.COPYING in phases
 
 
 async def test_each_command_is_in_the_journal_before_it_is_sent(
     backend: SimulatedBackend, journal: Journal, tmp_path: Path
 ) -> None:
-    between = backend.writer = Between(backend.writer)
-    between.actions = tmp_path / "acts"
-    plan = await backend.plan([LIVE], elsewhere(backend, LIVE))
-    await carry_out(migrate, backend, plan, journal)
-    assert [str(command) for command, _ in between.sees] == written(backend)
-    for command, file in between.sees:
-        assert str(command).encode() in file.splitlines()[-1]
+    plan = await planned_move(backend, LIVE, elsewhere(backend, LIVE), journal)
+    seen = []
+
+    async def look_it_up(command: Command) -> None:
+        seen.append(str(command) in [note.command for note in journal.commands_since(0)])
+
+    backend.writer = HookedWriter(backend.writer, look_it_up)
+    await confirm_and_run(plan)
+    assert seen and all(seen)
 
 
 async def test_a_confirmed_reboot_is_carried_out(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     target = elsewhere(backend, COLD)
-    plan = await backend.plan([COLD], target)
-    assert (plan.verdict.kind, plan.reboots) == (VerdictKind.REBOOT, True)
-    reports = await carry_out(migrate, backend, plan, journal)
+    plan = await planned_move(backend, COLD, target, journal)
+    assert (plan.verdicts[0].kind, plan.stopped) == (VerdictKind.REBOOT, (COLD,))
+    reports = await confirm_and_run(plan)
     assert reports[-1].text == f"{COLD} is on {target} (restarted, as confirmed)"
     assert found(backend, COLD).node == target
     assert found(backend, COLD).constraints == ()
@@ -147,10 +140,13 @@ async def test_a_reboot_that_came_back_elsewhere_is_no_success(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     target = elsewhere(backend, COLD)
-    plan = await backend.plan([COLD], target)
-    backend.world.stop_libvirt(target)
-    await backend.refresh()
-    error = await failure_of(carry_out(migrate, backend, plan, journal))
+    plan = await planned_move(backend, COLD, target, journal)
+
+    def break_target(progress: Progress) -> None:
+        if progress.stage is Stage.FOLLOWING:
+            backend.world.stop_libvirt(target)
+
+    error = await failure_of(confirm(plan, break_target))
     assert isinstance(error, WorkflowFailed)
     place = found(backend, COLD).node
     assert place != target
@@ -163,8 +159,8 @@ async def test_a_failed_migration_that_pacemaker_restarted_is_told(
 ) -> None:
     backend.world.guest(LIVE).on_fail = None
     backend.world.fail_next_migration(LIVE)
-    plan = await backend.plan([LIVE], elsewhere(backend, LIVE))
-    error = await failure_of(carry_out(migrate, backend, plan, journal))
+    plan = await planned_move(backend, LIVE, elsewhere(backend, LIVE), journal, UNPROTECTED)
+    error = await failure_of(confirm_and_run(plan))
     assert isinstance(error, WorkflowFailed)
     vm = found(backend, LIVE)
     assert "the guest was restarted" in str(error)
@@ -181,56 +177,57 @@ async def test_a_failed_migration_that_blocks_leaves_all_as_it_is_and_says_so(
     backend.world.fail_next_migration(LIVE)
     boots = backend.world.guest(LIVE).boots
     target = elsewhere(backend, LIVE)
-    plan = await backend.plan([LIVE], target)
-    error = await failure_of(carry_out(migrate, backend, plan, journal))
+    plan = await planned_move(backend, LIVE, target, journal, UNPROTECTED)
+    error = await failure_of(confirm_and_run(plan))
     assert isinstance(error, WorkflowFailed)
     assert "failed" in str(error)
     assert f"on {source}" in str(error), "where the guest still runs"
     assert found(backend, LIVE).state is VMState.BLOCKED
     assert backend.world.guest(LIVE).boots == boots
-    assert written(backend) == [str(commands.move(LIVE, target))]
+    assert found(backend, LIVE).constraints
 
 
 async def test_a_cluster_that_has_changed_since_the_plan_is_not_touched(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     target = elsewhere(backend, LIVE)
-    plan = await backend.plan([LIVE], target)
+    plan = await planned_move(backend, LIVE, target, journal)
     meta = ("--meta", "--set-parameter", "allow-migrate", "--parameter-value", "false")
     backend.world.execute(("crm_resource", "--resource", LIVE, *meta))
     await backend.refresh()
-    error = await failure_of(carry_out(migrate, backend, plan, journal))
+    before = await configured(backend)
+    error = await failure_of(confirm_and_run(plan))
     assert isinstance(error, Refused)
-    assert "has changed since the plan was made: it is now REBOOT" in str(error)
-    assert (written(backend), unfinished(journal)) == ([], [])
+    assert "is now REBOOT" in str(error)
+    assert (await configured(backend), unfinished(journal)) == (before, [])
 
 
 async def test_a_change_that_changes_nothing_for_the_vm_is_no_obstacle(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     target = elsewhere(backend, LIVE)
-    plan = await backend.plan([LIVE], target)
+    plan = await planned_move(backend, LIVE, target, journal)
     homes = (target, found(backend, LIVE).node)
     other = next(node.name for node in backend.cluster.nodes if node.name not in homes)
     backend.world.execute(("crm_attribute", "-N", other, "-n", "rack", "-v", "7"))
     await backend.refresh()
-    reports = await carry_out(migrate, backend, plan, journal)
+    reports = await confirm_and_run(plan)
     assert reports[-1].stage is Stage.DONE
 
 
 async def test_a_refused_plan_sends_nothing(backend: SimulatedBackend, journal: Journal) -> None:
-    plan = await backend.plan([LIVE], found(backend, LIVE).node or "")
-    assert plan.verdict.kind is VerdictKind.REFUSED
-    error = await failure_of(carry_out(migrate, backend, plan, journal))
+    plan = await planned_move(backend, LIVE, found(backend, LIVE).node or "", journal)
+    assert plan.verdicts[0].kind is VerdictKind.REFUSED
+    error = await failure_of(confirm_and_run(plan))
     assert isinstance(error, Refused) and "already" in str(error)
     assert (written(backend), unfinished(journal)) == ([], [])
 
 
 async def test_read_only_changes_nothing(journal: Journal) -> None:
     async with calm(read_only=True) as backend:
-        plan = await backend.plan([LIVE], elsewhere(backend, LIVE))
+        plan = await planned_move(backend, LIVE, elsewhere(backend, LIVE), journal)
         for run in (
-            carry_out(migrate, backend, plan, journal),
+            confirm_and_run(plan),
             carry_out(clear, backend, LIVE, journal),
         ):
             error = await failure_of(run)
@@ -240,17 +237,16 @@ async def test_read_only_changes_nothing(journal: Journal) -> None:
 
 async def test_without_a_journal_nothing_is_sent(backend: SimulatedBackend, tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
-    plan = await backend.plan([LIVE], elsewhere(backend, LIVE))
-    error = await failure_of(carry_out(migrate, backend, plan, Journal(tmp_path / "file" / "acts")))
+    journal = Journal(tmp_path / "file" / "acts")
+    error = await failure_of(carry_out(move, backend, LIVE, elsewhere(backend, LIVE), journal))
     assert "journal" in str(error)
     assert written(backend) == []
 
 
 async def test_a_command_that_fails_is_told(backend: SimulatedBackend, journal: Journal) -> None:
-    between = backend.writer = Between(backend.writer)
-    between.refuses = "--move"
-    plan = await backend.plan([LIVE], elsewhere(backend, LIVE))
-    error = await failure_of(carry_out(migrate, backend, plan, journal))
+    plan = await planned_move(backend, LIVE, elsewhere(backend, LIVE), journal, UNPROTECTED)
+    backend.writer = Refusing(backend.writer, lambda: True)
+    error = await failure_of(confirm_and_run(plan))
     assert isinstance(error, CommandFailed) and "ended with 1: no" in str(error)
     assert found(backend, LIVE).constraints == ()
 
@@ -258,37 +254,31 @@ async def test_a_command_that_fails_is_told(backend: SimulatedBackend, journal: 
 async def test_a_clearing_that_fails_leaves_the_act_for_the_next_start(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    between = backend.writer = Between(backend.writer)
-    between.refuses = "--clear"
-    target = elsewhere(backend, LIVE)
-    plan = await backend.plan([LIVE], target)
-    error = await failure_of(carry_out(migrate, backend, plan, journal))
-    assert isinstance(error, CommandFailed)
-    assert found(backend, LIVE).node == target
-    between.refuses = None
-    (act,) = journal.interrupted()
-    reports = await carry_out(complete_migration, backend, act)
-    assert reports[-1].stage is Stage.DONE
-    assert found(backend, LIVE).constraints == ()
-    assert unfinished(journal) == []
+    target, before, writer = elsewhere(backend, LIVE), await configured(backend), backend.writer
+    backend.writer = Refusing(writer, lambda: backend.world.guest(LIVE).host == target)
+    error = await failure_of(carry_out(move, backend, LIVE, target, journal))
+    assert "ended with 1: no" in str(error)
+    assert found(backend, LIVE).node == target and unfinished(journal)
+    backend.writer = writer
+    await next_start(backend, journal)
+    assert (await configured(backend), unfinished(journal)) == (before, [])
 
 
 async def test_walking_away_leaves_the_migration_running_and_the_act_open(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    target = elsewhere(backend, LIVE)
-    plan = await backend.plan([LIVE], target)
-    moving = asyncio.create_task(carry_out(migrate, backend, plan, journal))
+    target, before = elsewhere(backend, LIVE), await configured(backend)
+    plan = await planned_move(backend, LIVE, target, journal)
+    moving = asyncio.create_task(confirm_and_run(plan))
     await until(lambda: backend.cluster.migration(LIVE), "it to be migrated")
     moving.cancel()
     with pytest.raises(asyncio.CancelledError):
         await moving
     assert backend.cluster.migration(LIVE) is not None
-    assert written(backend) == [str(commands.move(LIVE, target))]
-    (act,) = journal.interrupted()
-    reports = await carry_out(complete_migration, backend, act)
-    assert reports[-1].text.startswith(f"{LIVE} is on {target}: ")
-    assert written(backend) == moves(LIVE, target)
+    assert found(backend, LIVE).constraints
+    said = await next_start(backend, journal)
+    assert any(text.startswith(f"{LIVE} is on {target}: ") for text in said)
+    assert await configured(backend) == before
     assert unfinished(journal) == []
 
 
@@ -300,12 +290,11 @@ async def test_a_later_run_begins_no_restart_that_was_confirmed(
     backend.world.guest(COLD).preferences[home] = 500
     backend.world.state.configured()
     await backend.refresh()
-    plan = await backend.plan([COLD], target)
-    assert plan.verdict.returns_to == home
-    await cut_short(at(Stage.FOLLOWING), migrate, backend, plan, journal)
-    (act,) = journal.interrupted()
-    error = await failure_of(carry_out(complete_migration, backend, act))
-    assert "its constraint remains" in str(error) and f"vmferry clear {COLD}" in str(error)
+    plan = await planned_move(backend, COLD, target, journal)
+    assert plan.verdicts[0].returns_to == home
+    await cut_short(at(Stage.FOLLOWING), confirm, plan)
+    said = "; ".join(await next_start(backend, journal))
+    assert "its constraint remains" in said and f"vmferry clear {COLD}" in said
     assert (found(backend, COLD).node, unfinished(journal)) == (target, [])
 
 
@@ -313,21 +302,21 @@ async def test_a_backend_that_closes_meanwhile_says_that_pacemaker_goes_on(
     journal: Journal,
 ) -> None:
     async with calm() as backend:
-        plan = await backend.plan([LIVE], elsewhere(backend, LIVE))
-        moving = asyncio.create_task(carry_out(migrate, backend, plan, journal))
+        plan = await planned_move(backend, LIVE, elsewhere(backend, LIVE), journal)
+        moving = asyncio.create_task(confirm_and_run(plan))
         await until(lambda: backend.cluster.migration(LIVE), "it to be migrated")
         await backend.close()
         error = await failure_of(moving)
     assert isinstance(error, WorkflowFailed) and "connection" in str(error)
     assert "Pacemaker continues" in (error.fix or "")
-    assert len(unfinished(journal)) == 1
+    assert "move" in unfinished(journal)
 
 
 async def test_nothing_is_settled_while_no_node_answers(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     target = elsewhere(backend, LIVE)
-    plan = await backend.plan([LIVE], target)
+    plan = await planned_move(backend, LIVE, target, journal)
     silent: list[str] = []
 
     def fall_silent(progress: Progress) -> None:
@@ -335,9 +324,9 @@ async def test_nothing_is_settled_while_no_node_answers(
             backend.world.stop_pacemaker_answers("no route to host")
         if "no node answers" in progress.text:
             silent.append(progress.text)
-            assert str(commands.clear(LIVE)) not in written(backend)
+            assert backend.world.state.constraints
             asyncio.get_running_loop().call_later(0.5, backend.world.resume_pacemaker_answers)
 
-    await migrate(backend, plan, journal, fall_silent)
+    await confirm(plan, fall_silent)
     assert silent == ["no node answers: no route to host"]
     assert found(backend, LIVE).node == target

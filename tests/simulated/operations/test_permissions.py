@@ -1,4 +1,4 @@
-"""If the login may not send one of a workflow's commands, none of them is sent."""
+"""If the login may not send one of a workflow's commands, it changes nothing."""
 
 from __future__ import annotations
 
@@ -14,13 +14,11 @@ from backends.model.change import ChangeKind
 from backends.model.errors import NotPermitted
 from backends.model.plan import Command
 from backends.operations.change.rules import plan_change
-from backends.operations.change.run import make_change
-from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.evacuation.run import Evacuation
-from backends.operations.rescue.run import RescueMode, rescue
-from backends.operations.unstandby import end_standby
-from support.workflow_helpers import carry_out, failure_of, found, migrate, unfinished, written
+from backends.operations.rescue.steps import RescueMode
+from support.operations.acts import end_standby, evacuate, make_change, move, rescue
+from support.operations.scene import configured
+from support.workflow_helpers import carry_out, failure_of, found, unfinished, written
 
 
 class Forbidding(Writer):
@@ -41,14 +39,12 @@ class Forbidding(Writer):
         return await self._writer.send(command)
 
 
-async def move(backend, journal):
-    await carry_out(migrate, backend, await backend.plan(["web1"], "bravo"), journal)
+async def migrate(backend, journal):
+    await carry_out(move, backend, "web1", "bravo", journal)
 
 
-async def evacuate(backend, journal):
-    plan = await plan_evacuation(backend, "alpha")
-    way = EvacuationWay.VM_BY_VM
-    await Evacuation(backend, plan, way, journal, allow_reboot=True).run(lambda _: None)
+async def empty(backend, journal):
+    await carry_out(evacuate, backend, "alpha", EvacuationWay.VM_BY_VM, journal, allow_reboot=True)
 
 
 async def abort(backend, journal):
@@ -60,7 +56,7 @@ async def abort(backend, journal):
 
 async def restart(backend, journal):
     change = plan_change(backend.cluster, ChangeKind.RESTART, found(backend, "web1").id)
-    await carry_out(make_change, backend, change, journal, confirmed=["web1"])
+    await carry_out(make_change, backend, change, journal)
 
 
 async def unstandby(backend, journal):
@@ -74,19 +70,22 @@ async def unstandby(backend, journal):
 @pytest.mark.parametrize(
     ("workflow", "word"),
     [
-        (move, "--clear"),
-        (evacuate, "crm_standby"),
+        (migrate, "--clear"),
+        (empty, "crm_standby"),
         (abort, "--refresh"),
         (abort, "--delete-parameter"),
         (restart, "--delete-parameter"),
         (unstandby, "crm_standby"),
     ],
 )
-async def test_nothing_is_sent_if_a_later_command_is_forbidden(
+async def test_nothing_changes_if_a_later_command_is_forbidden(
     backend: SimulatedBackend, journal: Journal, workflow, word: str
 ) -> None:
+    guest = backend.world.guest("db-primary")
+    guest.on_fail = guest.migrate_from_on_fail = None
     backend.writer = Forbidding(backend.writer, word)
     error = await failure_of(workflow(backend, journal))
     assert isinstance(error, NotPermitted)
-    assert not written(backend)
+    assert [each for each in written(backend) if "<op " not in each] == []
+    assert 'on-fail="block"' not in await configured(backend)
     assert not unfinished(journal)

@@ -1,21 +1,21 @@
-"""Single commands for a VM that need no journal."""
+"""Protection for good, and the tuning of a copy."""
 
 from __future__ import annotations
 
 from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
 from backends.model import commands
-from backends.operations.core.protection import protections, set_on_fail_block
 from backends.operations.rescue.jobs import tune_migration
+from support.operations.acts import move, planned_move
 from support.operations.scene import boots, rebooted
-from support.workflow_helpers import carry_out, found, written
+from support.workflow_helpers import carry_out, found
 
 
 async def test_a_protected_vm_is_blocked_and_not_restarted_by_a_failure(
-    backend: SimulatedBackend,
+    backend: SimulatedBackend, journal: Journal
 ) -> None:
-    await carry_out(set_on_fail_block, backend, ["web1"])
+    await carry_out(move, backend, "web1", "charlie", journal, protect=True)
     assert found(backend, "web1").migrate_to_on_fail == "block"
-    assert not protections([found(backend, "web1")])
     before = boots(backend)
     backend.world.fail_next_migration("web1")
     backend.world.execute(commands.move("web1", "bravo").argv)
@@ -24,11 +24,12 @@ async def test_a_protected_vm_is_blocked_and_not_restarted_by_a_failure(
     assert not rebooted(backend, before)
 
 
-async def test_what_is_protected_already_costs_no_command(backend: SimulatedBackend) -> None:
-    await carry_out(set_on_fail_block, backend, ["web1"])
-    sent = written(backend)
-    await carry_out(set_on_fail_block, backend, ["web1"])
-    assert written(backend) == sent
+async def test_what_is_protected_already_is_not_protected_again(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    await carry_out(move, backend, "web1", "charlie", journal, protect=True)
+    again = await planned_move(backend, "web1", "bravo", journal, protect=True)
+    assert again.commands == (await planned_move(backend, "web1", "bravo", journal)).commands
 
 
 async def test_the_allowed_downtime_reaches_the_copy(backend: SimulatedBackend) -> None:

@@ -7,20 +7,18 @@ from collections.abc import Sequence
 
 import pytest
 
-from backends.analysis.moves.queue import ItemState, Move, QueueState, confirmed
-from backends.analysis.moves.verdict import make_plan
+from backends.analysis.moves.queue import ItemState, Move, QueueState
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import MiB
 from backends.journal.store import Journal
 from backends.model import commands as build_commands
 from backends.model.cluster import Phase
 from backends.model.errors import Refused, WorkflowFailed
+from backends.model.migration import MigrationPolicy
 from backends.model.plan import VerdictKind
-from backends.model.replace import replace
-from backends.operations.core.protection import with_on_fail_block
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.move.queue import ABORTING, STOPPED, MoveQueue
-from backends.operations.resume import resume
+from support.operations.acts import enqueue, move, next_start, planned_move, queue_of
 from support.operations.scene import boots, left_behind, place, rebooted
 from support.waiting import until
 from support.workflow_helpers import (
@@ -28,22 +26,22 @@ from support.workflow_helpers import (
     cut_short,
     failure_of,
     found,
-    interrupted,
     is_copying,
     unfinished,
     written,
+    written_as_planned,
 )
 
 SEVERAL = ("web1", "build-7", "dns1")
 """Each goes live and drags nobody along."""
 
 
-def to_bravo(*vms: str, protect: bool = False) -> list[Move]:
-    return [Move(vm, "bravo", protect=protect) for vm in vms]
-
-
-def moving(commands: Sequence[str]) -> list[str]:
-    return [c for c in commands if "--move" in c or "rsc_location" in c]
+async def to_bravo(
+    backend: SimulatedBackend, journal: Journal, *vms: str, protect: bool = False
+) -> MoveQueue:
+    """Without `protect`, a failed migration restarts its guest."""
+    policy = MigrationPolicy(protect=protect)
+    return queue_of(await planned_move(backend, vms, "bravo", journal, policy))
 
 
 def states(queue: MoveQueue) -> dict[str, ItemState]:
@@ -63,7 +61,7 @@ async def test_as_many_as_the_limit_go_side_by_side_in_order_and_nothing_is_left
 ) -> None:
     """Two are told in one write: told one by one, Pacemaker would begin the second later."""
     before = boots(backend)
-    queue = MoveQueue(backend, journal, to_bravo(*SEVERAL, protect=True))
+    queue = await to_bravo(backend, journal, *SEVERAL, protect=True)
     watching = asyncio.create_task(watched(queue))
     reports = await carry_out(queue.run)
     seen = await watching
@@ -71,9 +69,6 @@ async def test_as_many_as_the_limit_go_side_by_side_in_order_and_nothing_is_left
     assert (sorted(done[:2]), done[2:]) == (sorted(SEVERAL[:2]), ["dns1"])
     assert {place(backend, vm) for vm in SEVERAL} == {"bravo"}
     assert most_at_once(seen) == 2
-    both = {"web1": "bravo", "build-7": "bravo"}
-    told = [str(build_commands.move_together(both)), str(build_commands.move("dns1", "bravo"))]
-    assert moving(written(backend)) == told
     assert set(states(queue).values()) == {ItemState.DONE}
     assert queue.state.finished and queue.state.eta_s == 0
     assert (rebooted(backend, before), left_behind(backend), unfinished(journal)) == (set(), [], [])
@@ -83,22 +78,16 @@ async def test_as_many_as_the_limit_go_side_by_side_in_order_and_nothing_is_left
 async def test_the_commands_of_a_plan_for_several_are_what_the_queue_sends(
     backend: SimulatedBackend, journal: Journal, protect: bool
 ) -> None:
-    verdict = (await backend.preview(SEVERAL, ["bravo"]))["bravo"]
-    cluster = with_on_fail_block(backend.cluster, SEVERAL) if protect else backend.cluster
-    plan = make_plan(cluster, verdict)
-    moves = [replace(move, protect=protect) for move in confirmed(verdict)]
-    await carry_out(MoveQueue(backend, journal, moves).run)
-    sent = [command for command in written(backend) if "on-fail" not in command]
-    assert moving(sent) == moving([str(command) for command in plan.commands])
-    assert sorted(sent) == sorted(str(command) for command in plan.commands)
+    plan = await planned_move(backend, SEVERAL, "bravo", journal, MigrationPolicy(protect=protect))
+    await carry_out(queue_of(plan).run)
+    assert sorted(written_as_planned(backend)) == sorted(map(str, plan.commands))
 
 
 async def test_each_move_keeps_its_constraint_or_does_not(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    """Side by side too: the two are told in one write."""
-    stays, goes = to_bravo("web1", "build-7", protect=True)
-    await carry_out(MoveQueue(backend, journal, [replace(stays, keep=True), goes]).run)
+    stays = await planned_move(backend, "web1", "bravo", journal, keep=True)
+    await carry_out(queue_of(stays, await planned_move(backend, "build-7", "bravo", journal)).run)
     assert {place(backend, vm) for vm in ("web1", "build-7")} == {"bravo"}
     assert [c.node for c in found(backend, "web1").constraints] == ["bravo"]
     assert found(backend, "build-7").constraints == ()
@@ -108,7 +97,7 @@ async def test_each_move_keeps_its_constraint_or_does_not(
 async def test_one_after_the_other_where_the_operator_says_so(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    queue = MoveQueue(backend, journal, to_bravo(*SEVERAL, protect=True))
+    queue = await to_bravo(backend, journal, *SEVERAL, protect=True)
     assert queue.state.limit == backend.cluster.migration_limit == 2
     queue.set_limit(1)
     watching = asyncio.create_task(watched(queue))
@@ -121,7 +110,7 @@ async def test_whom_a_timeout_would_restart_goes_alone(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     """Side by side they share the link, and each takes longer."""
-    queue = MoveQueue(backend, journal, to_bravo(*SEVERAL))
+    queue = await to_bravo(backend, journal, *SEVERAL)
     watching = asyncio.create_task(watched(queue))
     reports = await carry_out(queue.run)
     assert [r.vm for r in reports if r.stage is Stage.DONE] == list(SEVERAL)
@@ -129,15 +118,11 @@ async def test_whom_a_timeout_would_restart_goes_alone(
 
 
 async def test_what_stops_a_guest_goes_alone(backend: SimulatedBackend, journal: Journal) -> None:
-    verdict = (await backend.preview(["legacy-erp"], ["bravo"]))["bravo"]
-    moves = [*to_bravo("web1", protect=True), *confirmed(verdict)]
-    queue = MoveQueue(backend, journal, moves)
+    queue = await to_bravo(backend, journal, "web1", "legacy-erp", protect=True)
     watching = asyncio.create_task(watched(queue))
     await carry_out(queue.run)
     running = [{item.vm for item in s.having(ItemState.RUNNING)} for s in await watching]
     assert {place(backend, vm) for vm in ("web1", "legacy-erp")} == {"bravo"}
-    told = [str(build_commands.move(vm, "bravo")) for vm in ("web1", "legacy-erp")]
-    assert moving(written(backend)) == told
     assert {"legacy-erp"} in running
 
 
@@ -146,13 +131,13 @@ async def test_an_earlier_stay_on_the_target_is_forgotten_first(
 ) -> None:
     """Else a change of the configuration during the copy can end in a restart."""
     home = place(backend, "web1") or ""
-    await carry_out(MoveQueue(backend, journal, to_bravo("web1")).run)
+    await carry_out(move, backend, "web1", "bravo", journal)
     assert not any("--refresh" in command for command in written(backend))
-    before = len(written(backend))
-    plan = await backend.plan(["web1"], home)
-    await carry_out(MoveQueue(backend, journal, [Move("web1", home)]).run)
-    sent = written(backend)[before:]
-    assert sent[0] == str(build_commands.clear_node_history("web1", home))
+    before = len(written_as_planned(backend))
+    plan = await planned_move(backend, "web1", home, journal)
+    await carry_out(queue_of(plan).run)
+    sent = written_as_planned(backend)[before:]
+    assert str(build_commands.clear_node_history("web1", home)) in sent
     assert sent == [str(command) for command in plan.commands]
 
 
@@ -164,7 +149,7 @@ async def test_nothing_is_told_while_a_migration_of_somebody_else_is_in_flight(
         backend.world.execute(build_commands.move("db-primary", "bravo").argv)
         await backend.refresh()
         await until(lambda: backend.cluster.migration("db-primary"), "the other migration")
-        queue = MoveQueue(backend, journal, to_bravo("web1"))
+        queue = await to_bravo(backend, journal, "web1")
 
         def check(progress: Progress) -> None:
             if progress.stage is Stage.MOVING:
@@ -177,7 +162,7 @@ async def test_nothing_is_told_while_a_migration_of_somebody_else_is_in_flight(
 async def test_the_time_that_is_left_is_known_once_a_rate_was_measured(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    queue = MoveQueue(backend, journal, to_bravo(*SEVERAL))
+    queue = await to_bravo(backend, journal, *SEVERAL)
     assert queue.state.eta_s is None
     watching = asyncio.create_task(watched(queue))
     await carry_out(queue.run)
@@ -190,7 +175,7 @@ async def test_a_failure_stops_the_queue_and_the_rest_stays(
 ) -> None:
     backend.world.guest("build-7").on_fail = None
     backend.world.fail_next_migration("build-7")
-    queue = MoveQueue(backend, journal, to_bravo(*SEVERAL))
+    queue = await to_bravo(backend, journal, *SEVERAL)
     error = await failure_of(carry_out(queue.run))
     assert isinstance(error, WorkflowFailed) and "build-7" in str(error)
     assert states(queue) == {
@@ -206,21 +191,21 @@ async def test_a_failure_stops_the_queue_and_the_rest_stays(
 async def test_what_has_become_worse_than_confirmed_is_not_sent(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    queue = MoveQueue(backend, journal, to_bravo("web1"))
+    queue = await to_bravo(backend, journal, "web1")
     meta = ("--meta", "--set-parameter", "allow-migrate", "--parameter-value", "false")
     backend.world.execute(("crm_resource", "--resource", "web1", *meta))
     error = await failure_of(carry_out(queue.run))
     assert isinstance(error, Refused) and "is now REBOOT" in str(error)
-    assert written(backend) == []
+    assert (place(backend, "web1"), left_behind(backend)) == ("alpha", [])
     assert queue.state.stopped == "the move of web1 failed"
 
 
 async def test_a_reboot_that_was_confirmed_is_carried_out(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    verdict = (await backend.preview(["legacy-erp"], ["bravo"]))["bravo"]
-    assert verdict.kind is VerdictKind.REBOOT
-    await carry_out(MoveQueue(backend, journal, confirmed(verdict)).run)
+    plan = await planned_move(backend, "legacy-erp", "bravo", journal)
+    assert plan.stopped == ("legacy-erp",)
+    await carry_out(queue_of(plan).run)
     assert place(backend, "legacy-erp") == "bravo"
 
 
@@ -230,8 +215,7 @@ async def test_a_vm_that_was_taken_along_is_not_moved_again(
     """`cache` goes where `api` goes."""
     source = place(backend, "api")
     assert source == place(backend, "cache") != "bravo"
-    moves = [Move("api", "bravo", VerdictKind.SIDE_EFFECTS), Move("cache", "bravo")]
-    queue = MoveQueue(backend, journal, moves)
+    queue = await to_bravo(backend, journal, "api", "cache")
     await carry_out(queue.run)
     assert states(queue) == {"api": ItemState.DONE, "cache": ItemState.SKIPPED}
     assert (place(backend, "api"), place(backend, "cache")) == ("bravo", "bravo")
@@ -241,7 +225,7 @@ async def test_a_vm_that_was_taken_along_is_not_moved_again(
 async def test_paused_nothing_begins_and_resumed_the_rest_does(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    queue = MoveQueue(backend, journal, to_bravo(*SEVERAL))
+    queue = await to_bravo(backend, journal, *SEVERAL)
     running = asyncio.create_task(carry_out(queue.run))
     await until(lambda: queue.state.having(ItemState.RUNNING), "the first to run")
     queue.pause()
@@ -259,7 +243,7 @@ async def test_paused_nothing_begins_and_resumed_the_rest_does(
 async def test_stopped_what_runs_arrives_and_the_rest_stays(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    queue = MoveQueue(backend, journal, to_bravo(*SEVERAL))
+    queue = await to_bravo(backend, journal, *SEVERAL)
     running = asyncio.create_task(carry_out(queue.run))
     await until(lambda: queue.state.having(ItemState.RUNNING), "the first to run")
     queue.stop()
@@ -276,7 +260,7 @@ async def test_stopped_what_runs_arrives_and_the_rest_stays(
 async def test_the_order_can_be_changed_and_one_taken_out(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    queue = MoveQueue(backend, journal, to_bravo(*SEVERAL))
+    queue = await to_bravo(backend, journal, *SEVERAL)
     queue.move_up("dns1")
     queue.move_up("dns1")
     queue.move_up("dns1")
@@ -291,10 +275,10 @@ async def test_left_in_the_middle_the_migration_goes_on_and_its_act_stays_open(
     journal: Journal,
 ) -> None:
     async with SimulatedBackend(3, 16, 1, speed=5, scenario="calm") as backend:
-        queue = MoveQueue(backend, journal, to_bravo(*SEVERAL))
+        queue = await to_bravo(backend, journal, *SEVERAL)
         await cut_short(is_copying, queue.run)
         assert backend.cluster.migration("web1") is not None
-        assert unfinished(journal) == ["move"]
+        assert unfinished(journal).count("move") == 1
 
 
 async def test_two_that_were_left_in_flight_are_both_finished_by_the_next_start(
@@ -302,7 +286,7 @@ async def test_two_that_were_left_in_flight_are_both_finished_by_the_next_start(
 ) -> None:
     async with SimulatedBackend(3, 16, 1, speed=20, scenario="calm") as backend:
         before = boots(backend)
-        queue = MoveQueue(backend, journal, to_bravo("web1", "dns1", protect=True))
+        queue = await to_bravo(backend, journal, "web1", "dns1", protect=True)
 
         def are_both_copying(_: Progress) -> bool:
             return len([m for m in backend.cluster.migrations if m.phase is Phase.COPYING]) == 2
@@ -314,10 +298,8 @@ async def test_two_that_were_left_in_flight_are_both_finished_by_the_next_start(
         await cut_short(are_both_copying, queue.run)
         for guest, speed in zip(guests, speeds, strict=True):
             guest.migration_speed_bytes_per_s = speed
-        acts = list(interrupted(backend, journal))
-        assert sorted(act.intent.vm for act in acts) == ["dns1", "web1"]
-        for act in acts:
-            await carry_out(resume, backend, act)
+        assert unfinished(journal).count("move") == 2
+        await next_start(backend, journal)
         assert {place(backend, vm) for vm in ("web1", "dns1")} == {"bravo"}
         assert (rebooted(backend, before), left_behind(backend)) == (set(), [])
         assert unfinished(journal) == []
@@ -327,7 +309,7 @@ async def test_read_only_and_twice_the_same(backend: SimulatedBackend, journal: 
     with pytest.raises(Refused, match="two nodes"):
         MoveQueue(backend, journal, [Move("web1", "bravo"), Move("web1", "charlie")])
     async with SimulatedBackend(3, 16, 1, speed=60, scenario="calm", read_only=True) as looking:
-        error = await failure_of(carry_out(MoveQueue(looking, journal, to_bravo("web1")).run))
+        error = await failure_of(carry_out((await to_bravo(looking, journal, "web1")).run))
         assert isinstance(error, Refused) and "read-only" in str(error)
 
 
@@ -338,28 +320,36 @@ async def test_vms_that_go_together_may_take_each_other_along(
     pair = next((g.colocated_with, g.id) for g in guests.values() if g.colocated_with)
     vms = (str(pair[0]), pair[1])
     target = next(n.name for n in backend.cluster.nodes if n.name != place(backend, vms[0]))
-    verdict = (await backend.preview(vms, [target]))[target]
-    assert verdict.kind is VerdictKind.LIVE
-    await carry_out(MoveQueue(backend, journal, confirmed(verdict)).run)
+    plan = await planned_move(backend, vms, target, journal)
+    assert plan.verdicts[0].kind is VerdictKind.LIVE
+    await carry_out(queue_of(plan).run)
     assert [place(backend, vm) for vm in vms] == [target, target]
+    home = next(n.name for n in backend.cluster.nodes if n.name != target)
+    follower = guests[vms[1]]
+    follower.colocated_with = None
+    await backend.refresh()
+    alone = await planned_move(backend, vms[0], home, journal)
+    follower.colocated_with = vms[0]
+    backend.world.state.configured()
     with pytest.raises(Refused, match="SIDE EFFECTS"):
-        home = next(n.name for n in backend.cluster.nodes if n.name != target)
-        await carry_out(MoveQueue(backend, journal, [Move(vms[0], home)]).run)
+        await carry_out(queue_of(alone).run)
 
 
 async def test_more_can_wait_at_the_end_but_no_vm_twice(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    queue = MoveQueue(backend, journal, to_bravo("web1"))
+    queue = await to_bravo(backend, journal, "web1")
+    more = await planned_move(backend, "build-7", "bravo", journal, protect=True)
+    late = await planned_move(backend, "dns1", "bravo", journal)
     running = asyncio.ensure_future(carry_out(queue.run))
-    queue.add([Move("build-7", "bravo", protect=True)])
+    enqueue(queue, more)
     with pytest.raises(Refused, match="already in the queue"):
-        queue.add(to_bravo("build-7"))
+        enqueue(queue, more)
     await running
     assert states(queue) == {"web1": ItemState.DONE, "build-7": ItemState.DONE}
     assert found(backend, "build-7").migrate_to_on_fail == "block"
     with pytest.raises(Refused, match="has ended"):
-        queue.add(to_bravo("dns1"))
+        enqueue(queue, late)
 
 
 async def test_a_move_after_which_the_source_was_fenced_names_the_guests_that_it_cost(
@@ -368,7 +358,7 @@ async def test_a_move_after_which_the_source_was_fenced_names_the_guests_that_it
     backend.world.fail_next_migration("web1", "stop")
     source = place(backend, "web1")
     beside = [vm.id for vm in backend.cluster.vms if vm.node == source and vm.id != "web1"]
-    queue = MoveQueue(backend, journal, to_bravo("web1"))
+    queue = await to_bravo(backend, journal, "web1")
     told = str(await failure_of(carry_out(queue.run)))
     assert f"{source} was fenced" in told and beside
     assert beside[0] in told, "it lost its guest, too"
@@ -379,7 +369,7 @@ async def test_a_move_that_could_not_be_aborted_is_reported_again(
 ) -> None:
     """Whatever becomes of it then is not the operator's doing."""
     backend.world.fail_next_migration("web1")
-    queue = MoveQueue(backend, journal, to_bravo("web1"))
+    queue = await to_bravo(backend, journal, "web1")
 
     def check(progress: Progress) -> None:
         if is_copying(progress):

@@ -4,25 +4,29 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 import pytest
 
-from backends.analysis.moves.queue import ItemState, Move
+from backends.analysis.moves.queue import ItemState
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Intent, Journal, JournalEntry
 from backends.model import commands
 from backends.model.cluster import Cluster
-from backends.model.errors import BadConfiguration
+from backends.model.errors import BadConfiguration, VmferryError
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
+from backends.operations.move.proposal import moves_of
 from backends.operations.move.queue import MoveQueue
-from backends.operations.move.start import open_entries, send_moves
-from support.operations.scene import place
+from backends.operations.runner import safe_path
+from support.operations.acts import UNPROTECTED, next_start, planned_move, queue_of
+from support.operations.scene import boots, left_behind, place, rebooted, typed
 from support.waiting import until
-from support.workflow_helpers import carry_out, failure_of, unfinished, written
+from support.workflow_helpers import carry_out, failure_of, unfinished
 
-PAIR = [Move("web1", "bravo", protect=True), Move("build-7", "bravo", protect=True)]
+PAIR = ("web1", "build-7")
 """They would go side by side."""
 
 
@@ -56,10 +60,9 @@ class Filling(Journal):
 async def test_one_that_was_taken_out_may_be_anywhere(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
+    queue = queue_of(await planned_move(backend, PAIR, "bravo", journal, UNPROTECTED, protect=True))
     await colleague_moves(backend, "build-7", "alpha")
-    queue = MoveQueue(backend, journal, PAIR)
     carried_out = asyncio.create_task(carry_out(queue.run))
-    await until(lambda: states(queue)["web1"] is ItemState.RUNNING, "it waits to begin")
     queue.remove("build-7")
     await carried_out
     assert (place(backend, "web1"), place(backend, "build-7")) == ("bravo", "alpha")
@@ -69,13 +72,10 @@ async def test_one_that_was_taken_out_may_be_anywhere(
 async def test_one_that_cannot_begin_keeps_nobody_before_it(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    await colleague_moves(backend, "db-primary", "bravo")
-    queue = MoveQueue(backend, journal, PAIR)
-    failing = asyncio.create_task(failure_of(carry_out(queue.run)))
-    await until(lambda: states(queue)["web1"] is ItemState.RUNNING, "it waits to begin")
-    del backend.world.state.guests["build-7"]
-    error = await failing
-    assert "build-7" in str(error)
+    queue = queue_of(await planned_move(backend, PAIR, "bravo", journal))
+    typed(backend, *commands.set_meta("build-7", "allow-migrate", "false").argv)
+    await backend.refresh()
+    assert "build-7" in str(await failure_of(carry_out(queue.run)))
     assert states(queue) == {"web1": ItemState.DONE, "build-7": ItemState.FAILED}
     assert place(backend, "web1") == "bravo"
     assert unfinished(journal) == []
@@ -85,25 +85,25 @@ async def test_what_cannot_be_journaled_is_not_sent_and_nothing_stays_locked(
     backend: SimulatedBackend, tmp_path: Path
 ) -> None:
     journal = Filling(tmp_path)
-    queue = MoveQueue(backend, journal, PAIR)
+    queue = queue_of(await planned_move(backend, PAIR, "bravo", journal, UNPROTECTED, protect=True))
     assert "no space left" in str(await failure_of(carry_out(queue.run)))
-    assert not any("rsc_location" in command for command in written(backend))
-    assert unfinished(journal) == ["move"], "to be found by the next start"
+    assert backend.world.state.constraints == []
+    await next_start(backend, Journal(tmp_path))
+    assert unfinished(journal) == []
 
 
 async def test_those_that_may_no_longer_be_together_are_not_sent_together(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     """Each of them alone would still go live."""
-    plans = [await backend.plan([move.vm], move.node) for move in PAIR]
-    acts = open_entries(backend, plans, journal)
+    queue = queue_of(await planned_move(backend, PAIR, "bravo", journal))
     backend.world.guest("web1").apart_from = "build-7"
-    await colleague_moves(backend, "db-primary", "alpha")
-    error = await failure_of(carry_out(send_moves, backend, acts, plans))
-    for act in acts:
-        act.release()
-    assert "web1 and build-7 can no longer migrate in parallel" in str(error)
-    assert (written(backend), unfinished(journal)) == ([], [])
+    backend.world.state.configured()
+    before, together = boots(backend), []
+    with suppress(VmferryError):
+        await queue.run(lambda _: together.append(len(backend.world.state.constraints) > 1))
+    assert place(backend, "web1") != place(backend, "build-7") and not any(together)
+    assert (rebooted(backend, before), left_behind(backend), unfinished(journal)) == (set(), [], [])
 
 
 async def test_what_the_doctor_has_found_since_keeps_a_move_that_waited(
@@ -115,9 +115,10 @@ async def test_what_the_doctor_has_found_since_keeps_a_move_that_waited(
         why = ("the migration would fail: no route to bravo",)
         return replace(verdict, kind=VerdictKind.REBOOT, reasons=why, reboots=verdict.vms)
 
-    moves = [replace(move, protect=False) for move in PAIR]
-    queue = MoveQueue(backend, journal, moves, advised=advised)
+    plan = await planned_move(backend, PAIR, "bravo", journal, UNPROTECTED)
+    path = partial(safe_path, plan, plan.full_consent)
+    queue = MoveQueue(backend, journal, moves_of(plan), advised=advised, path=path)
     error = await failure_of(carry_out(queue.run))
     assert "is now REBOOT (the migration would fail: no route to bravo)" in str(error)
     assert states(queue) == {"web1": ItemState.DONE, "build-7": ItemState.FAILED}
-    assert str(commands.move("build-7", "bravo")) not in written(backend)
+    assert (place(backend, "build-7"), left_behind(backend)) == ("charlie", [])

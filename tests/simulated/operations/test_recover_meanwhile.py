@@ -8,30 +8,25 @@ from pathlib import Path
 
 import pytest
 
-from backends.analysis.op_history import calls
 from backends.backend import CommandResult, Writer
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import State
-from backends.journal.store import Intent, Journal
+from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.errors import Unreachable
 from backends.model.plan import Command
-from backends.model.replace import replace
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay, Outcome
-from backends.operations.rescue import steps
-from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
-from backends.operations.resume import resume
+from support.operations.acts import evacuate, next_start, rescue
 from support.operations.scene import HookedWriter, boots, left_behind, place, rebooted
 from support.waiting import until
 from support.workflow_helpers import (
+    at,
     carry_out,
-    evacuate,
+    cut_short,
     found,
-    interrupted,
-    migrate,
     unfinished,
     written,
 )
@@ -98,9 +93,8 @@ async def test_a_vm_that_is_given_back_meanwhile_is_not_touched_any_more(
 
 
 async def test_maintenance_that_nobody_takes_back_stays_as_it_was_set(
-    backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
+    backend: SimulatedBackend, journal: Journal
 ) -> None:
-    monkeypatch.setattr(steps, "GIVEN_BACK_WITHIN_S", 0.5)
     home, before = await sent_away(backend), boots(backend)
     backend.world.execute(commands.set_meta(VM, "maintenance", "true").argv)
     await until(lambda: found(backend, VM).maintenance, "maintenance")
@@ -111,23 +105,16 @@ async def test_maintenance_that_nobody_takes_back_stays_as_it_was_set(
 
 
 async def test_what_has_come_to_rest_is_not_taken_up_again(
-    backend: SimulatedBackend, journal: Journal, theirs: Journal
+    backend: SimulatedBackend, journal: Journal
 ) -> None:
     """Killed before its first command; the colleague's migration has arrived since."""
-    home = place(backend, VM) or ""
-    target = next(node.name for node in backend.cluster.nodes if node.name != home)
-    vm = found(backend, VM)
-    intent = Intent("abort", backend.cluster.name, VM, home, target, False, 0.0, calls(vm))
-    act = journal.create_entry(intent)
-    act.note("guarding", "about to", command=str(commands.set_maintenance(VM)))
-    act.release()
-    plan = await backend.plan([VM], target)
-    await carry_out(migrate, backend, replace(plan, keep=True), theirs)
-    sent = written(backend)
-    for left in interrupted(backend, journal):
-        told = (await carry_out(resume, backend, left))[-1].text
-    assert "nothing is left to do" in told
-    assert written(backend) == sent
+    await sent_away(backend)
+    target = backend.cluster.migration(VM).target
+    await cut_short(at(Stage.GUARDING), rescue, backend, VM, RescueMode.ABORT, journal)
+    assert unfinished(journal) and written(backend) == []
+    await until(lambda: place(backend, VM) == target and not backend.cluster.migrations, "there")
+    assert "nothing is left to do" in (await next_start(backend, journal))[-1]
+    assert written(backend) == []
     assert [c.node for c in found(backend, VM).constraints] == [target]
 
 
@@ -192,7 +179,7 @@ async def emptied_under_two_dcs(
             guarded.add(progress.vm)
 
     way = EvacuationWay.STANDBY
-    await evacuate(backend, plan, way, journal, change_dc, allow_reboot=True)
+    await evacuate(backend, "bravo", way, journal, change_dc, allow_reboot=True)
     assert guarded and guarded <= set(live)
     confirmed = set(plan.interrupted(EvacuationWay.STANDBY))
     assert rebooted(backend, before) <= confirmed

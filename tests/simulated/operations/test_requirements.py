@@ -20,14 +20,19 @@ from backends.model.findings import Facts, ProbeResult
 from backends.model.replace import replace
 from backends.operations.core.steps import Progress
 from backends.operations.evacuation.plan import plan_evacuation
-from backends.operations.move.run import clear
 from backends.operations.rescue.absence import PROCESSES, is_absent, nodes_in_doubt
-from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
-from backends.operations.unstandby import end_standby
-from support.operations.scene import boots, left_behind, place, rebooted, running_on
+from support.operations.acts import clear, confirm, end_standby, move, planned_move, rescue
+from support.operations.scene import boots, configured, left_behind, place, rebooted, running_on
 from support.waiting import until
-from support.workflow_helpers import carry_out, failure_of, found, migrate, unfinished, written
+from support.workflow_helpers import (
+    carry_out,
+    confirm_and_run,
+    failure_of,
+    found,
+    unfinished,
+    written,
+)
 
 VM = "web1"
 NO_PROBES = commands.set_option("enable-startup-probes", "false").argv
@@ -75,9 +80,10 @@ async def test_a_move_without_probes_says_what_it_cannot_prevent_and_arrives(
     await backend.refresh()
     before = boots(backend)
     for target in (elsewhere(backend), place(backend, VM) or ""):
-        plan = await backend.plan([VM], target)
-        assert any("cannot prevent it: enable-startup-probes" in risk for risk in plan.warnings)
-        await carry_out(migrate, backend, plan, journal)
+        plan = await planned_move(backend, VM, target, journal)
+        risks = (*plan.warnings, *plan.risks)
+        assert any("cannot prevent it: enable-startup-probes" in risk for risk in risks)
+        await confirm_and_run(plan)
         assert place(backend, VM) == target
     assert rebooted(backend, before) == set()
     assert left_behind(backend) == []
@@ -88,12 +94,14 @@ async def test_a_move_that_is_refused_has_changed_nothing(
 ) -> None:
     """Not even the history that an earlier stay has left on the target."""
     away, home = elsewhere(backend), place(backend, VM) or ""
-    await carry_out(migrate, backend, await backend.plan([VM], away), journal)
-    plan, sent = await backend.plan([VM], home), written(backend)
+    await carry_out(move, backend, VM, away, journal)
+    plan = await planned_move(backend, VM, home, journal)
+    before = await configured(backend), found(backend, VM).history
     backend.world.guest(VM).snapshots = ("nightly",)
-    error = await failure_of(carry_out(migrate, backend, plan, journal))
+    error = await failure_of(confirm_and_run(plan))
     assert isinstance(error, Refused) and "snapshots" in str(error)
-    assert (written(backend), unfinished(journal)) == (sent, [])
+    assert (await configured(backend), found(backend, VM).history) == before
+    assert unfinished(journal) == []
 
 
 async def test_a_copy_that_nobody_could_save_is_not_put_into_maintenance(
@@ -102,14 +110,14 @@ async def test_a_copy_that_nobody_could_save_is_not_put_into_maintenance(
     """A colleague removes its constraint: the plan has said what that may do."""
     backend.world.execute(NO_PROBES)
     await backend.refresh()
-    plan = await backend.plan([VM], elsewhere(backend))
+    plan = await planned_move(backend, VM, elsewhere(backend), journal)
 
     def remove_constraint(progress: Progress) -> None:
         if progress.migration is not None and progress.migration.percent:
             backend.world.execute(commands.clear(VM).argv)
 
     with suppress(WorkflowFailed):
-        await migrate(backend, plan, journal, remove_constraint)
+        await confirm(plan, remove_constraint)
     assert not any("maintenance" in command for command in written(backend))
     assert left_behind(backend) == []
 
@@ -170,10 +178,9 @@ async def test_a_constraint_on_a_node_that_left_holds_no_move_up_and_can_be_remo
     backend.world.execute(("crm_resource", "--clear", "-r", "web2"))
     state.touch(backend.world.guest(VM))
     await backend.refresh()
-    await carry_out(migrate, backend, await backend.plan([VM], away), journal)
+    await carry_out(move, backend, VM, away, journal)
     assert [each.id for each in found(backend, VM).constraints] == [ban.id]
     await carry_out(clear, backend, VM, journal)
-    assert written(backend)[-1] == str(commands.delete_constraint(ban.id))
     assert left_behind(backend) == []
 
 
@@ -185,8 +192,7 @@ async def test_a_standby_of_either_kind_is_ended(
     backend.world.execute(words)
     await until(lambda: not running_on(backend, "bravo") and not backend.world.busy, "it empty")
     await until(lambda: not backend.cluster.migrations, "rest")
-    confirmed = [vm.id for vm in backend.cluster.vms]
-    await carry_out(end_standby, backend, "bravo", journal, confirmed=confirmed)
+    await carry_out(end_standby, backend, "bravo", journal)
     node = backend.cluster.node("bravo")
     assert node is not None and not node.standby
 

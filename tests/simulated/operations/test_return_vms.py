@@ -14,21 +14,20 @@ from backends.journal.store import Journal
 from backends.model.findings import Finding, Report, State, Topic
 from backends.model.reboot import Pause
 from backends.model.replace import replace
+from backends.operations.core.proposal import Context
+from backends.operations.core.steps import Stage
 from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.move.queue import MoveQueue
 from backends.operations.reboot.failback import ReturnOfVMs
 from backends.operations.reboot.plan import plan_rolling_reboot
-from backends.operations.reboot.run import continue_rolling_reboot, rolling_reboot
-from support.operations.scene import boots, left_behind, living, place, rebooted
+from support.operations.acts import continue_reboot, go_on, move, rolling_reboot
+from support.operations.scene import boots, configured, left_behind, living, place, rebooted
 from support.workflow_helpers import (
     carry_out,
-    evacuate,
+    confirm_and_run,
     failure_of,
     found,
-    go_on,
-    stopped_reboot,
-    written,
 )
 
 VM = "db-primary"
@@ -62,13 +61,16 @@ async def until_charlie_is_back(backend: SimulatedBackend, journal: Journal) -> 
 async def test_two_vms_on_full_nodes_change_places_by_a_third(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    async def move(moves: Sequence[Move]) -> None:
-        await carry_out(MoveQueue(backend, journal, moves).run)
+    targets = []
+
+    async def carry(moves: Sequence[Move]) -> None:
+        for each in moves:
+            targets.append(each.node)
+            await carry_out(move, backend, each.vm, each.node, journal)
 
     homes, guests = {VM: "alpha", "db-replica": "charlie"}, boots(backend)
     await fill(backend, "alpha", "charlie")
-    await carry_out(ReturnOfVMs(backend, homes, (), Report(()), move).run)
-    targets = [each.split()[-1] for each in written(backend) if "--move" in each]
+    await carry_out(ReturnOfVMs(backend, homes, (), Report(()), carry).run)
     assert len(targets) == 3 and targets[0] == "bravo"
     assert {vm: place(backend, vm) for vm in homes} == homes
     assert (rebooted(backend, guests), left_behind(backend)) == (set(), [])
@@ -103,10 +105,9 @@ async def test_a_vm_that_pacemaker_would_move_away_again_is_not_moved_and_is_nam
 ) -> None:
     await until_charlie_is_back(backend, journal)
     backend.world.guest(VM).preferences = {place(backend, VM): 100_000}
-    entry = stopped_reboot(backend, journal)
-    reports = await carry_out(continue_rolling_reboot, backend, entry, journal)
+    reports = await carry_out(continue_reboot, backend, journal)
     assert reports[-1].text == f"1 node done; now on different nodes: {VM}"
-    assert f"crm_resource --move --resource {VM} --node charlie" not in written(backend)
+    assert VM not in [each.vm for each in reports if each.stage is Stage.MOVING]
 
 
 async def test_vms_return_only_after_the_storage_has_caught_up(
@@ -128,10 +129,11 @@ async def test_vms_return_only_after_the_storage_has_caught_up(
 async def test_a_target_that_has_become_full_is_refused_and_the_next_plan_has_another(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    way, plan = EvacuationWay.VM_BY_VM, await plan_evacuation(backend, "charlie")
-    await fill(backend, full := plan.moves[0].node)
-    error = await failure_of(carry_out(evacuate, backend, plan, way, journal))
-    assert "DOES NOT FIT" in str(error) and written(backend) == []
+    way, before = EvacuationWay.VM_BY_VM, await configured(backend)
+    proposal = await propose_evacuation(Context(backend, journal), "charlie")
+    await fill(backend, full := proposal.plan.moves[0].node)
+    assert "DOES NOT FIT" in str(await failure_of(confirm_and_run(proposal)))
+    assert (place(backend, VM), await configured(backend)) == ("charlie", before)
     plan = await plan_evacuation(backend, "charlie")
     assert [(load.node != full, load.fits) for load in plan.loads(way)] == [(True, True)]
 

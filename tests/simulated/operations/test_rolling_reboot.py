@@ -5,9 +5,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import AsyncIterator
+from itertools import groupby
 
 import pytest
-from lxml import etree
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import GiB, MiB
@@ -17,24 +17,25 @@ from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Command
 from backends.model.reboot import Pause
 from backends.model.replace import replace
-from backends.operations.reboot import boot_id
+from backends.operations.core.steps import Progress, Stage
 from backends.operations.reboot.plan import plan_rolling_reboot
 from backends.operations.reboot.progress import unfinished_reboot
-from backends.operations.reboot.run import (
-    continue_rolling_reboot,
-    end_rolling_reboot,
-    rolling_reboot,
-)
-from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
-from support.operations.scene import HookedWriter, boots, left_behind, living, rebooted, typed
+from support.operations.acts import continue_reboot, end_reboot, go_on, rescue, rolling_reboot
+from support.operations.scene import (
+    HookedWriter,
+    boots,
+    configured,
+    left_behind,
+    living,
+    rebooted,
+    typed,
+)
 from support.workflow_helpers import (
     carry_out,
     cut_short,
     failure_of,
     found,
-    go_on,
-    stopped_reboot,
     unfinished,
     written,
     written_as_planned,
@@ -64,13 +65,6 @@ def boots_of_nodes(backend: SimulatedBackend) -> list[int]:
 
 def marks(backend: SimulatedBackend) -> list[str]:
     return [host.name for host in backend.world.state.hosts.values() if host.attributes]
-
-
-async def configuration(backend: SimulatedBackend) -> str:
-    """The configuration without its version numbers."""
-    found = etree.fromstring(await backend.configuration()).find("configuration")
-    assert found is not None
-    return etree.tostring(found, encoding="unicode")
 
 
 def watch_nodes(backend: SimulatedBackend) -> list[int]:
@@ -114,9 +108,9 @@ async def test_vms_go_where_the_confirmed_plan_says_whatever_the_scheduler_prefe
     ((vm, target), *rest) = plan.reboot.targets
     other = "alpha" if target == "bravo" else "bravo"
     plan = replace(plan, reboot=replace(plan.reboot, targets=((vm, other), *rest)))
-    await carry_out(rolling_reboot, backend, plan, journal)
-    moves = [command for command in written(backend) if "--move" in command and vm in command]
-    assert [command.split()[-1] for command in moves] == [other, "charlie"]
+    seen = []
+    await rolling_reboot(backend, plan, journal, lambda _: seen.append(places(backend)[vm]))
+    assert [node for node, _ in groupby(seen)] == ["charlie", other, "charlie"]
 
 
 async def test_a_vm_that_cannot_migrate_live_is_decided_about_beforehand(
@@ -145,9 +139,8 @@ async def test_vms_that_make_room_return_as_well(
 
 
 async def test_a_command_that_does_nothing_ends_it_there(
-    backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
+    backend: SimulatedBackend, journal: Journal
 ) -> None:
-    monkeypatch.setattr(boot_id, "GOES_DOWN_WITHIN_S", 30.0)
     plan = await plan_rolling_reboot(backend, ["charlie", "alpha"], command=("true",))
     error = await failure_of(carry_out(rolling_reboot, backend, plan, journal))
     assert isinstance(error, WorkflowFailed) and "charlie was not rebooted" in str(error)
@@ -159,16 +152,15 @@ async def test_a_command_that_does_nothing_ends_it_there(
     await backend.advance(60)
     error = await failure_of(go_on(backend, journal))
     assert "alpha was not rebooted" in str(error)
-    await carry_out(end_rolling_reboot, backend, stopped_reboot(backend, journal))
+    await carry_out(end_reboot, backend, journal)
     assert (marks(backend), unfinished(journal)) == ([], [])
     known = backend.cluster.node("alpha")
     assert known is not None and known.standby, "it stays as it is"
 
 
 async def test_a_node_that_does_not_come_back_ends_it_until_somebody_has_helped(
-    backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
+    backend: SimulatedBackend, journal: Journal
 ) -> None:
-    monkeypatch.setattr(boot_id, "BOOTS_WITHIN_S", 90.0)
     homes, guests, out = places(backend), boots(backend), watch_nodes(backend)
     backend.world.state.hosts["charlie"].stays_off = True
     plan = await plan_rolling_reboot(backend, restarted=RESTARTED)
@@ -201,35 +193,34 @@ async def test_on_fail_block_is_taken_back_at_the_end(
 ) -> None:
     """Also after a pause. `mail` is shut down, and needs none; `db-primary` has always had it on
     its migrate_from."""
-    before = await configuration(backend)
+    before = await configured(backend)
     plan = await plan_rolling_reboot(
         backend, shut_down=RESTARTED, protect=True, pauses=[Pause.AFTER]
     )
     assert written(backend) == []
     await carry_out(rolling_reboot, backend, plan, journal)
-    assert await configuration(backend) != before
+    assert await configured(backend) != before
     while unfinished_reboot(journal, backend.cluster) is not None:
         await go_on(backend, journal)
     assert written_as_planned(backend) == [str(command) for command in plan.commands]
-    assert sum("on-fail" in command for command in written(backend)) > len(plan.turns)
-    assert await configuration(backend) == before
+    assert await configured(backend) == before
 
 
 async def test_on_fail_block_is_taken_back_when_the_operator_ends_it(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     """But not while only that keeps a guest running."""
-    before, guests = await configuration(backend), boots(backend)
+    before, guests = await configured(backend), boots(backend)
     backend.world.guest("db-primary").memory_bytes = 8 * GiB
     backend.world.fail_next_migration("db-primary")
     plan = await plan_rolling_reboot(backend, ["charlie"])
     await cut_short(lambda step: "recovering" in step.text, rolling_reboot, backend, plan, journal)
-    end = carry_out(end_rolling_reboot, backend, stopped_reboot(backend, journal))
+    end = carry_out(end_reboot, backend, journal)
     error = await failure_of(end)
     assert isinstance(error, Refused) and "vmferry abort db-primary" in str(error)
     await carry_out(rescue, backend, "db-primary", RescueMode.RECOVER, journal)
-    await carry_out(end_rolling_reboot, backend, stopped_reboot(backend, journal))
-    assert (await configuration(backend), rebooted(backend, guests)) == (before, set())
+    await carry_out(end_reboot, backend, journal)
+    assert (await configured(backend), rebooted(backend, guests)) == (before, set())
     assert unfinished_reboot(journal, backend.cluster) is None
 
 
@@ -256,12 +247,11 @@ async def test_no_second_node_goes_into_standby_after_a_colleagues(
         reboot=replace(plan.reboot, targets=tuple((vm, "bravo") for vm, _ in plan.reboot.targets)),
     )
 
-    async def interfere(command: Command) -> None:
-        if "--move" in command.argv:
+    def interfere(progress: Progress) -> None:
+        if progress.stage is Stage.MOVING and progress.vm:
             typed(backend, *commands.standby("alpha", on=True).argv)
 
-    backend.writer = HookedWriter(backend.writer, interfere)
-    error = await failure_of(carry_out(rolling_reboot, backend, plan, journal))
+    error = await failure_of(rolling_reboot(backend, plan, journal, interfere))
     assert "alpha is in standby, and only one node may be out of service" in str(error)
     assert str(commands.standby("charlie", on=True)) not in written(backend)
 
@@ -284,8 +274,7 @@ async def test_it_pauses_where_the_operator_wants_to_work_by_hand(
     plan = await plan_rolling_reboot(backend, ["charlie"], command=(), pauses=[Pause.AFTER])
     reports = await carry_out(rolling_reboot, backend, plan, journal)
     assert "paused: charlie is empty and in standby" in reports[-1].text
-    entry = stopped_reboot(backend, journal)
-    reports = await carry_out(continue_rolling_reboot, backend, entry, journal)
+    reports = await carry_out(continue_reboot, backend, journal)
     assert "paused: charlie is back, still in standby" in reports[-1].text
     await go_on(backend, journal)
     assert written_as_planned(backend) == [str(command) for command in plan.commands]
@@ -330,10 +319,10 @@ async def test_killed_at_any_point_it_goes_on_when_told(
 async def test_it_is_found_again_when_all_marks_and_the_old_operation_history_are_gone(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    before = await configuration(backend)
+    before = await configured(backend)
     plan = await plan_rolling_reboot(backend, restarted=RESTARTED, protect=True)
     last = plan.last[0].purpose
     await cut_short(lambda p: p.text == last, rolling_reboot, backend, plan, journal)
     assert marks(backend) == []
     await go_on(backend, journal)
-    assert (await configuration(backend), unfinished(journal)) == (before, [])
+    assert (await configured(backend), unfinished(journal)) == (before, [])

@@ -35,12 +35,12 @@ from backends.operations.core.proposal import Context
 from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.fence_test import plan_fence_test
 from backends.operations.reboot.plan import plan_rolling_reboot
-from backends.operations.reboot.run import rolling_reboot
 from backends.pacemaker.quorum import parse_votes
+from support.operations.acts import go_on, rolling_reboot
 from support.operations.scene import living
 from support.pacemaker.cibs import SAMPLES, nvpairs, vm
 from support.storage.replicas import with_one_disk
-from support.workflow_helpers import carry_out, go_on, written
+from support.workflow_helpers import carry_out, confirm_and_run, written
 
 
 class SmallCluster(SimulatedBackend):
@@ -319,7 +319,7 @@ async def test_an_evacuation_says_before_and_afterwards_that_the_node_must_stay_
     backend.count_votes_as("device-gone")
     proposal = await propose_evacuation(Context(backend, journal), "alpha")
     assert any(text.startswith("do not reboot alpha") for text in proposal.warnings)
-    assert "do not reboot alpha" in (await carry_out(proposal.run, proposal))[-1].text
+    assert "do not reboot alpha" in (await confirm_and_run(proposal))[-1].text
 
 
 @pytest.mark.parametrize(("disk", "resyncs"), [("Diskless", False), ("Inconsistent", True)])

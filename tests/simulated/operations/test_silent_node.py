@@ -9,10 +9,12 @@ from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.errors import Refused
 from backends.model.plan import VerdictKind
-from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.core.proposal import Context
+from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
+from support.operations.acts import evacuate, planned_move
 from support.operations.scene import calm, place
-from support.workflow_helpers import carry_out, evacuate, failure_of, migrate, written
+from support.workflow_helpers import carry_out, confirm_and_run, failure_of, written
 
 
 def silence(backend: SimulatedBackend, for_s: float) -> None:
@@ -22,22 +24,19 @@ def silence(backend: SimulatedBackend, for_s: float) -> None:
 
 async def test_an_evacuation_that_begins_in_that_moment_waits(journal: Journal) -> None:
     async with calm() as backend:
-        plan = await plan_evacuation(backend, "alpha")
+        proposal = await propose_evacuation(Context(backend, journal), "alpha")
         silence(backend, 0.5)
         await backend.refresh()
         assert backend.cluster.stale_pacemaker()
-        way = EvacuationWay.VM_BY_VM
-        await carry_out(evacuate, backend, plan, way, journal, allow_reboot=True)
-        assert str(commands.standby("alpha", on=True)) in written(backend)
+        await confirm_and_run(proposal)
+        assert backend.world.state.hosts["alpha"].standby
 
 
 async def test_where_nobody_speaks_for_long_it_is_refused(journal: Journal) -> None:
     async with calm() as backend:
-        plan = await plan_evacuation(backend, "alpha")
-        silence(backend, 3600.0)
+        silence(backend, 120.0)
         await backend.refresh()
-        way = EvacuationWay.VM_BY_VM
-        run = carry_out(evacuate, backend, plan, way, journal, allow_reboot=True)
+        run = carry_out(evacuate, backend, "alpha", EvacuationWay.VM_BY_VM, journal)
         error = await failure_of(run)
         assert isinstance(error, Refused) and "Pacemaker does not answer on any node" in str(error)
         assert written(backend) == []
@@ -63,14 +62,14 @@ async def test_a_migration_that_began_while_a_move_was_judged_is_waited_for(
 ) -> None:
     """No constraint is touched while anything is in flight, also by whoever takes over."""
     async with calm() as backend:
-        plan = await backend.plan(["gitlab"], "bravo")
+        plan = await planned_move(backend, "gitlab", "bravo", journal)
         for command in (
             commands.set_maintenance("legacy-erp"),
             commands.restore_maintenance("legacy-erp", None),
         ):
             assert backend.world.execute(command.argv).exit_status == 0
         await backend.refresh()
-        assert plan.verdict.version != backend.cluster.version
+        assert plan.version != backend.cluster.version
         silence(backend, 0.5)
         await backend.refresh()
 
@@ -79,7 +78,7 @@ async def test_a_migration_that_began_while_a_move_was_judged_is_waited_for(
 
         asyncio.get_running_loop().call_later(0.45, somebody_moves)
         first = asyncio.create_task(in_flight_at_the_first_write(backend))
-        await carry_out(migrate, backend, plan, journal)
+        await confirm_and_run(plan)
         assert place(backend, "gitlab") == "bravo" and place(backend, "web1") == "charlie"
         assert "web1" not in await first
 

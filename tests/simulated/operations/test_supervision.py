@@ -4,37 +4,33 @@ from __future__ import annotations
 
 import asyncio
 import re
-import time
-from contextlib import suppress
 
 import pytest
-from lxml import etree
 
-from backends.aio.race import cancel
-from backends.clusters.simulated import SimulatedBackend
-from backends.journal.store import Intent
 from backends.model import commands
+from backends.model.change import ChangeKind
 from backends.model.cluster import VMState
-from backends.model.errors import NotPermitted, WorkflowFailed
+from backends.model.errors import NotPermitted
 from backends.model.migration import MigrationPolicy
 from backends.model.plan import VerdictKind
+from backends.operations.change.proposal import propose_change
+from backends.operations.change.rules import plan_change
 from backends.operations.core.completion import with_report
 from backends.operations.core.proposal import Consent, Context
-from backends.operations.core.protection import protections
-from backends.operations.core.safeguards import plan_safeguards
 from backends.operations.evacuation.plan import plan_evacuation
+from backends.operations.evacuation.proposal import propose_evacuation
+from backends.operations.evacuation.rules import EvacuationWay
 from backends.operations.move.proposal import propose_move
-from backends.operations.rescue.supervision import supervise
-from backends.operations.resume import find_interrupted, resume
-from backends.operations.runner import run_proposal
+from backends.operations.runner import run_proposal, safe_path
+from support.operations.acts import confirm, move, next_start, planned_move
+from support.operations.scene import calm, configured, running_on, typed
 from support.workflow_helpers import (
     carry_out,
+    confirm_and_run,
     cut_short,
     failure_of,
     found,
     is_copying,
-    migrate,
-    migrate_supervised,
     unfinished,
     written,
     written_as_planned,
@@ -46,17 +42,8 @@ VM, SOURCE, TARGET = "web1", "alpha", "bravo"
 
 @pytest.fixture
 async def backend():
-    """Simulated time passes in steps that leave room for an abort, also on a busy machine."""
-    async with SimulatedBackend(speed=0, scenario="calm") as simulated:
-        clock = asyncio.create_task(run_clock(simulated))
+    async with calm() as simulated:
         yield simulated
-        await cancel(clock)
-
-
-async def run_clock(backend):
-    while True:
-        await backend.advance(0.25)
-        await asyncio.sleep(0.002)
 
 
 class Scene:
@@ -75,25 +62,17 @@ class Scene:
         self.guest.started_with = self.guest.parameters
         self.backend.world.state.touch(self.guest)
         await self.backend.refresh()
-        self.before = await self.configuration()
+        self.before = await configured(self.backend)
 
-    async def configuration(self):
-        cib = etree.fromstring(await self.backend.configuration())
-        return etree.tostring(cib.find("configuration"), pretty_print=True).decode()
-
-    async def plan(self, first=(), **policy):
-        self.move = await self.backend.plan([VM], TARGET)
-        actions = self.move.verdict.actions
-        self.safeguards = await plan_safeguards(
-            self.backend, self.journal, actions, MigrationPolicy(**policy), first
+    async def plan(self, for_good=False, **policy):
+        how = MigrationPolicy(**policy)
+        self.proposal = await planned_move(
+            self.backend, VM, TARGET, self.journal, how, protect=for_good
         )
-        return self.safeguards
+        return self.proposal.safeguards
 
     async def run(self):
-        reports = []
-        async with supervise(self.backend, self.journal, self.safeguards, reports.append):
-            await migrate(self.backend, self.move, self.journal, reports.append)
-        return reports
+        return await confirm_and_run(self.proposal)
 
     def get_busy(self, working_set_mib):
         self.guest.dirty_rate_bytes_per_s = 200 * MiB
@@ -105,7 +84,7 @@ class Scene:
     async def check(self, node):
         vm = found(self.backend, VM)
         assert (vm.state, vm.nodes, self.guest.boots) == (VMState.RUNNING, (node,), 1)
-        assert await self.configuration() == self.before
+        assert await configured(self.backend) == self.before
         assert not unfinished(self.journal)
 
 
@@ -120,12 +99,12 @@ async def test_a_move_sends_what_was_shown_and_its_result_sharpens_the_next_fore
     arrival = (await scene.run())[-1]
     await scene.check(TARGET)
     sent = written_as_planned(scene.backend)
-    assert sent == [*map(str, (*shown.before, *scene.move.commands, *shown.after))]
+    assert sent == [*map(str, scene.proposal.commands)]
     assert re.match(r"web1 is on bravo: \d+ s, [\d.]+ [MG]iB, paused \d+ ms", arrival.text)
     least_s, most_s = shown.forecasts[0].duration_s
     assert least_s <= arrival.result.duration_s <= most_s
-    back = (await scene.backend.plan([VM], SOURCE)).verdict.actions
-    [forecast] = (await plan_safeguards(scene.backend, scene.journal, back)).forecasts
+    back = await planned_move(scene.backend, VM, SOURCE, scene.journal)
+    [forecast] = back.safeguards.forecasts
     assert least_s < forecast.duration_s[0] <= arrival.result.duration_s
 
 
@@ -139,7 +118,7 @@ async def test_after_a_failure_the_guest_runs_on_and_is_managed(scene, task, nod
 
 async def test_without_protection_a_failure_restarts_the_guest(scene):
     await scene.given(fails_next="migrate_to")
-    assert not (await scene.plan(protect=False)).before
+    await scene.plan(protect=False)
     assert "restarted" in str(await failure_of(scene.run()))
 
 
@@ -153,7 +132,7 @@ async def test_a_vm_without_operations_gets_the_time_that_it_needs(scene):
 
 async def test_permanent_protection_stays_and_the_tuning_goes(scene):
     await scene.given(migrate_to_timeout_s=None)
-    await scene.plan(first=protections([found(scene.backend, VM)]))
+    await scene.plan(for_good=True)
     await scene.run()
     vm = found(scene.backend, VM)
     assert vm.blocks_on_failure and vm.migrate_to_timeout_s == 20
@@ -164,7 +143,7 @@ async def test_a_busy_guest_is_slowed_down_within_the_limit_of_the_site(scene):
     scene.get_busy(300)
     shown = await scene.plan()
     assert "will not finish" in shown.warnings[0]
-    assert '"--abort-on-error --auto-converge"' in str(shown.before[0])
+    assert "--abort-on-error --auto-converge" in " ".join(map(str, scene.proposal.commands))
     copies = [each.migration for each in await scene.run() if each.migration]
     assert any(each.throttle_percent for each in copies)
     assert max(each.rate_bytes_per_s or 0 for each in copies) == 100 * MiB
@@ -196,43 +175,45 @@ async def test_a_small_budget_also_lowers_the_pause(scene, own):
     await scene.check(TARGET)
 
 
-STANDBY = commands.standby(SOURCE, on=True)
-
-
-@pytest.mark.parametrize(
-    ("cause", "is_ours"), [(commands.ban(VM, SOURCE), True), (STANDBY, True), (STANDBY, False)]
-)
-async def test_what_forces_a_failed_vm_away_is_taken_back_only_if_it_is_ours(scene, cause, is_ours):
-    backend, journal = scene.backend, scene.journal
-    await scene.given(snapshots=("refused every time",))
-    safeguards = await plan_safeguards(backend, journal, await backend.simulate([cause]))
-    with pytest.raises(WorkflowFailed, match="to keep it there" if is_ours else "stays blocked"):
-        async with supervise(backend, journal, safeguards, lambda _: None):
-            if is_ours:
-                intent = Intent("ban", backend.cluster.name, VM, SOURCE, None, False, time.time())
-                entry = journal.create_entry(intent)
-                entry.note("changing", cause.purpose, command=str(cause))
-                entry.close("done")
-            await backend.writer.send(cause)
-    if is_ours:
-        await scene.check(SOURCE)
+@pytest.mark.parametrize("cause", ["ban", "standby"])
+async def test_what_forces_a_failed_vm_away_is_taken_back_if_it_is_ours(scene, cause):
+    backend, context = scene.backend, Context(scene.backend, scene.journal)
+    for name in running_on(backend, SOURCE) - {VM}:
+        typed(backend, *commands.set_meta(name, "target-role", "Stopped").argv)
+    await backend.advance(60)
+    await scene.given()
+    if cause == "ban":
+        proposal = await propose_change(context, plan_change(backend.cluster, ChangeKind.BAN, VM))
     else:
-        await backend.advance(20)
-        assert (found(backend, VM).state, scene.guest.boots) == (VMState.BLOCKED, 1)
-        assert unfinished(journal) == ["supervise"]
+        proposal = await propose_evacuation(context, SOURCE, EvacuationWay.STANDBY)
+    scene.guest.fails_next = "migrate_to"
+    assert "to keep it there" in str(await failure_of(confirm_and_run(proposal)))
+    await scene.check(SOURCE)
+
+
+async def test_a_colleagues_standby_that_forces_a_failed_vm_away_stays(scene):
+    backend = scene.backend
+    await scene.given(fails_next="migrate_to")
+    await scene.plan()
+
+    def colleague(progress):
+        if is_copying(progress) and not backend.world.state.hosts[SOURCE].standby:
+            typed(backend, *commands.standby(SOURCE, on=True).argv)
+
+    assert "stays blocked" in str(await failure_of(confirm(scene.proposal, colleague)))
+    await backend.advance(20)
+    assert (found(backend, VM).state, scene.guest.boots) == (VMState.BLOCKED, 1)
+    assert backend.world.state.hosts[SOURCE].standby and unfinished(scene.journal)
 
 
 async def test_the_next_start_recovers_what_has_timed_out_without_vmferry(scene):
     backend, journal = scene.backend, scene.journal
     await scene.given(migrate_to_timeout_s=60)
-    plan = await backend.plan([VM], TARGET)
-    await cut_short(is_copying, migrate_supervised, backend, plan, journal)
+    await cut_short(is_copying, move, backend, VM, TARGET, journal)
     scene.get_busy(200)
     await backend.advance(70)
     assert found(backend, VM).state is VMState.BLOCKED
-    for entry in find_interrupted(backend, journal).entries:
-        with suppress(WorkflowFailed):
-            await carry_out(resume, backend, entry)
+    await next_start(backend, journal)
     await scene.check(SOURCE)
 
 
@@ -272,10 +253,12 @@ async def test_a_timeout_that_the_doctor_finds_too_short_is_no_obstacle(scene):
 
 
 async def test_a_move_does_not_rely_on_the_protection_of_an_earlier_one(scene):
-    await scene.given(fails_next="migrate_to")
-    async with supervise(scene.backend, scene.journal, await scene.plan(), lambda _: None):
+    await scene.given()
+    await scene.plan()
+    async with safe_path(scene.proposal, Consent(), lambda _: None):
+        scene.guest.fails_next = "migrate_to"
         later = asyncio.create_task(failure_of(scene.run()))
         await scene.backend.advance(5)
-        assert not any("--move" in each for each in written(scene.backend))
+        assert not found(scene.backend, VM).constraints
     assert "keeps running on alpha" in str(await later)
     await scene.check(SOURCE)

@@ -4,17 +4,16 @@ from __future__ import annotations
 
 import pytest
 
-from backends.analysis.moves.queue import Move
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.change import ChangeKind
 from backends.model.cluster import VMState
 from backends.operations.core.proposal import Context
-from backends.operations.move.queue import MoveQueue
 from backends.operations.undo import past_actions, propose_undo
 from simulated.operations.test_changes import make
-from support.operations.scene import boots, calm, rebooted
-from support.workflow_helpers import carry_out, confirm_and_run, found, migrate
+from support.operations.acts import move
+from support.operations.scene import boots, calm, configured, rebooted
+from support.workflow_helpers import carry_out, confirm_and_run, found
 
 
 async def undo(backend: Backend, journal: Journal) -> None:
@@ -40,10 +39,10 @@ async def test_the_values_from_before_are_restored(
     kind: ChangeKind, name: str, journal: Journal
 ) -> None:
     async with calm() as backend:
-        before, homes = await backend.configuration(), places(backend)
+        before, homes = await configured(backend), places(backend)
         await make(backend, kind, name, journal)
         await undo(backend, journal)
-        assert configured(await backend.configuration()) == configured(before)
+        assert await configured(backend) == before
         if places(backend) != homes:
             await undo(backend, journal)
         assert places(backend) == homes
@@ -58,8 +57,7 @@ async def test_vms_that_were_moved_together_move_back_together(journal: Journal)
     async with calm() as backend:
         before, homes = boots(backend), places(backend)
         assert len({homes["web1"], homes["web2"], "charlie"}) == 3
-        moves = [Move("web1", "charlie"), Move("web2", "charlie")]
-        await carry_out(MoveQueue(backend, journal, moves).run)
+        await carry_out(move, backend, ["web1", "web2"], "charlie", journal)
         [past] = past_actions(journal, backend.cluster)
         assert past.what == "moving web1 and web2 to charlie"
         await undo(backend, journal)
@@ -75,10 +73,6 @@ async def test_actions_of_the_same_second_are_listed_in_their_order(journal: Jou
         assert [each.change.vm for each in past_actions(journal, backend.cluster)] == names[::-1]
 
 
-def configured(cib: bytes) -> bytes:
-    return cib[cib.index(b"<configuration") : cib.index(b"</configuration")]
-
-
 async def test_a_reboot_cannot_be_undone_and_says_why(journal: Journal) -> None:
     async with calm() as backend:
         await make(backend, ChangeKind.RESTART, "web1", journal)
@@ -90,7 +84,7 @@ async def test_a_reboot_cannot_be_undone_and_says_why(journal: Journal) -> None:
 async def test_a_move_is_taken_back_by_another_one(journal: Journal) -> None:
     async with calm() as backend:
         before = boots(backend)
-        await carry_out(migrate, backend, await backend.plan(["web1"], "bravo"), journal)
+        await carry_out(move, backend, "web1", "bravo", journal)
         [past] = past_actions(journal, backend.cluster)
         assert (*past.moves, past.command) == (("web1", "alpha"), "vmferry migrate web1 alpha")
         assert rebooted(backend, before) == set()
@@ -112,7 +106,7 @@ async def test_a_ban_that_a_move_has_removed_is_set_again(journal: Journal) -> N
     async with calm() as backend:
         await make(backend, ChangeKind.BAN, "web1", journal, node="charlie", lifetime_s=86400)
         before = found(backend, "web1").constraints
-        await carry_out(migrate, backend, await backend.plan(["web1"], "bravo"), journal)
+        await carry_out(move, backend, "web1", "bravo", journal)
         await undo(backend, journal)
         await undo(backend, journal)
         assert found(backend, "web1").constraints == before

@@ -6,12 +6,15 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 
+from lxml import etree
+
 from backends.aio.race import cancel
 from backends.backend import CommandResult, Writer
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.world import TICK_S
 from backends.model.cluster import VMState
 from backends.model.plan import Command
+from support.virtual_clock import VirtualLoop
 from support.workflow_helpers import found
 
 
@@ -19,10 +22,12 @@ from support.workflow_helpers import found
 async def living(cluster: SimulatedBackend) -> AsyncIterator[SimulatedBackend]:
     """Connected to a cluster whose time flies, but no step of it is left out."""
 
+    step_s = TICK_S if isinstance(asyncio.get_running_loop(), VirtualLoop) else 0.002
+
     async def let_time_pass() -> None:
         while True:
             await cluster.advance(TICK_S)
-            await asyncio.sleep(0.002)
+            await asyncio.sleep(step_s)
 
     async with cluster:
         time = asyncio.create_task(let_time_pass())
@@ -76,6 +81,12 @@ def left_behind(backend: SimulatedBackend) -> list[str]:
         *(failure.resource for failure in cluster.failures),
         *(vm.id for vm in cluster.vms if vm.maintenance or vm.state is VMState.MIGRATING),
     ]
+
+
+async def configured(backend: SimulatedBackend) -> str:
+    """The configuration without its version numbers."""
+    cib = etree.fromstring(await backend.configuration())
+    return etree.tostring(cib.find("configuration"), pretty_print=True, encoding="unicode")
 
 
 def typed(backend: SimulatedBackend, *words: str) -> None:

@@ -1,0 +1,178 @@
+"""Each operation as a front end carries it out: proposed, confirmed as shown, and run.
+
+They take `report`, so they fit `carry_out` and `cut_short`. A test that changes the cluster between
+plan and confirmation proposes by itself, and uses `confirm`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+from backends.backend import Backend
+from backends.journal.store import Journal
+from backends.model.change import Change
+from backends.model.errors import WorkflowFailed
+from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
+from backends.operations.change.proposal import propose_change
+from backends.operations.core.completion import advise
+from backends.operations.core.proposal import AnyProposal, Context
+from backends.operations.core.steps import ProgressCallback
+from backends.operations.evacuation.proposal import propose_evacuation
+from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.fence_test import propose_fence_test
+from backends.operations.fixes.proposal import propose_fixes
+from backends.operations.fixes.rules import VmFix
+from backends.operations.move.clear import propose_clear
+from backends.operations.move.proposal import MoveOptions, MoveProposal, moves_of, propose_move
+from backends.operations.move.queue import MoveQueue
+from backends.operations.reboot.proposal import propose_end, propose_reboot, propose_rest
+from backends.operations.reboot.rules import RollingRebootPlan
+from backends.operations.rescue.proposal import propose_rescue
+from backends.operations.rescue.steps import RescueMode
+from backends.operations.resume import describe, find_interrupted, resume
+from backends.operations.runner import run_proposal, safe_path
+from backends.operations.unstandby import propose_unstandby
+
+UNPROTECTED = MigrationPolicy(protect=False)
+
+
+async def confirm(proposal: AnyProposal, report: ProgressCallback) -> None:
+    await run_proposal(proposal, proposal.full_consent, report)
+
+
+def sparing(proposal: AnyProposal) -> AnyProposal:
+    """The part of it that stops no guest."""
+    return proposal.fallback or proposal
+
+
+async def planned_move(
+    backend: Backend,
+    vms: str | Sequence[str],
+    node: str,
+    journal: Journal,
+    policy: MigrationPolicy = DEFAULT_POLICY,
+    **options: bool,
+) -> MoveProposal:
+    context, names = (
+        Context(backend, journal, policy=policy),
+        [vms] if isinstance(vms, str) else vms,
+    )
+    return await propose_move(context, names, node, MoveOptions(**options))
+
+
+async def move(
+    backend: Backend,
+    vms: str | Sequence[str],
+    node: str,
+    journal: Journal,
+    report: ProgressCallback,
+    policy: MigrationPolicy = DEFAULT_POLICY,
+    **options: bool,
+) -> None:
+    await confirm(await planned_move(backend, vms, node, journal, policy, **options), report)
+
+
+def queue_of(first: MoveProposal, *more: MoveProposal) -> MoveQueue:
+    """As the board makes it, of moves that were confirmed one after the other."""
+    context = first.context
+    queue = MoveQueue(
+        context.backend,
+        context.journal,
+        moves_of(first),
+        advised=partial(advise, context),
+        path=partial(safe_path, first, first.full_consent),
+    )
+    for proposal in more:
+        enqueue(queue, proposal)
+    return queue
+
+
+def enqueue(queue: MoveQueue, proposal: MoveProposal) -> None:
+    queue.add(moves_of(proposal), partial(safe_path, proposal, proposal.full_consent))
+
+
+async def evacuate(
+    backend: Backend,
+    node: str,
+    way: EvacuationWay,
+    journal: Journal,
+    report: ProgressCallback,
+    *,
+    allow_reboot: bool = False,
+) -> None:
+    proposal = await propose_evacuation(Context(backend, journal), node, way)
+    await confirm(proposal if allow_reboot else sparing(proposal), report)
+
+
+async def end_standby(
+    backend: Backend, node: str, journal: Journal, report: ProgressCallback
+) -> None:
+    await confirm(await propose_unstandby(Context(backend, journal), node), report)
+
+
+async def clear(backend: Backend, vm: str, journal: Journal, report: ProgressCallback) -> None:
+    await confirm(await propose_clear(Context(backend, journal), vm), report)
+
+
+async def rescue(
+    backend: Backend, vm: str, mode: RescueMode, journal: Journal, report: ProgressCallback
+) -> None:
+    await confirm(await propose_rescue(Context(backend, journal), vm, mode), report)
+
+
+async def make_change(
+    backend: Backend, change: Change | str, journal: Journal, report: ProgressCallback
+) -> None:
+    await confirm(await propose_change(Context(backend, journal), change), report)
+
+
+async def apply_fix(
+    backend: Backend,
+    fix: VmFix,
+    journal: Journal,
+    report: ProgressCallback,
+    *,
+    allow_reboot: bool = False,
+) -> None:
+    """Without `allow_reboot`, one that would stop the guest waits for its next stop."""
+    proposal = await propose_fixes(Context(backend, journal), [fix])
+    await confirm(proposal if allow_reboot else sparing(proposal), report)
+
+
+async def prove_fencing(
+    backend: Backend, node: str, journal: Journal, report: ProgressCallback
+) -> None:
+    await confirm(await propose_fence_test(Context(backend, journal), node), report)
+
+
+async def rolling_reboot(
+    backend: Backend, plan: RollingRebootPlan, journal: Journal, report: ProgressCallback
+) -> None:
+    await confirm(await propose_reboot(Context(backend, journal), plan), report)
+
+
+async def continue_reboot(backend: Backend, journal: Journal, report: ProgressCallback) -> None:
+    await confirm(await propose_rest(Context(backend, journal), accept_problems=False), report)
+
+
+async def end_reboot(backend: Backend, journal: Journal, report: ProgressCallback) -> None:
+    await confirm(await propose_end(Context(backend, journal)), report)
+
+
+async def next_start(backend: Backend, journal: Journal) -> list[str]:
+    """Finish what earlier runs have left. Returns all that is said of it, failures as well."""
+    said: list[str] = []
+    for entry in find_interrupted(backend, journal).entries:
+        said.append(describe(entry.intent))
+        try:
+            await resume(backend, entry, lambda progress: said.append(progress.text))
+        except WorkflowFailed as error:
+            said.append(str(error))
+    return said
+
+
+async def go_on(backend: Backend, journal: Journal) -> None:
+    """As after a new start: first what the last run has left, then the rolling reboot."""
+    await next_start(backend, journal)
+    await continue_reboot(backend, journal, lambda _: None)
