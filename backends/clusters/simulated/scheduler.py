@@ -206,7 +206,7 @@ def _best(
     targets: Mapping[str, str | None],
     usage: _NodeUsage,
 ) -> str | None:
-    if has_to_stop(state, guest) or any(targets.get(vm) is None for vm in guest.after):
+    if has_to_stop(state, guest) or any(_is_unrunnable(state, targets, vm) for vm in guest.after):
         usage.move(guest, here, None)
         return None
     own = scores.get(guest.id, {})
@@ -235,6 +235,12 @@ def _best(
     best = next(filter(may_run, nodes), None)
     usage.move(guest, here, best)
     return best
+
+
+def _is_unrunnable(state: State, targets: Mapping[str, str | None], vm: str) -> bool:
+    """A blocked VM cannot be recovered, so Pacemaker stops what is ordered after it."""
+    first = state.guests[vm]
+    return targets.get(vm) is None or (first.blocked and not first.maintenance)
 
 
 def _action(state: State, guest: Guest, here: str | None, there: str | None) -> Action | None:

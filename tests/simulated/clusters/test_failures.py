@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated import SimulatedBackend, World
 from backends.model.cluster import VMState
 from backends.model.plan import Plan
 from backends.operations.evacuation.plan import plan_evacuation
@@ -82,3 +82,16 @@ async def test_after_a_failed_stop_the_vm_is_restarted_only_once_its_source_is_f
             if backend.cluster.vm("web1").state == "starting":
                 unclean.append(backend.cluster.node("alpha").unclean)
         assert unclean and not any(unclean)
+
+
+def test_what_is_ordered_after_a_blocked_vm_is_stopped_unless_it_is_held() -> None:
+    world = World.of(3, 12)
+    world.guest("web1").on_fail = "block"
+    for name in ("web2", "monitoring"):
+        world.guest(name).after = ("web1",)
+    world.guest("monitoring").maintenance = True
+    world.fail_next_migration("web1")
+    world.execute(("crm_resource", "--move", "--resource", "web1", "--node", "bravo"))
+    world.advance(60)
+    running = {name for name in ("web1", "web2", "monitoring") if world.guest(name).host}
+    assert running == {"web1", "monitoring"}
