@@ -19,11 +19,12 @@ python = $(shell for each in python$(1) $(HOME)/.pyenv/versions/$(1).*/bin/pytho
 # Compiled once, as where pip has installed it, and not at each start.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: help demo test test-system test-lab test-search prepare check format lab lab-down machines test-machines record bench screenshots man dist pythons update clean
+.PHONY: help demo test test-simulation test-system test-lab test-search prepare check format lab lab-down machines test-machines record bench screenshots man dist pythons update clean
 
 help:
 	@echo 'make demo         the board on a simulated cluster'
 	@echo 'make test         the tests that need no cluster and no root'
+	@echo 'make test-simulation  every operation, disturbed at every moment; SEEDS=1-1000, REPLAY='
 	@echo 'make test-system  the tests with sshd, terminals and the tools of Pacemaker (root)'
 	@echo 'make test-lab     the tests on a real cluster made of namespaces (root);'
 	@echo '                  SUITE= one of: $(SUITES);'
@@ -53,7 +54,11 @@ PYTEST := $(BIN)/pytest -n $(JOBS) --dist loadfile --no-loadscope-reorder --dura
 
 test: $(STAMP)
 	VMFERRY_TEST_PATIENCE=$${VMFERRY_TEST_PATIENCE:-60} \
-	  $(PYTEST) -m 'not lab' tests/unit tests/simulated tests/contract
+	  $(PYTEST) -m 'not lab' tests/unit tests/simulated tests/simulation tests/contract
+
+test-simulation: $(STAMP)
+	@PYTHONPATH=tests $(BIN)/python -m simulation --jobs $$(nproc) \
+	  $(if $(SEEDS),--seeds $(SEEDS)) $(if $(REPLAY),--replay '$(REPLAY)') $(SIMULATION)
 
 test-system: $(STAMP)
 	$(PYTEST) --prepare -m 'not variant' tests/system

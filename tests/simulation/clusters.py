@@ -1,0 +1,97 @@
+"""Small clusters from a seed. Seed 0 is the one on which every single disturbance is tried."""
+
+from __future__ import annotations
+
+import random
+from typing import NamedTuple
+
+from backends.clusters.simulated import World
+from backends.clusters.simulated.generator import generate
+from backends.clusters.simulated.state import MiB, State
+from backends.doctor.checks.storage import drbd
+from backends.doctor.checks.storage.disks import PLACES
+from support.storage import replicas
+from support.storage.cases import domain, places
+
+VM, DEPENDENT, OTHER, NEIGHBOUR, STOPPED = NAMES = ("web1", "app1", "db", "web2", "spare")
+"""`VM` is the one that operations are about. Its disk is on DRBD."""
+_LINK = 100 * MiB
+_SETTLED_S = 600.0
+
+
+class Roles(NamedTuple):
+    """The names that a command line may use."""
+
+    vm: str
+    source: str
+    target: str
+    third: str
+    """The target again, in a cluster of two."""
+    other: str = OTHER
+    stopped: str = STOPPED
+
+
+def build(seed: int, now: float) -> tuple[World, Roles]:
+    chance = random.Random(seed)
+    state = generate(chance.choice((2, 3, 3, 4)) if seed else 3, 5, seed, now - _SETTLED_S, NAMES)
+    for host in state.hosts.values():
+        host.bandwidth_bytes_per_s = _LINK
+    for guest in state.guests.values():
+        guest.memory_bytes, guest.working_set_bytes = 256 * MiB, 64 * MiB
+        guest.dirty_rate_bytes_per_s, guest.group, guest.companions = 2 * MiB, None, ()
+    if seed:
+        _draw_traits(state, chance)
+    else:
+        state.guests[DEPENDENT].after = (VM,)
+        state.guests[VM].migrate_to_timeout_s = None
+    connect_replicas(state)
+    world = World(state)
+    by_hand(world, f"crm_resource -r {STOPPED} -m -p target-role -v Stopped")
+    world.live_through(iter([_SETTLED_S]))
+    source = state.guests[VM].host or "alpha"
+    others = [name for name in state.hosts if name != source]
+    return world, Roles(VM, source, others[0], others[-1])
+
+
+def _draw_traits(state: State, chance: random.Random) -> None:
+    guests, nodes = state.guests, list(state.hosts)
+    state.stickiness, state.migration_limit = chance.choice((1, 100)), chance.choice((1, 2, None))
+    if chance.random() < 0.5:
+        guests[DEPENDENT].after = (chance.choice((VM, NEIGHBOUR)),)
+    if (bond := chance.random()) < 0.25:
+        guests[NEIGHBOUR].colocated_with = VM
+    elif bond < 0.4 and len(nodes) > 2:
+        guests[OTHER].apart_from = VM
+    for guest in guests.values():
+        guest.allow_migrate = guest.id == VM or chance.random() > 0.1
+        guest.on_fail = guest.migrate_from_on_fail = chance.choice((None, None, None, "block"))
+        guest.migrate_to_timeout_s = chance.choice((None, 60.0, 120.0))
+        if chance.random() < 0.15:
+            guest.preferences = {chance.choice(nodes): chance.choice((50, 500))}
+        if chance.random() < 0.15:
+            guest.dirty_rate_bytes_per_s = 0.8 * _LINK
+
+
+def by_hand(world: World, line: str) -> None:
+    """A colleague types this, and does not look at the answer."""
+    world.execute(line.split(), user="carl")
+
+
+def connect_replicas(state: State) -> None:
+    for name, host in state.hosts.items():
+        host.tells |= {drbd.PROC.name: _CONNECTED, PLACES: places(name, replicas.BELOW)}
+
+
+def split_replicas(state: State) -> None:
+    for host in state.hosts.values():
+        host.tells[drbd.PROC.name] = _SPLIT
+
+
+def show_disks(state: State) -> None:
+    """Let each node's libvirt describe the guests that run there now."""
+    for name, host in state.hosts.items():
+        disks = ((replicas.DISK if each.id == VM else "", each.domain) for each in state.on(name))
+        host.tells["domains"] = "".join(domain(disk, name=guest) for disk, guest in disks)
+
+
+_CONNECTED, _SPLIT = replicas.connected(), replicas.split("alpha")

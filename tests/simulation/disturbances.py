@@ -1,0 +1,161 @@
+"""What may happen to vmferry, to the cluster, or by a colleague while an operation runs."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from dataclasses import dataclass
+from enum import Enum, auto
+from typing import TYPE_CHECKING
+
+from backends.clusters.simulated.state import MiB
+from simulation.clusters import split_replicas
+from simulation.witness import copying
+
+if TYPE_CHECKING:
+    from simulation.trial import Trial
+
+BACK_AFTER_S = 60.0
+
+
+class Moment(Enum):
+    PLANNED = auto()
+    """vmferry has shown its plan."""
+    SENDING = auto()
+    SENT = auto()
+    """A command has taken effect, and its answer is on the way."""
+    WAITING = auto()
+
+
+class Blame(Enum):
+    """For which harm the disturbance answers, and not vmferry."""
+
+    NOTHING = auto()
+    ITS_OWN = auto()
+    """For what would follow if vmferry did nothing more."""
+    IF_FOREIGN = auto()
+    """Likewise, but not if vmferry has begun the migration: then it has to protect it."""
+
+
+@dataclass(frozen=True)
+class Disturbance:
+    strike: Callable[[Trial], object]
+    blame: Blame = Blame.NOTHING
+    fits: Callable[[Trial, Moment], object] = lambda _, moment: moment is not Moment.SENDING
+
+
+def _always(_trial: Trial, _moment: Moment) -> bool:
+    return True
+
+
+def _in_a_copy(trial: Trial, moment: Moment) -> bool:
+    return moment is Moment.WAITING and bool(copying(trial.state))
+
+
+def _fail(task: str) -> Disturbance:
+    def strike(trial: Trial) -> None:
+        guest = copying(trial.state)[0]
+        if task == "migrate_to":
+            trial.world.execute(("virsh", "domjobabort", guest.domain))
+        else:
+            trial.world.fail_next_migration(guest.id, task)
+
+    return Disturbance(strike, Blame.IF_FOREIGN, _in_a_copy)
+
+
+def _stall(trial: Trial) -> None:
+    guest = copying(trial.state)[0]
+    link = trial.state.hosts[guest.host]
+    before, link.bandwidth_bytes_per_s = link.bandwidth_bytes_per_s, MiB / 8
+    copy = guest.activity
+
+    def restore() -> None:
+        if guest.activity is copy:
+            asyncio.get_running_loop().call_later(1, restore)
+        else:
+            link.bandwidth_bytes_per_s = max(before, link.bandwidth_bytes_per_s)
+
+    restore()
+
+
+def _node(trial: Trial, role: str) -> str:
+    return (trial.state.dc or "alpha") if role == "dc" else getattr(trial.roles, role)
+
+
+def _dies(role: str) -> Disturbance:
+    def strike(trial: Trial) -> None:
+        node = _node(trial, role)
+        trial.world.kill(node)
+        asyncio.get_running_loop().call_later(BACK_AFTER_S, trial.world.boot, node)
+
+    def fits(trial: Trial, moment: Moment) -> bool:
+        is_new = role != "dc" or _node(trial, role) not in (trial.roles.source, trial.roles.target)
+        return moment is not Moment.SENDING and is_new
+
+    return Disturbance(strike, Blame.ITS_OWN, fits)
+
+
+def _silent(role: str) -> Disturbance:
+    def strike(trial: Trial) -> None:
+        node = _node(trial, role)
+        trial.world.stop_libvirt(node)
+        asyncio.get_running_loop().call_later(BACK_AFTER_S, trial.world.start_libvirt, node)
+
+    return Disturbance(strike, Blame.ITS_OWN)
+
+
+def _split(trial: Trial) -> None:
+    vm = trial.state.guests[trial.roles.vm]
+    if vm.host and trial.state.hosts[vm.host].alive and not trial.witness.stale:
+        split_replicas(trial.state)
+        trial.witness.stale |= {(vm.id, node) for node in trial.state.hosts if node != vm.host}
+
+
+def _lure(trial: Trial) -> None:
+    """Only the constraint of a move still keeps the VM from a stale replica."""
+    vm = trial.state.guests[trial.roles.vm]
+    _split(trial)
+    with trial.colleague_edits():
+        vm.preferences = {[node for node in trial.state.hosts if node != vm.host][-1]: 500}
+        trial.state.touch(vm)
+        trial.state.configured()
+
+
+def _by_hand(line: str) -> Disturbance:
+    return Disturbance(lambda trial: trial.type_by_hand(line), Blame.ITS_OWN, _always)
+
+
+def _by_vmferry(line: str) -> Disturbance:
+    return Disturbance(lambda trial: trial.start(trial.colleague, line))
+
+
+DISTURBANCES = {
+    "killed": Disturbance(lambda trial: trial.kill(trial.operator), fits=_always),
+    "killed-for-good": Disturbance(lambda trial: trial.kill(trial.colleague), fits=_always),
+    "ctrl-c": Disturbance(lambda trial: trial.interrupt(trial.colleague)),
+    "command-lost": Disturbance(
+        lambda t: t.lose_connection(), fits=lambda _, m: m is Moment.SENDING
+    ),
+    "answer-lost": Disturbance(lambda t: t.lose_connection(), fits=lambda _, m: m is Moment.SENT),
+    "copy-fails": _fail("migrate_to"),
+    "arrival-fails": _fail("migrate_from"),
+    "copy-stalls": Disturbance(_stall, Blame.IF_FOREIGN, _in_a_copy),
+    "guest-off": Disturbance(lambda trial: trial.type_by_hand("virsh destroy {vm}"), Blame.ITS_OWN),
+    "source-dies": _dies("source"),
+    "target-dies": _dies("target"),
+    "dc-dies": _dies("dc"),
+    "source-silent": _silent("source"),
+    "target-silent": _silent("target"),
+    "replica-stale": Disturbance(_split, Blame.ITS_OWN),
+    "replica-lures": Disturbance(_lure, Blame.ITS_OWN),
+    "hand-moves-it": _by_hand("crm_resource --move -r {vm} -N {third}"),
+    "hand-bans-it": _by_hand("crm_resource --ban -r {vm} -N {target}"),
+    "hand-edits-it": _by_hand("crm_resource -r {vm} -m -p allow-migrate -v false"),
+    "hand-moves-other": _by_hand("crm_resource --move -r {other} -N {target}"),
+    "hand-edits-other": _by_hand("crm_resource -r {other} -m -p maintenance -v true"),
+    "hand-standby": _by_hand("crm_standby -N {target} -v on"),
+    "vmferry-moves-it": _by_vmferry("migrate {vm} {third}"),
+    "vmferry-aborts-it": _by_vmferry("abort {vm}"),
+    "vmferry-clears-it": _by_vmferry("clear {vm}"),
+    "vmferry-moves-other": _by_vmferry("migrate {other} {target}"),
+}

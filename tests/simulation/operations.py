@@ -1,0 +1,178 @@
+"""The operations that are disturbed: each command that changes a cluster, as it is typed."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+
+import click
+
+from backends.clusters.simulated import World
+from backends.clusters.simulated.op_history import record_result
+from backends.clusters.simulated.state import FenceDevice, State
+from simulation.clusters import Roles, by_hand
+from tui.cli.group import SECTIONS, vmferry
+
+Goal = Callable[[State, Roles], object]
+Setup = Callable[[World, Roles], None]
+_AT_REST_S = 300.0
+
+
+@dataclass(frozen=True)
+class Operation:
+    """Its texts may have the fields of `Roles` in braces."""
+
+    line: str
+    goal: Goal = lambda *_: True
+    """What exit code 0 promises."""
+    changes: str = "(?!)"
+    """A pattern of the elements of the configuration that it is meant to change."""
+    setup: Setup = lambda *_: None
+    earlier: str = ""
+    """What the same operator has run before."""
+    goes_on: str = ""
+    """What continues it, if not any command that changes the cluster."""
+
+
+def _typed(*lines: str, then_s: float = _AT_REST_S) -> Setup:
+    def setup(world: World, roles: Roles) -> None:
+        for line in lines:
+            by_hand(world, line.format(**roles._asdict()))
+            world.live_through(iter([then_s]))
+
+    return setup
+
+
+_MOVE = "crm_resource --move -r {vm} -N {target}"
+_CLEAR = "crm_resource --clear -r {vm}"
+_STANDBY = "crm_standby -N {source} -v on"
+_META = "crm_resource -r {vm} -m -p"
+
+
+def _there_and_back(world: World, roles: Roles) -> None:
+    _typed(_MOVE, "crm_resource --move -r {vm} -N {source}", _CLEAR)(world, roles)
+
+
+def _busy(world: World, roles: Roles) -> None:
+    guest = world.guest(roles.vm)
+    guest.dirty_rate_bytes_per_s, guest.working_set_bytes = 0.6 * guest.memory_bytes, 96 << 20
+    guest.migration_speed_bytes_per_s = 100 << 20
+
+
+def _copying(world: World, roles: Roles) -> None:
+    guest = world.guest(roles.vm)
+    guest.memory_bytes, guest.migrate_to_timeout_s = 8 * guest.memory_bytes, 120.0
+    _typed(_MOVE, then_s=3)(world, roles)
+
+
+def _blocked(world: World, roles: Roles) -> None:
+    for guest in world.state.guests.values():
+        guest.after = ()  # Pacemaker would have stopped them
+    world.guest(roles.vm).on_fail = "block"
+    world.fail_next_migration(roles.vm)
+    _typed(_MOVE)(world, roles)
+
+
+def _failed(world: World, roles: Roles) -> None:
+    record_result(world.state, world.guest(roles.vm), roles.source, "monitor", 1, 4, "no answer")
+
+
+def _held_away(world: World, roles: Roles) -> None:
+    world.guest(roles.vm).preferences = {roles.source: 500}
+    _typed(_MOVE)(world, roles)
+
+
+def _emptied(world: World, roles: Roles) -> None:
+    world.guest(roles.vm).preferences = {roles.source: 500}
+    _typed(_STANDBY)(world, roles)
+
+
+def _unfenced(world: World, roles: Roles) -> None:
+    world.state.hosts[roles.source].fence_device = FenceDevice.REFUSES
+    world.kill(roles.source)
+    world.live_through(iter([_AT_REST_S]))
+
+
+def _is_on(role: str) -> Goal:
+    return lambda state, roles: state.guests[roles.vm].host == getattr(roles, role)
+
+
+def _is_managed(state: State, roles: Roles) -> bool:
+    guest = state.guests[roles.vm]
+    return guest.host is not None and guest.managed and not (guest.maintenance or guest.blocked)
+
+
+def _is_empty(state: State, roles: Roles) -> bool:
+    return state.hosts[roles.source].stands_by and not any(state.on(roles.source))
+
+
+def _has_booted(state: State, roles: Roles) -> bool:
+    return state.hosts[roles.source].boots > 1
+
+
+_OWN_CONSTRAINTS, _ROLE = "cli-(prefer|ban)-{vm}", "name=target-role"
+_LISTED = {
+    "migrate": Operation("migrate {vm} {target}", _is_on("target")),
+    "migrate-again": Operation("migrate {vm} {target}", _is_on("target"), setup=_there_and_back),
+    "migrate-busy": Operation("migrate {vm} {target}", _is_on("target"), setup=_busy),
+    "migrate-keep": Operation(
+        "migrate {vm} {target} --keep --protect",
+        _is_on("target"),
+        f"{_OWN_CONSTRAINTS}|id={{vm}}-migrate_",
+    ),
+    "abort": Operation("abort {vm}", _is_managed, _OWN_CONSTRAINTS, _copying),
+    "recover": Operation("abort {vm}", _is_managed, _OWN_CONSTRAINTS, _blocked),
+    "start": Operation("start {stopped}", lambda s, r: s.guests[r.stopped].host, _ROLE),
+    "stop": Operation("stop {vm} --allow-reboot", lambda s, r: not s.guests[r.vm].host, _ROLE),
+    "restart": Operation("restart {vm} --allow-reboot", lambda s, r: s.guests[r.vm].boots > 1),
+    "ban": Operation(
+        "ban {vm} {source}", lambda s, r: s.guests[r.vm].host != r.source, _OWN_CONSTRAINTS
+    ),
+    "prefer": Operation("prefer {vm} {target}", _is_on("target"), _OWN_CONSTRAINTS),
+    "clear": Operation(
+        "clear {vm}",
+        lambda s, r: all(each.vm != r.vm for each in s.constraints),
+        _OWN_CONSTRAINTS,
+        _held_away,
+    ),
+    "cleanup": Operation("cleanup {vm}", _is_managed, setup=_failed),
+    "manage": Operation(
+        "manage {vm}", _is_managed, "name=is-managed", _typed(f"{_META} is-managed -v false")
+    ),
+    "unmanage": Operation(
+        "unmanage {vm}", lambda s, r: not s.guests[r.vm].managed, "name=is-managed"
+    ),
+    "maintenance": Operation(
+        "maintenance {vm}", lambda s, r: s.guests[r.vm].maintenance, "id={vm}-.*name=maintenance"
+    ),
+    "evacuate": Operation("evacuate {source}", _is_empty, "name=standby"),
+    "evacuate-standby": Operation("evacuate {source} --standby", _is_empty, "name=standby"),
+    "unstandby": Operation(
+        "unstandby {source}", lambda s, r: not s.hosts[r.source].stands_by, "name=standby", _emptied
+    ),
+    "fence-test": Operation("fence-test {source}", _has_booted, setup=_typed(_STANDBY)),
+    "confirm-fencing": Operation(
+        "confirm-fencing {source} --powered-off",
+        lambda s, r: not s.hosts[r.source].unclean,
+        setup=_unfenced,
+    ),
+    "rolling-reboot": Operation(
+        "rolling-reboot {source}", _has_booted, goes_on="rolling-reboot --continue"
+    ),
+    "undo": Operation("undo", _is_on("source"), earlier="migrate {vm} {target}"),
+}
+
+
+def _unlisted() -> Iterator[tuple[str, Operation]]:
+    """Any other command is given the VM and the target, and is to leave nothing behind."""
+    listed = {operation.line.split()[0] for operation in _LISTED.values()}
+    for title, names in SECTIONS.items():
+        for name in names if " change " in title and "nothing" not in title else ():
+            if name not in listed:
+                command = vmferry.get_command(click.Context(vmferry), name)
+                needed = (each.name for each in command.params if each.required)
+                words = ("{target}" if each == "node" else "{vm}" for each in needed)
+                yield name, Operation(" ".join((name, *words)))
+
+
+OPERATIONS = _LISTED | dict(_unlisted())

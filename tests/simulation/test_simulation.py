@@ -1,0 +1,76 @@
+"""The quick part of the simulation, and that its checkers can complain."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+from backends.model.replace import replace
+from simulation.clusters import by_hand, split_replicas
+from simulation.disturbances import DISTURBANCES, Disturbance
+from simulation.operations import OPERATIONS
+from simulation.search import seeded
+from simulation.trial import Case, Trial, run
+from support.paths import ROOT
+
+
+@pytest.mark.parametrize("operation", OPERATIONS)
+def test_undisturbed_each_operation_does_what_it_promises(operation: str) -> None:
+    result = run(Case(0, operation))
+    assert (result.code, result.complaints) == (0, []), "\n".join(result.trace)
+    assert result.possible
+
+
+def test_each_disturbance_has_its_moments() -> None:
+    fitting = {name for name, _ in run(Case(0, "migrate")).possible}
+    assert set(DISTURBANCES) - fitting <= {"dc-dies"}, "the DC is the source"
+
+
+@pytest.mark.parametrize("seed", range(1, 5))
+def test_a_case_gives_the_same_trace_in_another_process(seed: int) -> None:
+    result = seeded(seed)
+    replay = subprocess.run(
+        [sys.executable, "-m", "simulation", "--replay", str(result.case)],
+        env=os.environ | {"PYTHONPATH": str(ROOT / "tests"), "PYTHONHASHSEED": str(seed)},
+        capture_output=True,
+        text=True,
+    )
+    assert (replay.stdout.splitlines(), replay.stderr) == (result.trace, "")
+
+
+def _stop_a_guest(trial: Trial) -> None:
+    by_hand(trial.world, "virsh destroy db")
+
+
+def _spoil_the_target(trial: Trial) -> None:
+    split_replicas(trial.state)
+    trial.witness.stale.add((trial.roles.vm, trial.roles.target))
+
+
+def _leave_something(trial: Trial) -> None:
+    by_hand(trial.world, "crm_attribute -N charlie -n forgotten -v 1")
+
+
+@pytest.mark.parametrize(
+    ("mischief", "complaint"),
+    [
+        (_stop_a_guest, "db was stopped"),
+        (_spoil_the_target, "web1 ran on stale data"),
+        (_leave_something, "`check` does not tell of what is left"),
+    ],
+)
+def test_what_no_disturbance_answers_for_is_complained_of(mischief, complaint, monkeypatch) -> None:
+    monkeypatch.setitem(DISTURBANCES, "mischief", Disturbance(mischief))
+    in_a_copy = next(at for name, at in run(Case(0, "migrate")).possible if name == "copy-fails")
+    complaints = run(Case(0, "migrate", (("mischief", in_a_copy),))).complaints
+    assert any(complaint in each for each in complaints), complaints
+
+
+def test_an_undeserved_exit_code_is_complained_of(monkeypatch: pytest.MonkeyPatch) -> None:
+    elsewhere = replace(OPERATIONS["migrate"], line="migrate {vm} {third}")
+    monkeypatch.setitem(OPERATIONS, "migrate", elsewhere)
+    [complaint] = run(Case(0, "migrate")).complaints
+    assert "exited with 0, but has not done it" in complaint

@@ -1,0 +1,358 @@
+"""One run: an operation on a cluster, what disturbs it, what follows, and the complaints."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import NamedTuple
+
+from backends.backend import CommandResult, Writer
+from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.world import TICK_S
+from backends.model.errors import Unreachable
+from backends.model.findings import Facts, Probe
+from backends.model.plan import Command
+from simulation import checkers, clusters
+from simulation.disturbances import BACK_AFTER_S, DISTURBANCES, Blame, Disturbance, Moment
+from simulation.operations import OPERATIONS
+from simulation.processes import Operator, Process, own_machines
+from simulation.witness import Harm, Witness, doings, is_changing, settings
+from support.virtual_clock import run_virtually
+
+EPOCH = 1_800_000_000.0
+ENDS_WITHIN_S = 3600.0
+MUCH_LATER_S = 6 * 3600.0
+"""By then, anybody can tell that an operation was abandoned."""
+
+
+class Case(NamedTuple):
+    """All that a run depends on. As text: `0 migrate copy-fails@5 killed@7`."""
+
+    seed: int
+    """Of the cluster."""
+    operation: str
+    strikes: tuple[tuple[str, int], ...] = ()
+    """Disturbances, with the numbers of their moments."""
+
+    def __str__(self) -> str:
+        strikes = (f"{name}@{moment}" for name, moment in self.strikes)
+        return " ".join((str(self.seed), self.operation, *strikes))
+
+    @classmethod
+    def parse(cls, text: str) -> Case:
+        seed, operation, *strikes = text.split()
+        pairs = (each.split("@") for each in strikes)
+        return cls(int(seed), operation, tuple((name, int(at)) for name, at in pairs))
+
+
+@dataclass
+class Result:
+    case: Case
+    code: int | None = None
+    complaints: list[str] = field(default_factory=list)
+    trace: list[str] = field(default_factory=list)
+    possible: list[tuple[str, int]] = field(default_factory=list)
+    """The disturbances that would have fitted, with their moments."""
+
+
+def run(case: Case) -> Result:
+    with TemporaryDirectory(prefix="vmferry-simulation-") as home, own_machines(Path(home)):
+        trial = Trial(case, Path(home))
+        return run_virtually(trial.run(), trial.state.now)
+
+
+class Trial:
+    def __init__(self, case: Case, home: Path) -> None:
+        self.case, self.operation, self.result = case, OPERATIONS[case.operation], Result(case)
+        self.world, self.roles = clusters.build(case.seed, EPOCH)
+        self.operation.setup(self.world, self.roles)
+        self.state = self.world.state
+        self._epoch = self.state.now
+        self.operator, self.colleague = Operator("ann", home / "ann"), Operator("bob", home / "bob")
+        self.witness = Witness(self.state)
+        self.main: Process | None = None
+        self.began: dict[Process, float] = {}
+        self.changed_by: dict[Process, set[str]] = defaultdict(set)
+        self.theirs: set[str] = set()
+        """The settings that were made or removed by hand."""
+        self.excused: set[Harm] = set()
+        self.struck = self.was_reached = False
+        self._connections: list[Connection] = []
+        self._tasks: list[asyncio.Task[None]] = []
+        self._has_foreign_copies = bool(self.state.busy)
+        self._moment = 0
+        self._doings: set[str] = set()
+        self._blind_until = 0.0
+        self._has_plan = self._is_lost = False
+        self._successor: Operator | None = None
+
+    # The course of a run
+
+    async def run(self) -> Result:
+        loop = asyncio.get_running_loop()
+        loop.set_exception_handler(lambda _, seen: self._complain([f"in the loop: {seen}"]))
+        self._tasks.append(asyncio.create_task(self._let_time_pass()))
+        try:
+            async with asyncio.timeout(ENDS_WITHIN_S) as limit:
+                await self._operate(limit)
+        except TimeoutError:
+            running = [str(each) for each in self.began if not each.ended.is_set()]
+            self._complain([f"{' and '.join(running) or 'the cluster'} did not come to an end"])
+        self._complain(checkers.of_guests(self))
+        for task in self._tasks:
+            if task.done():
+                task.result()
+        return self.result
+
+    async def _operate(self, limit: asyncio.Timeout) -> None:
+        if self.operation.earlier:
+            await self.start(self.operator, self.operation.earlier).ended.wait()
+        self._before = settings(self.state)
+        self.excused = self.witness.foresee()
+        self.main = self.start(self.operator, self.operation.line)
+        await self._all_ended()
+        self.result.code = self.main.code
+        while self._successor is self.operator:
+            self._successor = None
+            self.start(self.operator, self.operation.goes_on or "clear {stopped}")
+            await self._all_ended()
+        await self._rest()
+        if not self._leftovers():
+            return
+        limit.reschedule(limit.when() + MUCH_LATER_S)
+        await self._skip(MUCH_LATER_S)
+        await self._ask_check()
+        if self._successor is self.colleague:
+            for guest in self.state.guests.values():
+                for verb in ("abort", "clear"):
+                    is_due = verb == "clear" or guest.blocked or guest.maintenance
+                    if is_due and any(guest.id in each for each in self._leftovers()):
+                        await self.start(self.colleague, f"{verb} {guest.id}").ended.wait()
+            await self._rest()
+            await self._ask_check()
+
+    async def _ask_check(self) -> None:
+        if left := self._leftovers():
+            check = self.start(self.colleague, "check", options=())
+            await check.ended.wait()
+            self._complain(checkers.of_leftovers(self, left, check))
+
+    def _leftovers(self) -> set[str]:
+        changed = settings(self.state) ^ self._before
+        return {each for each in changed - self.theirs if not self.is_purpose(each)}
+
+    def is_purpose(self, setting: str) -> bool:
+        return bool(re.search(self._filled(self.operation.changes), setting))
+
+    async def _all_ended(self) -> None:
+        while running := [each for each in self.began if not each.ended.is_set()]:
+            await running[0].ended.wait()
+
+    async def _rest(self) -> None:
+        """Until nodes and libvirts are back, and nothing is under way."""
+        hosts = self.state.hosts.values()
+        if any(not host.alive or host.libvirt_down for host in hosts):
+            await asyncio.sleep(BACK_AFTER_S)
+        for _ in range(400):  # a start that waits for another VM may wait for ever
+            if not is_changing(self.state):
+                return
+            await asyncio.sleep(1)
+
+    async def _skip(self, seconds: float) -> None:
+        self._tasks[0].cancel()
+        await asyncio.sleep(seconds)
+        self.state.now += seconds
+        self._tasks[0] = asyncio.create_task(self._let_time_pass())
+
+    async def _let_time_pass(self) -> None:
+        while True:
+            ticks = 1 if self.state.busy or self.state.unsettled else 2
+            await asyncio.sleep(ticks * TICK_S)
+            for _ in range(ticks):
+                self.world.advance(TICK_S)
+                self._look()
+            if (now := doings(self.state)) != self._doings:
+                self._doings = now
+                self._reach(Moment.WAITING, ", ".join(sorted(now)) or "at rest")
+            for connection in self._connections:
+                if not connection.process.ended.is_set():
+                    await connection.refresh()
+
+    def _look(self) -> None:
+        known = len(self.witness.harms)
+        self.witness.look()
+        for harm in list(self.witness.harms)[known:]:
+            self._note(f"{harm.vm} {harm.what}")
+        if self.main is not None and not self.was_reached:
+            self.was_reached = bool(self.operation.goal(self.state, self.roles))
+
+    def _reach(self, moment: Moment, text: str) -> None:
+        """Moments are counted while the operator's vmferry runs."""
+        if self._own() is None:
+            self._note(text)
+            return
+        self._moment += 1
+        self._note(f"@{self._moment} {text}")
+        fitting = [name for name, each in DISTURBANCES.items() if each.fits(self, moment)]
+        self.result.possible += ((name, self._moment) for name in fitting)
+        for name, at in self.case.strikes:
+            if at == self._moment and DISTURBANCES[name].fits(self, moment):
+                self._note(f"!! {name}")
+                self._strike(DISTURBANCES[name])
+
+    def _strike(self, disturbance: Disturbance) -> None:
+        self.struck = True
+        disturbance.strike(self)
+        blame = disturbance.blame
+        if blame is Blame.ITS_OWN or (blame is Blame.IF_FOREIGN and self._has_foreign_copies):
+            self.excused |= self.witness.foresee()
+            self._blind_until = self.state.now + checkers.BLIND_S
+        self._look()
+
+    def _own(self) -> Process | None:
+        running = (each for each in self.began if self.main and not each.ended.is_set())
+        return next((each for each in running if each.operator is self.operator), None)
+
+    def _note(self, text: str) -> None:
+        self.result.trace.append(f"{self.state.now - self._epoch:8.2f} {text}")
+
+    def _complain(self, complaints: Iterable[str]) -> None:
+        for text in complaints:
+            if text not in self.result.complaints:
+                self.result.complaints.append(text)
+                self._note(f"COMPLAINT: {text}")
+
+    def _filled(self, text: str) -> str:
+        return text.format(**self.roles._asdict())
+
+    # What vmferrys do
+
+    def start(
+        self, operator: Operator, line: str, options: Sequence[str] = ("--yes", "--json")
+    ) -> Process:
+        process = Process(operator, [*self._filled(line).split(), *options], self._connect)
+        self.began[process] = self.state.now
+        self._note(f"{process} begins")
+
+        async def follow() -> None:
+            await process.run()
+            if process.code is not None:
+                for said in process.output["stderr"].splitlines():
+                    if said.startswith(("an earlier run", "that failed")):
+                        self._note(f"{process.operator.name} reads: {said}")
+                self._note(f"{process} exits with {process.code}: {process.last_line}")
+                self._complain(checkers.of_exit(self, process))
+
+        self._tasks.append(asyncio.create_task(follow()))
+        return process
+
+    def _connect(self, process: Process) -> Connection:
+        self._connections.append(Connection(self, process))
+        return self._connections[-1]
+
+    def notice_plan(self, process: Process) -> None:
+        if process is self.main and not self._has_plan and '"plan"' in process.output["stdout"]:
+            self._has_plan = True
+            self._reach(Moment.PLANNED, "the plan is shown")
+
+    async def send(self, process: Process, command: Command, writer: Writer) -> CommandResult:
+        def pass_moment(moment: Moment, text: str) -> None:
+            if process is self._own():
+                self._reach(moment, text)
+            elif moment is Moment.SENDING and not process.ended.is_set():
+                self._note(text)
+            if process.ended.is_set():
+                raise asyncio.CancelledError
+            if self._is_lost:
+                self._is_lost = False
+                raise Unreachable("the connection was lost", where=command.node or "alpha")
+
+        self.notice_plan(process)
+        pass_moment(Moment.SENDING, f"{process.operator.name} sends: {command.purpose}")
+        result = await writer.send(command)
+        pass_moment(Moment.SENT, "it has taken effect")
+        return result
+
+    @contextmanager
+    def executing(self, process: Process) -> Iterator[None]:
+        if process.ended.is_set():
+            raise asyncio.CancelledError
+        before = settings(self.state)
+        yield
+        if (after := settings(self.state)) != before:
+            self.changed_by[process] ^= before ^ after
+            self._complain(checkers.of_write(self, process, before, after))
+        if self.state.now <= self._blind_until:
+            self.excused |= self.witness.foresee()
+        self._look()
+
+    # What disturbances do
+
+    def kill(self, successor: Operator) -> None:
+        if (process := self._own()) is not None:
+            process.kill()
+            self._successor = successor
+
+    def interrupt(self, successor: Operator) -> None:
+        if (process := self._own()) is not None:
+            process.interrupt()
+            self._successor = successor
+
+    def lose_connection(self) -> None:
+        self._is_lost = True
+
+    def type_by_hand(self, line: str) -> None:
+        with self.colleague_edits():
+            clusters.by_hand(self.world, self._filled(line))
+
+    @contextmanager
+    def colleague_edits(self) -> Iterator[None]:
+        before = settings(self.state)
+        yield
+        self._has_foreign_copies = True
+        self.theirs |= before ^ settings(self.state)
+
+
+class _WatchedWorld:
+    """The world as one vmferry reaches it."""
+
+    def __init__(self, trial: Trial, process: Process) -> None:
+        self._trial, self._process = trial, process
+
+    def __getattr__(self, name: str) -> object:
+        return getattr(self._trial.world, name)
+
+    def execute(self, *arguments: object, **options: object) -> CommandResult:
+        with self._trial.executing(self._process):
+            return self._trial.world.execute(*arguments, **options)
+
+
+class Connection(SimulatedBackend):
+    """One of several to the same world, whose time it leaves to the trial."""
+
+    def __init__(self, trial: Trial, process: Process) -> None:
+        super().__init__(1, 0, speed=0, scenario="calm")
+        self.world, self.process, self._trial = _WatchedWorld(trial, process), process, trial
+        self.writer = _Writer(trial, process, self.writer)
+
+    async def pause(self, seconds: float) -> None:
+        self._trial.notice_plan(self.process)
+        await asyncio.sleep(seconds)
+
+    async def collect(self, node: str, probes: Sequence[Probe]) -> Facts:
+        clusters.show_disks(self.world.state)
+        return await super().collect(node, probes)
+
+
+class _Writer(Writer):
+    def __init__(self, trial: Trial, process: Process, inner: Writer) -> None:
+        self._trial, self._process, self._inner = trial, process, inner
+
+    async def send(self, command: Command) -> CommandResult:
+        return await self._trial.send(self._process, command, self._inner)

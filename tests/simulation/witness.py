@@ -1,0 +1,116 @@
+"""Watches the simulated world. It knows nothing of how vmferry works."""
+
+from __future__ import annotations
+
+import random
+from collections import deque
+from typing import NamedTuple
+
+from lxml import etree
+
+from backends.clusters.simulated import World, cib, scheduler
+from backends.clusters.simulated.state import Guest, Stage, State
+from backends.clusters.simulated.world import TICK_S
+from backends.model.plan import ActionKind
+
+_FORESEEN_S = 400.0
+_REMEMBERED_S = 3.0
+
+
+class Harm(NamedTuple):
+    vm: str
+    what: str
+
+
+STOPPED = "was stopped"
+CONDEMNED = "was to be stopped"
+"""The scheduler has ordered it. Whether the guest escapes is a matter of luck."""
+_STOPS = {ActionKind.STOP, ActionKind.RESTART, ActionKind.MOVE, ActionKind.RECOVER}
+
+
+class Witness:
+    """`look` has to be called after every change of the world."""
+
+    def __init__(self, state: State) -> None:
+        self.state = state
+        self.harms: dict[Harm, float] = {}
+        self.stale: set[tuple[str, str]] = set()
+        """VMs, and the nodes whose replicas of their disks are behind."""
+        self.moved: set[str] = set()
+        """The VMs that Pacemaker has begun to move."""
+        self._lives = {guest.id: _life(state, guest) for guest in state.guests.values()}
+        self._recent: deque[tuple[float, set[tuple[str, str | None]]]] = deque()
+
+    def look(self) -> None:
+        state = self.state
+        for guest in state.guests.values():
+            before, self._lives[guest.id] = self._lives[guest.id], _life(state, guest)
+            if before is not None and self._lives[guest.id] != before:
+                self.harms.setdefault(Harm(guest.id, STOPPED), state.now)
+            if (guest.id, guest.host) in self.stale:
+                self.harms.setdefault(Harm(guest.id, "ran on stale data"), state.now)
+            if guest.activity and guest.activity.kind is ActionKind.MIGRATE:
+                self.moved.add(guest.id)
+            if len(guest.found_on) > 1:
+                self.harms.setdefault(Harm(guest.id, "ran twice"), state.now)
+        if state.unsettled:
+            for action in scheduler.decide(state, scheduler.present(state)):
+                if action.kind in _STOPS and self._lives.get(action.resource) is not None:
+                    self.harms.setdefault(Harm(action.resource, CONDEMNED), state.now)
+        self._recent.append((state.now, {(each.id, each.host) for each in state.guests.values()}))
+        while self._recent[0][0] < state.now - _REMEMBERED_S:
+            self._recent.popleft()
+
+    def was_just_on(self, vm: str, node: str) -> bool:
+        return any((vm, node) in places for _, places in self._recent)
+
+    def foresee(self) -> set[Harm]:
+        """What will have happened if nobody does anything more."""
+        state = self.state.kept()
+        state.random = random.Random(0)
+        future, witness = World(state), Witness(state)
+        witness.stale, witness._lives = self.stale, dict(self._lives)
+        end = state.now + _FORESEEN_S
+        witness.look()
+        while is_changing(state) and state.now < end:
+            future.advance(TICK_S)
+            witness.look()
+        return set(witness.harms)
+
+
+def _life(state: State, guest: Guest) -> int | None:
+    """What a boot id would tell: `None` for a guest that does not run."""
+    return guest.boots if guest.host and state.hosts[guest.host].alive else None
+
+
+def is_changing(state: State) -> bool:
+    return bool(state.busy or state.unsettled or any(h.next_at for h in state.hosts.values()))
+
+
+def copying(state: State) -> list[Guest]:
+    guests = state.guests.values()
+    return [each for each in guests if each.activity and each.activity.stage is Stage.MIGRATE_TO]
+
+
+def settings(state: State) -> set[str]:
+    """The configuration, an element on each line. Sets are known by what is in them."""
+    configuration = etree.fromstring(cib.cib(state)).find("configuration")
+    return {
+        " ".join((element.tag, *(f"{key}={value}" for key, value in sorted(element.items()))))
+        for element in configuration.iter()
+        if element.attrib and not (element.tag.endswith(("_attributes", "_set")) and len(element))
+    }
+
+
+def doings(state: State) -> set[str]:
+    """What is under way. Each change of this is a moment at which somebody waits."""
+    found = {f"{each.id} is blocked" for each in state.guests.values() if each.blocked}
+    for guest in state.guests.values():
+        if (activity := guest.activity) is not None:
+            copy = activity.copy if activity.stage is Stage.MIGRATE_TO else None
+            is_half = copy is not None and copy.sent_bytes > copy.total_bytes / 4
+            found.add(f"{guest.id} {activity.stage}{', well under way' * is_half}")
+    for host in state.hosts.values():
+        if not host.online or host.pending:
+            found.add(f"{host.name} {'joins' if host.pending else 'is away'}")
+    return found
