@@ -47,8 +47,8 @@ class Disks:
 
 
 def _is_fault(finding: Finding) -> bool:
-    is_closed = finding.code in (*_ACCESS, Code.REPLICA_UNUSABLE)
-    return finding.state is State.WRONG and (finding.loses_data or is_closed)
+    closes = finding.code in (*_ACCESS, Code.REPLICA_UNUSABLE) and finding.hinders
+    return finding.loses_data or (closes and finding.state is not State.NOT_USED)
 
 
 def describe_fault(fault: Finding) -> str:

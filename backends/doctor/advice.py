@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from backends.analysis.moves.estimate import can_fit_timeout
 from backends.model.cluster import VM, Cluster, ConstraintKind
-from backends.model.findings import Doubt, Effect, Finding, Report, State, Topic
+from backends.model.findings import Code, Doubt, Effect, Finding, Report, State, Topic
 from backends.model.plan import Action, ActionKind, Unchecked, Verdict, VerdictKind
 from backends.model.replace import replace
 
@@ -18,13 +18,12 @@ FRESH_S = 180.0
 """Seconds after which a report is old: plans then mention its age, and vmferry examines the cluster
 again when the report is needed."""
 _MOST_UNKNOWN = 3
-_TIMEOUT = "timeout of migrate_to"
 
-_BESIDE_DATA = frozenset({"jobs", "secrets"})
+_BESIDE_DATA = frozenset({Code.JOBS, Code.SECRETS})
 """Findings on storage that decide whether a migration begins, not which data the guest finds."""
 
-_REMOVE_BANS = frozenset({"leftover constraints", "location"})
-"""The checks whose fix removes the bans of a VM."""
+_REMOVE_BANS = frozenset({Code.LEFTOVERS, Code.CONFINED})
+"""The findings whose fix removes the bans of a VM."""
 
 
 def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdict:
@@ -52,7 +51,7 @@ def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdic
     for action in migrations(verdict):
         vm, bad = cluster.vm(action.resource), failures(report, action)
         if vm is not None and can_fit_timeout(vm):
-            bad = tuple(finding for finding in bad if finding.check != _TIMEOUT)
+            bad = tuple(finding for finding in bad if finding.code is not Code.MIGRATION_TIMEOUT)
         if vm is not None and bad:
             reasons += _reasons(vm, action, bad)
             failing.append(vm.id)
@@ -62,7 +61,7 @@ def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdic
     kind = verdict.kind
     if kind is VerdictKind.LIVE:
         kind = VerdictKind.SIDE_EFFECTS
-    if kind.rank < VerdictKind.NO_ROOM.rank and set(failing) & set(verdict.vms):
+    if kind.rank < VerdictKind.FAILS.rank and set(failing) & set(verdict.vms):
         kind = VerdictKind.FAILS
     if set(stopped) & set(verdict.vms):
         kind = VerdictKind.REBOOT
@@ -92,7 +91,7 @@ def list_unchecked(report: Report, actions: Iterable[Action]) -> tuple[Unchecked
         can_ask = report.restricted_nodes.isdisjoint((action.source, action.target))
         for finding in _affecting(report.unchecked, action):
             of_data = (
-                finding.topic in (Topic.STORAGE, Topic.NODE) and finding.check not in _BESIDE_DATA
+                finding.topic in (Topic.STORAGE, Topic.NODE) and finding.code not in _BESIDE_DATA
             )
             if not (of_data or (action.kind is ActionKind.MIGRATE and _is_news(finding))):
                 continue
@@ -234,17 +233,21 @@ def why_bans_protect(vm: VM, findings: Sequence[Finding]) -> Iterator[str]:
     for ban in vm.constraints:
         if ban.kind is not ConstraintKind.BAN or ban.node is None:
             continue
-        there = (each for each in findings if each.hinders and each.node == ban.node)
+        there = (each for each in findings if each.node == ban.node and _stands(each))
         fault = next((each for each in there if each.affects(vm.id, vm.node or "", ban.node)), None)
         if fault is not None:
             what = f"a fault on {ban.node}: {fault.seen}"
             yield f"{ban.id} protects {vm.id} from {what}. Fix that first"
 
 
+def _stands(finding: Finding) -> bool:
+    return finding.hinders and finding.state is not State.NOT_USED
+
+
 def keep_protective_bans(cluster: Cluster, findings: Sequence[Finding]) -> Iterator[Finding]:
     """The findings, without fixes that would remove such a ban."""
     harmful = [each for each in findings if each.hinders]
     for each in findings:
-        vm = cluster.vm(each.vm) if each.vm and each.check in _REMOVE_BANS else None
+        vm = cluster.vm(each.vm) if each.vm and each.code in _REMOVE_BANS else None
         why = "; ".join(why_bans_protect(vm, harmful)) if vm is not None else ""
         yield replace(each, why=why, fixes=()) if why else each

@@ -16,7 +16,8 @@ from backends.analysis.states import node_state_text
 from backends.backend import Backend
 from backends.doctor import probes as common_probes
 from backends.doctor.advice import keep_protective_bans
-from backends.doctor.check import Check
+from backends.doctor.causes import link_causes
+from backends.doctor.check import Check, for_live_migration
 from backends.doctor.checks.resource import (
     dependencies,
 )
@@ -24,12 +25,14 @@ from backends.doctor.checks.storage.suite import replica_sets
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import domains
 from backends.doctor.registry import CHECKS
-from backends.doctor.relevance import relevant
+from backends.doctor.relevance import relevant, weigh
 from backends.doctor.resources import parse_configuration
 from backends.doctor.uris import LOCAL_QEMU, hypervisor_of
+from backends.model.cluster import NodeKind
 from backends.model.errors import BadAnswer, VmferryError
 from backends.model.findings import (
     NO_ANSWER,
+    Code,
     Doubt,
     Finding,
     GuestDevices,
@@ -173,10 +176,9 @@ def judge(context: CheckContext, checks: Sequence[Check] = CHECKS) -> Report:
     }
     results = (finding for check in checks for finding in _run_check(context, check, late))
     everywhere = {name for check in checks for name in check.on_every_node}
-    findings = [
-        *_absent(context),
-        *keep_protective_bans(context.cluster, list(relevant(context, results, everywhere))),
-    ]
+    weighed = weigh(context, relevant(context, results, everywhere))
+    linked = list(link_causes(weighed))
+    findings = [*_absent(context), *keep_protective_bans(context.cluster, linked)]
     findings.sort(key=lambda finding: (finding.state.rank, finding.topic.rank))
     families = {node: family for node in context.nodes if (family := context.family(node))}
     answered = [facts.answered_at for facts in context.facts.values() if facts.error is None]
@@ -204,7 +206,9 @@ def _run_check(
         if missing and not any(_explains_silence(check, each, node) for each in findings):
             seen = f"{missing}: no answer in time"
             findings.append(Finding(check.topic, check.name, State.UNKNOWN, seen, node=node))
-    for finding in findings:
+    for finding in for_live_migration(findings) if check.live_only else findings:
+        if check.code and finding.code is None and finding.check == check.name:
+            finding = replace(finding, code=check.code)
         if finding.state is State.WRONG:
             finding = _widen_scope(context, finding)
         is_in_plan = finding.check in check.in_plan and finding.state is not State.OK
@@ -238,20 +242,22 @@ def _absent(context: CheckContext) -> Iterator[Finding]:
     """Nodes that were not examined or did not answer, and those where the login is not root's."""
     for node in context.cluster.nodes:
         facts = context.facts.get(node.name)
-        if node.name not in context.nodes:
-            seen = f"it is {node_state_text(node.state)}: not examined"
-            yield Finding(Topic.NODE, "answers", State.UNKNOWN, seen, node=node.name)
+        silent = Finding.of_silence("", node.name)
+        if node.kind is NodeKind.GUEST:
+            yield replace(silent, state=State.NOT_USED, seen="it is a guest node, and hosts no VM")
+        elif node.name not in context.nodes:
+            yield replace(silent, seen=f"it is {node_state_text(node.state)}: not examined")
         elif facts is None or facts.error is not None:
             seen = f"it could not be queried: {facts.error if facts else 'no answer'}"
             doubt = Doubt.CANNOT_ASK if facts and facts.denied else Doubt.NO_ANSWER
-            yield Finding(Topic.NODE, "answers", State.UNKNOWN, seen, node=node.name, doubt=doubt)
+            yield replace(silent, seen=seen, doubt=doubt)
         elif (user := context.output(node.name, common_probes.USER.name).stdout.strip()) not in (
             "0",
             "",
         ):
             seen = f"it was queried as user {user}"
             why = "only root can see some of this: log in as root, or use --sudo"
-            yield Finding(Topic.NODE, "login", State.UNKNOWN, seen, why, node.name)
+            yield Finding(Topic.NODE, "login", State.UNKNOWN, seen, why, node.name, code=Code.LOGIN)
 
 
 class CpuMeter:

@@ -17,7 +17,7 @@ from backends.doctor.examine import CpuMeter, judge, probe_nodes
 from backends.doctor.probes import USER, domain_probes
 from backends.doctor.registry import CHECKS
 from backends.doctor.resources import parse_vms
-from backends.model.findings import Doubt, Finding, Probe, Report, Topic
+from backends.model.findings import Code, Doubt, Finding, Probe, Report, Topic
 from backends.model.replace import replace
 
 _LIMIT_S = 5
@@ -28,9 +28,7 @@ _RECHECKS = tuple(
     for check in CHECKS
     if (part := check.before_move) is not None
 )
-_REPLACED = {"answers", "login"}.union(
-    *(check.before_move.replaces for check in CHECKS if check.before_move)
-)
+_REPLACED = set[str]().union(*(check.before_move.replaces for check in CHECKS if check.before_move))
 
 
 async def check_migrations(
@@ -75,15 +73,15 @@ def _common_probes(context: CheckContext, node: str) -> Iterator[Probe]:
 
 def _is_superseded(finding: Finding, context: CheckContext, report: Report) -> bool:
     """A replica that was stale counts as stale until the storage says otherwise."""
-    if finding.check not in _REPLACED:
+    if finding.code not in (Code.NO_ANSWER, Code.LOGIN) and finding.check not in _REPLACED:
         return False
     moves = [(vm.id, vm.node or "", context.targets_asked[vm.id]) for vm in context.cluster.vms]
     moves = [move for move in moves if finding.affects(*move)]
     is_open = finding.loses_data and any(
         doubt.affects(*move)
         for doubt in report.unchecked.findings
-        if doubt.check == "answers"
-        or (doubt.check in (finding.check, "disks") and doubt.doubt is Doubt.NO_ANSWER)
+        if doubt.code is Code.NO_ANSWER
+        or (doubt.code in (Code.DISKS, Code.REPLICA_SILENT) and doubt.doubt is Doubt.NO_ANSWER)
         for move in moves
     )
     return bool(moves) and not is_open

@@ -1,6 +1,7 @@
 """All checks of the doctor."""
 
 from backends.doctor.checks.guest import (
+    bindings,
     blockers,
     cpu,
     definitions,
@@ -44,6 +45,7 @@ CHECKS = (
     dependencies.CHECK,
     cpu.CHECK,
     devices.CHECK,
+    bindings.CHECK,
     blockers.CHECK,
     jobs.CHECK,
     memory.CHECK,

@@ -1,16 +1,18 @@
-"""Leave out findings that affect no possible migration. Pure.
+"""A finding counts for the moves that it concerns. Pure.
 
 A node that only votes and runs no VM needs no libvirt, no storage and no lock manager. A VM that
-may not run on a node is not affected by what that node lacks.
+may not run on a node is not affected by what that node lacks, and one that may not migrate not by
+what only a live migration needs.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
+from functools import partial
 
 from backends.analysis.constraints import clearing_all
 from backends.doctor.context import CheckContext
-from backends.model.findings import Finding, Fix, MigrationPath, State, Topic
+from backends.model.findings import Code, Finding, Fix, MigrationPath, Report, State, Topic
 from backends.model.replace import replace
 
 
@@ -38,6 +40,61 @@ def relevant(
             held_up = tuple(vm for vm in concerned if vm not in hosts or reached[hosts[vm]])
             if held_up or not hosts:
                 yield finding if held_up == concerned else replace(finding, concerns=held_up)
+
+
+_OF_A_SITE = frozenset(
+    {Code.DISK_MISSING, Code.DISK_DIFFERS, Code.GROUP_MISSING, Code.ISCSI, Code.DEVICE_MISSING}
+)
+"""What the nodes of another site lack by design."""
+_TROUBLE = (State.WRONG, State.UNKNOWN, State.WARNING)
+
+
+def weigh(context: CheckContext, findings: Iterable[Finding]) -> list[Finding]:
+    """Lower the state of each finding for the VMs that do not depend on it. It keeps its effect, so
+    a move that it affects is judged as before."""
+    cold = {vm.id for vm, resource in context.vms if resource.allow_migrate is False}
+    weighed: list[Finding] = []
+    for each in findings:
+        if each.live_only and cold and each.state in _TROUBLE:
+            weighed += _lower(context, each, State.NOT_USED, cold.__contains__)
+        elif each.code in _OF_A_SITE and each.state is State.WRONG:
+            weighed += _lower(context, each, State.WARNING, partial(_is_far, context, each))
+        else:
+            weighed.append(each)
+    lacking = Report(tuple(each for each in weighed if each.live_only and each.hinders))
+    return [_with_lacks(each, lacking) for each in weighed]
+
+
+def _lower(
+    context: CheckContext, finding: Finding, state: State, is_spared: Callable[[str], bool]
+) -> Iterator[Finding]:
+    named = (finding.vm,) if finding.vm else finding.concerns
+    vms = named or tuple(vm.id for vm, _ in context.vms)
+    spared = tuple(filter(is_spared, vms))
+    if spared and spared == vms:
+        yield replace(finding, state=state)
+    elif spared and named:
+        yield replace(finding, concerns=tuple(vm for vm in vms if not is_spared(vm)))
+        yield replace(finding, concerns=spared, state=state)
+    else:
+        yield finding
+
+
+def _is_far(context: CheckContext, finding: Finding, vm: str) -> bool:
+    """Whether the VM prefers several nodes, runs on one of them, and all of them are fine."""
+    favoured = context.configuration.favoured.get(vm, frozenset())
+    known = context.cluster.vm(vm)
+    is_there = known is not None and known.node in favoured and len(favoured) > 1
+    return is_there and not _affects_migration_between(finding, tuple(favoured))
+
+
+def _with_lacks(finding: Finding, lacking: Report) -> Finding:
+    """Say so if allow-migrate alone would not make a VM migrate. What only some nodes lack counts
+    too."""
+    if finding.code is not Code.NOT_ALLOWED or not lacking.affecting(finding.vm or ""):
+        return finding
+    why = f"{finding.why}. A live migration needs more than that: the VM's checklist has it (--vm)"
+    return replace(finding, why=why, code=Code.NOT_PREPARED)
 
 
 def _affects_migration_between(finding: Finding, hosts: tuple[str, ...]) -> bool:
@@ -79,4 +136,5 @@ def _where_it_may_run(
                 "it cannot be moved, and is not started again when that node is lost",
                 vm=vm,
                 fixes=Fix.of(*clear) if clear else (),
+                code=Code.CONFINED,
             )

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import groupby
 
 from msgspec import Struct
 
 from backends.analysis.moves.mobility import Mobility, MobilityKind
-from backends.model.findings import Finding, Fix, Report, State
+from backends.model.findings import Code, Finding, Fix, Report, State
 
 TROUBLE = (State.WRONG, State.UNKNOWN, State.WARNING)
 
@@ -30,14 +29,42 @@ class FixLine(Struct, frozen=True):
         return f"on {', '.join(self.nodes)}: {self.text}".rstrip() if self.nodes else self.text
 
 
+_GRAVEST = (Code.WHEREABOUTS, Code.QUORUM, Code.SPLIT_BRAIN, Code.REPLICA_LOST, Code.FENCING)
+"""Errors that cost data or guests without any move."""
+
+
 def group_findings(findings: Iterable[Finding]) -> list[tuple[Finding, ...]]:
-    """All problems, the worst first. The same problem in several places is one group."""
+    """All problems, in the order in which to mend them. The same problem in several places is one
+    group, and what follows from it comes last in that group."""
     ranked = sorted((each for each in findings if each.state in TROUBLE), key=_rank)
-    return [tuple(alike) for _, alike in groupby(ranked, key=_rank)]
+    groups: dict[object, list[Finding]] = {}
+    causes: dict[Code | None, list[Finding]] = {}
+    for each in sorted(ranked, key=lambda each: each.cause is not None):
+        if each.cause is not None and each.cause in causes:
+            causes[each.cause].append(each)
+        else:
+            group = groups.setdefault(_rank(each), [])
+            group.append(each)
+            if each.state is State.WRONG:
+                causes.setdefault(each.code, group)
+    return sorted(map(tuple, groups.values()), key=lambda group: _rank(group[0]))
 
 
-def _rank(finding: Finding) -> tuple[int, int, str, str]:
-    return finding.state.rank, finding.topic.rank, finding.check, finding.why
+def _rank(finding: Finding) -> tuple[int, int, int, str, str]:
+    is_grave = finding.state is State.WRONG and finding.code in _GRAVEST
+    gravity = _GRAVEST.index(finding.code) if is_grave else len(_GRAVEST) + (not finding.loses_data)
+    return finding.state.rank, gravity, finding.topic.rank, finding.check, finding.why
+
+
+def first_step(findings: Iterable[Finding]) -> str | None:
+    """The error to mend before the others; `None` if there is none."""
+    groups = [group for group in group_findings(findings) if group[0].state is State.WRONG]
+    if not groups:
+        return None
+    first = groups[0][0]
+    where = f" ({place(first)})" if place(first) else ""
+    count = f", of {len(groups)} errors" if len(groups) > 1 else ""
+    return f"mend first{count}: {first.seen}{where}"
 
 
 def place(finding: Finding) -> str:

@@ -59,9 +59,34 @@ _STATES = tuple(State)
 class Code(StrEnum):
     """What a finding is about. Decisions rest on this, never on its name or its words."""
 
+    NO_ANSWER = "no-answer"
+    LOGIN = "login"
+    WHEREABOUTS = "whereabouts"
+    QUORUM = "quorum"
     FENCING = "fencing"
-    ISCSI = "iscsi"
+    DAEMON = "daemon"
+    LISTENER = "listener"
+    CERTIFICATES = "certificates"
+    NO_TLS = "no-tls"
+    NAME = "name"
+    UNREACHABLE = "unreachable"
+    NOT_ALLOWED = "not-allowed"
+    NOT_PREPARED = "not-prepared"
+    """It may not migrate, and could not either."""
+    MIGRATION_TIMEOUT = "migration-timeout"
+    LEFTOVERS = "leftovers"
+    CONFINED = "confined"
+    ADDRESS_MISSING = "address-missing"
+    PORT_TAKEN = "port-taken"
+    DEVICE_MISSING = "device-missing"
+    JOBS = "jobs"
     SECRETS = "secrets"
+    COLOCATION = "colocation"
+    DISKS = "disks"
+    DISK_MISSING = "disk-missing"
+    DISK_DIFFERS = "disk-differs"
+    GROUP_MISSING = "group-missing"
+    ISCSI = "iscsi"
     REPLICA_SILENT = "replica-silent"
     REPLICA_UNUSABLE = "replica-unusable"
     REPLICA_BEHIND = "replica-behind"
@@ -178,10 +203,22 @@ class Finding(msgspec.Struct, frozen=True):
     in_plan: bool = False
     """Whether a plan says this anyway; see `Check.in_plan`."""
     code: Code | None = None
+    """`None` if no decision singles it out."""
+    cause: Code | None = None
+    """The code of the finding from which it follows."""
+    live_only: bool = False
+    """Whether a stop here and a start there does not need what it asks for. For VMs that may not
+    migrate, its state is `NOT_USED`; it keeps its effect."""
 
     def __post_init__(self) -> None:
         if self.state is State.WRONG and self.effect is None:
             raise TypeError(f"the finding {self.check!r} does not state what it does to a move")
+
+    @classmethod
+    def of_silence(cls, seen: str, node: str | None = None, vms: tuple[str, ...] = ()) -> Finding:
+        """That a node was not examined, or no node for these VMs."""
+        code = Code.NO_ANSWER
+        return cls(Topic.NODE, "answers", State.UNKNOWN, seen, node=node, concerns=vms, code=code)
 
     @property
     def hinders(self) -> bool:
@@ -199,11 +236,13 @@ class Finding(msgspec.Struct, frozen=True):
 
     def affects(self, vm: str, source: str, target: str) -> bool:
         """Whether it affects this migration."""
+        return self.is_between(source, target) and self.may_affect(vm)
+
+    def is_between(self, source: str, target: str) -> bool:
+        """Whether it affects migrations from one of these nodes to the other."""
         if self.paths:
-            here = any(way.covers(source, target) for way in self.paths)
-        else:
-            here = self.node in (None, source, target)
-        return here and self.may_affect(vm)
+            return any(way.covers(source, target) for way in self.paths)
+        return self.node in (None, source, target)
 
 
 class Probe(msgspec.Struct, frozen=True):
@@ -312,7 +351,7 @@ class Report:
         return frozenset(
             each.node
             for each in of_nodes
-            if each.check == "login" or each.doubt is Doubt.CANNOT_ASK
+            if each.code is Code.LOGIN or each.doubt is Doubt.CANNOT_ASK
         )
 
     @cached_property
@@ -369,7 +408,7 @@ class Report:
         """The findings of `affecting`, as they matter for this VM alone.
 
         That a VM is restarted wherever it is moved may be intended, so it is only a warning for the
-        cluster. For this VM it counts as wrong.
+        cluster. For this VM it counts as wrong, and what a live migration would lack is a warning.
         """
         return tuple(map(_asked_for, self.affecting(vm)))
 
@@ -377,6 +416,8 @@ class Report:
 def _asked_for(finding: Finding) -> Finding:
     if finding.effect is Effect.RESTARTS and not finding.paths:
         return replace(finding, state=State.WRONG)
+    if finding.state is State.NOT_USED and finding.hinders:
+        return replace(finding, state=State.WARNING)
     return finding
 
 

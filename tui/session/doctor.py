@@ -11,7 +11,7 @@ from backends.backend import Backend
 from backends.doctor.advice import adjust_verdict
 from backends.model.cluster import CibVersion, Cluster
 from backends.model.errors import VmferryError
-from backends.model.findings import Finding, Report, State, Topic
+from backends.model.findings import Finding, Report
 from backends.model.plan import Verdict
 from backends.model.replace import replace
 from backends.operations.core.completion import expect_protection
@@ -178,7 +178,7 @@ def _without(report: Report, nodes: frozenset[str]) -> Report:
     if not nodes:
         return report
     seen = "it did not answer, and will be examined again"
-    unknown = (Finding(Topic.NODE, "answers", State.UNKNOWN, seen, node=n) for n in sorted(nodes))
+    unknown = (Finding.of_silence(seen, n) for n in sorted(nodes))
     kept = (each for each in report.findings if not each.involves(nodes))
     return replace(report, findings=tuple(sorted((*kept, *unknown), key=lambda f: f.state.rank)))
 

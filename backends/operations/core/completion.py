@@ -18,7 +18,7 @@ from backends.model.audit import AuditChange
 from backends.model.cluster import Cluster
 from backends.model.commands import standby
 from backends.model.errors import CommandFailed, VmferryError
-from backends.model.findings import Doubt, Finding, Report, State, Topic
+from backends.model.findings import Code, Doubt, Finding, Report
 from backends.model.plan import ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.operations.core.facts import Judgement, find_moves, judge_actions
@@ -72,9 +72,7 @@ async def with_report(context: Context) -> Context:
     except VmferryError as error:
         seen = f"the doctor could not examine the cluster: {error}"
         nodes = context.backend.cluster.nodes
-        report = Report(
-            tuple(Finding(Topic.NODE, "answers", State.UNKNOWN, seen, node=n.name) for n in nodes)
-        )
+        report = Report(tuple(Finding.of_silence(seen, n.name) for n in nodes))
     return replace(context, report=report, is_fresh=True)
 
 
@@ -215,7 +213,7 @@ def _add_risks(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
     targets = {a.resource: a.target for a in reversed(actions) if a.kind is ActionKind.MIGRATE}
     live = [vm for vm in cluster.vms if vm.id in targets and vm.id not in draft.stopped]
     doubts = (each for each in draft.facts.report.findings if each.doubt is Doubt.CANNOT_ASK)
-    unanswered = {each.node for each in doubts if each.node and each.check == "answers"}
+    unanswered = {each.node for each in doubts if each.node and each.code is Code.NO_ANSWER}
     standing = (*failed_stops(cluster, live), *automatic_protection(cluster, live))
     warnings = (
         *limits_of(cluster, (vm for vm in draft.stopped if vm not in draft.powered_off)),

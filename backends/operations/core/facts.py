@@ -24,7 +24,7 @@ from backends.doctor.advice import (
 from backends.model.cluster import LOST, Cluster
 from backends.model.commands import probed_by
 from backends.model.errors import Refused, VmferryError
-from backends.model.findings import Finding, Report, State, Topic
+from backends.model.findings import Code, Finding, Report, State, Topic
 from backends.model.plan import Action, ActionKind, Command, Unchecked
 from backends.model.replace import replace
 from backends.operations.core.copies import rule_out_copies
@@ -174,7 +174,7 @@ async def _update_report(
         if any(each.needs_consent for each in list_unchecked(report, moves)):
             report = await check_migrations(backend, targets, report, patience=2)
     except VmferryError as error:
-        failure = Finding(Topic.NODE, "answers", State.UNKNOWN, error.what, concerns=tuple(targets))
+        failure = Finding.of_silence(error.what, vms=tuple(targets))
         return replace(report, findings=(failure, *report.findings))
     return report
 
@@ -215,10 +215,10 @@ def _warn_of_starts(cluster: Cluster, report: Report, actions: Sequence[Action])
     for move in find_moves(cluster, actions):
         if move.kind is not ActionKind.MIGRATE and move.target not in prepared:
             for fault in report.affecting(move.resource):
-                is_there = fault.node == move.target and fault.hinders
+                is_there = fault.node == move.target and fault.hinders and not fault.live_only
                 if (
                     fault.topic is Topic.STORAGE
                     and fault.state is State.WRONG
-                    and (is_there or fault.check == "colocation")
+                    and (is_there or fault.code is Code.COLOCATION)
                 ):
                     yield f"{move.resource} may not start on {move.target}: {in_words(fault)}"

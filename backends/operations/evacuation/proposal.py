@@ -11,7 +11,7 @@ from backends.journal.store import Intent
 from backends.model import commands
 from backends.model.audit import PlannedMoves, Shutdown
 from backends.model.cluster import Cluster
-from backends.model.findings import Report
+from backends.model.findings import Code, Report
 from backends.model.replace import replace
 from backends.model.text import all_of, bytes_text, span_text
 from backends.operations.core.completion import advise, complete, expect_protection, with_report
@@ -36,7 +36,6 @@ from backends.operations.evacuation.rules import (
 )
 from backends.operations.evacuation.run import KIND, Evacuation, finish_evacuation
 from backends.operations.evacuation.steps import describe_remaining
-from backends.operations.fixes.rules import vm_fixes
 from backends.operations.move.queue import MoveQueue
 
 _LEVELS = {
@@ -181,11 +180,9 @@ def _describe_load(load: Load) -> str:
 
 
 def _fixable(report: Report | None, stopped: Collection[str]) -> Iterator[str]:
-    for fix in vm_fixes(report) if report is not None and stopped else ():
-        if fix.vm in stopped and any(
-            {"allow-migrate", "true"} <= {*each.argv} for each in fix.commands
-        ):
-            yield f"{fix.vm} could move live, but is not allowed to: the doctor can change that"
+    for each in report.findings if report is not None and stopped else ():
+        if each.vm in stopped and each.code is Code.NOT_ALLOWED:
+            yield f"{each.vm} could move live, but is not allowed to: the doctor can change that"
 
 
 async def _run(

@@ -51,6 +51,9 @@ class FindingSchema(Strict):
     effect: Literal["restarts", "sending fails", "arriving fails", "harms"] | None
     ways: list[WaySchema]
     loses_data: bool
+    code: str
+    cause: str | None
+    live_only: bool
     doubt: Literal["no answer", "cannot ask", "cannot judge"] | None
     cures: list[CureSchema]
 
@@ -86,7 +89,8 @@ def test_a_healthy_cluster_ends_with_zero_and_its_warnings(vmferry: Vmferry) -> 
 def test_something_wrong_ends_with_one_and_comes_first(vmferry: Vmferry) -> None:
     ended = vmferry("doctor", on=Broken())
     assert ended.code == 1
-    first, second, why, *_ = ended.out.splitlines()
+    step, _, first, second, why, *_ = ended.out.splitlines()
+    assert step.startswith("mend first: libvirt does not answer")
     assert first == "WRONG  libvirt: daemon"
     assert second.startswith("  bravo: libvirt does not answer")
     assert why.startswith("  why: ")

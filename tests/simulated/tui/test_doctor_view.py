@@ -71,7 +71,7 @@ async def test_the_cluster_is_examined_by_itself_and_4_shows_what_was_found(
             assert operator.sees(check), check
         assert operator.at("✖ error")[1] < operator.at("⚠ warning")[1] < operator.at("✔ ok")[1]
         assert operator.sees("alpha: charlie resolves to 127.0.1.1")
-        assert operator.sees("why: a migration from alpha to charlie goes to alpha itself")
+        assert operator.sees("why: a migration to the node of that name goes to its own source")
         assert operator.sees("→ on alpha: in /etc/hosts: 10.0.0.13 charlie")
         assert not operator.sees("vmferry can do this"), "it changes no file on a node"
         await operator.press("down", "down")
@@ -302,7 +302,7 @@ async def test_findings_fixes_and_keys_are_in_sight_on_any_terminal(
     async with at_the_app(unfit, journal, size=size) as operator:
         await at_the_doctor(operator)
         assert operator.sees("✖ error")
-        assert operator.sees("why: a migration from alpha to charlie")
+        assert operator.sees("why: a migration to the node of that name")
         assert operator.sees("f Fix")
         await operator.press("down", "down", "f")
         await operator.until_sees("Fix web1: migration_transport")

@@ -9,7 +9,16 @@ from hypothesis import strategies as st
 from backends.analysis.moves.queue import Move, confirmed
 from backends.doctor.advice import adjust_verdict, failures, remarks
 from backends.model.cluster import VM, Cluster
-from backends.model.findings import Doubt, Effect, Finding, MigrationPath, Report, State, Topic
+from backends.model.findings import (
+    Code,
+    Doubt,
+    Effect,
+    Finding,
+    MigrationPath,
+    Report,
+    State,
+    Topic,
+)
 from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
 from support.doctor.cases import vm
@@ -176,8 +185,16 @@ def test_a_guest_that_has_arrived_hangs_on_the_on_fail_of_migrate_from(
     assert verdict.kind is kind and said in verdict.reasons[0]
 
 
+def test_a_migration_that_fails_for_want_of_memory_is_not_called_live() -> None:
+    cluster = Cluster(vms=(replace(vm(), migrate_to_on_fail="block"),))
+    full = replace(live(), kind=VerdictKind.NO_ROOM)
+    assert adjust_verdict(cluster, full, Report((REFUSED_THERE,))).kind is VerdictKind.FAILS
+
+
 def test_what_another_login_than_root_did_not_find_proves_nothing() -> None:
-    login = Finding(Topic.NODE, "login", State.UNKNOWN, "as user 1000", node="bravo")
+    login = Finding(
+        Topic.NODE, "login", State.UNKNOWN, "as user 1000", node="bravo", code=Code.LOGIN
+    )
     assert advised(NO_CONFIG, login).title == "LIVE, NOT CHECKED"
     told = remarks(live(), Report((NO_CONFIG, login)))
     assert any("/vm/web1.xml is not there" in each for each in told)

@@ -14,6 +14,7 @@ from backends.doctor.text import (
     TROUBLE,
     by_what_was_seen,
     first_fix_lines,
+    first_step,
     fix_lines,
     group_findings,
     total,
@@ -97,6 +98,9 @@ async def _mobility(backend: Backend, vm: str, report: Report) -> Mobility:
 
 
 def _show(report: Report) -> None:
+    if step := first_step(report.findings):
+        say(step, Tone.STRONG)
+        say("")
     for alike in group_findings(report.findings):
         _show_group(report, alike)
     troubled = {each.topic for each in report.findings if each.state in TROUBLE}

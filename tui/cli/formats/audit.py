@@ -17,10 +17,10 @@ def audit_document(
         "schema": SCHEMA,
         "cluster": cluster,
         "survives": audit.is_survived,
-        "outage": audit.outage,
         "losses": [_loss(report) for report in audit.reports],
         "not_known": [*audit.caveats, *audit.doubts],
         "fencing": [{"node": node, "proven_at": at} for node, at in fenced.items()],
+        "outage": audit.outage,
     }
 
 

@@ -1,6 +1,9 @@
 """What `doctor --json` prints: schema 1, which scripts rely on.
 
 - `check`: the name of the check within its topic, the same in every cluster.
+- `code`: the kind of finding. A check that tells no kinds apart has its name, with hyphens.
+- `cause`: the code of the error from which it follows.
+- `live_only`: whether only a live migration needs what it asks for.
 - `concerns`: the VMs that the finding affects, if it is not about a single VM. Empty: all VMs.
 - `effect`: what happens to a live migration that the finding affects: `restarts`, `sending fails`,
   `arriving fails` or `harms`.
@@ -56,6 +59,9 @@ def _finding(finding: Finding) -> Document:
         "doubt": finding.doubt.value if finding.state is State.UNKNOWN else None,
         "ways": [{"source": way.source, "target": way.target} for way in finding.paths],
         "cures": [_fix(fix, finding) for fix in finding.fixes],
+        "code": finding.code.value if finding.code else finding.check.replace(" ", "-"),
+        "cause": finding.cause.value if finding.cause else None,
+        "live_only": finding.live_only,
     }
 
 

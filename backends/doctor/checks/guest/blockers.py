@@ -245,5 +245,9 @@ def _by_devices(xml: etree._Element) -> Iterator[MigrationBlocker]:
 
 
 CHECK = Check(
-    Topic.DEVICES, "devices", judge, before_move=Recheck(("disk format", "transient disk"), judge)
+    Topic.DEVICES,
+    "devices",
+    judge,
+    before_move=Recheck(("disk format", "transient disk"), judge),
+    live_only=True,
 )

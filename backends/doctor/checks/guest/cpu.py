@@ -145,7 +145,7 @@ def _judge_target(
             "emulator",
             State.WRONG,
             f"{machine.emulator} is not installed there",
-            f"{vm} can neither be migrated to {target} nor started there",
+            "the guest can neither be migrated there nor started there",
             target,
             vm,
             (Fix((f"install the same QEMU as on {home}",)),),
@@ -167,11 +167,12 @@ def _judge_target(
                 "cpu",
                 State.WRONG,
                 f"its CPU cannot run there: {_lacking(output)}",
-                f"a migration of {vm} to {target} fails at the moment the guest resumes there",
+                "a migration fails at the moment the guest resumes there",
                 target,
                 vm,
                 _FIXES,
                 effect=Effect.SENDING_FAILS,
+                live_only=True,
                 paths=(MigrationPath(target=target),),
             )
         elif not output.ok:
@@ -227,7 +228,7 @@ def _judge_machine(
             "virtualisation",
             State.WRONG,
             f"{machine.kind} guests of {machine.arch} cannot run there",
-            f"{vm} can neither be migrated to {target} nor started there",
+            "the guest can neither be migrated there nor started there",
             target,
             vm,
             (Fix(("virt-host-validate qemu",)),),
@@ -250,7 +251,7 @@ def _judge_machine(
             "machine type",
             State.WRONG,
             f"no machine type {machine.type} there",
-            f"the QEMU of {target} {why}: the migration of {vm} fails",
+            f"the QEMU there {why}: the migration fails",
             target,
             vm,
             (_NEWER_QEMU if older else _OTHER_MACHINE,),
@@ -284,6 +285,7 @@ def _judge_passthrough(context: CheckContext, vm: str, home: str, target: str) -
             vm,
             _FIXES,
             effect=Effect.HARMS if wrong else None,
+            live_only=True,
             paths=(MigrationPath(target=target),),
         )
 

@@ -13,10 +13,20 @@ from collections.abc import Iterator, Mapping
 from lxml import etree
 from msgspec import Struct
 
-from backends.doctor.check import Check
+from backends.doctor.check import Check, for_live_migration
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import Release, domain, libvirt_release, qemu_release, unanswered
-from backends.model.findings import Doubt, Effect, Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.findings import (
+    Code,
+    Doubt,
+    Effect,
+    Finding,
+    Fix,
+    MigrationPath,
+    Probe,
+    State,
+    Topic,
+)
 
 THINGS = "devices"
 NETWORKS = Probe("device networks", "virsh -q -c qemu:///system net-list --name")
@@ -117,7 +127,10 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         if not missing:
             met.add(asked)
         good = True
-        for finding in (*_judge_passed_through(context, vm, home, needs), *missing):
+        for finding in (
+            *for_live_migration(_judge_passed_through(context, vm, home, needs)),
+            *missing,
+        ):
             good = False
             yield finding
         if good:
@@ -175,12 +188,13 @@ def _not_there(vm: str, target: str, what: str, name: str) -> Finding:
         "devices",
         State.WRONG,
         seen,
-        f"{vm} uses it, and can neither be migrated to {target} nor started there",
+        "a guest that uses it can neither be migrated there nor started there",
         target,
         vm,
         tuple(fixes),
         effect=Effect.SENDING_FAILS,
         paths=(MigrationPath(target=target),),
+        code=Code.DEVICE_MISSING,
     )
 
 

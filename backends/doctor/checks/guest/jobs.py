@@ -16,7 +16,7 @@ from backends.doctor.check import Check, Recheck
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import name_of_domain, names_of_domains, unanswered
 from backends.model.cluster import VM
-from backends.model.findings import Effect, Finding, Fix, Probe, ProbeResult, State, Topic
+from backends.model.findings import Code, Effect, Finding, Fix, Probe, ProbeResult, State, Topic
 
 NAME = "snapshots and jobs"
 _SCRIPT = r"""
@@ -169,5 +169,11 @@ def _refused(vm: VM, seen: str, why: str, fix: str) -> Finding:
 
 
 CHECK = Check(
-    Topic.STORAGE, "jobs", judge, probes, before_move=Recheck(("jobs", "snapshots"), judge, probes)
+    Topic.STORAGE,
+    "jobs",
+    judge,
+    probes,
+    before_move=Recheck(("jobs", "snapshots"), judge, probes),
+    code=Code.JOBS,
+    live_only=True,
 )

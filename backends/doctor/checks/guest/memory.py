@@ -189,7 +189,7 @@ def _judge_loss(
         )
     else:
         count = f"{len(unplaced)} VM{'s' if len(unplaced) > 1 else ''}"
-        seen = f"the other nodes have room for its {count}"
+        seen = f"the other nodes have room for its {count}; the audit says where they would start"
         yield Finding(Topic.MEMORY, "loss of the node", State.OK, seen, node=lost)
 
 

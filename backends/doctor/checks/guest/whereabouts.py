@@ -10,7 +10,7 @@ from backends.analysis.op_history import places
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
 from backends.model.cluster import VM, Cluster, VMState
-from backends.model.findings import Effect, Finding, Fix, State, Topic
+from backends.model.findings import Code, Effect, Finding, Fix, State, Topic
 from backends.model.text import all_of
 
 _AT_REST = (VMState.RUNNING, VMState.FAILED, VMState.BLOCKED)
@@ -40,7 +40,15 @@ def _report(cluster: Cluster, vm: VM, seen: str, nodes: tuple[str, ...]) -> Find
     look = shlex.join(("virsh", "-c", "qemu:///system", "dominfo", vm.domain or vm.id))
     fixes = tuple(Fix((look,), node=node) for node in nodes if len(nodes) > 1)
     return Finding(
-        Topic.NODE, CHECK_NAME, State.WRONG, seen, why, vm=vm.id, fixes=fixes, effect=Effect.NONE
+        Topic.NODE,
+        CHECK_NAME,
+        State.WRONG,
+        seen,
+        why,
+        vm=vm.id,
+        fixes=fixes,
+        effect=Effect.NONE,
+        code=Code.WHEREABOUTS,
     )
 
 

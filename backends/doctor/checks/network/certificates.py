@@ -22,7 +22,7 @@ from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import unanswered
 from backends.doctor.uris import SSH, TLS, host_of, remote_uri, routes, transport_of
 from backends.model import commands
-from backends.model.findings import Effect, Finding, Fix, Probe, ProbeResult, State, Topic
+from backends.model.findings import Code, Effect, Finding, Fix, Probe, ProbeResult, State, Topic
 
 _FUNCTIONS = r"""
 set_to() {
@@ -170,6 +170,7 @@ def _without_tls(context: CheckContext, vms: tuple[str, ...]) -> Finding:
         fixes=Fix.of(*changes, restarts=True),
         concerns=vms,
         effect=Effect.SENDING_FAILS,
+        code=Code.NO_TLS,
     )
 
 
@@ -294,4 +295,4 @@ def _fixes(daemon: str) -> tuple[Fix, ...]:
     )
 
 
-CHECK = Check(Topic.LIBVIRT, _CHECK, judge, probes)
+CHECK = Check(Topic.LIBVIRT, _CHECK, judge, probes, code=Code.CERTIFICATES, live_only=True)

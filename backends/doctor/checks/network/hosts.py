@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import lru_cache
 
 from backends.analysis.clocks import CLOCK, ClockOffset, clock_offset
-from backends.doctor.check import Check
+from backends.doctor.check import Check, for_live_migration
 from backends.doctor.checks.network.listener import daemon_of, migration_hosts, restart_of
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import CAPABILITIES, capabilities, unanswered
@@ -27,6 +27,7 @@ from backends.doctor.uris import (
     target_name,
 )
 from backends.model.findings import (
+    Code,
     Effect,
     Family,
     Finding,
@@ -91,8 +92,8 @@ def _default_ram_hosts(context: CheckContext) -> Mapping[str, str]:
 def judge(context: CheckContext) -> Iterator[Finding]:
     for node in context.nodes:
         if context.answered(node):
-            yield from _judge_node(context, node)
-    yield from _judge_uuids(context)
+            yield from for_live_migration(_judge_node(context, node))
+    yield from for_live_migration(_judge_uuids(context))
     yield from _judge_clocks(context)
 
 
@@ -161,17 +162,18 @@ def _judge_name(
             "node names",
             State.WRONG if is_used else State.WARNING,
             f"{name} does not resolve",
-            f"no VM can be migrated from {node} to {other}" if is_used else _NAME_NOT_USED,
+            "no VM can be migrated to the node of that name" if is_used else _NAME_NOT_USED,
             node,
             fixes=(Fix((f"{_address(context, name)} {name}",), "/etc/hosts"),),
             concerns=concerns,
             effect=effect,
             paths=paths,
+            code=Code.NAME,
         )
     if node == other:
         why = "the other nodes cannot reach a service that binds to this name"
     elif is_used:
-        why = f"a migration from {node} to {other} goes to {node} itself, and fails"
+        why = "a migration to the node of that name goes to its own source, and fails"
     else:
         why = _NAME_NOT_USED
     return Finding(
@@ -188,6 +190,7 @@ def _judge_name(
         concerns=concerns,
         effect=effect,
         paths=paths,
+        code=Code.NAME,
     )
 
 

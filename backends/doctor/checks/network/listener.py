@@ -22,6 +22,7 @@ from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import CAPABILITIES, PROCESSES, VERSION, unanswered
 from backends.doctor.uris import TCP, TLS, remote_uri, routes, transport_of
 from backends.model.findings import (
+    Code,
     Effect,
     Family,
     Finding,
@@ -130,6 +131,7 @@ def judge_daemon(node: str, answer: ProbeResult, daemon: Daemon) -> Iterator[Fin
         node,
         fixes=_INSTALL if answer.missing else _fixes_for_no_answer(daemon),
         effect=Effect.SENDING_FAILS,
+        code=Code.DAEMON,
     )
 
 
@@ -160,7 +162,8 @@ def _judge_transport(
     port = daemon.port(transport)
     if not sockets.ok:
         if vms:
-            yield unanswered(Topic.LIBVIRT, check, node, f"what listens on {port}", sockets)
+            unknown = unanswered(Topic.LIBVIRT, check, node, f"what listens on {port}", sockets)
+            yield replace(unknown, live_only=True)
         return
     addresses = listening(sockets.lines).get(port, ())
     open_to_others = [address for address in addresses if not _loopback(address)]
@@ -184,6 +187,8 @@ def _judge_transport(
             concerns=vms,
             paths=(MigrationPath(target=node),),
             effect=Effect.NONE if _is_reached(context, node, transport) else Effect.SENDING_FAILS,
+            code=Code.LISTENER,
+            live_only=True,
         )
 
 

@@ -39,6 +39,7 @@ from backends.doctor.uris import (
     transport_of,
 )
 from backends.model.findings import (
+    Code,
     Doubt,
     Effect,
     Family,
@@ -209,11 +210,12 @@ def judge_connections(context: CheckContext, source: str) -> Iterator[Finding]:
                 transport,
                 State.WRONG,
                 f"{uri} cannot be reached: {_error(output)}",
-                f"a live migration from {source} to {target} over {transport} fails at once",
+                f"a live migration that way over {transport} fails at once",
                 source,
                 fixes=_fixes(context, source, target, uri, output),
                 concerns=vms,
                 effect=Effect.SENDING_FAILS,
+                code=Code.UNREACHABLE,
                 paths=(MigrationPath(source, target),),
             )
     for transport, (targets, concerned) in well.items():
@@ -381,4 +383,5 @@ CHECK = Check(
     probes,
     further_probes,
     before_move=Recheck(tuple(TRANSPORTS), _judge_all_connections, connection_probes),
+    live_only=True,
 )

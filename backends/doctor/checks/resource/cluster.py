@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from backends.analysis.quorum import without_quorum
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
-from backends.model.findings import Effect, Finding, Fix, State, Topic
+from backends.model.findings import Code, Effect, Finding, Fix, State, Topic
 from backends.pacemaker.dates import parse_interval
 from backends.pacemaker.xml import truth
 
@@ -41,6 +41,7 @@ def _judge_quorum(context: CheckContext) -> Iterator[Finding]:
             "only a partition with a majority of the nodes may decide what runs where",
             fixes=(Fix(("corosync-quorumtool -s",)),),
             effect=Effect.NONE,
+            code=Code.QUORUM,
         )
     elif policy == "ignore":
         yield Finding(

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backends.doctor.check import Check
+from backends.doctor.check import Check, for_live_migration
 from backends.doctor.context import CheckContext
 from backends.doctor.resources import Resource
 from backends.doctor.uris import SSH, TRANSPORTS, remote_uri, transport_of
 from backends.model import commands
 from backends.model.cluster import VM
-from backends.model.findings import Effect, Finding, Fix, State, Topic
+from backends.model.findings import Code, Effect, Finding, Fix, State, Topic
 from backends.pacemaker.agents import ALTEEVE_SERVER
 from backends.pacemaker.releases import Release
 from backends.pacemaker.xml import truth
@@ -24,7 +24,7 @@ _CAPACITY = "crm_attribute --utilization --name hv_memory --update MEBIBYTES"
 def judge(context: CheckContext) -> Iterator[Finding]:
     for vm, resource in context.vms:
         yield _judge_allow_migrate(context, vm, resource)
-        yield from _judge_transport(vm, resource)
+        yield from for_live_migration(_judge_transport(vm, resource))
         yield from _judge_role(vm, resource)
         yield from _judge_recording(vm, resource, context.configuration.release)
         yield from _judge_agent(vm, resource)
@@ -87,6 +87,7 @@ def _judge_allow_migrate(context: CheckContext, vm: VM, resource: Resource) -> F
         vm=vm.id,
         fixes=() if fails_over else Fix.of(commands.set_meta(vm.id, "allow-migrate", "true")),
         effect=Effect.RESTARTS,
+        code=Code.NOT_PREPARED if fails_over else Code.NOT_ALLOWED,
     )
 
 

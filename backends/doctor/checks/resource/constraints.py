@@ -22,7 +22,7 @@ from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
 from backends.model import commands
 from backends.model.cluster import VM, Constraint, ConstraintKind
-from backends.model.findings import Finding, Fix, State, Topic
+from backends.model.findings import Code, Finding, Fix, State, Topic
 from backends.model.quoting import escaped
 from backends.model.text import all_of
 from backends.pacemaker.config.nvpairs import INFINITY
@@ -59,6 +59,7 @@ def _of_leftovers(vm: VM) -> Iterator[Finding]:
         fixes=some
         if any(map(partial(why_on_purpose, vm), vm.constraints))
         else Fix.of(*clearing_all(vm)),
+        code=Code.LEFTOVERS,
     )
 
 
@@ -74,6 +75,7 @@ def _of_nodes_that_left(vm: VM) -> Iterator[Finding]:
             "that has no effect until a node of this name joins",
             vm=vm.id,
             fixes=Fix.of(*(commands.delete_constraint(each.id) for each in gone)),
+            code=Code.LEFTOVERS,
         )
 
 

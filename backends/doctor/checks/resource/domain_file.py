@@ -14,9 +14,12 @@ from collections.abc import Iterator
 from functools import cache
 
 from backends.doctor.check import Check
+from backends.doctor.checks.storage import providers
+from backends.doctor.checks.storage.paths import PathInfo
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import unanswered
 from backends.model.findings import Effect, Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.replace import replace
 
 _CHECK = "config file"
 _NAME_LINES = "name lines"
@@ -108,7 +111,15 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         reference = _reference(here, vm.node)
         for node, checksum in here.items():
             if checksum is None or checksum != reference:
-                yield _bad(vm.id, node, file, checksum is None, _from(here, reference))
+                finding = _bad(vm.id, node, file, checksum is None, _from(here, reference))
+                follows = node != vm.node and _is_on_failover(context, file)
+                yield replace(finding, live_only=follows)
+
+
+def _is_on_failover(context: CheckContext, file: str) -> bool:
+    """Whether it is on a file system that Pacemaker mounts on one node at a time."""
+    mount = providers.filesystem(context, PathInfo(file))
+    return mount is not None and mount.on_one_node
 
 
 def _reference(here: dict[str, str | None], home: str | None) -> str | None:
@@ -135,7 +146,7 @@ def _bad(vm: str, node: str, file: str, missing: bool, source: str | None) -> Fi
             _CHECK,
             State.WRONG,
             f"{file} is missing",
-            f"{vm} can neither be migrated to {node} nor started there, and an attempt to migrate "
+            "the VM can neither be migrated there nor started there, and an attempt to migrate "
             "it may stop its guest",
             node,
             vm,
@@ -147,7 +158,7 @@ def _bad(vm: str, node: str, file: str, missing: bool, source: str | None) -> Fi
         _CHECK,
         State.WRONG,
         f"{file} differs from the other nodes'",
-        f"after its next start on {node}, {vm} is a different machine than before",
+        "after its next start there, the VM is a different machine than before",
         node,
         vm,
         (Fix((f"diff {quoted} <(ssh {source} cat {quoted})",)), *copy) if source else (),

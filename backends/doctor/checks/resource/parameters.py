@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from backends.doctor.check import Check
+from backends.doctor.check import Check, for_live_migration
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.resources import Resource
 from backends.doctor.uris import (
@@ -62,8 +62,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         if resource.agent != ALTEEVE_SERVER:
             for finding in (
                 *_refused(resource),
-                *_judge_uris(resource),
-                *_user(resource),
+                *for_live_migration((*_judge_uris(resource), *_user(resource))),
                 *_hypervisor(context, resource),
             ):
                 yield replace(finding, vm=vm.id)

@@ -20,7 +20,7 @@ from backends.doctor.probes import memory_bytes
 from backends.doctor.resources import Resource
 from backends.doctor.uris import routes, suffix_of, target_name, with_suffix
 from backends.model.cluster import VM
-from backends.model.findings import Effect, Finding, MigrationPath, Probe, State, Topic
+from backends.model.findings import Code, Effect, Finding, MigrationPath, Probe, State, Topic
 from backends.pacemaker.config.options import timeout_s
 from backends.pacemaker.dates import parse_duration
 from backends.pacemaker.xml import number
@@ -197,4 +197,5 @@ CHECK = Check(
     judge,
     probes,
     in_plan=("timeout of migrate_to", "timeout of migrate_from"),
+    code=Code.MIGRATION_TIMEOUT,
 )

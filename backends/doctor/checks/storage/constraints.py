@@ -12,7 +12,7 @@ from backends.doctor.context import CheckContext
 from backends.doctor.resources import CibResources, Resource
 from backends.model import commands
 from backends.model.cluster import VM
-from backends.model.findings import Effect, Finding, Fix, State, Topic
+from backends.model.findings import Code, Effect, Finding, Fix, State, Topic
 from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.pacemaker.cib.locations import Restriction, is_cli_constraint
@@ -77,6 +77,7 @@ def _of_need(
             "Pacemaker may send it to a node without its storage, where it fails to start",
             fixes=_unless_grouped(dependent, provider, colocate(dependent, provider)),
             effect=Effect.NONE,
+            code=Code.COLOCATION,
         )
 
 

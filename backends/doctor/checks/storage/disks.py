@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from msgspec import Struct, field
 
 from backends.doctor import probes
+from backends.doctor.check import for_live_migration
 from backends.doctor.checks.network.listener import SETTINGS, settings_of
 from backends.doctor.checks.storage import paths as places
 from backends.doctor.checks.storage.domain_disks import Disk, disks_of, is_copied, is_the_same
@@ -19,7 +20,7 @@ from backends.doctor.resources import Resource
 from backends.model import commands
 from backends.model.cluster import VM
 from backends.model.errors import BadAnswer
-from backends.model.findings import Doubt, Effect, Finding, Fix, MigrationPath, State, Topic
+from backends.model.findings import Code, Doubt, Effect, Finding, Fix, MigrationPath, State, Topic
 from backends.model.replace import replace
 
 PLACES = "storage places"
@@ -27,6 +28,10 @@ PLACES = "storage places"
 DROPS_CACHE = (4, 0)
 """Since this QEMU, the target drops what it had cached of a disk (file driver, `drop-cache`)."""
 _UNCACHED = frozenset({"none", "directsync"})
+_NOT_SHARED = (
+    "the target of a live migration would not find the disk, or would find a different one of that "
+    "name"
+)
 
 
 class Storage(Struct, frozen=True):
@@ -35,6 +40,8 @@ class Storage(Struct, frozen=True):
     disks: Mapping[str, tuple[Disk, ...]] = field(default_factory=dict)
     places: Mapping[str, Mapping[str, PathInfo]] = field(default_factory=dict)
     same_groups: frozenset[str] = frozenset()
+    following: frozenset[str] = frozenset()
+    """The paths of VMs that move cold, which Pacemaker provides on one node at a time."""
 
     def where(self, path: str, hosts: Iterable[str]) -> dict[str, PathInfo]:
         """What a path is on each of these nodes, where that is known."""
@@ -103,7 +110,7 @@ def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
             for disk in storage.disks[vm.id]
             for finding in (
                 *_of_disk(context, vm, resource, disk, storage),
-                *_of_cache(context, vm, resource, disk, storage),
+                *for_live_migration(_of_cache(context, vm, resource, disk, storage)),
             )
         ]
         yield from problems
@@ -146,6 +153,7 @@ def _of_disk(
     missing = [node for node, place in where.items() if not place.exists]
     there = {node: place for node, place in where.items() if place.exists}
     how, evidence = places.sharing(there, storage.same_groups)
+    follows = disk.path in storage.following
     own = places.own_file_system(home)
     mount = managed_mounts(context).get(home.mount.target) if home.mount else None
     if own and mount is not None and mount.on_one_node:
@@ -157,25 +165,18 @@ def _of_disk(
         if is_the_same(how):
             seen = f"{disk.target}: {disk.path} is {evidence}, but migrate_options ask for a copy"
             why = "it would be copied onto itself: QEMU fails to lock it, or its data is lost"
-            yield _finding(vm, State.WRONG, seen, why, effect=Effect.SENDING_FAILS)
+            onto_itself = _finding(vm, State.WRONG, seen, why, effect=Effect.SENDING_FAILS)
+            yield replace(onto_itself, live_only=True)
         return
-    if disk.writable and how is Sharing.LOCAL:
+    if disk.writable and own and how is Sharing.LOCAL:
         lacking = f"; there is no such file on {', '.join(missing)}" if missing else ""
-        yield _finding(
-            vm,
-            State.WRONG,
-            f"{disk.target}: {disk.path} is {evidence}{lacking}",
-            (
-                "the target of a live migration would not find the disk, or would find a different "
-                "one of that name"
-            ),
-            node=vm.node,
-            fixes=_to_shared(vm, resource, disk),
-            effect=Effect.SENDING_FAILS,
-        )
+        seen = f"{disk.target}: {disk.path} is {evidence}{lacking}"
+        fixes, fails = _to_shared(vm, resource, disk), Effect.SENDING_FAILS
+        local = _finding(vm, State.WRONG, seen, _NOT_SHARED, vm.node, fixes, fails)
+        yield replace(local, live_only=follows)
         return
     for node in missing:
-        yield _finding(
+        absent = _finding(
             vm,
             State.WRONG,
             f"{disk.target}: there is no {disk.path}",
@@ -185,8 +186,27 @@ def _of_disk(
             effect=Effect.SENDING_FAILS,
             paths=(MigrationPath(target=node),),
         )
-    if not missing and disk.writable:
-        yield from _of_sharing(context, vm, resource, disk, how, evidence, home)
+        yield replace(absent, code=Code.DISK_MISSING, live_only=follows)
+    for how, targets in _by_sharing(vm, there, storage).items() if disk.writable else ():
+        ends = {node: there[node] for node in there if node == vm.node or node in targets}
+        evidence = places.sharing(ends, storage.same_groups)[1]
+        paths = tuple(MigrationPath(target=node) for node in targets)
+        for finding in _of_sharing(context, vm, resource, disk, how, evidence, home):
+            is_mounted_later = follows and how is Sharing.LOCAL
+            finding = replace(finding, live_only=finding.live_only or is_mounted_later)
+            yield finding if len(ends) == len(where) else replace(finding, paths=paths)
+
+
+def _by_sharing(
+    vm: VM, there: Mapping[str, PathInfo], storage: Storage
+) -> dict[Sharing, list[str]]:
+    """A move is judged by its source and its target: each site may have disks of its own."""
+    home, targets = vm.node or "", dict[Sharing, list[str]]()
+    for node, place in there.items():
+        if node != home:
+            how, _ = places.sharing({home: there[home], node: place}, storage.same_groups)
+            targets.setdefault(how, []).append(node)
+    return targets
 
 
 def _of_failover(vm: VM, resource: Resource, disk: str, mount: Resource) -> Finding:
@@ -212,14 +232,18 @@ def _of_sharing(
     if how is Sharing.DIFFERENT:
         why = "after a migration the guest would write to a different disk: its data is lost"
         fixes = _stable_path(vm, resource, home)
-        yield _finding(vm, State.WRONG, seen, why, fixes=fixes, effect=Effect.HARMS)
+        differs = _finding(vm, State.WRONG, seen, why, fixes=fixes, effect=Effect.HARMS)
+        yield replace(differs, code=Code.DISK_DIFFERS)
+    elif how is Sharing.LOCAL:
+        fixes = _to_shared(vm, resource, disk)
+        yield _finding(vm, State.WRONG, seen, _NOT_SHARED, vm.node, fixes, Effect.SENDING_FAILS)
     elif how is Sharing.UNKNOWN:
         why = "only a disk that all nodes share can be migrated"
         yield _finding(vm, State.UNKNOWN, seen, why)
-    elif how is Sharing.SHARED and not _unsafe(resource) and _taken_for_local(home, release):
+    elif not _unsafe(resource) and _taken_for_local(home, release):
         settings = settings_of(context.output(vm.node or "", SETTINGS.name).lines)
         told = "shared_filesystems" in settings or release is None
-        yield _finding(
+        refused = _finding(
             vm,
             State.UNKNOWN if told else State.WRONG,
             seen,
@@ -229,6 +253,7 @@ def _of_sharing(
             fixes=_to_allow(vm, resource),
             effect=None if told else Effect.SENDING_FAILS,
         )
+        yield replace(refused, live_only=True)
 
 
 def _taken_for_local(place: PathInfo, libvirt: probes.Release | None) -> bool:

@@ -8,6 +8,7 @@ from typing import TypeVar
 
 from msgspec import Struct
 
+from backends.doctor.check import for_live_migration
 from backends.doctor.checks.storage import drbd_fixes
 from backends.doctor.checks.storage import drbd_status as answers
 from backends.doctor.checks.storage.disks import Storage, managed_mounts
@@ -72,7 +73,7 @@ class _Use(Struct, frozen=True):
 def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
     for minor, use in _uses(context, storage).items():
         name = next((view.resource.name for view in use.views.values()), "")
-        findings = list(_of_pacemaker(context, name, use))
+        findings = list(for_live_migration(_of_pacemaker(context, name, use)))
         for node in filter(context.answered, context.nodes):
             if node in use.views:
                 findings += _of_view(context, node, use)
@@ -252,7 +253,8 @@ def _agent_allows_two_primaries(context: CheckContext, vms: tuple[str, ...]) -> 
 
 def _of_view(context: CheckContext, node: str, use: _Use) -> Iterator[Finding]:
     view = use.views[node]
-    problems = [*_of_settings(context, view, use), *_of_replica(node, view)]
+    problems = [*for_live_migration(_of_primaries(context, view, use)), *_of_protection(view, use)]
+    problems += _of_replica(node, view)
     problems += _of_count(use.sets[node], view, use)
     for peer in view.resource.peers:
         problems += _of_peer(context, node, peer, use)
@@ -265,18 +267,15 @@ def _of_view(context: CheckContext, node: str, use: _Use) -> Iterator[Finding]:
         yield replace(finding, seen=f"{view.resource.name}: {finding.seen}", node=node)
 
 
-def _of_settings(context: CheckContext, view: View, use: _Use) -> Iterator[Finding]:
+def _of_primaries(context: CheckContext, view: View, use: _Use) -> Iterator[Finding]:
     net = view.net
     adjust = drbd_fixes.allow_two_primaries(view)
     opened = _agent_allows_two_primaries(context, use.vms)
     both = "during a migration both nodes have its disk open: DRBD must let both be primary"
     if use.local_filesystem:
         why = f"a second mount destroys the {use.local_filesystem} on it"
-        if net.two_primaries:
-            yield _finding(
-                State.WARNING, "two primaries are allowed", f"{why}: remove allow-two-primaries"
-            )
-        elif any(resource.allow_migrate for vm, resource in context.vms if vm.id in use.vms):
+        migrates = any(resource.allow_migrate for vm, resource in context.vms if vm.id in use.vms)
+        if migrates and not net.two_primaries:
             why = f"no live migration is possible, and that has to stay so: {why}"
             yield _finding(
                 State.WRONG, "only one node may be primary", why, effect=Effect.SENDING_FAILS
@@ -292,6 +291,15 @@ def _of_settings(context: CheckContext, view: View, use: _Use) -> Iterator[Findi
         yield _finding(
             State.WRONG, f"protocol {net.protocol}", why, *adjust, effect=Effect.SENDING_FAILS
         )
+
+
+def _of_protection(view: View, use: _Use) -> Iterator[Finding]:
+    net = view.net
+    if use.local_filesystem and net.two_primaries:
+        why = (
+            f"a second mount destroys the {use.local_filesystem} on it: remove allow-two-primaries"
+        )
+        yield _finding(State.WARNING, "two primaries are allowed", why)
     if net.fencing == "dont-care" and net.quorum in (None, "1"):
         why = "a lost connection may cause a split brain unless the peer is fenced"
         yield _finding(State.WARNING, "fencing is dont-care", why, *drbd_fixes.enable_fencing(view))
@@ -448,7 +456,7 @@ def _of_pacemaker(context: CheckContext, name: str, use: _Use) -> Iterator[Findi
                 "drbd",
                 State.WRONG,
                 f"{resource.clone}: promoted-max is 1",
-                f"Pacemaker keeps {name} primary on one node: the guest cannot open it on another",
+                "Pacemaker keeps DRBD primary on one node: the guest cannot open it on another",
                 fixes=(
                     Fix((f"pcs resource meta {clone} promoted-max=2",), family=Family.RHEL),
                     Fix((f"crm resource meta {clone} set promoted-max 2",), family=Family.SUSE),

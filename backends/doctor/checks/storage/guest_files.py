@@ -15,6 +15,7 @@ from lxml import etree
 from msgspec import Struct
 
 from backends.doctor import probes
+from backends.doctor.check import for_live_migration
 from backends.doctor.checks.storage import paths as path_info
 from backends.doctor.checks.storage import tpm_lock
 from backends.doctor.checks.storage.disks import Storage
@@ -102,7 +103,8 @@ def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
                     known = mount is not None and mount.known_to(
                         probes.libvirt_release(context, vm.node)
                     )
-                    yield from tpm_lock.judge(context, vm, each.path, seen, known=known)
+                    locks = tpm_lock.judge(context, vm, each.path, seen, known=known)
+                    yield from for_live_migration(locks)
                 else:
                     yield from _finding(vm, each, how, evidence)
 

@@ -12,7 +12,7 @@ from backends.doctor.checks.storage.paths import own_file_system
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import decode, unanswered
 from backends.model.errors import BadAnswer
-from backends.model.findings import Effect, Family, Finding, Fix, Probe, State, Topic
+from backends.model.findings import Code, Effect, Family, Finding, Fix, Probe, State, Topic
 from backends.model.replace import replace
 
 # LVM before 2.03 does not have all these fields, and fails if it is asked for one that it lacks.
@@ -201,6 +201,7 @@ def _of_node(node: str, name: str, view: View) -> Finding | None:
         node,
         fixes=(Fix(("pvscan --cache", f"vgs {group}")),),
         effect=Effect.SENDING_FAILS,
+        code=Code.GROUP_MISSING,
     )
 
 
@@ -246,6 +247,7 @@ def _exclusively_active(node: str, volume: Volume, group: Group) -> Finding:
             *([Fix(agent, "the parameters of its LVM-activate resource")] if agent else []),
         ),
         effect=Effect.SENDING_FAILS,
+        live_only=True,
     )
 
 

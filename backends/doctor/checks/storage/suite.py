@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from backends.doctor.check import Check, Recheck
 from backends.doctor.checks.storage import (
@@ -25,6 +25,7 @@ from backends.model.replace import replace
 from backends.model.replicas import ReplicaSet
 
 _PARTS = (drbd, iscsi, lvm, cluster_filesystems)
+Judge = Callable[[CheckContext, Storage], Iterator[Finding]]
 
 
 def probes(context: CheckContext, node: str) -> Iterator[Probe]:
@@ -52,7 +53,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
     yield from constraints.judge(context, storage)
     yield from guest_files.judge(context, storage)
     for part in _PARTS:
-        yield from part.judge(context, storage)
+        yield from _judge_part(context, storage, part.judge)
 
 
 def replica_sets(context: CheckContext) -> tuple[ReplicaSet, ...]:
@@ -61,9 +62,27 @@ def replica_sets(context: CheckContext) -> tuple[ReplicaSet, ...]:
 
 @cached_per_context
 def _survey(context: CheckContext) -> Storage:
-    return Storage(
+    storage = Storage(
         disks.known_disks(context), disks.known_places(context), lvm.same_groups(context)
     )
+    following = frozenset(
+        place.path
+        for vm, resource in context.vms
+        for place in (storage.paths_of(vm) if resource.allow_migrate is False else ())
+        if any(each.on_one_node for each in providers.layers(context, vm.node or "", place))
+    )
+    return replace(storage, following=following)
+
+
+def _judge_part(context: CheckContext, storage: Storage, part: Judge) -> Iterator[Finding]:
+    """What another node lacks below disks that follow their VM, Pacemaker starts there."""
+    for finding in part(context, storage):
+        if finding.code in (Code.GROUP_MISSING, Code.ISCSI) and finding.hinders:
+            vms = [vm for vm, _ in context.vms if finding.may_affect(vm.id)]
+            paths = {place.path for vm in vms for place in storage.paths_of(vm) if place.devices}
+            if paths <= storage.following and all(vm.node != finding.node for vm in vms):
+                finding = replace(finding, live_only=True)
+        yield finding
 
 
 def _state_probes(context: CheckContext, node: str) -> Iterator[Probe]:
@@ -77,7 +96,7 @@ def _state_probes(context: CheckContext, node: str) -> Iterator[Probe]:
 def _judge_state(context: CheckContext) -> Iterator[Finding]:
     storage = _survey(context)
     for part in (disks, *_PARTS):
-        for finding in part.judge(context, storage):
+        for finding in _judge_part(context, storage, part.judge):
             yield from _allow_for_standby(context, storage, finding)
 
 
@@ -115,4 +134,5 @@ CHECK = Check(
         _judge_state,
         further_probes=_state_probes,
     ),
+    code=Code.DISKS,
 )

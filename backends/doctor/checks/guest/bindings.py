@@ -1,0 +1,288 @@
+"""What ties a domain's XML to its host: addresses, fixed ports, paths, CPUs and NUMA nodes.
+
+The target starts a QEMU from the same XML, and fails if it cannot have all of these. Sources:
+"Graphical framebuffers", "Consoles, serial, parallel & channel devices", "CPU Tuning" and "NUMA
+Node Tuning" of libvirt's domain XML.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+import posixpath
+import re
+import shlex
+from collections.abc import Iterator
+
+from lxml import etree
+from msgspec import Struct
+
+from backends.doctor.check import Check, Recheck
+from backends.doctor.checks.network.listener import SOCKETS, listening
+from backends.doctor.context import CheckContext, cached_per_context
+from backends.doctor.probes import capabilities, domain, unanswered
+from backends.doctor.resources import Resource
+from backends.model.cluster import VM
+from backends.model.findings import (
+    Code,
+    Doubt,
+    Effect,
+    Finding,
+    Fix,
+    MigrationPath,
+    Probe,
+    State,
+    Topic,
+)
+from backends.model.replace import replace
+from backends.pacemaker.xml import number
+
+_CHECK, _PORTS = "bound to its host", "fixed port"
+ADDRESSES = Probe(
+    "host addresses",
+    "ip -o addr || exit\n"
+    "grep -hsE '^[[:space:]]*(vnc|spice)_listen' /etc/libvirt/qemu.conf\n"
+    "grep -qsx 1 /proc/sys/net/ipv4/ip_nonlocal_bind && echo nonlocal; true",
+)
+PATHS = "host paths"
+_ANY = frozenset({"", "0.0.0.0", "::", "*"})
+_OF_LIBVIRT = ("/var/lib/libvirt/qemu", "/var/log/libvirt", "/run/libvirt", "/var/run/libvirt")
+"""libvirt makes what it needs below these."""
+_ON_EVERY_HOST = frozenset({"/dev/null", "/dev/random", "/dev/urandom"})
+_CHARACTER_DEVICES = ("serial", "parallel", "console", "channel", "redirdev", "smartcard")
+
+
+class Socket(Struct, frozen=True):
+    """What QEMU listens on. `port` is `None` if libvirt picks a free one."""
+
+    device: str
+    address: str
+    port: int | None = None
+
+
+class Bindings(Struct, frozen=True):
+    sockets: tuple[Socket, ...] = ()
+    paths: tuple[tuple[str, str], ...] = ()
+    """Each with the device that uses it."""
+    cpus: frozenset[int] = frozenset()
+    cells: frozenset[int] = frozenset()
+
+
+def bindings_of(xml: etree._Element) -> Bindings:
+    """Read them from the live XML of a domain."""
+    pins = [*xml.iterfind("cputune/*[@cpuset]"), *xml.iterfind("vcpu[@cpuset]")]
+    cells = xml.iterfind("numatune/*[@nodeset]")
+    return Bindings(
+        tuple(dict.fromkeys(_sockets(xml))),
+        tuple(
+            (path, device)
+            for path, device in dict(_paths(xml)).items()
+            if path.startswith("/") and not path.startswith(_OF_LIBVIRT)
+            if path not in _ON_EVERY_HOST
+        ),
+        frozenset(cpu for each in pins for cpu in _numbers(each.get("cpuset", ""))),
+        frozenset(cell for each in cells for cell in _numbers(each.get("nodeset", ""))),
+    )
+
+
+def _sockets(xml: etree._Element) -> Iterator[Socket]:
+    for graphics in xml.iterfind("devices/graphics"):
+        device, listen = f"{graphics.get('type', '').upper()} console", graphics.find("listen")
+        kind = "address" if listen is None else listen.get("type")
+        if kind in ("address", "network"):  # each host has an address of its own in a network
+            given = graphics.get("listen", "") if listen is None else listen.get("address", "")
+            address = given if kind == "address" else ""
+            fixed = ("port", "tlsPort") if graphics.get("autoport") == "no" else ()
+            ports = [port for name in fixed if (port := number(graphics.get(name)) or 0) > 0]
+            yield from [Socket(device, address, port) for port in ports] or [
+                Socket(device, address)
+            ]
+    for name in _CHARACTER_DEVICES:
+        for source in xml.iterfind(f"devices/{name}[@type='tcp']/source[@mode='bind']"):
+            yield Socket("serial device", source.get("host", ""), number(source.get("service")))
+    for source in xml.iterfind("devices/interface[@type='server']/source"):
+        yield Socket("network tunnel", source.get("address", ""), number(source.get("port")))
+
+
+def _paths(xml: etree._Element) -> Iterator[tuple[str, str]]:
+    """Of a file or socket that QEMU creates, its directory has to be there."""
+    for device in xml.iterfind("devices/*"):
+        name, kind = str(device.tag), device.get("type")
+        if name in _CHARACTER_DEVICES or (name, kind) == ("interface", "vhostuser"):
+            for source in device.iterfind("source[@path]") if kind != "pty" else ():
+                path = source.get("path", "")
+                is_made = kind == "file" or source.get("mode") in ("bind", "server")
+                yield posixpath.dirname(path) if is_made else path, name
+            for log in device.iterfind("log[@file]"):
+                yield posixpath.dirname(log.get("file", "")), name
+    for where, attribute, name in (
+        ("filesystem/source", "dir", "shared directory"),
+        ("input/source", "evdev", "input device"),
+        ("input/source", "dev", "input device"),
+        ("graphics/gl", "rendernode", "console"),
+        ("interface/script", "path", "interface"),
+    ):
+        yield from ((each.get(attribute, ""), name) for each in xml.iterfind(f"devices/{where}"))
+    for where, name in (("rng/backend", "random generator"), ("memory/source/path", "NVDIMM")):
+        yield from (((each.text or "").strip(), name) for each in xml.iterfind(f"devices/{where}"))
+
+
+def _numbers(text: str) -> set[int]:
+    """Parse a set such as `0-3,^2,8`."""
+    found: set[int] = set()
+    for without, first, last in re.findall(r"(\^?)(\d{1,4})(?:-(\d{1,4}))?", text):
+        named = set(range(int(first), int(last or first) + 1))
+        found = found - named if without else found | named
+    return found
+
+
+@cached_per_context
+def _bound(context: CheckContext) -> list[tuple[VM, Resource, Bindings]]:
+    return [
+        (vm, resource, bindings)
+        for vm, resource in context.vms
+        if (xml := domain(context, vm.id)) is not None
+        if (bindings := context.parse_once(bindings_of, xml)) != Bindings()
+    ]
+
+
+def _own_address(socket: Socket) -> str | None:
+    """Its address in the usual form, unless every host has it."""
+    try:
+        address = ipaddress.ip_address(socket.address)
+    except ValueError:
+        return None
+    return None if address.is_loopback or address.is_unspecified else str(address)
+
+
+def port_probes(context: CheckContext, _node: str) -> Iterator[Probe]:
+    if any(socket.port for _, _, each in _bound(context) for socket in each.sockets):
+        yield SOCKETS
+
+
+def further_probes(context: CheckContext, _node: str) -> Iterator[Probe]:
+    yield from _probes(context)
+
+
+@cached_per_context
+def _probes(context: CheckContext) -> list[Probe]:
+    bindings = [each for _, _, each in _bound(context)]
+    probes = [ADDRESSES] if any(_own_address(s) for each in bindings for s in each.sockets) else []
+    if paths := sorted({path for each in bindings for path, _ in each.paths}):
+        test = 'stat -L -c %F -- "$f" >/dev/null 2>&1 && printf \'%s\\n\' "$f"'
+        probes.append(Probe(PATHS, f"for f in {shlex.join(paths)}; do {test}; done; true"))
+    return probes
+
+
+def judge(context: CheckContext) -> Iterator[Finding]:
+    yield from judge_ports(context)
+    for vm, resource, bindings in _bound(context):
+        for target in filter(context.answered, context.targets(vm.id)):
+            for finding in (
+                *_of_addresses(context, vm.node or "", target, bindings),
+                *_of_paths(context, vm.node or "", target, bindings),
+                *_of_pins(context, target, bindings),
+            ):
+                yield _of_move(finding, vm, resource, target)
+
+
+def judge_ports(context: CheckContext) -> Iterator[Finding]:
+    """While a VM migrates, it holds its ports on both nodes."""
+    cluster = context.sampled or context.cluster
+    for vm, resource, bindings in _bound(context):
+        fixed = [each for each in bindings.sockets if each.port and not cluster.migration(vm.id)]
+        for target in filter(context.answered, context.targets(vm.id)) if fixed else ():
+            if target not in vm.nodes:
+                for finding in _of_ports(context, target, fixed):
+                    yield _of_move(finding, vm, resource, target)
+
+
+def _of_move(finding: Finding, vm: VM, resource: Resource, target: str) -> Finding:
+    fixes = tuple(replace(fix, file=resource.config) for fix in finding.fixes)
+    paths = (MigrationPath(target=target),)
+    finding = replace(finding, node=target, vm=vm.id, fixes=fixes, paths=paths)
+    options = resource.parameters.get("migrate_options", "").split()
+    if finding.hinders and any(option.partition("=")[0] == "--xml" for option in options):
+        why = "migrate_options give the target another XML, which may change that"
+        return replace(finding, state=State.UNKNOWN, effect=None, why=why, doubt=Doubt.CANNOT_JUDGE)
+    return finding
+
+
+def _wrong(check: str, code: Code, seen: str, fix: str) -> Finding:
+    why = "QEMU cannot start there: a live migration fails at once"
+    finding = Finding(Topic.DEVICES, check, State.WRONG, seen, why, effect=Effect.SENDING_FAILS)
+    return replace(finding, code=code, fixes=(Fix((fix,)),))
+
+
+def _of_ports(context: CheckContext, target: str, sockets: list[Socket]) -> Iterator[Finding]:
+    output = context.output(target, SOCKETS.name)
+    if not output.ok:
+        yield unanswered(Topic.DEVICES, _PORTS, target, "which ports are free", output)
+        return
+    taken = listening(output.lines)
+    for each in sockets:
+        others = {address.strip("[]") for address in taken.get(each.port or 0, ())}
+        own = "127.0.0.1" if each.address == "localhost" else each.address
+        if others and (own in _ANY or own in others or others & _ANY):
+            seen = f"its {each.device} has the fixed port {each.port}, which is in use there"
+            fix = "a port that no other VM has, or autoport='yes' for a console"
+            yield _wrong(_PORTS, Code.PORT_TAKEN, seen, fix)
+
+
+def _of_addresses(
+    context: CheckContext, home: str, target: str, bindings: Bindings
+) -> Iterator[Finding]:
+    """An address that a console has from qemu.conf is not sent along: the target takes its own."""
+    wanted = {address: each.device for each in bindings.sockets if (address := _own_address(each))}
+    outputs = [context.output(node, ADDRESSES.name) for node in (home, target)]
+    if wanted and (silent := [each for each in outputs if not each.ok]):
+        yield unanswered(Topic.DEVICES, _CHECK, target, "the addresses of the hosts", silent[0])
+        return
+    here, there = outputs
+    defaults = re.findall(r"^\s*(\w+)_listen\s*=\s*[\"']([^\"']+)", here.stdout, re.MULTILINE)
+    inherited = {(f"{kind.upper()} console", address) for kind, address in defaults}
+    own = re.findall(r"\binet6? ([0-9a-f.:]+)", there.stdout)
+    for address, device in wanted.items():
+        binds_any = "nonlocal" in there.lines and "." in address
+        if not (address in own or binds_any or (device, address) in inherited):
+            seen = f"its {device} listens on {address}, which is no address of that node"
+            fix = "listen on 127.0.0.1 or 0.0.0.0, or on a <listen type='network'/>"
+            yield _wrong(_CHECK, Code.ADDRESS_MISSING, seen, fix)
+
+
+def _of_paths(
+    context: CheckContext, home: str, target: str, bindings: Bindings
+) -> Iterator[Finding]:
+    """What this login cannot see where the guest runs, it cannot miss elsewhere."""
+    here, there = (context.output(node, PATHS) for node in (home, target))
+    if bindings.paths and (silent := [each for each in (here, there) if not each.ok]):
+        yield unanswered(Topic.DEVICES, _CHECK, target, "the paths of its devices", silent[0])
+        return
+    for path, device in bindings.paths:
+        if path in here.lines and path not in there.lines:
+            seen = f"its {device} needs {path}, which is not there"
+            yield _wrong(_CHECK, Code.DEVICE_MISSING, seen, "a path that every node has")
+
+
+def _of_pins(context: CheckContext, target: str, bindings: Bindings) -> Iterator[Finding]:
+    host = capabilities(context).get(target)
+    for pinned, where, what, tag in (
+        (bindings.cpus, "cell/cpus/cpu", "CPU", "cputune"),
+        (bindings.cells, "cell", "NUMA node", "numatune"),
+    ):
+        listed = (
+            host.iterfind(f"host/topology/cells/{where}") if pinned and host is not None else ()
+        )
+        there = {number(each.get("id")) for each in listed}
+        if there and (lacking := pinned - there):
+            seen = f"it is pinned to {what} {min(lacking)}, which that node does not have"
+            yield _wrong(_CHECK, Code.DEVICE_MISSING, seen, f"a <{tag}> that fits every node")
+
+
+CHECK = Check(
+    Topic.DEVICES,
+    _CHECK,
+    judge,
+    port_probes,
+    further_probes,
+    before_move=Recheck((_PORTS,), judge_ports, further_probes=port_probes),
+)
