@@ -10,7 +10,13 @@ from collections.abc import Iterator, Mapping
 from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
 from backends.analysis.hosts import why_no_libvirt
 from backends.analysis.quorum import without_quorum
-from backends.analysis.states import node_state_text, why_no_vm_starts
+from backends.analysis.states import (
+    Presence,
+    node_state_text,
+    presence,
+    state_text,
+    why_no_vm_starts,
+)
 from backends.model.cluster import (
     VM,
     Cluster,
@@ -20,6 +26,14 @@ from backends.model.cluster import (
     NodeKind,
 )
 from backends.model.explanation import INFINITY, Place, PlacementReasons
+from backends.model.text import all_of
+
+_NOT_SIMPLY_RUNNING = {
+    Presence.LOST: "{vm} was on {node}, and may still run there until {node} has been fenced",
+    Presence.MISSING: "Pacemaker has {vm} on {node}, but libvirt does not find its guest there",
+    Presence.TWICE: "Pacemaker reports {vm} as active on {nodes}",
+    Presence.UNKNOWN: "{vm} {state} on {node}: its guest may or may not run",
+}
 
 
 def of_vm(cluster: Cluster, vm: VM, scores: Mapping[str, int] | None) -> PlacementReasons:
@@ -40,11 +54,11 @@ def of_vm(cluster: Cluster, vm: VM, scores: Mapping[str, int] | None) -> Placeme
         return PlacementReasons(
             vm.id, f"{vm.id} is not running", (*rules, *_nowhere(places)), places
         )
-    node = cluster.node(vm.node)
-    if node is not None and node.unclean:
-        text = f"{vm.id} was on {vm.node}, and may still run there until {vm.node} has been fenced"
+    guest = presence(cluster, vm)
+    if (words := _NOT_SIMPLY_RUNNING.get(guest)) is not None:
+        text = words.format(vm=vm.id, node=vm.node, state=state_text(vm), nodes=all_of(vm.nodes))
         return PlacementReasons(vm.id, text, rules, places)
-    text = f"{vm.id} runs on {vm.node}"
+    text = f"{vm.id} {'runs' if guest is Presence.RUNS else state_text(vm)} on {vm.node}"
     if (migration := cluster.migration(vm.id)) is not None:
         copied = f", {migration.percent:.0f} % copied" if migration.percent is not None else ""
         text = f"{vm.id} is migrating from {migration.source} to {migration.target}{copied}"

@@ -35,9 +35,15 @@ def without_quorum(cluster: Cluster) -> str | None:
     """What the loss of quorum means here; `None` if there is quorum, or if that is unknown."""
     if cluster.quorum is not False:
         return None
+    meaning = meaning_of_no_quorum(cluster)
+    return f"the cluster has no quorum{meaning and f': {meaning}'}"
+
+
+def meaning_of_no_quorum(cluster: Cluster) -> str:
+    """What Pacemaker does without quorum; empty if that is not known."""
     policy = cluster.no_quorum_policy
     if policy is None:
-        return "the cluster has no quorum"
+        return ""
     spared = any(not vm.needs_quorum for vm in cluster.vms)
     meaning = _MEANINGS.get(policy, f"{_STOPS}, {_SPARED}" if spared else _STOPS)
-    return f"the cluster has no quorum: {meaning} (no-quorum-policy is {policy})"
+    return f"{meaning} (no-quorum-policy is {policy})"

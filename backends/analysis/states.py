@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from enum import StrEnum
+
+from backends.analysis.op_history import failed_migration, places
 from backends.model.cluster import VM, Cluster, Node, NodeState, VMState
 
 _NODE_WORDS = {
@@ -18,6 +21,57 @@ SILENT = frozenset({NodeState.UNCLEAN, NodeState.OFFLINE})
 """The states of nodes that say nothing."""
 
 _VM_WORDS = {VMState.FAILED: "has failed", VMState.UNKNOWN: "is in an unknown state"}
+
+
+class Presence(StrEnum):
+    """Whether a guest runs, from Pacemaker's state of its VM and what libvirt has seen."""
+
+    RUNS = "runs"
+    PAUSED = "paused"
+    TWICE = "runs twice"
+    CHANGING = "starting or stopping"
+    OFF = "stopped on purpose"
+    DOWN = "down"
+    LOST = "lost with its node"
+    """It counts as down, but may still run there until the node has been fenced."""
+    MISSING = "not found by libvirt"
+    UNKNOWN = "not known"
+
+    @property
+    def is_up(self) -> bool:
+        return self in (Presence.RUNS, Presence.PAUSED, Presence.TWICE)
+
+    @property
+    def is_outage(self) -> bool:
+        return self in (Presence.DOWN, Presence.LOST)
+
+
+_PRESENCES = {
+    VMState.RUNNING: Presence.RUNS,
+    VMState.MIGRATING: Presence.RUNS,
+    VMState.PAUSED: Presence.PAUSED,
+    VMState.STARTING: Presence.CHANGING,
+    VMState.STOPPING: Presence.CHANGING,
+}
+
+
+def presence(cluster: Cluster, vm: VM) -> Presence:
+    """Whether its guest runs; `places` says where. While Pacemaker does not answer, this is what
+    was last known."""
+    if vm.found_on:
+        return Presence.TWICE if len(vm.found_on) > 1 else Presence.RUNS
+    if vm.state is VMState.STOPPED:
+        return Presence.DOWN if is_down(vm) else Presence.OFF
+    if vm.missing:
+        return Presence.MISSING
+    if vm.state is VMState.RUNNING and len(vm.nodes) > 1 and len(places(vm)) > 1:
+        return Presence.RUNS if cluster.migration(vm.id) else Presence.TWICE
+    if (known := _PRESENCES.get(vm.state)) is not None:
+        return known
+    if vm.state is not VMState.UNKNOWN:
+        return Presence.RUNS if failed_migration(vm) is not None else Presence.UNKNOWN
+    node = cluster.node(vm.node or "")
+    return Presence.LOST if node and node.state is NodeState.UNCLEAN else Presence.UNKNOWN
 
 
 def node_state_text(state: NodeState) -> str:

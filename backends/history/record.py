@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from abc import ABC, abstractmethod
 from collections import OrderedDict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from itertools import accumulate
 from typing import Self
@@ -193,10 +193,11 @@ class ClusterHistory(ABC):
             await self.open()
         await self.index()
 
-    async def index(self) -> None:
-        """List the files of all nodes, with one request for each node, all at the same time."""
+    async def index(self, without: Collection[str] = ()) -> None:
+        """List the files of all nodes, with one request for each node, all at the same time.
+        `without`: nodes that are not worth waiting for."""
         self._remembered = None
-        found = await asyncio.gather(*map(self._list, self.nodes))
+        found = await asyncio.gather(*(self._list(n) for n in self.nodes if n not in without))
         self.files = pe_files.by_date(file for files in found for file in files)
 
     async def _list(self, node: str) -> tuple[PeFile, ...]:

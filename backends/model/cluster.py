@@ -269,6 +269,8 @@ class VM(msgspec.Struct, frozen=True):
     found_on: tuple[str, ...] = ()
     """The nodes on which libvirt runs its guest, if these are several, or not the one that
     Pacemaker has recorded. Otherwise empty."""
+    missing: bool = False
+    """Whether libvirt on its node answers, and does not have its guest."""
 
     @property
     def blocks_on_failure(self) -> bool:
@@ -337,6 +339,8 @@ class Fencing(msgspec.Struct, frozen=True):
     """When it ended, as `crm_mon` prints it: in the time zone of the queried node."""
     at: float | None = None
     """The same in epoch seconds, if `crm_mon` prints the UTC offset."""
+    reason: str = ""
+    """Why it failed, if Pacemaker has recorded that."""
 
 
 class StaleSource(msgspec.Struct, frozen=True):

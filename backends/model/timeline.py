@@ -102,6 +102,12 @@ def outages(entries: Iterable[Entry]) -> tuple[Outage, ...]:
     return tuple(sorted(found, key=lambda outage: (outage.began, outage.vm)))
 
 
+def down_at(entries: Iterable[Entry], at: float) -> dict[str, float]:
+    """The VMs that were down against anybody's will at this time, and since when."""
+    lasting = (each for each in outages(entries) if each.ended is None or each.ended > at)
+    return {each.vm: each.began for each in lasting if each.began <= at and not each.wanted}
+
+
 class HistoryPosition(Struct, frozen=True):
     """Where in the history a past cluster state is.
 

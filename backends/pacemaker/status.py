@@ -204,6 +204,7 @@ def _parse_fencing(element: etree._Element) -> Fencing:
         status=element.get("status") or element.get("state") or "pending",
         completed=element.get("completed"),
         at=moment(element.get("completed")),
+        reason=element.get("exit-reason", ""),
     )
 
 

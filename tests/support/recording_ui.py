@@ -22,6 +22,7 @@ from tui.session.doctor import DoctorService
 from tui.session.events import SessionEvents
 from tui.session.forecasts import MigrationWarnings
 from tui.session.health import HealthMonitor
+from tui.session.history import SessionHistory
 from tui.session.queue import QueueService
 from tui.session.runner import ActionRunner
 from tui.ui import Severity
@@ -128,6 +129,7 @@ class Table:
             queue=self.queue,
             copies=MigrationWarnings(self.runner),
             session_events=session_events,
+            session_history=SessionHistory(self.runner, session_events, time.time),
         )
         self.audits = AuditService(self.runner)
         self.runner.last_findings = lambda: (self.doctor.report, self.audits.audit)

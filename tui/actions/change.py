@@ -33,6 +33,7 @@ _LIFETIMES = (("for 2 hours", 7200), ("for a day", 86400), ("until it is lifted"
 
 Kinds = tuple[ChangeKind, ...]
 """What an action can do. The first that is possible for the selection is meant."""
+_CONFIRM_FENCING = (ChangeKind.CONFIRM_FENCING,)
 
 
 def _meant(cluster: Cluster, chosen: Selection, about: Scope, kinds: Kinds) -> Change | str:
@@ -60,6 +61,7 @@ def _spec(name: str, about: Scope, kinds: Kinds, tooltip: str, key: str) -> Acti
         tooltip,
         about,
         key,
+        urgent=kinds == _CONFIRM_FENCING,
         by_state=label,
     )
 
@@ -138,9 +140,9 @@ _ROWS: tuple[tuple[str, Scope, Kinds, str, str], ...] = (
     (
         "confirm_fencing",
         Scope.NODE,
-        (ChangeKind.CONFIRM_FENCING,),
+        _CONFIRM_FENCING,
         "Confirm that the node is powered off, after its fencing has failed (stonith)",
-        "",
+        "F",
     ),
     (
         "cluster_maintenance",

@@ -58,7 +58,7 @@ ACTIONS = (
     Registration(DOMAIN_XML, lambda g: DomainAction(g.runner)),
     Registration(SHELL, lambda g: ShellAction(g.runner)),
     Registration(WHY, lambda g: ExplainAction(g.runner, g.session_history, g.health_monitor,
-                                              g.session_events)),
+                                              g.session_events, g.clock)),
     *(Registration(each.spec, partial(change_action, each)) for each in CHANGES),
     Registration(UNDO, lambda g: UndoAction(g.runner, g.queue)),
 )  # fmt: skip

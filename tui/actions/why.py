@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING
@@ -12,6 +12,7 @@ from textual.content import Content
 
 from backends.analysis import placement
 from backends.analysis.health.restarts import RESET, RESUMED, UP
+from backends.analysis.health.text import moment_of
 from backends.history.why.advice import advisable
 from backends.history.why.placement import explain_placement
 from backends.model.cluster import Cluster
@@ -81,7 +82,9 @@ class ExplainAction:
         session_history: SessionHistory,
         health_monitor: HealthMonitor,
         session_events: SessionEvents,
+        clock: Callable[[], float],
     ) -> None:
+        self._clock = clock
         self._runner = runner
         self._session_history = session_history
         self._health_monitor = health_monitor
@@ -116,7 +119,7 @@ class ExplainAction:
 
     def _current(self, question: _Question) -> Shown:
         """What is said of it by now: while it is read, a timeout comes nearer, or passes."""
-        from tui.actions.why_text import explanation_text, keys_that_help
+        from tui.actions.why_text import cause_lines, explanation_text, keys_that_help
 
         cluster = self._runner.backend.cluster
         subject, now, past = question.subject, question.now, question.past
@@ -130,17 +133,23 @@ class ExplainAction:
         elif (node := cluster.node(subject)) is not None:
             now = placement.of_node(cluster, node)
         health = self._health_monitor.assessment.health
-        problems = health.vms.get(subject) or health.nodes.get(subject, ())
+        at, is_past = moment_of(cluster, self._clock()), cluster.history_position is not None
         helps = keys_that_help(cluster, subject)
-        if past is not None and (helps or vm is None):
+        steps, wrong = list(helps), []
+        for cause in health.causes(subject):
+            # A key acts on the selection, so that of another VM is given as its command.
+            is_own = cause.vm in (None, subject)
+            own = [step if is_own else replace(step, key=None) for step in cause.steps]
+            wrong += cause_lines(health, cause, at, () if is_past else own)
+            steps += () if is_past else own
+        keys = {step.key for step in steps if step.key is not None}
+        if past is not None and (keys or vm is None):
             # Those keys remove the constraint in a safe order; on a node, `c` has no VM to act on.
             past = replace(past, remainders=())
-        keys = {way.key for way in helps} | {
-            each.key for each in (past.remainders if past else ()) if each.key is not None
-        }
+        keys |= {each.key for each in (past.remainders if past else ()) if each.key is not None}
         events = self._session_events.recent
         seen = [each for each in events if each.vm == subject and each.kind in (RESET, RESUMED)]
-        text = explanation_text(now, past, cluster.taken_at, problems, helps, seen)
+        text = explanation_text(now, past, cluster.taken_at, wrong, helps, seen)
         if question.is_asked and past is None:
             text = Content("\n\n").join([text, styled("Reading the history …", Tone.MUTED)])
         return text, keys

@@ -3,22 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import NamedTuple
 
 from textual.content import Content
 
 from backends.analysis.health.events import Event
-from backends.analysis.health.problems import Problem, one_for_each_fault
-from backends.analysis.op_history import runs_on_after_failure
+from backends.analysis.health.problems import Health, Problem, Step
+from backends.analysis.health.text import details, headline, step_text
 from backends.analysis.placement import in_words
-from backends.analysis.states import is_down
+from backends.analysis.states import Presence, presence
 from backends.history.timeline.grouping import FENCED
 from backends.history.why.text import CASUALTIES, author, fixes, further_failures, outage_text
-from backends.model.cluster import Cluster, VMState
+from backends.model.cluster import Cluster
 from backends.model.explanation import Explanation, Place, PlacementReasons
 from backends.model.text import moment_text
 from backends.model.timeline import Severity, outages
-from tui.actions.logs import OPEN_LOGS
 from tui.actions.rescue import ABORT, GUARD
 from tui.actions.tuning import DOWNTIME
 from widgets.base.content import heading, styled
@@ -33,15 +31,15 @@ def explanation_text(
     now: PlacementReasons | None,
     past: Explanation | None,
     at: float,
-    problems: Sequence[Problem] = (),
-    ways_out: Sequence[KeyThatHelps] = (),
+    wrong: Sequence[Content] = (),
+    ways_out: Sequence[Step] = (),
     seen: Sequence[Event] = (),
 ) -> Content:
-    """Whether and where it runs, what is wrong with it now, and what happened to it last; then the
-    details. `at`: the time that the screen shows, epoch seconds. `seen`: what happened to the
+    """What is `wrong` with it now, whether and where it runs, and what happened to it last; then
+    the details. `at`: the time that the screen shows, epoch seconds. `seen`: what happened to the
     guest while the board was open, and is not recorded."""
-    lines = [styled(now.text, Tone.STRONG)] if now else []
-    lines += _wrong(problems, ways_out)
+    lines = [*wrong, *([styled(now.text, Tone.STRONG)] if now else ())]
+    lines += map(_step, ways_out)
     for event in reversed(seen[-_MOST_SEEN:]):
         glyph, tone = MARKS[event.severity]
         lines.append(styled(f"{glyph} {event.text}", tone))
@@ -52,39 +50,31 @@ def explanation_text(
     return Content("\n").join(lines or [styled("nothing is known about it", Tone.MUTED)])
 
 
-class KeyThatHelps(NamedTuple):
-    key: str
-    text: str
-
-
-def keys_that_help(cluster: Cluster, subject: str) -> tuple[KeyThatHelps, ...]:
-    """What to press for a VM that migrates, whose migration has failed, or that is stopped."""
+def keys_that_help(cluster: Cluster, subject: str) -> tuple[Step, ...]:
+    """What to press for a VM that migrates, or that was stopped. Problems have their own steps."""
     vm = cluster.vm(subject)
-    if cluster.history_position is not None:
+    if vm is None or cluster.history_position is not None:
         return ()
-    if vm is not None and cluster.migration(subject) is not None:
-        abort = KeyThatHelps(ABORT.key, "abort the migration without restarting the guest")
-        guard = KeyThatHelps(GUARD.key, "guard it, so that a timeout does not restart the guest")
-        pause = KeyThatHelps(DOWNTIME.key, "allow a longer pause, so that the copy can finish")
+    if cluster.migration(subject) is not None:
+        abort = Step("abort the migration without restarting the guest", key=ABORT.key)
+        guard = Step("guard it, so that a timeout does not restart the guest", key=GUARD.key)
+        pause = Step("allow a longer pause, so that the copy can finish", key=DOWNTIME.key)
         return (abort, pause) if vm.maintenance else (guard, abort, pause)
-    if vm is not None and vm.state is VMState.BLOCKED and runs_on_after_failure(vm) is not None:
-        logs = KeyThatHelps(OPEN_LOGS.key, "show its logs, with the messages of libvirt")
-        return KeyThatHelps(ABORT.key, "recover it without restarting the guest"), logs
-    if vm is not None and vm.state is VMState.STOPPED:
-        if not is_down(vm):
-            return (KeyThatHelps("P", "start it"),)
-        if any(failure.resource == subject for failure in cluster.failures):
-            return (KeyThatHelps("C", "clean up its failures, so that Pacemaker tries again"),)
-    return ()
+    return (Step("start it", key="P"),) if presence(cluster, vm) is Presence.OFF else ()
 
 
-def _wrong(problems: Sequence[Problem], ways_out: Sequence[KeyThatHelps]) -> Iterator[Content]:
-    """What is wrong now, and the keys that help."""
-    for problem in one_for_each_fault(problems):
-        mark = GRADE_MARKS[problem.grade]
-        yield styled(f"{mark.glyph} {problem.text}", mark.tone)
-    for way in ways_out:
-        yield keyed(*way)
+def cause_lines(health: Health, cause: Problem, at: float, steps: Sequence[Step]) -> list[Content]:
+    """A cause, its casualties, and the steps that help."""
+    mark = GRADE_MARKS[cause.grade]
+    return [
+        styled(f"{mark.glyph} {headline(health, cause, at)}", mark.tone),
+        *(styled(f"  {line}") for line in details(health, cause, at)),
+        *map(_step, steps),
+    ]
+
+
+def _step(step: Step) -> Content:
+    return keyed(step.key, step.text) if step.key else keyed("→", step_text(step))
 
 
 def _outcome(past: Explanation, at: float) -> Iterator[Content]:

@@ -63,6 +63,7 @@ class Controller:
             doctor=doctor,
             queue=queue,
             copies=self.migration_warnings,
+            session_history=self.session_history,
             session_events=self.session_events,
         )
         self.move_action = MoveAction(

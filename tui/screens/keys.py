@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from textual.binding import Binding
 
+from backends.analysis.health.problems import ProblemKind
 from backends.model.cluster import Cluster
 from tui.action import Scope
 from tui.actions.registry import ACTIONS, SPECS
@@ -85,9 +86,11 @@ def offered(view: AnyView, controller: Controller, cluster: Cluster) -> Iterator
     vm, monitor = cluster.vm(chosen.vm or ""), controller.health_monitor
     own = [each for owner in (view.widget, view) for each in own_bindings(type(owner)) if each.show]
     bindings = {each.id: each for each in (*KEYS, *own_bindings(type(view.app)), *own)}
+    wrong = {each.kind for each in monitor.assessment.health.urgent}
     names = [
         *(["page.next"] if sum(each.TAB is view.TAB for each in VIEWS) > 1 else ()),
         *(name for name, spec in SPECS.items() if spec.urgent and spec.show),
+        *(["confirm_fencing", "why"] if ProblemKind.FENCING_FAILED in wrong else ()),
         *(["why", "power"] if vm is not None and vm.node is None else ()),
         *(["cleanup"] if any(each.resource == chosen.vm for each in cluster.failures) else ()),
         *(["evacuate"] if vm is None and view.TAB in (Tab.BOARD, Tab.LIST) else ()),

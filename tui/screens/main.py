@@ -23,7 +23,7 @@ from backends.analysis.health.problems import Problem, ProblemKind
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.cluster import Cluster
-from backends.model.text import duration_text, moment_text
+from backends.model.text import moment_text
 from tui import messages
 from tui.actions.menu import ActionMenu
 from tui.actions.move import PICK_UP
@@ -225,9 +225,6 @@ class MainScreen(Screen[None]):
         status = self.query_one(StatusLine)
         status.health = self.controller.health_monitor.assessment.health
         status.rebooting = self.controller.health_monitor.assessment.rebooting
-        worst = status.health.worst
-        since = self.controller.session_events.down_since(worst.vm) if worst and worst.vm else None
-        status.down_for = "" if since is None else duration_text(self.cluster.taken_at - since)
         status.unread = len(self.controller.health_monitor.unread)
         status.audit = self.controller.audits.audit
         status.is_auditing = self.controller.audits.is_checking

@@ -10,14 +10,16 @@ from backends.analysis.health.incidents import Incident
 from backends.analysis.health.problems import Assessment, HealthInputs, Problem
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.moves.queue import ItemState, QueueState
-from backends.analysis.states import is_rebooting
+from backends.analysis.states import is_rebooting, presence
 from backends.doctor.mobility import assess_mobility, best_mobility
 from backends.model.cluster import Cluster, VMState
 from backends.model.errors import VmferryError
 from backends.model.plan import Verdict
+from backends.model.timeline import down_at
 from tui.session.doctor import DoctorService
 from tui.session.events import SessionEvents
 from tui.session.forecasts import MigrationWarnings
+from tui.session.history import SessionHistory
 from tui.session.queue import QueueService
 from tui.session.runner import ActionRunner
 
@@ -37,6 +39,7 @@ class HealthMonitor:
         queue: QueueService,
         copies: MigrationWarnings,
         session_events: SessionEvents,
+        session_history: SessionHistory,
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
         self._runner = runner
@@ -44,6 +47,9 @@ class HealthMonitor:
         self._queue = queue
         self._copies = copies
         self._session_events = session_events
+        self._session_history = session_history
+        self._down_since: tuple[object, Mapping[str, float]] = (None, {})
+        """With the entries of the history that it is based on."""
         self._monotonic = monotonic
         self._mobilities: Mapping[str, Mobility] = {}
         self._asked: tuple[object, ...] | None = None
@@ -67,6 +73,8 @@ class HealthMonitor:
         silent = cluster.stale_pacemaker() is not None
         rescues = (vm for each in self._runner.under_way if each.is_rescue for vm in each.vms)
         is_waiting = any(each.reboots_nodes for each in self._runner.under_way)
+        if not only_numbers or self._down_since[0] is not self._session_history.entries:
+            self._down_since = self._session_history.entries, self._date_outages(cluster)
         known = HealthInputs(
             self._doctor.report,
             {} if silent else self._mobilities,
@@ -74,6 +82,8 @@ class HealthMonitor:
             self._queue.state,
             frozenset(vm.id for vm in map(cluster.vm, rescues) if vm and vm.maintenance),
             frozenset(node.name for node in cluster.nodes if is_waiting and is_rebooting(node)),
+            dict(self._session_history.errors_of(cluster)),
+            self._down_since[1],
         )
         health = self._judge.judge(cluster, known, only_numbers=only_numbers)
         restarted = self._session_events.marked_restarts
@@ -91,6 +101,15 @@ class HealthMonitor:
         )
         if assessment != self.assessment:  # the same to views, too: they draw what is another
             self.assessment = assessment
+
+    def _date_outages(self, cluster: Cluster) -> Mapping[str, float]:
+        if all(
+            vm.state is VMState.RUNNING or not presence(cluster, vm).is_outage for vm in cluster.vms
+        ):
+            return {}
+        then = cluster.history_position
+        recorded = down_at(self._session_history.entries, then.at if then else cluster.taken_at)
+        return recorded if then else self._session_events.down_since(recorded)
 
     def follow(self, cluster: Cluster) -> None:
         """Ask again if what the answers are based on has changed, and the pause is over."""

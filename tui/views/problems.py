@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 
 from textual.content import Content
 
+from backends.analysis.health.causes import Errors
 from backends.analysis.health.problems import Grade, Health, Problem, ProblemKind
-from backends.model.cluster import Cluster, Failure
-from backends.model.failures import OperationError
+from backends.analysis.health.text import casualty_text, headline, moment_of, step_text, unnamed
+from backends.model.cluster import Cluster
 from backends.model.text import moment_text
 from tui.views.base import Tab, View
 from widgets.bars.tabs import Count
@@ -20,6 +21,8 @@ from widgets.base.text import escape_control
 
 _FAILURE = Mark(HAS_FAILED.glyph, "failure", Tone.MUTED)
 _CONSTRAINT = Mark(CONSTRAINT_LEFT.glyph, "constraint", Tone.MUTED)
+_STEP = Mark(" →", "next", Tone.STRONG)
+_DOWN = Mark(" └", "down", Tone.BAD)
 _Row = tuple[Mark, str, Selection]
 
 
@@ -29,11 +32,23 @@ class ProblemsView(View[KeyedTable]):
 
     def make_widget(self) -> KeyedTable:
         self._rows: dict[str, _Row] = {}
+        self._drawn: Cluster | None = None
+        """The state that is shown, if guests are down in it."""
         return KeyedTable(" ", "what", lines=4)
+
+    def on_mount(self) -> None:
+        self.set_interval(1, self._count_outages)
+
+    def _count_outages(self) -> None:
+        """A cluster in which nothing runs has no new states."""
+        if self._drawn is not None and self.display:
+            self.draw(self._drawn)
 
     def draw(self, cluster: Cluster) -> None:
         errors = self.services.session_history.errors_of(cluster)
-        self._rows = dict(_rows(cluster, self.services.health_monitor.assessment.health, errors))
+        health = self.services.health_monitor.assessment.health
+        self._drawn = cluster if health.down else None
+        self._rows = dict(_rows(cluster, health, errors, moment_of(cluster, self.services.clock())))
         self.widget.show(
             {
                 key: (Cell(f"{mark.glyph} {mark.word}", mark.tone), Cell(text))
@@ -57,16 +72,16 @@ class ProblemsView(View[KeyedTable]):
 
 
 def _rows(
-    cluster: Cluster, health: Health, errors: Mapping[Failure, OperationError | None]
+    cluster: Cluster, health: Health, errors: Errors, now: float
 ) -> Iterator[tuple[str, _Row]]:
     """By keys that stay the same while a text counts down."""
     if not health.urgent:
         text = "No problem was found. Tab shows what could go wrong."
         yield "fine", (GRADE_MARKS[Grade.FINE], text, Selection())
-    for problem in (*health.urgent, *filter(_is_note, health.problems)):
-        key = problem.text if _is_note(problem) else problem.fault or problem.text
-        text = _with_error(problem, errors)
-        yield key, (GRADE_MARKS[problem.grade], text, Selection(problem.node, problem.vm))
+    for cause in health.urgent:
+        yield from _with_effects(health, cause, now)
+    for note in filter(_is_note, health.problems):
+        yield note.text, (GRADE_MARKS[note.grade], note.text, Selection(note.node, note.vm))
     for failure in cluster.failures:
         key = (
             f"{moment_text(failure.at, cluster.taken_at)} {failure.task} of {failure.resource} on "
@@ -83,13 +98,15 @@ def _rows(
             yield constraint.id, (_CONSTRAINT, text, Selection(vm.node, vm.id))
 
 
-def _with_error(problem: Problem, errors: Mapping[Failure, OperationError | None]) -> str:
-    """Its text, with the real error of the failure that it quotes."""
-    for failure, error in errors.items():
-        words = (failure.reason, failure.task, failure.node)
-        if error and failure.resource == problem.vm and all(w and w in problem.text for w in words):
-            return problem.text.replace(failure.reason, error.added_to(failure.reason), 1)
-    return problem.text
+def _with_effects(health: Health, cause: Problem, now: float) -> Iterator[tuple[str, _Row]]:
+    """A cause, and below it what helps and every guest that is down."""
+    key, chosen = cause.fault or cause.text, Selection(cause.node, cause.vm)
+    yield key, (GRADE_MARKS[cause.grade], headline(health, cause, now), chosen)
+    for step in cause.steps:
+        text = f"{step.text} (press {step.key})" if step.key else step_text(step)
+        yield f"{key}: {step.text}", (_STEP, text, chosen)
+    for down in unnamed(health, cause):
+        yield f"{key}: VM {down.vm}", (_DOWN, casualty_text(down, now), Selection(vm=down.vm))
 
 
 def _is_note(problem: Problem) -> bool:

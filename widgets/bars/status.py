@@ -12,8 +12,9 @@ from textual.style import Style
 from textual.timer import Timer
 from textual.widget import Widget
 
-from backends.analysis.health.problems import Grade, Health, Problem, ProblemKind
-from backends.analysis.health.restarts import UP
+from backends.analysis.health.problems import Grade, Health, Problem, ProblemKind, Step
+from backends.analysis.health.text import casualties_text, headline, moment_of, unnamed
+from backends.analysis.states import SILENT, presence
 from backends.audit.text import summary
 from backends.model.audit import Audit
 from backends.model.cluster import LOST, Cluster, NodeState, StaleSource, VMState
@@ -34,8 +35,8 @@ _DATES_EVERY_S = 60.0
 
 
 class StatusLine(Widget):
-    """One line, and one more for each source that does not answer and while the display
-    is paused. The first one leaves room for a `Clock`."""
+    """One line, and one more for the way out of an outage, for each source that does not answer,
+    and while the display is paused. The first one leaves room for a `Clock`."""
 
     DEFAULT_CSS = """
     StatusLine {
@@ -52,8 +53,6 @@ class StatusLine(Widget):
     read_only: reactive[bool] = reactive(False)
     mouse_released: reactive[bool] = reactive(False)
     health: reactive[Health] = reactive(Health())
-    down_for: reactive[str] = reactive("")
-    """For how long the VM of the worst problem has been down, if that is known."""
     rebooting: reactive[frozenset[str]] = reactive(frozenset())
     """Nodes that are expected to be gone."""
     audit: reactive[Audit | None] = reactive(None)
@@ -89,10 +88,16 @@ class StatusLine(Widget):
             or now.history_position
         ):
             self.refresh(layout=True)
-        self._count_ages(now is not None and bool(now.stale))
+        self._count_ages()
 
-    def _count_ages(self, wanted: bool) -> None:
-        """The line of a source that does not answer changes each second."""
+    def watch_health(self, before: Health, now: Health) -> None:
+        if bool(_steps(before)) != bool(_steps(now)):
+            self.refresh(layout=True)
+        self._count_ages()
+
+    def _count_ages(self) -> None:
+        """How long a guest has been down, or a source silent, changes each second."""
+        wanted = bool(self.health.down or (self.cluster and self.cluster.stale))
         if wanted and self._age_timer is None:
             self._age_timer = self.set_interval(1, self.refresh)
         elif not wanted and self._age_timer is not None:
@@ -123,12 +128,14 @@ class StatusLine(Widget):
         past = cluster.history_position is not None
         if past:
             facts.insert(0, Content.styled("◀ THE PAST", "bold $warning"))
-        facts.append(_quorum(cluster))
         worst = self.health.worst
+        if worst is None or worst.kind is not ProblemKind.NO_QUORUM:
+            facts.append(_quorum(cluster))
         is_error = worst is not None and worst.grade is Grade.ERROR
         for_mark = 0 if past or is_error else len("  ⚠ failover")
         facts += self._worst(max(_SHORTEST, room - _width(facts) - 2 - for_mark))
-        others = [] if past else list(self._failover(room - _width(facts) - 4))
+        is_moot = past or self.health.is_outage
+        others = [] if is_moot else list(self._failover(room - _width(facts) - 4))
         for fact in (*others, *self._facts(cluster), *self._lesser_facts(cluster)):
             if _width([*facts, fact]) > room:
                 break
@@ -157,7 +164,7 @@ class StatusLine(Widget):
 
     def _lesser_facts(self, cluster: Cluster) -> Iterator[Content]:
         old = "?" if cluster.stale_pacemaker() else ""
-        up = sum(vm.state in UP for vm in cluster.vms)
+        up = sum(presence(cluster, vm).is_up for vm in cluster.vms)
         yield Content(f"{up} of {_count(len(cluster.vms), 'VM')} up{old}")
         yield Content.styled(_count(len(cluster.nodes), "node"), MUTED)
         yield Content.styled(
@@ -172,11 +179,12 @@ class StatusLine(Widget):
         if worst is not None:
             mark = GRADE_MARKS[worst.grade]
             more = f"  +{urgent - 1}" if urgent > 1 else ""
-            words = worst.text
-            if worst.kind is ProblemKind.DOWN and self.down_for:
-                words = words.replace(" is DOWN", f" is DOWN for {self.down_for}", 1)
-            text = styled(f"{mark.glyph} {cut(words, longest - len(more) - 2)}{more}", mark.tone)
-            if worst.kind is ProblemKind.DOWN:
+            now = moment_of(self.cluster or Cluster(), self._clock())
+            words, room = headline(self.health, worst, now), longest - len(more) - 2
+            if (down := unnamed(self.health, worst)) and room - len(words) >= _SHORTEST:
+                words += f" ({casualties_text(down, now)})"
+            text = styled(f"{mark.glyph} {cut(words, room)}{more}", mark.tone)
+            if self.health.casualties(worst):
                 text = text.stylize("bold reverse")
             yield text.stylize(Style.from_meta({"problem": True}))
 
@@ -224,6 +232,8 @@ class StatusLine(Widget):
             yield Content.styled(text, "$warning")
         if self.cluster and self.cluster.history_position:
             yield _where_in_the_past(self.cluster.history_position)
+        elif steps := _steps(self.health):
+            yield _next(steps)
         stale = _unexplained(self.cluster) if self.cluster else ()
         for each in stale[:_MOST_STALE]:
             yield self._stale_line(each)
@@ -246,9 +256,24 @@ class StatusLine(Widget):
 
 
 def _unexplained(cluster: Cluster) -> tuple[StaleSource, ...]:
-    """The sources that do not answer, without libvirt on nodes that are known to be offline."""
-    offline = {node.name for node in cluster.nodes if node.state is NodeState.OFFLINE}
-    return tuple(s for s in cluster.stale if s.source != "libvirt" or s.node not in offline)
+    """The sources that do not answer, without libvirt on nodes that are known to be lost."""
+    lost = {node.name for node in cluster.nodes if node.state in SILENT}
+    return tuple(s for s in cluster.stale if s.source != "libvirt" or s.node not in lost)
+
+
+def _steps(health: Health) -> tuple[Step, ...]:
+    """What helps with the worst problem, if that keeps the whole cluster from recovering. The keys
+    for a single VM act on the selection: `n` and `w` lead to them."""
+    worst = health.worst
+    return worst.steps if worst is not None and worst.vm is None and health.is_outage else ()
+
+
+def _next(steps: Sequence[Step]) -> Content:
+    words = (
+        Content.assemble(styled(step.text), (f" ({step.key})" if step.key else "", "bold $primary"))
+        for step in steps
+    )
+    return Content.assemble(("→ ", "bold $primary"), Content("; ").join(words))
 
 
 def _width(parts: Sequence[Content]) -> int:
@@ -271,6 +296,8 @@ def _lost(cluster: Cluster, worst: Problem | None, rebooting: frozenset[str]) ->
     """Lost nodes, unless the worst problem names the only one; their columns may be hidden."""
     gone = [n for n in cluster.nodes if n.state in LOST and n.state is not NodeState.PENDING]
     gone = [node for node in gone if node.name not in rebooting]
+    if worst is not None and worst.kind is ProblemKind.NO_QUORUM:
+        return
     if len(gone) > 1:
         yield Content.styled(f"✖ {len(gone)} nodes lost", "bold $error")
     elif gone and (worst is None or worst.node != gone[0].name):

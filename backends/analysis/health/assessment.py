@@ -5,23 +5,37 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import chain
+from math import inf
 from typing import NamedTuple
 
 from backends.analysis.constraints import SEAPATH, left_over
+from backends.analysis.health.causes import (
+    QUORUM,
+    Errors,
+    down_no_later_than,
+    failed_fencings,
+    failure_text,
+    fault_of_lost,
+    is_halted,
+    why_down,
+    why_lost,
+)
 from backends.analysis.health.problems import (
     Grade,
     Health,
     HealthInputs,
     Problem,
     ProblemKind,
+    Step,
     one_for_each_fault,
 )
-from backends.analysis.health.sightings import CHECK_NAME, describe_sighting
+from backends.analysis.health.sightings import describe_sighting, step_for_sighting
 from backends.analysis.moves.forecast import Forecast, ForecastKind, reboots_in_s
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.moves.queue import QueueState
-from backends.analysis.op_history import places
-from backends.analysis.states import is_down, state_text
+from backends.analysis.op_history import failed_migration, places
+from backends.analysis.quorum import meaning_of_no_quorum
+from backends.analysis.states import Presence, is_down, presence, state_text
 from backends.model.cluster import (
     LOST,
     VM,
@@ -31,12 +45,11 @@ from backends.model.cluster import (
     Node,
     NodeKind,
     NodeState,
-    StaleSource,
     VMState,
 )
-from backends.model.findings import Report, State
+from backends.model.findings import Code, Report, State
 from backends.model.replace import replace
-from backends.model.text import duration_text
+from backends.model.text import all_of, duration_text
 
 _Problems = tuple[Problem, ...]
 
@@ -46,10 +59,12 @@ class _Judged(NamedTuple):
 
     vm: VM
     mobility: Mobility | None
-    failures: tuple[Failure, ...]
-    """Its failed operations that Pacemaker remembers."""
+    failures: tuple[str, ...]
+    """Its failed operations that Pacemaker remembers, the newest last."""
     fault: str
     """What is wrong with its node; empty if nothing is."""
+    outage: Problem | None
+    """What has become of its guest, if that is down or misplaced."""
 
 
 def judge_health(cluster: Cluster, known: HealthInputs) -> Health:
@@ -66,7 +81,7 @@ class HealthAssessor:
 
     def __init__(self) -> None:
         self._vms: dict[str, tuple[_Judged, _Problems]] = {}
-        self._of_resources: tuple[Mapping[str, Mobility] | None, _Problems] = (None, ())
+        self._of_resources: tuple[HealthInputs | None, _Problems] = (None, ())
         self._report: tuple[Report | None, _Problems] = (None, ())
         self._faulty: frozenset[str] = frozenset()
         self._found: list[_Problems] = []
@@ -74,11 +89,11 @@ class HealthAssessor:
 
     def judge(self, cluster: Cluster, known: HealthInputs, *, only_numbers: bool = False) -> Health:
         """`only_numbers`: only loads and the progress of copies differ from the last state."""
-        faults = {node.name: _fault_of(node, cluster.stale) for node in cluster.nodes}
-        if not only_numbers or known.mobilities is not self._of_resources[0]:
+        faults = {node.name: _fault_of(cluster, node) for node in cluster.nodes}
+        if not only_numbers or not _is_same_for_vms(known, self._of_resources[0]):
             problems = chain.from_iterable(self._resources(cluster, known, faults))
             self._of_resources = (
-                known.mobilities,
+                known,
                 (*problems, *confined_by_bans(cluster, cluster.vms)),
             )
         found = list(self._all(cluster, known, faults))
@@ -93,13 +108,15 @@ class HealthAssessor:
         before, self._vms = self._vms, {}
         for vm in cluster.vms:
             mobility, fault = known.mobilities.get(vm.id), faults.get(vm.node or "", "")
-            facts, last = (vm, mobility, failures.pop(vm.id, ()), fault), before.get(vm.id)
+            own, last = failures.pop(vm.id, ()), before.get(vm.id)
+            texts = tuple(failure_text(each, known.errors) for each in own) if own else ()
+            facts = (vm, mobility, texts, fault, _outage(cluster, vm, own, known))
             if last is None or last[0].vm is not vm or last[0] != facts:
                 now = _Judged(*facts)
                 last = now, (*_of_vm(now), *_of_mobility(now))
             self._vms[vm.id] = last
             yield last[1]
-        yield tuple(_of_other_failures(failures))
+        yield tuple(_of_other_failures(failures, known.errors))
 
     def _all(
         self, cluster: Cluster, known: HealthInputs, faults: Mapping[str, str]
@@ -107,7 +124,7 @@ class HealthAssessor:
         yield tuple(_of_cluster(cluster))
         for node in cluster.nodes:
             if node.name not in known.rebooting:
-                yield tuple(_of_node(node, cluster.stale))
+                yield tuple(_of_node(cluster, node))
         problems = self._of_resources[1]
         yield (
             tuple(_while_rescued(each, known.rescued) for each in problems)
@@ -123,6 +140,12 @@ class HealthAssessor:
         yield tuple(_of_queue(known.queue))
 
 
+def _is_same_for_vms(known: HealthInputs, last: HealthInputs | None) -> bool:
+    if last is None or known.mobilities is not last.mobilities:
+        return False
+    return (known.errors, known.down_since) == (last.errors, last.down_since)
+
+
 def _while_rescued(problem: Problem, rescued: Collection[str]) -> Problem:
     """An abort makes the migration fail on purpose, and clears that failure itself."""
     kinds = (ProblemKind.MISPLACED, ProblemKind.DOWN, ProblemKind.STATE, ProblemKind.FAILURE)
@@ -132,7 +155,7 @@ def _while_rescued(problem: Problem, rescued: Collection[str]) -> Problem:
 
 def _by_resource(failures: Iterable[Failure]) -> dict[str, tuple[Failure, ...]]:
     found: dict[str, tuple[Failure, ...]] = {}
-    for failure in failures:
+    for failure in sorted(failures, key=lambda failure: failure.at or 0.0):
         found[failure.resource] = (*found.get(failure.resource, ()), failure)
     return found
 
@@ -146,24 +169,27 @@ def _sorted(found: Iterable[_Problems]) -> Health:
             vms[problem.vm].append(problem)
         elif problem.node is not None:
             nodes[problem.node].append(problem)
+    down: dict[str, list[Problem]] = defaultdict(list)
+    outages = (p for p in problems if p.kind is ProblemKind.DOWN and p.grade is Grade.ERROR)
+    for problem in sorted(outages, key=lambda problem: problem.since or inf):
+        down[problem.fault].append(problem)
     return Health(
         tuple(problems),
         {name: tuple(its) for name, its in vms.items()},
         {name: tuple(its) for name, its in nodes.items()},
         tuple(one_for_each_fault(problems)),
+        {fault: tuple(its) for fault, its in down.items()},
     )
-
-
-_IF_SILENT = "Run `systemctl status pacemaker corosync` on a node"
 
 
 def _of_cluster(cluster: Cluster) -> Iterator[Problem]:
     stale = cluster.stale_pacemaker()
     if stale is not None:
-        text = f"Pacemaker does not answer on any node: {stale.reason}. {_IF_SILENT}"
-        yield Problem(Grade.ERROR, ProblemKind.CLUSTER, text)
+        text = f"Pacemaker does not answer on any node: {stale.reason}"
+        look = Step("look on a node", "systemctl status pacemaker corosync")
+        yield Problem(Grade.ERROR, ProblemKind.SILENCE, text, steps=(look,))
     elif cluster.quorum is False:
-        yield Problem(Grade.ERROR, ProblemKind.CLUSTER, "no quorum")
+        yield _no_quorum(cluster)
     elif cluster.quorum is None:
         yield Problem(Grade.WARNING, ProblemKind.CLUSTER, "quorum not known")
     if cluster.maintenance:
@@ -172,16 +198,29 @@ def _of_cluster(cluster: Cluster) -> Iterator[Problem]:
         yield Problem(Grade.WARNING, ProblemKind.CLUSTER, "fencing is off")
 
 
-def _fault_of(node: Node, stale: Iterable[StaleSource]) -> str:
+def _no_quorum(cluster: Cluster) -> Problem:
+    members = (node for node in cluster.nodes if node.kind is NodeKind.MEMBER)
+    lost = all_of(node.name for node in members if node.state in LOST)
+    back = f"bring back {lost}, or repair the network between the nodes"
+    return Problem(
+        Grade.ERROR,
+        ProblemKind.NO_QUORUM,
+        f"no quorum{lost and f' without {lost}'}",
+        fault=QUORUM,
+        meaning=meaning_of_no_quorum(cluster),
+        steps=(Step(back) if lost else Step("count the votes", "corosync-quorumtool -s"),),
+    )
+
+
+def _fault_of(cluster: Cluster, node: Node) -> str:
     """What is wrong with a node and with all VMs on it; empty if nothing is."""
     if node.state in LOST:
-        return f"node {node.name}"
-    silent = node.hypervisor.is_silent or any(each.node == node.name for each in stale)
+        return fault_of_lost(cluster, node.name)
+    silent = node.hypervisor.is_silent or any(each.node == node.name for each in cluster.stale)
     return f"libvirt on {node.name}" if silent else ""
 
 
 _NODE_PROBLEMS = {
-    NodeState.UNCLEAN: (Grade.ERROR, "is unclean, waiting to be fenced"),
     NodeState.OFFLINE: (Grade.ERROR, "is offline"),
     NodeState.PENDING: (Grade.WARNING, "is joining the cluster"),
     NodeState.MAINTENANCE: (Grade.NOTE, "is in maintenance mode"),
@@ -189,12 +228,41 @@ _NODE_PROBLEMS = {
 }
 
 
-def _of_node(node: Node, stale: Iterable[StaleSource]) -> Iterator[Problem]:
-    fault, name = _fault_of(node, stale), node.name
-    found = _NODE_PROBLEMS.get(node.state)
-    if found is not None:
+def _unclean(cluster: Cluster, name: str) -> Problem:
+    meaning = f"its VMs start elsewhere only once {name} is known to be off; until then they may "
+    waiting = Problem(
+        Grade.ERROR,
+        ProblemKind.UNCLEAN,
+        f"{name} is unclean, waiting to be fenced",
+        node=name,
+        fault=fault_of_lost(cluster, name),
+        meaning=f"{meaning}still run there",
+    )
+    if is_halted(cluster):
+        return replace(waiting, text=f"{name} is unclean, and cannot be fenced without quorum")
+    if not (failed := failed_fencings(cluster, name)):
+        return replace(waiting, steps=(Step("wait for the fencing, and start no VM by hand"),))
+    return replace(
+        waiting,
+        kind=ProblemKind.FENCING_FAILED,
+        text=f"fencing of {name} FAILED{failed[-1].reason and f' ({failed[-1].reason})'}",
+        steps=(
+            Step(f"cut the power of {name}, and check"),
+            Step("only then confirm its fencing", f"vmferry confirm-fencing {name}", "F"),
+        ),
+    )
+
+
+def _of_node(cluster: Cluster, node: Node) -> Iterator[Problem]:
+    fault, name, stale = _fault_of(cluster, node), node.name, cluster.stale
+    if node.state is NodeState.UNCLEAN:
+        yield _unclean(cluster, name)
+    elif (found := _NODE_PROBLEMS.get(node.state)) is not None:
         grade, words = found
         yield Problem(grade, ProblemKind.NODE, f"{name} {words}", node=name, fault=fault)
+    if node.health is not None:
+        grade = Grade.WARNING if node.health == "red" else Grade.NOTE
+        yield Problem(grade, ProblemKind.NODE, f"the health of {name} is {node.health}", node=name)
     if node.shutting_down and node.state is not NodeState.OFFLINE:
         text = f"Pacemaker is being stopped on {name}"
         yield Problem(Grade.WARNING, ProblemKind.NODE, text, node=name, fault=fault)
@@ -217,36 +285,68 @@ _VM_PROBLEMS = {
 }
 
 
+def _outage(
+    cluster: Cluster, vm: VM, failures: tuple[Failure, ...], known: HealthInputs
+) -> Problem | None:
+    if vm.found_on:
+        text, steps = describe_sighting(vm), (step_for_sighting(cluster, vm),)
+        return Problem(
+            Grade.ERROR, ProblemKind.MISPLACED, text, vm.id, fault=f"VM {vm.id}", steps=steps
+        )
+    if vm.state is VMState.RUNNING or not (guest := presence(cluster, vm)).is_outage:
+        return None
+    if guest is Presence.LOST:
+        cause = why_lost(cluster, vm.node or "")
+    else:
+        cause = why_down(cluster, vm, failures, known.errors)
+    since = known.down_since.get(vm.id)
+    return Problem(
+        Grade.ERROR,
+        ProblemKind.DOWN,
+        f"{vm.id} is DOWN{cause.reason and f': {cause.reason}'}",
+        vm.id,
+        fault=cause.fault,
+        steps=cause.steps,
+        reason=cause.reason,
+        since=since or down_no_later_than(cluster, vm),
+        or_earlier=since is None,
+    )
+
+
+def _steps_if_blocked(vm: VM) -> tuple[Step, ...]:
+    if vm.state is not VMState.BLOCKED:
+        return ()
+    logs = Step("show its logs, with the messages of libvirt", f"vmferry logs --vm {vm.id}", "L")
+    if failed_migration(vm) is None or vm.missing:
+        return (logs,)
+    return Step("recover it without restarting the guest", f"vmferry abort {vm.id}", "a"), logs
+
+
 def _of_vm(known: _Judged) -> Iterator[Problem]:
     """What is wrong with a VM. A failure that Pacemaker remembers of a VM that runs is over."""
-    vm, failures = known.vm, [_failed(failure) for failure in known.failures]
-    grade = _VM_PROBLEMS.get(vm.state)
-    if vm.state is VMState.STOPPED:
-        grade = Grade.NOTE
-    if vm.found_on:
-        text = describe_sighting(vm)
-        yield Problem(Grade.ERROR, ProblemKind.MISPLACED, text, vm.id, fault=f"VM {vm.id}")
-    elif is_down(vm):
-        reasons = failures[-1:] or dict.fromkeys(each.reason for each in vm.obstacles)
-        text = f"{vm.id} is DOWN: {'; '.join(reasons)}".removesuffix(": ")
-        yield Problem(Grade.ERROR, ProblemKind.DOWN, text, vm.id, fault=f"VM {vm.id}")
+    vm, failures = known.vm, known.failures
+    own = known.outage.fault if known.outage is not None else f"VM {vm.id}"
+    grade = Grade.NOTE if vm.state is VMState.STOPPED else _VM_PROBLEMS.get(vm.state)
+    if known.outage is not None:
+        yield known.outage
     elif grade is not None:
         where = f" on {vm.node}" if vm.node else ""
+        gone = ", where libvirt does not find its guest" if vm.missing else ""
         why = f": {failures[-1]}" if failures else ""
-        text = f"{vm.id} {state_text(vm)}{where}{why}"
-        yield Problem(grade, ProblemKind.STATE, text, vm.id, fault=known.fault or f"VM {vm.id}")
+        text, steps = f"{vm.id} {state_text(vm)}{where}{gone}{why}", _steps_if_blocked(vm)
+        yield Problem(grade, ProblemKind.STATE, text, vm.id, fault=known.fault or own, steps=steps)
     elif vm.failed and not failures:
         text = f"Pacemaker has recorded a failure of {vm.id}"
-        yield Problem(Grade.WARNING, ProblemKind.FAILURE, text, vm.id, fault=f"VM {vm.id}")
+        yield Problem(Grade.WARNING, ProblemKind.FAILURE, text, vm.id, fault=own)
     if grade is None and known.fault:
         text = f"not known whether {vm.id} runs: {known.fault} does not answer"
         yield Problem(Grade.WARNING, ProblemKind.SOURCE, text, vm.id, fault=known.fault)
     for text in failures:
         grade = Grade.WARNING if vm.failed else Grade.NOTE
-        yield Problem(grade, ProblemKind.FAILURE, text, vm.id, fault=f"VM {vm.id}")
+        yield Problem(grade, ProblemKind.FAILURE, text, vm.id, fault=own)
     if not vm.found_on and len(places(vm)) > 1 and vm.state in (VMState.RUNNING, VMState.FAILED):
         text = f"Pacemaker reports {vm.id} as active on {' and '.join(vm.nodes)}"
-        yield Problem(Grade.ERROR, ProblemKind.STATE, text, vm.id, fault=f"VM {vm.id}")
+        yield Problem(Grade.ERROR, ProblemKind.STATE, text, vm.id, fault=own)
     if not vm.managed:
         yield Problem(Grade.NOTE, ProblemKind.STATE, f"{vm.id} is unmanaged", vm.id)
     elif vm.maintenance:
@@ -256,15 +356,13 @@ def _of_vm(known: _Judged) -> Iterator[Problem]:
         yield Problem(Grade.NOTE, ProblemKind.CONSTRAINT, text, vm.id)
 
 
-def _failed(failure: Failure) -> str:
-    said = failure.reason.removeprefix(f"{failure.resource}: ")  # agents name it, too
-    return f"{failure.task} of {failure.resource} failed on {failure.node}{said and f': {said}'}"
-
-
-def _of_other_failures(failures: Mapping[str, tuple[Failure, ...]]) -> Iterator[Problem]:
+def _of_other_failures(
+    failures: Mapping[str, tuple[Failure, ...]], errors: Errors
+) -> Iterator[Problem]:
     """Failures of resources that are no VMs count for their nodes."""
     for failure in chain.from_iterable(failures.values()):
-        yield Problem(Grade.WARNING, ProblemKind.FAILURE, _failed(failure), node=failure.node)
+        text = failure_text(failure, errors)
+        yield Problem(Grade.WARNING, ProblemKind.FAILURE, text, node=failure.node)
 
 
 def confined_by_bans(cluster: Cluster, vms: Iterable[VM]) -> Iterator[Problem]:
@@ -282,7 +380,8 @@ def confined_by_bans(cluster: Cluster, vms: Iterable[VM]) -> Iterator[Problem]:
         kept = ", ".join(name for name in hosts if name in bans)
         text = f"{vm.id} {where}: it is banned from {kept}"
         grade = Grade.WARNING if left else Grade.ERROR
-        yield Problem(grade, ProblemKind.CONSTRAINT, text, vm.id)
+        fault = f"VM {vm.id}" if is_down(vm) else ""
+        yield Problem(grade, ProblemKind.CONSTRAINT, text, vm.id, fault=fault)
 
 
 _MOBILITY_PROBLEMS = {
@@ -322,7 +421,7 @@ def _of_report(report: Report | None, faulty: frozenset[str]) -> Iterator[Proble
     """What the doctor found wrong, for each VM concerned. Its warnings appear only in its
     own view, and so does what follows from the fault of a `faulty` node."""
     for finding in report.findings if report is not None else ():
-        if finding.check == CHECK_NAME:
+        if finding.code in (Code.QUORUM, Code.WHEREABOUTS):
             continue  # the cluster state has it too, and is newer
         if finding.state is State.WRONG and not finding.involves(faulty):
             where = f" on {finding.node}" if finding.node else ""

@@ -14,7 +14,8 @@ from msgspec import Struct, field
 from backends.analysis.moves.forecast import Forecast
 from backends.analysis.moves.mobility import Mobility, from_configuration
 from backends.analysis.moves.queue import QueueState
-from backends.model.cluster import VM
+from backends.model.cluster import VM, Failure
+from backends.model.failures import OperationError
 from backends.model.findings import Report
 
 
@@ -37,12 +38,17 @@ _GRADES = tuple(Grade)
 
 
 class ProblemKind(StrEnum):
-    """What a problem is about, the most urgent first."""
+    """What a problem is about, the most urgent first, and so each cause before what follows from
+    it. Its value is the problem's `code` in JSON."""
 
+    SILENCE = "pacemaker-silent"
     MISPLACED = "misplaced"
     """A guest that runs twice, or elsewhere than Pacemaker has recorded."""
+    NO_QUORUM = "no-quorum"
+    FENCING_FAILED = "fencing-failed"
+    UNCLEAN = "node-unclean"
     DOWN = "down"
-    """A VM that should run, and runs nowhere."""
+    """A VM that should run, and runs nowhere or is lost with its node."""
     NODE = "node"
     STATE = "state"
     COPY = "copy"
@@ -63,6 +69,16 @@ class ProblemKind(StrEnum):
 
 
 _KINDS = tuple(ProblemKind)
+_STUCK = (ProblemKind.NO_QUORUM, ProblemKind.FENCING_FAILED)
+_STANDSTILL = (*_STUCK, ProblemKind.UNCLEAN)
+
+
+class Step(Struct, frozen=True):
+    """Something that helps. `command`: for a shell. `key`: on the board."""
+
+    text: str
+    command: str | None = None
+    key: str | None = None
 
 
 class Problem(Struct, frozen=True):
@@ -76,6 +92,15 @@ class Problem(Struct, frozen=True):
     fault: str = ""
     """What is at fault. Problems with the same fault count as one, whatever it touches; empty: its
     own text."""
+    meaning: str = ""
+    """What follows from it."""
+    steps: tuple[Step, ...] = ()
+    reason: str = ""
+    """Why a VM is down. `text` ends with it."""
+    since: float | None = None
+    """When a VM went down, epoch seconds."""
+    or_earlier: bool = False
+    """Whether it may have gone down before `since`."""
 
     @property
     def order(self) -> tuple[int, int, bool, str]:
@@ -93,6 +118,10 @@ class HealthInputs(Struct, frozen=True):
     """The VMs that vmferry has in maintenance mode now, to abort, guard or recover them."""
     rebooting: frozenset[str] = frozenset()
     """The nodes that vmferry has rebooted, and is waiting for."""
+    errors: Mapping[Failure, OperationError | None] = field(default_factory=dict)
+    """The real errors of failures, as far as they were looked up."""
+    down_since: Mapping[str, float] = field(default_factory=dict)
+    """When guests were seen or recorded to go down."""
 
 
 class Health(Struct, frozen=True):
@@ -103,11 +132,37 @@ class Health(Struct, frozen=True):
     nodes: Mapping[str, tuple[Problem, ...]] = field(default_factory=dict)
     urgent: tuple[Problem, ...] = ()
     """One problem for each fault, without notes. A key steps through them."""
+    down: Mapping[str, tuple[Problem, ...]] = field(default_factory=dict)
+    """By fault, the VMs that are down because of it, the longest outage first."""
 
     @property
     def worst(self) -> Problem | None:
         """The problem to show next to the quorum. Notes are never shown there."""
         return next(iter(self.urgent), None)
+
+    @property
+    def errors(self) -> tuple[Problem, ...]:
+        return tuple(each for each in self.urgent if each.grade is Grade.ERROR)
+
+    @property
+    def is_outage(self) -> bool:
+        """Whether guests are down, or Pacemaker can restart none. What a further failure would do
+        is no good news then."""
+        return bool(self.down) or any(each.kind in _STANDSTILL for each in self.urgent)
+
+    def casualties(self, cause: Problem) -> tuple[Problem, ...]:
+        return self.down.get(cause.fault, ())
+
+    def causes(self, subject: str) -> tuple[Problem, ...]:
+        """What is behind the problems of a VM or a node. A lost quorum and a failed fencing
+        concern each: Pacemaker does not get beyond them by itself."""
+        own = self.vms.get(subject) or self.nodes.get(subject, ())
+        causes = {each.fault: each for each in self.urgent if each.fault}
+        found = [each for each in self.urgent if each.kind in _STUCK]
+        for each in one_for_each_fault(own):
+            cause = causes.get(each.fault, each)
+            found.append(cause if cause.kind in _STANDSTILL or self.casualties(cause) else each)
+        return tuple(dict.fromkeys(found))
 
     def touched(self, problem: Problem) -> int:
         """How many VMs and nodes the fault of this problem concerns."""

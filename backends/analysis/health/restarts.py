@@ -12,7 +12,7 @@ For Pacemaker such a VM runs all the time, and libvirt logs neither. Only who wa
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
@@ -58,10 +58,11 @@ class RestartWatch:
         self._seen: dict[str, _Seen] = {}
         self._unrecorded = ResetAndPauseWatch()
 
-    def down_since(self, vm: str) -> float | None:
-        """When its guest was seen to go down, epoch seconds; `None` if that was not seen."""
-        seen = self._seen.get(vm)
-        return seen.down_since if seen is not None and not seen.meant else None
+    def down_since(self, recorded: Mapping[str, float]) -> dict[str, float]:
+        """When guests went down, epoch seconds. `recorded` counts for those never seen running."""
+        since = {vm: at for vm, at in recorded.items() if vm not in self._seen}
+        seen = self._seen.items()
+        return since | {vm: s.down_since for vm, s in seen if s.down_since and not s.meant}
 
     def take(self, before: Cluster | None, cluster: Cluster) -> Iterator[Event]:
         """Take the next state; returns an event for each guest that was restarted or paused."""

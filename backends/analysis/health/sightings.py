@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from backends.analysis.health.problems import Step
 from backends.analysis.op_history import failed_migration
 from backends.model.cluster import LOST, VM, Cluster, VMState
 from backends.model.text import all_of
@@ -57,14 +58,21 @@ def describe_sighting(vm: VM) -> str:
     return f"{vm.id} runs on {vm.found_on[0]}, but Pacemaker has it {recorded}"
 
 
-def advise_on_sighting(cluster: Cluster, vm: VM) -> str:
-    refresh = f"let Pacemaker find it with `vmferry refresh {vm.id}`"
+def step_for_sighting(cluster: Cluster, vm: VM) -> Step:
+    refresh = f"vmferry refresh {vm.id}"
     if len(vm.found_on) > 1:
-        return f"end the copy that is not in use with `virsh destroy`, then {refresh}"
+        end = "end the copy that is not in use with `virsh destroy`"
+        return Step(f"{end}, then let Pacemaker find it", refresh)
     if _has_arrived(vm) and vm.state is VMState.BLOCKED:
-        return f"`vmferry abort {vm.id}` recovers it there, without a restart"
-    node = cluster.node(vm.found_on[0])
-    return f"start Pacemaker on {node.name} first" if node and node.state in LOST else refresh
+        return Step("recover it there", f"vmferry abort {vm.id}", "a")
+    if (node := cluster.node(vm.found_on[0])) and node.state in LOST:
+        return Step(f"start Pacemaker on {node.name} first")
+    return Step("let Pacemaker find it", refresh)
+
+
+def advise_on_sighting(cluster: Cluster, vm: VM) -> str:
+    step = step_for_sighting(cluster, vm)
+    return f"{step.text} with `{step.command}`" if step.command else step.text
 
 
 def _has_arrived(vm: VM) -> bool:

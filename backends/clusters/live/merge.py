@@ -245,7 +245,9 @@ def _with_libvirt(
     if domain is None:
         # Pacemaker may be a monitor interval behind. An uncertain name proves nothing.
         gone = vm.state is VMState.RUNNING and name is not None
-        return replace(vm, domain=name, state=VMState.UNKNOWN if gone else vm.state)
+        missing = gone or (vm.state in (VMState.FAILED, VMState.BLOCKED) and name is not None)
+        state = VMState.UNKNOWN if gone else vm.state
+        return replace(vm, domain=name, state=state, missing=missing)
     return replace(
         vm,
         domain=domain.name,

@@ -86,6 +86,7 @@ def _as_seen(vm: VM, node: str, samples: Mapping[str, Sample]) -> VM | None:
     return replace(
         vm,
         node=node,
+        missing=False,
         vcpus=domain.vcpus,
         memory_bytes=domain.memory_bytes or vm.memory_bytes,
         cpu_percent=domain.cpu_percent,

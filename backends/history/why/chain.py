@@ -50,6 +50,8 @@ def chain_of(
     if meant is not None:
         way = _nearest(ways, own, subject, meant)
     else:
+        # That one of its VMs is still down says less of a node than its own loss.
+        own = [way for way in own if way[-1].kind != "vm-down" or way[-1].vm == subject] or own
         way = _worst_event(own, own if near is None else _at_time(own, near), subject)
     return (*_conditions(way, entries), *way) if way else ()
 
@@ -220,7 +222,10 @@ def casualties_of(chain: CausalChain, entries: Sequence[Entry]) -> tuple[Outage,
         return ()
     causes = {each.vm for each in chain}
     losses = {(each.node, each.at) for each in (*chain, *chain[-1].all()) if each.kind in ENDED}
+    nodes = {node for node, _ in losses}
+    lost = (each for each in outages(entries) if each.kind is OutageKind.LOST)
     down = {
+        *(o for o in lost if o.node in nodes and o.noticed <= chain[-1].at < (o.ended or inf)),
         *(each for each in outages(chain[:1]) if each.vm in causes),
         *outages(chain[-1:]),
         *(each for each in outages(entries) if (each.node, each.noticed) in losses),

@@ -72,6 +72,13 @@ def further_failures(explanation: Explanation, now: float) -> Iterator[str]:
             yield f"{moment_text(each.at, now)} {each.text}"
 
 
+def failed_since(explanation: Explanation) -> bool:
+    """Whether an operation has failed after the outage that is explained had ended. That is the
+    news then."""
+    ended = explanation.outage.ended if explanation.outage is not None else None
+    return ended is not None and any(each.at > ended for each in explanation.failures)
+
+
 def fixes(explanation: Explanation) -> tuple[str, ...]:
     """What to do about its errors; for one that came on several nodes, on the first."""
     by_message = {error.message: fix_for(error) for error in reversed(explanation.errors)}

@@ -90,6 +90,8 @@ class VMSchema(Strict):
     state: VMStateSchema
     live_migration: LiveMigrationSchema
     found_on: list[str]
+    guest: str
+    moves: Literal["live", "live, with side effects", "would fail", "reboot", "stays", "not known"]
     orphan: bool
     managed: bool
     failed: bool
@@ -97,6 +99,27 @@ class VMSchema(Strict):
     memory_bytes: int | None
     cpu_percent: float | None
     constraints: list[ConstraintSchema]
+
+
+class CasualtySchema(Strict):
+    vm: str
+    since: float | None
+    or_earlier: bool
+
+
+class NextStepSchema(Strict):
+    text: str
+    command: str | None
+
+
+class ProblemSchema(Strict):
+    code: str
+    grade: Literal["error", "warning"]
+    text: str
+    vm: str | None
+    node: str | None
+    down: list[CasualtySchema]
+    steps: list[NextStepSchema]
 
 
 class MigrationSchema(Strict):
@@ -155,6 +178,7 @@ class FencingSchema(Strict):
 
 
 class StatusSchema(Strict):
+    problems: list[ProblemSchema]
     schema: Literal[1]
     cluster: ClusterSchema
     nodes: list[NodeSchema]
@@ -387,6 +411,7 @@ class RemainderSchema(Strict):
 class WhySchema(_Recorded):
     subject: str
     now: NowSchema | None
+    problems: list[ProblemSchema]
     event: EntrySchema | None
     cause: str | None
     who: str | None

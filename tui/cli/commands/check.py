@@ -8,10 +8,7 @@ import logging
 import click
 
 from backends.analysis.health.assessment import judge_health
-from backends.analysis.health.problems import Grade, HealthInputs, Problem, ProblemKind
-from backends.backend import Backend
-from backends.doctor.examine import examine
-from backends.doctor.mobility import assess_mobility
+from backends.analysis.health.problems import Grade, Problem, ProblemKind
 from backends.model.errors import BadConfiguration, VmferryError
 from backends.model.replace import replace
 from tui.cli.config import known_clusters
@@ -20,6 +17,7 @@ from tui.cli.formats.plugin import Result, State, format_lines, summarize, worst
 from tui.cli.hooks import hook_errors
 from tui.cli.options import Command
 from tui.cli.output import say
+from tui.cli.present import WITHIN_S, look_up, with_moves
 from tui.cli.session import Session
 
 
@@ -88,16 +86,16 @@ async def _check(session: Session, timeout_s: int, *, quick: bool) -> Result:
         async with asyncio.timeout_at(deadline) as connecting, session.connect(target) as backend:
             connecting.reschedule(None)
             cluster = await backend.settled(within_s=timeout_s / 5)
-            inputs = HealthInputs()
+            inputs = await look_up(backend, cluster, min(WITHIN_S, timeout_s / 5))
             try:
                 if not quick:
                     async with asyncio.timeout_at(deadline):
-                        inputs = await _examine(backend)
+                        inputs = await with_moves(backend, inputs)
             except (VmferryError, TimeoutError) as error:  # a VM that is down must still be told
                 gaps.append(f"not known which VMs can migrate live: {str(error) or 'timed out'}")
         warnings = [Problem(Grade.WARNING, ProblemKind.SOURCE, gap) for gap in gaps]
-        problems = [*judge_health(cluster, inputs).urgent, *warnings]
-        return summarize(target.name or cluster.name or name or "cluster", cluster, problems)
+        title = target.name or cluster.name or name or "cluster"
+        return summarize(title, cluster, judge_health(cluster, inputs), warnings)
     except TimeoutError:
         return _unknown(name, f"no answer within {timeout_s} s")
     except (VmferryError, click.UsageError) as error:
@@ -105,13 +103,6 @@ async def _check(session: Session, timeout_s: int, *, quick: bool) -> Result:
     except Exception as error:
         logging.exception("a bug in vmferry")
         return _unknown(name, f"a bug in vmferry: {type(error).__name__}: {error}")
-
-
-async def _examine(backend: Backend) -> HealthInputs:
-    report = await examine(backend)
-    if backend.cluster.migrations:  # the scheduler would leave everything where it is
-        return HealthInputs(report)
-    return HealthInputs(report, await assess_mobility(backend, report))
 
 
 def _unknown(name: str | None, reason: str) -> Result:

@@ -12,6 +12,7 @@ from typing import TextIO
 
 import click
 
+from backends.analysis.health.assessment import judge_health
 from backends.backend import Backend
 from backends.doctor.examine import examine
 from backends.history.gaps import missing_records
@@ -32,6 +33,7 @@ from tui.cli.formats.markdown import Material, Sent
 from tui.cli.formats.markdown import report as in_markdown
 from tui.cli.options import Command
 from tui.cli.output import say
+from tui.cli.present import look_up
 from tui.cli.session import Session
 from tui.cli.times import parse_time
 
@@ -53,9 +55,9 @@ MOST_EXPLANATIONS = 5
 def report(session: Session, file: Path, since: str) -> int:
     """Write a report to FILE, in Markdown. With `-` it goes to standard output.
 
-    It lists nodes and VMs, what happened and why, the findings of the doctor, and the commands that
-    vmferry sent. Passwords are left out of it. Nothing is changed on the cluster, and an
-    existing FILE is not overwritten.
+    It lists what is wrong now, nodes and VMs, what happened and why, the findings of the doctor,
+    and the commands that vmferry sent. Passwords are left out of it. Nothing is changed on the
+    cluster, and an existing FILE is not overwritten.
     """
     began = parse_time(since, time.time())
     if str(file) == "-":
@@ -97,6 +99,7 @@ def _private(path: str, flags: int) -> int:
 async def _gather(backend: Backend, began: float) -> str:
     async with backend:
         cluster = await backend.settled()
+        known = await look_up(backend, cluster)
         entries, explanations, missing = await _past(backend, began)
         material = Material(
             cluster=cluster,
@@ -106,6 +109,8 @@ async def _gather(backend: Backend, began: float) -> str:
             doctor=await _examined(backend),
             sent=_sent(Journal.default(), cluster, began),
             missing=missing,
+            health=judge_health(cluster, known),
+            errors=known.errors,
         )
         return masker(await backend.configuration())(in_markdown(material))
 

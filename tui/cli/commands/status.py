@@ -7,7 +7,11 @@ from typing import TYPE_CHECKING
 
 import click
 
-from backends.analysis.health.sightings import advise_on_sighting, describe_sighting, sighting_text
+from backends.analysis.health.assessment import judge_health
+from backends.analysis.health.causes import Errors
+from backends.analysis.health.problems import Assessment, HealthInputs
+from backends.analysis.health.sightings import sighting_text
+from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.op_history import in_words_where
 from backends.model.cluster import VM, Cluster, Node, NodeState, StaleSource, VMState
 from backends.model.text import UNKNOWN, bytes_text, clock_text, moment_text, percent_text
@@ -15,6 +19,7 @@ from tui.cli.context import run, takes_hosts
 from tui.cli.formats.cluster import status_document
 from tui.cli.options import Command
 from tui.cli.output import Cell, Tone, emit, say, table
+from tui.cli.present import look_up, tell, with_moves
 from tui.cli.runner.progress import progress_words
 from tui.cli.session import Session
 
@@ -33,7 +38,7 @@ _VM_TONE = {
     VMState.FAILED: Tone.BAD,
     VMState.BLOCKED: Tone.BAD,
 }
-_MOVES = {True: "live", False: "reboot", None: UNKNOWN}
+_MOVES = {MobilityKind.UNKNOWN: "not checked", MobilityKind.STAYS: UNKNOWN}
 
 
 @click.command(
@@ -44,21 +49,35 @@ _MOVES = {True: "live", False: "reboot", None: UNKNOWN}
         """vmferry status --json | jq '.vms[] | select(.state == "failed") | .id'""": "Failed VMs",
     },
 )
+@click.option(
+    "--moves", is_flag=True, help="Ask the scheduler and the doctor how each VM would move."
+)
 @click.option("--json", "as_json", is_flag=True, help="One JSON document on stdout.")
 @takes_hosts
-def status(session: Session, as_json: bool) -> int:
-    """Show nodes, VMs and migrations once."""
-    cluster = run(_query(session.connect(session.prepare())))
+def status(session: Session, moves: bool, as_json: bool) -> int:
+    """Show what is wrong now, then nodes, VMs and migrations, once."""
+    cluster, known = run(_query(session.connect(session.prepare()), moves=moves))
+    assessment = Assessment(judge_health(cluster, known), known.mobilities)
     if as_json:
-        emit(status_document(cluster))
-    else:
-        _show(cluster)
+        emit(status_document(cluster, assessment))
+        return 0
+    if errors := assessment.health.errors:
+        tell(assessment.health, errors, cluster.taken_at)
+        say("")
+    _show(cluster, assessment, known.errors)
+    if not moves and any(
+        assessment.mobility_of(vm).kind is MobilityKind.UNKNOWN for vm in cluster.vms
+    ):
+        say("")
+        say("`vmferry status --moves` checks which VMs can move live.", Tone.QUIET)
     return 0
 
 
-async def _query(backend: Backend) -> Cluster:
+async def _query(backend: Backend, *, moves: bool) -> tuple[Cluster, HealthInputs]:
     async with backend:
-        return await backend.settled()
+        cluster = await backend.settled()
+        known = await look_up(backend, cluster)
+        return cluster, await with_moves(backend, known) if moves else known
 
 
 def headline(cluster: Cluster) -> str:
@@ -82,21 +101,18 @@ def staleness(cluster: Cluster) -> Iterator[str]:
         yield f"! {source}{nodes and f' on {nodes}'} has not answered since {since}: {reason}"
 
 
-def _show(cluster: Cluster) -> None:
+def _show(cluster: Cluster, assessment: Assessment, errors: Errors) -> None:
     say(headline(cluster), Tone.STRONG)
-    for vm in cluster.vms:
-        if vm.found_on:
-            say(f"! {describe_sighting(vm)}: {advise_on_sighting(cluster, vm)}", Tone.BAD)
     for sentence in staleness(cluster):
         say(sentence, Tone.WARNING)
     say("")
     _show_nodes(cluster)
     say("")
-    _show_vms(cluster)
+    _show_vms(cluster, assessment)
     for title, lines in (
         ("Domains that Pacemaker does not manage", list(_unmanaged_domains(cluster))),
         ("Migrations", list(_migrations(cluster))),
-        ("Failures", list(_failures(cluster))),
+        ("Failures", list(_failures(cluster, errors))),
         ("Fencing", list(_fencing(cluster))),
     ):
         if lines:
@@ -137,10 +153,11 @@ def _node_row(cluster: Cluster, node: Node) -> tuple[Cell, ...]:
 
 def _node_state(node: Node) -> str:
     due = f", rolling reboot by {node.rolling_reboot}" if node.rolling_reboot else ""
-    return f"{node.state.value}{' (DC)' if node.is_dc else ''}{due}"
+    health = f", health {node.health}" if node.health else ""
+    return f"{node.state.value}{' (DC)' if node.is_dc else ''}{health}{due}"
 
 
-def _show_vms(cluster: Cluster) -> None:
+def _show_vms(cluster: Cluster, assessment: Assessment) -> None:
     header = (
         Cell("VM"),
         Cell("NODE"),
@@ -151,10 +168,10 @@ def _show_vms(cluster: Cluster) -> None:
         Cell("MOVES"),
         Cell("NOTES"),
     )
-    table(header, [_vm_row(vm) for vm in cluster.vms])
+    table(header, [_vm_row(vm, assessment.mobility_of(vm)) for vm in cluster.vms])
 
 
-def _vm_row(vm: VM) -> tuple[Cell, ...]:
+def _vm_row(vm: VM, mobility: Mobility) -> tuple[Cell, ...]:
     return (
         Cell(vm.id),
         Cell(vm.node or "–"),
@@ -162,7 +179,7 @@ def _vm_row(vm: VM) -> tuple[Cell, ...]:
         Cell(str(vm.vcpus or UNKNOWN), right=True),
         Cell(bytes_text(vm.memory_bytes), right=True),
         Cell(percent_text(vm.cpu_percent), right=True),
-        Cell(_MOVES[vm.live_migration.possible]),
+        Cell(_MOVES.get(mobility.kind, mobility.kind.value)),
         Cell(", ".join(_notes(vm))),
     )
 
@@ -198,10 +215,11 @@ def _migrations(cluster: Cluster) -> Iterator[str]:
         yield f"{migration.vm}  {way}  {progress_words(migration)}"
 
 
-def _failures(cluster: Cluster) -> Iterator[str]:
+def _failures(cluster: Cluster, errors: Errors) -> Iterator[str]:
     for failure in cluster.failures:
         reason = f": {failure.reason}" if failure.reason else ""
-        yield f"{failure.task} of {failure.resource} on {failure.node} (rc {failure.rc}){reason}"
+        text = f"{failure.task} of {failure.resource} on {failure.node} (rc {failure.rc}){reason}"
+        yield error.added_to(text) if (error := errors.get(failure)) else text
 
 
 def _fencing(cluster: Cluster) -> Iterator[str]:

@@ -8,6 +8,8 @@ from contextlib import suppress
 import click
 
 from backends.analysis import placement
+from backends.analysis.health.assessment import judge_health
+from backends.analysis.health.problems import Grade
 from backends.analysis.placement import in_words
 from backends.analysis.remedies import findings_for
 from backends.backend import Backend
@@ -17,7 +19,13 @@ from backends.history.record import ClusterHistory
 from backends.history.why.advice import advisable
 from backends.history.why.explain import explain, recorded_name
 from backends.history.why.placement import explain_placement
-from backends.history.why.text import fixes, further_failures, outage_text, remainder_text
+from backends.history.why.text import (
+    failed_since,
+    fixes,
+    further_failures,
+    outage_text,
+    remainder_text,
+)
 from backends.journal.store import Journal
 from backends.model.errors import VmferryError
 from backends.model.explanation import Explanation, PlacementReasons
@@ -29,13 +37,14 @@ from tui.cli.commands.since import TONE, print_event, print_missing_records
 from tui.cli.completion import names_of
 from tui.cli.context import run, takes_hosts
 from tui.cli.exits import ExitCode
+from tui.cli.formats.cluster import problem_document
 from tui.cli.formats.history import why_document
 from tui.cli.options import TimedCommand
 from tui.cli.output import Tone, emit, say
+from tui.cli.present import LOOKS_BACK_S, look_up, tell
 from tui.cli.session import Session
 from tui.cli.times import parse_time
 
-LOOKS_BACK_S = 12 * 3600.0
 BEFORE_S = 1800.0
 AFTER_S = 900.0
 """The period around the time of `--at`, in seconds: causes lie before it, effects after it."""
@@ -80,11 +89,18 @@ def why(session: Session, subject: str, at: str | None, as_json: bool) -> int:
 
 
 async def _of_now(backend: Backend, subject: str, began: float, *, as_json: bool) -> None:
-    """Explain the current state, and what happened since `began` if that was recorded. An outage
-    or a failure comes first."""
+    """Explain the current state, and what happened since `began` if that was recorded. What is
+    wrong now comes first, then an outage or a failure that is over."""
     async with backend:
         record = backend.record if isinstance(backend, HasHistory) else None
         reasons = await _placement(backend, subject)
+        cluster = backend.cluster
+        health = judge_health(cluster, await look_up(backend, cluster))
+        causes = health.causes(reasons.subject)
+        errors = [cause for cause in causes if cause.grade is Grade.ERROR]
+        if errors and not as_json:  # at once: the history may take a while
+            tell(health, errors, cluster.taken_at)
+            say("")
         explanation = Explanation(reasons.subject)
         if record is not None:
             await record.ready()
@@ -93,7 +109,8 @@ async def _of_now(backend: Backend, subject: str, began: float, *, as_json: bool
             explanation = with_own_abort(explanation, journal, backend.cluster)
             explanation = advisable(explanation, backend.cluster)
         if as_json:
-            emit(why_document(explanation, record, began, reasons))
+            problems = [problem_document(health, cause) for cause in causes]
+            emit(why_document(explanation, record, began, reasons, problems))
             return
         outage = explanation.outage
         if explanation.failures or (outage is not None and outage.vm == reasons.subject):
@@ -156,9 +173,10 @@ async def _explain(record: ClusterHistory, subject: str, at: float) -> Explanati
 def _tell_summary(explanation: Explanation) -> None:
     if explanation.event is None:
         return
-    say(explanation.summary, TONE[explanation.event.severity])
-    for failure in further_failures(explanation, time.time()):
-        say(failure, Tone.BAD)
+    failures = [(text, Tone.BAD) for text in further_failures(explanation, time.time())]
+    summary = (explanation.summary, TONE[explanation.event.severity])
+    for text, tone in (*failures, summary) if failed_since(explanation) else (summary, *failures):
+        say(text, tone)
     for fix in fixes(explanation):
         say(f"fix: {fix}")
     for each in explanation.remainders:

@@ -11,6 +11,8 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from backends.analysis.moves.mobility import Mobility, MobilityKind
+from backends.analysis.states import presence
 from backends.model.cluster import (
     VM,
     Cluster,
@@ -27,22 +29,40 @@ from backends.model.plan import Action, Command, Plan, VerdictKind
 
 if TYPE_CHECKING:
     from backends.analysis.health.events import Event
+    from backends.analysis.health.problems import Assessment, Health, Problem
 
 SCHEMA = 1
 
 Document = dict[str, object]
 
 
-def status_document(cluster: Cluster) -> Document:
-    """What `status --json` prints: the cluster state."""
+def status_document(cluster: Cluster, assessment: Assessment) -> Document:
+    """What `status --json` prints: the cluster state, and what is wrong with it."""
+    health = assessment.health
     return {
         "schema": SCHEMA,
         "cluster": cluster_document(cluster),
         "nodes": [node_document(node) for node in cluster.nodes],
-        "vms": [vm_document(vm) for vm in cluster.vms],
+        "vms": [vm_document(cluster, vm, assessment.mobility_of(vm)) for vm in cluster.vms],
         "migrations": [migration_document(migration) for migration in cluster.migrations],
         "failures": [_failure(failure) for failure in cluster.failures],
         "fencing": [_fencing(fencing) for fencing in cluster.fencing],
+        "problems": [problem_document(health, cause) for cause in health.urgent],
+    }
+
+
+def problem_document(health: Health, cause: Problem) -> Document:
+    return {
+        "code": cause.kind.value,
+        "grade": cause.grade.value,
+        "text": cause.text,
+        "vm": cause.vm,
+        "node": cause.node,
+        "down": [
+            {"vm": each.vm, "since": _number(each.since), "or_earlier": each.or_earlier}
+            for each in health.casualties(cause)
+        ],
+        "steps": [{"text": step.text, "command": step.command} for step in cause.steps],
     }
 
 
@@ -140,7 +160,7 @@ def node_document(node: Node) -> Document:
     }
 
 
-def vm_document(vm: VM) -> Document:
+def vm_document(cluster: Cluster, vm: VM, mobility: Mobility) -> Document:
     return {
         "id": vm.id,
         "domain": vm.domain,
@@ -148,10 +168,9 @@ def vm_document(vm: VM) -> Document:
         "nodes": _nodes_of(vm),
         "found_on": list(vm.found_on),
         "state": vm.state.value,
-        "live_migration": {
-            "possible": vm.live_migration.possible,
-            "reason": vm.live_migration.reason,
-        },
+        "guest": presence(cluster, vm).value,
+        "live_migration": _live_migration(vm, mobility),
+        "moves": mobility.kind.value,
         "orphan": vm.orphan,
         "managed": vm.managed,
         "failed": vm.failed,
@@ -160,6 +179,13 @@ def vm_document(vm: VM) -> Document:
         "cpu_percent": _number(vm.cpu_percent),
         "constraints": [constraint_document(constraint) for constraint in vm.constraints],
     }
+
+
+def _live_migration(vm: VM, mobility: Mobility) -> Document:
+    """What `allow-migrate` says, unless the scheduler or the doctor was asked and knows better."""
+    if mobility.kind in (MobilityKind.REBOOT, MobilityKind.FAILS):
+        return {"possible": False, "reason": mobility.why}
+    return {"possible": vm.live_migration.possible, "reason": vm.live_migration.reason}
 
 
 def _nodes_of(vm: VM) -> list[str] | None:

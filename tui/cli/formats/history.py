@@ -110,6 +110,7 @@ def why_document(
     record: ClusterHistory | None,
     began: float,
     now: PlacementReasons | None = None,
+    problems: Iterable[Document] = (),
 ) -> Document:
     """What `why --json` prints. `chain` begins with the first cause. `now` is `null` if a time in
     the past was given."""
@@ -118,6 +119,7 @@ def why_document(
         "schema": SCHEMA,
         "subject": why.subject,
         "now": placement_document(now) if now else None,
+        "problems": list(problems),
         **(record_document(record, began) if record else NOTHING_RECORDED),
         "event": entry_document(why.event) if why.event else None,
         "cause": cause.kind if cause else None,

@@ -8,6 +8,9 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec import Struct
 
+from backends.analysis.health.causes import Errors, failure_text
+from backends.analysis.health.problems import Health
+from backends.analysis.health.text import details, headline
 from backends.doctor.text import FixLine, by_what_was_seen, fix_lines, group_findings, total
 from backends.history.why.text import fixes, remainder_text
 from backends.model.cluster import VM, Cluster
@@ -41,6 +44,8 @@ class Material(Struct, frozen=True):
     doctor: Report | None
     sent: Sequence[Sent]
     missing: Sequence[str] = ()
+    health: Health = Health()
+    errors: Errors = {}
 
 
 def report(material: Material) -> str:
@@ -48,8 +53,10 @@ def report(material: Material) -> str:
     cluster = material.cluster
     parts = [
         [f"# {plain(cluster.name or 'The cluster')}, {moment(cluster.taken_at)}"],
+        _present(material),
         _nodes(cluster),
         _vms(cluster.vms),
+        _failures(material),
         ["", f"## What happened since {moment(material.since)}", ""],
         [f"- Not known: {plain(each)}" for each in material.missing],
         _timeline(material.entries) if material.entries else ["No event was found."],
@@ -81,6 +88,25 @@ def code(text: str) -> str:
 def moment(at: float) -> str:
     """Date and time with the time zone, because the reader may be in another one."""
     return time.strftime("%Y-%m-%d %H:%M:%S %z", time.localtime(at))
+
+
+def _present(material: Material) -> Iterator[str]:
+    health, now = material.health, material.cluster.taken_at
+    if health.urgent:
+        yield ""
+    for cause in health.urgent:
+        yield f"- **{cause.grade.value}** {plain(headline(health, cause, now))}"
+        yield from (f"  - {plain(line)}" for line in details(health, cause, now))
+        for step in cause.steps:
+            yield f"  - Next: {plain(step.text)}{f': {code(step.command)}' if step.command else ''}"
+
+
+def _failures(material: Material) -> Iterator[str]:
+    if material.cluster.failures:
+        yield from ("", "## Failures that Pacemaker remembers", "")
+    for failure in material.cluster.failures:
+        when = f"{moment(failure.at)} " if failure.at else ""
+        yield f"- {when}{plain(failure_text(failure, material.errors))}"
 
 
 def _nodes(cluster: Cluster) -> Iterator[str]:

@@ -8,11 +8,15 @@ from enum import IntEnum
 
 from msgspec import Struct
 
-from backends.analysis.health.problems import Grade, Problem
-from backends.analysis.states import is_down
-from backends.model.cluster import Cluster, NodeState, VMState
+from backends.analysis.health.problems import Grade, Health, Problem
+from backends.analysis.health.text import casualties_text, headline, step_text, unnamed
+from backends.analysis.states import Presence, presence
+from backends.model.cluster import Cluster, NodeState
 
 _NAMED_PROBLEMS = 3
+"""Besides those because of which guests are down."""
+_NAMED_GUESTS = 100
+"""Monitoring systems cut off a long line, and its performance data with it."""
 
 
 class State(IntEnum):
@@ -34,15 +38,16 @@ class Result(Struct, frozen=True):
     metrics: Mapping[str, int] = {}
 
 
-def summarize(name: str, cluster: Cluster, problems: Sequence[Problem]) -> Result:
-    """`problems`: errors and warnings, the worst first."""
+def summarize(name: str, cluster: Cluster, health: Health, gaps: Sequence[Problem]) -> Result:
+    """`gaps`: warnings of the check itself."""
+    problems, guests = (*health.urgent, *gaps), [presence(cluster, vm) for vm in cluster.vms]
     errors = sum(problem.grade is Grade.ERROR for problem in problems)
     metrics = {
         "nodes": len(cluster.nodes),
         "nodes_online": sum(node.state is NodeState.ONLINE for node in cluster.nodes),
         "vms": len(cluster.vms),
-        "vms_running": sum(vm.state in (VMState.RUNNING, VMState.MIGRATING) for vm in cluster.vms),
-        "vms_down": sum(map(is_down, cluster.vms)),
+        "vms_running": guests.count(Presence.RUNS) + guests.count(Presence.TWICE),
+        "vms_down": sum(guest.is_outage for guest in guests),
         "migrations": len(cluster.migrations),
         "errors": errors,
         "warnings": len(problems) - errors,
@@ -50,7 +55,10 @@ def summarize(name: str, cluster: Cluster, problems: Sequence[Problem]) -> Resul
     if not problems:
         counts = "{nodes_online} of {nodes} nodes online, {vms_running} of {vms} VMs running"
         return Result(name, State.OK, counts.format_map(metrics), metrics)
-    texts = [_with_subject(problem) for problem in problems[:_NAMED_PROBLEMS]]
+    named = (p for n, p in enumerate(problems) if n < _NAMED_PROBLEMS or health.casualties(p))
+    texts = [_told(health, problem, cluster.taken_at) for problem in named]
+    if steps := problems[0].steps:
+        texts[0] += "".join(f" → {step_text(step)}" for step in steps)
     if more := len(problems) - len(texts):
         texts.append(f"and {more} more")
     return Result(name, State.CRITICAL if errors else State.WARNING, "; ".join(texts), metrics)
@@ -77,6 +85,9 @@ def format_lines(results: Sequence[Result], *, prefixed: bool = False) -> list[s
     return lines
 
 
-def _with_subject(problem: Problem) -> str:
-    subject = problem.vm or problem.node or ""
-    return problem.text if subject in problem.text else f"{subject}: {problem.text}"
+def _told(health: Health, problem: Problem, now: float) -> str:
+    text, subject = headline(health, problem, now), problem.vm or problem.node or ""
+    if down := unnamed(health, problem):
+        more = ", …" if len(down) > _NAMED_GUESTS else ""
+        return f"{text} ({casualties_text(down[:_NAMED_GUESTS], now)}{more})"
+    return text if subject in text else f"{subject}: {text}"

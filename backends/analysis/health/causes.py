@@ -1,0 +1,150 @@
+"""Why guests are down now, since when, and what helps. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from msgspec import Struct
+
+from backends.analysis.health.problems import Step
+from backends.analysis.remedies import fix_for
+from backends.analysis.states import SILENT, node_state_text
+from backends.model.cluster import VM, Cluster, ConstraintKind, Failure, Fencing, NodeKind
+from backends.model.failures import OperationError
+from backends.model.text import all_of
+
+QUORUM = "quorum"
+"""The fault of everything that follows from a lost quorum."""
+_RETRIED_WITHIN_S = 1200.0
+"""Pacemaker repeats a failed fencing at the latest after its recheck interval of 15 minutes."""
+
+Errors = Mapping[Failure, OperationError | None]
+
+
+class Cause(Struct, frozen=True):
+    """VMs with the same `fault` are down for the same reason."""
+
+    fault: str
+    reason: str = ""
+    steps: tuple[Step, ...] = ()
+
+
+def is_halted(cluster: Cluster) -> bool:
+    """Whether Pacemaker starts no VM and fences no node, for want of quorum."""
+    return cluster.quorum is False and cluster.no_quorum_policy != "ignore"
+
+
+def fault_of_lost(cluster: Cluster, node: str) -> str:
+    return QUORUM if is_halted(cluster) else f"node {node}"
+
+
+def failed_fencings(cluster: Cluster, node: str) -> list[Fencing]:
+    """The failed attempts to fence a node that is unclean now, the oldest first."""
+    attempts = [each for each in reversed(cluster.fencing) if each.node == node]
+    failed: list[Fencing] = []
+    for each in sorted(attempts, key=lambda each: each.at or 0.0):
+        if each.status != "pending":
+            failed = [*failed, each] if each.status == "failed" else []
+    is_tried = any(each.status == "pending" for each in attempts)
+    if is_tried and failed and cluster.taken_at - (failed[-1].at or 0.0) > _RETRIED_WITHIN_S:
+        return []
+    return failed
+
+
+def failure_text(failure: Failure, errors: Errors) -> str:
+    """With the real error, if that has been looked up."""
+    error = errors.get(failure)
+    said = error.added_to(failure.reason).lstrip(": ") if error else failure.reason
+    said = said.removeprefix(f"{failure.resource}: ")  # agents name it, too
+    return f"{failure.task} of {failure.resource} failed on {failure.node}{said and f': {said}'}"
+
+
+def why_lost(cluster: Cluster, node: str) -> Cause:
+    """For a VM on a node that is lost, and not known to be off."""
+    if is_halted(cluster):
+        return Cause(QUORUM, f"{node} is lost, and cannot be fenced without quorum")
+    if failed_fencings(cluster, node):
+        return Cause(f"node {node}", f"{node} is lost, and its fencing FAILED")
+    return Cause(f"node {node}", f"{node} is lost, and not fenced yet")
+
+
+def why_down(cluster: Cluster, vm: VM, failures: Sequence[Failure], errors: Errors) -> Cause:
+    """For a VM that should run, and runs nowhere. `failures`: its own, the newest last."""
+    if is_halted(cluster) and vm.needs_quorum:
+        return Cause(QUORUM, "the cluster has no quorum")
+    if (held := _held(cluster, vm)) is not None:
+        return held
+    if starts := [each for each in failures if each.task == "start"]:
+        return _failed(vm, starts, errors)
+    hosts = [node for node in cluster.nodes if node.kind is not NodeKind.GUEST]
+    usable = {node.name for node in hosts if node.can_host}
+    barriers = list(_barriers(vm, usable))
+    unclean = next((node.name for node in hosts if node.unclean), None)
+    if unclean is not None and usable - {node for node, _ in barriers}:
+        return why_lost(cluster, unclean)
+    if barriers or not usable:
+        closed = [node for node in hosts if not node.can_host]
+        reasons = [*dict.fromkeys(reason for _, reason in barriers)]
+        reasons += [f"{node.name} is {node_state_text(node.state)}" for node in closed]
+        steps = [
+            Step(f"end the standby of {node.name}", f"vmferry unstandby {node.name}")
+            for node in closed
+            if node.standby and node.state not in SILENT
+        ][:1]
+        if _bans(vm, usable):
+            steps.insert(0, Step("remove its bans", f"vmferry clear {vm.id}", "c"))
+        reason = "; ".join(reasons)
+        return Cause(f"VM {vm.id}" if _bans(vm, usable) else reason, reason, tuple(steps))
+    return _failed(vm, failures[-1:], errors) if failures else Cause("down")
+
+
+def _held(cluster: Cluster, vm: VM) -> Cause | None:
+    """A setting because of which Pacemaker does not try to start it."""
+    if cluster.stops_all:
+        end = Step("unset it", "crm_attribute --name stop-all-resources --delete")
+        return Cause("stop-all-resources", "stop-all-resources is set", (end,))
+    if cluster.maintenance:
+        return Cause("maintenance", "the cluster is in maintenance mode")
+    if vm.maintenance:
+        return Cause(f"VM {vm.id}", "it is in maintenance mode", (Step("end that", key="H"),))
+    if not vm.managed and not vm.failed:
+        manage = Step("let Pacemaker manage it", f"vmferry manage {vm.id}")
+        return Cause(f"VM {vm.id}", "it is unmanaged", (manage,))
+    if vm.locked_to is not None:
+        reason = f"shutdown-lock allows a start only on {vm.locked_to}"
+        return Cause(reason, reason, (Step(f"start Pacemaker on {vm.locked_to}"),))
+    return None
+
+
+def _failed(vm: VM, failures: Sequence[Failure], errors: Errors) -> Cause:
+    *earlier, last = failures
+    others = all_of(dict.fromkeys(each.node for each in earlier if each.node != last.node))
+    reason = failure_text(last, errors) + (others and f" (it also failed on {others})")
+    fix = fix_for(error) if (error := errors.get(last)) else None
+    again = "clean up its failures, so that Pacemaker tries again"
+    steps = (Step(fix or "mend that error"), Step(again, f"vmferry cleanup {vm.id}", "C"))
+    return Cause(f"VM {vm.id}", reason, steps)
+
+
+def _bans(vm: VM, nodes: set[str]) -> list[str]:
+    bans = (c for c in (*vm.constraints, *vm.group_constraints) if c.kind is ConstraintKind.BAN)
+    return sorted(nodes & {ban.node for ban in bans if ban.node})
+
+
+def _barriers(vm: VM, nodes: set[str]) -> Iterator[tuple[str, str]]:
+    """What keeps it from these nodes: pairs of a node and a reason."""
+    banned = _bans(vm, nodes)
+    yield from ((node, f"it is banned from {all_of(banned)}") for node in banned)
+    yield from ((each.node, each.reason) for each in vm.obstacles if each.node in nodes)
+
+
+def down_no_later_than(cluster: Cluster, vm: VM) -> float | None:
+    """A time since which a VM that is down or lost has not run, from the cluster state alone.
+    Fencing deletes the history of its node, so an older stop elsewhere may not be its last."""
+    if vm.node is not None:
+        return next((each.at for each in failed_fencings(cluster, vm.node)), None)
+    stops = [op.at for op in vm.history if op.task == "stop" and op.at]
+    fenced = {each.node: each.at for each in reversed(cluster.fencing) if each.status == "success"}
+    if any(node.state in SILENT and not fenced.get(node.name) for node in cluster.nodes):
+        return None
+    return max((*stops, *filter(None, fenced.values())), default=None)

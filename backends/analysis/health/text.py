@@ -1,0 +1,71 @@
+"""A problem in words, for every front end: its cause, its casualties, and the next step. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from backends.analysis.health.problems import Health, Problem, ProblemKind, Step
+from backends.model.cluster import Cluster
+from backends.model.text import duration_text
+
+_TOGETHER_S = 30.0
+
+
+def moment_of(cluster: Cluster, now: float) -> float:
+    """The time up to which outages are counted: that of a past state, or now."""
+    return cluster.history_position.at if cluster.history_position else now
+
+
+def headline(health: Health, cause: Problem, now: float) -> str:
+    """Such as `fencing of delta FAILED: 6 VMs down for 2:20`."""
+    down = health.casualties(cause)
+    if not down:
+        return cause.text
+    if cause.kind is not ProblemKind.DOWN:
+        return f"{cause.text}: {len(down)} VM{'s' * (len(down) > 1)} down{_span(down[0], now)}"
+    who = f"{len(down)} VMs are" if len(down) > 1 else f"{cause.vm} is"
+    return f"{who} DOWN{_span(down[0], now)}{cause.reason and f': {cause.reason}'}"
+
+
+def unnamed(health: Health, cause: Problem) -> Sequence[Problem]:
+    """The casualties that the headline only counts."""
+    down = health.casualties(cause)
+    return () if down == (cause,) else down
+
+
+def casualty_text(down: Problem, now: float) -> str:
+    return f"{down.vm} is DOWN{_span(down, now)}"
+
+
+def casualties_text(down: Sequence[Problem], now: float) -> str:
+    """Their names; with durations, unless they went down together."""
+    groups: list[list[Problem]] = []
+    for each in down:
+        if groups and abs((each.since or 0.0) - (groups[-1][0].since or 0.0)) <= _TOGETHER_S:
+            groups[-1].append(each)
+        else:
+            groups.append([each])
+    return "; ".join(
+        ", ".join(sorted(each.vm or "" for each in group))
+        + (_span(group[0], now) if len(groups) > 1 else "")
+        for group in groups
+    )
+
+
+def step_text(step: Step) -> str:
+    """For a shell."""
+    return f"{step.text}: `{step.command}`" if step.command else step.text
+
+
+def details(health: Health, cause: Problem, now: float) -> Iterator[str]:
+    """What stands between the headline and the steps."""
+    if down := unnamed(health, cause):
+        yield f"down: {casualties_text(down, now)}"
+    if cause.meaning:
+        yield cause.meaning
+
+
+def _span(down: Problem, now: float) -> str:
+    if down.since is None:
+        return ""
+    return f" for {'at least ' * down.or_earlier}{duration_text(now - down.since)}"

@@ -1,0 +1,114 @@
+"""During an outage, each command begins with its cause, its casualties and the next step."""
+
+import json
+
+import pytest
+
+from backends.clusters.simulated import SimulatedBackend
+from backends.model.cluster import (
+    VM,
+    Cluster,
+    Failure,
+    Fencing,
+    Node,
+    NodeState,
+    Operation,
+    VMState,
+)
+from backends.model.replace import replace
+from support.cli.still_backend import StillBackend
+
+NODES = tuple(Node(name, name, NodeState.ONLINE) for name in ("alpha", "bravo"))
+WELL = Cluster(quorum=True, fencing_enabled=True, nodes=NODES, taken_at=10_000.0)
+COMMANDS = [("status",), ("check",), ("why", "gitlab")]
+
+
+def after(scenario, seconds):
+    backend = SimulatedBackend(4, 24, 1, 0, scenario)
+    backend.world.advance(seconds)
+    return backend
+
+
+@pytest.mark.parametrize("words", [*COMMANDS, ("why", "delta")])
+@pytest.mark.parametrize(
+    ("scenario", "cause", "step"),
+    [
+        ("fencing-fails", "fencing of delta FAILED: 6 VMs down for 1:", "confirm-fencing delta"),
+        ("quorum-loss", "no quorum without charlie and delta: 23 VMs down for 1:", "bring back"),
+    ],
+)
+def test_the_cause_comes_first_with_every_casualty(vmferry, words, scenario, cause, step):
+    backend = after(scenario, 80)
+    state = backend.world.state
+    meant = (guest for guest in state.guests.values() if guest.id != "staging")
+    down = [g.id for g in meant if g.host is None or not state.hosts[g.host].alive]
+    lead = vmferry(*words, on=backend).out.partition("\n\n")[0]
+    assert lead.removeprefix("CRITICAL - demo: ").startswith(cause)
+    assert step in lead and all(name in lead for name in down)
+
+
+def test_the_history_of_a_lost_node_has_all_its_guests(vmferry):
+    why = json.loads(vmferry("why", "delta", "--json", on=after("fencing-fails", 80)).out)
+    (problem,) = why["problems"]
+    assert problem["code"] == "fencing-failed"
+    assert {each["vm"] for each in why["casualties"]} == {each["vm"] for each in problem["down"]}
+
+
+@pytest.mark.parametrize("words", [("status",), ("check",), ("why", "web1")])
+def test_the_first_line_has_the_real_error(vmferry, words):
+    first = vmferry(*words, on=after("failed", 60)).out.splitlines()[0]
+    assert "Broken pipe" in first and "failed: 1" not in first
+
+
+@pytest.mark.parametrize("words", [*COMMANDS, ("report", "-")])
+def test_a_start_that_fails_everywhere_needs_no_history(vmferry, words):
+    failures = tuple(Failure("gitlab", n.name, "start", 1, "not qcow2", 9_900.0) for n in NODES)
+    stop = Operation("bravo", "stop", 9, 0, 0, 9_910.0)
+    vm = VM("gitlab", VMState.STOPPED, history=(stop,))
+    said = vmferry(*words, on=StillBackend(replace(WELL, vms=(vm,), failures=failures))).out
+    first = next(line for line in said.splitlines() if "gitlab" in line)
+    assert "gitlab is DOWN for at least 1:30: start of gitlab failed on bravo: not qcow2" in first
+    assert "also failed on alpha" in first and "vmferry cleanup gitlab" in said
+
+
+@pytest.mark.parametrize(
+    ("attempts", "code"),
+    [
+        ([("pending", None)], "node-unclean"),
+        ([("pending", None), ("failed", 9_990.0)], "fencing-failed"),
+        ([("pending", None), ("failed", 100.0)], "node-unclean"),
+        ([("success", 9_995.0), ("failed", 9_990.0)], "node-unclean"),
+        ([("failed", 9_995.0), ("success", 9_990.0)], "fencing-failed"),
+    ],
+)
+def test_only_a_fencing_of_this_loss_counts_as_failed(vmferry, attempts, code):
+    lost = replace(NODES[1], state=NodeState.UNCLEAN, unclean=True)
+    fencing = tuple(Fencing("bravo", "reboot", status, at=at) for status, at in attempts)
+    backend = StillBackend(replace(WELL, nodes=(NODES[0], lost), fencing=fencing))
+    assert json.loads(vmferry("status", "--json", on=backend).out)["problems"][0]["code"] == code
+
+
+def test_guests_that_are_down_for_one_reason_are_one_problem(vmferry):
+    vms = tuple(VM(f"vm{number}", VMState.STOPPED) for number in range(5))
+    said = vmferry("check", "--quick", on=StillBackend(replace(WELL, vms=vms, stops_all=True))).out
+    assert "5 VMs are DOWN: stop-all-resources is set (vm0, vm1, vm2, vm3, vm4)" in said
+    assert "errors=1 " in said
+
+
+def test_a_guest_that_libvirt_does_not_find_is_not_said_to_run(vmferry):
+    vm = VM("gitlab", VMState.BLOCKED, "gitlab", "alpha", ("alpha",), missing=True)
+    said = vmferry("why", "gitlab", on=StillBackend(replace(WELL, vms=(vm,)))).out
+    assert "libvirt does not find its guest" in said and "runs on" not in said
+
+
+def test_status_promises_no_live_move_that_it_has_not_checked(vmferry):
+    def row(*options):
+        lines = vmferry("status", *options, on=after("calm", 0)).out.splitlines()
+        return next(line for line in lines if line.startswith("mail "))
+
+    assert "not checked" in row() and "reboot" in row("--moves")
+
+
+def test_status_shows_the_health_of_a_node(vmferry):
+    ill = replace(WELL, nodes=(replace(NODES[0], health="red"),))
+    assert "health red" in vmferry("status", on=StillBackend(ill)).out

@@ -1,0 +1,32 @@
+"""During an outage, the board leads with its cause, and shows nothing green beside it."""
+
+from backends.clusters.simulated import SimulatedBackend
+from support.app_operator import Operator, at_the_app
+from tui.app import VmferryApp
+
+
+async def test_a_failed_fencing_leads_to_its_confirmation(journal):
+    backend = SimulatedBackend(4, 24, 1, 0, "fencing-fails")
+    async with at_the_app(backend, journal, size=(80, 24)) as operator:
+        await operator.until_sees("fencing of delta FAILED: 6 VMs down for", step_s=2)
+        await operator.until_sees("only then confirm its fencing (F)")
+        await operator.press("3")
+        await operator.until_sees("proxy-24 is DOWN for")
+        await operator.press("F")
+        await operator.until_sees("ONLY CONFIRM THIS IF")
+
+
+async def test_without_quorum_nothing_is_green_and_the_outage_is_counted_up(journal):
+    backend = SimulatedBackend(4, 24, 1, 0, "quorum-loss")
+    backend.world.advance(40)
+    now = backend.world.state.now
+    app = VmferryApp(backend, journal, clock=lambda: now)
+    async with app.run_test(size=(300, 30)) as pilot:
+        operator = Operator(app, pilot, backend)
+        operator.step_s = 0.0
+        await operator.until_sees("no quorum without charlie and delta: 23 VMs down for 0:3")
+        await operator.until(lambda: not operator.controller.is_checking, "all is judged")
+        assert "✔" not in operator.lines()[0]
+        assert len(operator.controller.health_monitor.assessment.health.errors) == 1
+        now += 60
+        await operator.until_sees("23 VMs down for 1:3")
