@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from simulation.trial import Trial
 
 BACK_AFTER_S = 60.0
+_MOVE_OTHER = "crm_resource --move -r {other} -N {target}"
 
 
 class Moment(Enum):
@@ -125,6 +126,12 @@ def _by_hand(line: str) -> Disturbance:
     return Disturbance(lambda trial: trial.type_by_hand(line), Blame.ITS_OWN, _always)
 
 
+def _overtaken(trial: Trial) -> None:
+    """A colleague's copy is well under way when the answer comes."""
+    trial.type_by_hand(_MOVE_OTHER)
+    trial.answer_after_s = 2.5
+
+
 def _by_vmferry(line: str) -> Disturbance:
     return Disturbance(lambda trial: trial.start(trial.colleague, line))
 
@@ -151,7 +158,8 @@ DISTURBANCES = {
     "hand-moves-it": _by_hand("crm_resource --move -r {vm} -N {third}"),
     "hand-bans-it": _by_hand("crm_resource --ban -r {vm} -N {target}"),
     "hand-edits-it": _by_hand("crm_resource -r {vm} -m -p allow-migrate -v false"),
-    "hand-moves-other": _by_hand("crm_resource --move -r {other} -N {target}"),
+    "hand-moves-other": _by_hand(_MOVE_OTHER),
+    "hand-overtakes": Disturbance(_overtaken, Blame.ITS_OWN, lambda _, m: m is Moment.SENT),
     "hand-edits-other": _by_hand("crm_resource -r {other} -m -p maintenance -v true"),
     "hand-standby": _by_hand("crm_standby -N {target} -v on"),
     "vmferry-moves-it": _by_vmferry("migrate {vm} {third}"),

@@ -86,6 +86,7 @@ class Trial:
         self._connections: list[Connection] = []
         self._tasks: list[asyncio.Task[None]] = []
         self._has_foreign_copies = bool(self.state.busy)
+        self.answer_after_s = 0.0
         self._moment = 0
         self._doings: set[str] = set()
         self._blind_until = 0.0
@@ -277,6 +278,8 @@ class Trial:
         pass_moment(Moment.SENDING, f"{process.operator.name} sends: {command.purpose}")
         result = await writer.send(command)
         pass_moment(Moment.SENT, "it has taken effect")
+        late_s, self.answer_after_s = self.answer_after_s, 0.0
+        await asyncio.sleep(late_s)
         return result
 
     @contextmanager
