@@ -60,6 +60,9 @@ Words = Annotated[
 
 AgentName = Annotated[str, msgspec.Meta(pattern=r"^ocf:[^:\s]+:[^:\s]+$")]
 
+LARGEST_BYTES = 16 << 20
+"""Of the configuration file."""
+
 
 class AgentEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A resource agent whose parameters have other names than those of VirtualDomain.
@@ -240,7 +243,8 @@ def _agent(written: AgentEntry | str) -> Agent:
 def _read(path: Path, *, required: bool) -> Configuration | None:
     """Read the file. `None` if it does not exist and is not `required`."""
     try:
-        text = _decode(path.read_bytes(), str(path))
+        with path.open("rb") as file:
+            data = file.read(LARGEST_BYTES + 1)
     except (FileNotFoundError, NotADirectoryError) as error:
         if not required:
             return None
@@ -251,12 +255,18 @@ def _read(path: Path, *, required: bool) -> Configuration | None:
         raise BadConfiguration(
             f"the configuration cannot be read: {error.strerror}", where=str(path)
         ) from error
+    if len(data) > LARGEST_BYTES:
+        what = f"the configuration is larger than {LARGEST_BYTES >> 20} MiB"
+        raise BadConfiguration(what, where=str(path), fix="check that this is the right file")
     try:
-        written = tomllib.loads(text)
+        written = tomllib.loads(_decode(data, str(path)))
     except tomllib.TOMLDecodeError as error:
         raise BadConfiguration(
             f"the configuration is not TOML: {error}", where=str(path), fix="correct that line"
         ) from error
+    except ValueError as error:
+        what = "the configuration has a number with too many digits"
+        raise BadConfiguration(what, where=str(path), fix="correct it") from error
     except RecursionError as error:
         what = "the configuration has too many nested brackets"
         raise BadConfiguration(what, where=str(path), fix="remove them") from error

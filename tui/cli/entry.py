@@ -6,6 +6,7 @@ import logging
 import os
 import sys
 from collections.abc import Sequence
+from itertools import pairwise
 from typing import NoReturn
 
 import click
@@ -13,7 +14,7 @@ import click
 from backends.model.errors import VmferryError
 from tui.cli.connect import connect_live, connect_past
 from tui.cli.exits import ExitCode, exit_code
-from tui.cli.group import vmferry
+from tui.cli.group import COMMANDS, vmferry
 from tui.cli.logfile import log_to
 from tui.cli.output import STDERR, STDOUT, Tone, discard_output, say
 from tui.cli.session import Connect, ConnectPast, Session
@@ -49,22 +50,38 @@ def run_command_line(
         return int(code or ExitCode.DONE)
     except VmferryError as error:
         logging.info("ended by an error", exc_info=True)
-        _complain(error.text, fix=error.fix)
-        return exit_code(error)
+        return _fail(args, error.text, error.fix, exit_code(error))
     except click.ClickException as error:
         if isinstance(error, click.NoSuchOption):
             what, fix = error.message, intended_option(error)
         else:
             what, fix = error.format_message(), None
-        _complain(what, fix=fix or f"see `{_help_of(error)}`")
-        return ExitCode.USAGE
+        return _fail(args, what, fix or f"see `{_help_of(error)}`", ExitCode.USAGE)
     except click.Abort:
         return ExitCode.INTERRUPTED
     except Exception as error:
         logging.exception("a bug in vmferry")
         what = f"a bug in vmferry: {type(error).__name__}: {error}"
-        _complain(what, fix="run it again with --log FILE, and report the bug with that file")
-        return ExitCode.FAILED
+        fix = "run it again with --log FILE, and report the bug with that file"
+        return _fail(args, what, fix, ExitCode.FAILED)
+
+
+def _fail(args: Sequence[str], what: str, fix: str | None, code: int) -> int:
+    """A monitoring system reads stdout, and has its own exit codes."""
+    if _command_of(args) == "check":
+        from tui.cli.commands.check import report_unknown
+
+        return report_unknown(what)
+    _complain(what, fix=fix)
+    return code
+
+
+def _command_of(args: Sequence[str]) -> str | None:
+    """The command that is meant, also in a line that cannot be parsed."""
+    options = (each for each in vmferry.params if isinstance(each, click.Option))
+    take_values = {name for each in options if not each.is_flag for name in each.opts}
+    words = (word for before, word in pairwise(("", *args)) if before not in take_values)
+    return next((word for word in words if word in COMMANDS and word != "demo"), None)
 
 
 def _help_of(error: click.ClickException) -> str:

@@ -82,3 +82,26 @@ def test_hooks_are_checked_at_the_start(vmferry, home, program, mode, complaint)
         assert checked.code == 0 and "hook" not in watched.err
     else:
         assert checked.code == 1 and complaint in checked.out and complaint in watched.err
+
+
+@pytest.mark.parametrize("words", [["--timeout-factor", "x"], ["--bogus"], ["demo", "--bogus"]])
+def test_a_wrong_option_before_the_command_is_unknown_too(vmferry, words):
+    ended = vmferry(*words, "check")
+    assert (ended.code, ended.err) == (3, "") and ended.out.startswith("UNKNOWN - ")
+
+
+@pytest.mark.parametrize("words", [["-c", "check", "--bogus"], ["why", "check", "--bogus"]])
+def test_a_name_is_not_taken_for_the_command(vmferry, words):
+    assert vmferry(*words).code == 2
+
+
+@pytest.mark.parametrize("size", [0, 3 << 30])
+def test_an_extreme_configuration_is_named(vmferry, home, size):
+    file = home / "config.toml"
+    with file.open("w") as out:
+        out.write(f'[clusters.a]\nhosts = ["a"]\ntimeout_factor = {"9" * 5000}\n')
+        out.truncate(size or None)
+    for words, code in ((["check", "--all"], 3), (["status"], 2)):
+        ended = vmferry(*words, "--config", str(file))
+        said = ended.out + ended.err
+        assert ended.code == code and str(file) in said and "a bug" not in said

@@ -21,18 +21,8 @@ from tui.cli.present import WITHIN_S, look_up, with_moves
 from tui.cli.session import Session
 
 
-class PluginCommand(Command):
-    """A wrong option is UNKNOWN. Its usual exit code would mean CRITICAL."""
-
-    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        try:
-            return super().parse_args(ctx, args)
-        except click.UsageError as error:
-            ctx.exit(_print([_unknown(None, error.format_message())]))
-
-
 @click.command(
-    cls=PluginCommand,
+    cls=Command,
     short_help="Judge the cluster for Nagios, Icinga or Checkmk.",
     examples={
         "vmferry check alpha bravo": "One line; bravo is asked if alpha does not answer",
@@ -59,7 +49,7 @@ def check(session: Session, every: bool, quick: bool, timeout_s: int) -> int:
     try:
         sessions = _each_cluster(session) if every and not session.is_demo else [session]
     except BadConfiguration as error:
-        return _print([_unknown(None, str(error))])
+        return report_unknown(str(error))
 
     async def check_all() -> list[Result]:
         return await asyncio.gather(*(_check(each, timeout_s, quick=quick) for each in sessions))
@@ -103,6 +93,11 @@ async def _check(session: Session, timeout_s: int, *, quick: bool) -> Result:
     except Exception as error:
         logging.exception("a bug in vmferry")
         return _unknown(name, f"a bug in vmferry: {type(error).__name__}: {error}")
+
+
+def report_unknown(reason: str) -> int:
+    """For whatever prevents the check. Other exit codes would mean WARNING or CRITICAL."""
+    return _print([_unknown(None, reason)])
 
 
 def _unknown(name: str | None, reason: str) -> Result:
