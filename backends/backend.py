@@ -49,6 +49,7 @@ FAILURES_S = 10.0
 _NOT_KNOWN = "not known which other guests would be stopped if a migration failed"
 _FIRST_ASKED = (2, 4, 8)
 """The number of nodes in the first question of `predict_each`, in the second, and in all others."""
+LATE_WITHIN_S = 120.0
 
 
 class CommandResult(Struct, frozen=True):
@@ -277,17 +278,21 @@ class Backend(ABC):
     async def wait_for_answer(self, *, within_s: float = 10.0) -> Cluster:
         """The state once a node answers for Pacemaker, or the newest if none has for `within_s`.
 
-        When the queried node stops answering, another takes over within seconds.
+        When the queried node stops answering, another takes over within seconds. An answer that is
+        only late is waited for, up to `LATE_WITHIN_S`.
         """
         silence = self.cluster.stale_pacemaker()
         if silence is None:
             return self.cluster
         silent_s = max(0.0, self.cluster.taken_at - silence.since)
+        began = asyncio.get_running_loop().time() - silent_s
         with suppress(TimeoutError):
-            async with asyncio.timeout(self.limit_s(within_s) - silent_s):
+            async with asyncio.timeout(None) as patience:
                 async for cluster in self.states():
-                    if cluster.stale_pacemaker() is None:
+                    if (silence := cluster.stale_pacemaker()) is None:
                         break
+                    limit_s = max(within_s, LATE_WITHIN_S) if silence.late else within_s
+                    patience.reschedule(began + self.limit_s(limit_s))
         return self.cluster
 
     async def preview(

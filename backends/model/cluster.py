@@ -351,6 +351,8 @@ class StaleSource(msgspec.Struct, frozen=True):
     node: str | None
     since: float
     reason: str
+    late: bool = False
+    """Whether an answer is still on its way, or the other nodes have yet to be asked."""
 
 
 @dataclass(frozen=True)

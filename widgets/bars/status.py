@@ -204,7 +204,7 @@ class StatusLine(Widget):
         elif len(text) > longest:
             text = text.partition(" (")[0]
         text = cut(escape_control(text), longest)
-        well = audit.is_survived and not audit.nodes_without_libvirt
+        well = audit.is_survived and not (audit.nodes_without_libvirt or audit.caveats)
         if well and not audit.is_memory_known:
             return Content.styled(f"? {text}", MUTED)
         return Content.styled(f"{'✔' if well else '⚠'} {text}", "$success" if well else "$warning")
@@ -245,8 +245,9 @@ class StatusLine(Widget):
         where = f" on {escape_control(stale.node)}" if stale.node else ""
         age = max(0, round(self._clock() - stale.since))
         since = moment_text(stale.since, self._clock())
+        how = "late" if stale.late else "unreachable"
         return Content.assemble(
-            (f"⚠ {escape_control(stale.source)}{where}: unreachable since {since}", "$warning"),
+            (f"⚠ {escape_control(stale.source)}{where}: {how} since {since}", "$warning"),
             (
                 f" ({f'{age} s' if age < 100 else duration_text(age)})"
                 f"  {escape_control(stale.reason)}",

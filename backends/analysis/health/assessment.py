@@ -184,7 +184,10 @@ def _sorted(found: Iterable[_Problems]) -> Health:
 
 def _of_cluster(cluster: Cluster) -> Iterator[Problem]:
     stale = cluster.stale_pacemaker()
-    if stale is not None:
+    if stale is not None and stale.late:
+        text = f"Pacemaker's answer is late: {stale.reason}"
+        yield Problem(Grade.WARNING, ProblemKind.SILENCE, text)
+    elif stale is not None:
         text = f"Pacemaker does not answer on any node: {stale.reason}"
         look = Step("look on a node", "systemctl status pacemaker corosync")
         yield Problem(Grade.ERROR, ProblemKind.SILENCE, text, steps=(look,))

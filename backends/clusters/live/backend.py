@@ -261,9 +261,9 @@ class LiveBackend(Backend):
             self._watchers[name].wake()
         self._publish()
 
-    def _mark_stale(self, error: VmferryError) -> None:
+    def _mark_stale(self, error: VmferryError, late: bool) -> None:
         since = self._silence.since if self._silence else time.time()
-        self._silence = StaleSource("pacemaker", error.where, since, error.what)
+        self._silence = StaleSource("pacemaker", error.where, since, error.what, late)
         self._publish()
 
     def _look_up_files(self, vms: Sequence[VMResource]) -> None:

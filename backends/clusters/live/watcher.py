@@ -46,6 +46,7 @@ Of several attempts only one counts: the cluster is changing then, and its state
 RECENT_READS = 3
 """The pause depends on the fastest of this many reads. After a change, vmferry's own questions to
 the scheduler slow down a read, and a longer pause would then delay the next change."""
+_INCOMPLETE = "its answer is still incomplete (slow nodes need a higher --timeout-factor)"
 
 
 class PacemakerWatcher:
@@ -53,7 +54,7 @@ class PacemakerWatcher:
 
     `on_member` is called with the name of each member node before the first read, so that
     connections to them open meanwhile; `on_state` with each state that was read; `on_error` with
-    the error when no current state can be read.
+    the error when no current state can be read, and with whether the answer is only late.
     """
 
     def __init__(
@@ -62,7 +63,7 @@ class PacemakerWatcher:
         agents: Agents,
         on_member: Callable[[str], None],
         on_state: Callable[[PacemakerState], None],
-        on_error: Callable[[VmferryError], None],
+        on_error: Callable[[VmferryError, bool], None],
     ) -> None:
         self._host_pool = host_pool
         self._agents = agents
@@ -77,16 +78,18 @@ class PacemakerWatcher:
         self._announced_version: CibVersion | None = None
         self._read_at = 0.0
         self._reads = 0
+        self._is_late = False
 
     async def active_host(self) -> Host:
-        """The queried node. While another node takes over, wait for it up to `FAILOVER_S`.
+        """The queried node. While another node takes over, wait for it up to `FAILOVER_S`, and
+        for as long as its answer is only late.
 
         Raises `ClusterStopped`.
         """
         end = time.monotonic() + stretch(FAILOVER_S)
-        while self._host is None and time.monotonic() < end:
+        while self._host is None and (self._is_late or time.monotonic() < end):
             with suppress(TimeoutError):
-                async with asyncio.timeout(end - time.monotonic()):
+                async with asyncio.timeout(max(SHORTEST_PAUSE_S, end - time.monotonic())):
                     await self._has_host.wait()
         return self.host
 
@@ -133,9 +136,11 @@ class PacemakerWatcher:
                 failures = 0
                 await self._listen(self.host)
             except VmferryError as error:
+                # One slow node is no silent cluster: that takes a failover which has failed.
+                self._is_late = self._host is not None and isinstance(error, TimedOut)
                 self._host = None
                 self._has_host.clear()
-                self._on_error(error)
+                self._on_error(error, self._is_late)
                 await asyncio.sleep(min(SHORTEST_PAUSE_S * failures, LONGEST_PAUSE_S))
                 failures += 1
 
@@ -198,7 +203,7 @@ class PacemakerWatcher:
         """Report a node that is not given up, but has sent no whole line or answer for too long."""
         behind_s = time.monotonic() - max(self._last_line_at, self._read_at)
         if behind_s > (MOST_MISSED + 1) * SILENT_AFTER_S * host.pace.factor:
-            self._on_error(TimedOut("its answer is still incomplete", where=host.name))
+            self._on_error(TimedOut(_INCOMPLETE, where=host.name), True)
 
     async def _read_on_change(self, host: Host) -> None:
         took_s: deque[float] = deque(maxlen=RECENT_READS)
@@ -222,6 +227,7 @@ class PacemakerWatcher:
     def _publish(self, host: Host, reading: PacemakerState) -> None:
         self._host = host
         self._reading = reading
+        self._is_late = False
         self._read_at = time.monotonic()
         if not reading.proven:
             self._changed.set()

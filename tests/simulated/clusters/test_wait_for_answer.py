@@ -1,9 +1,13 @@
-"""A caller that cannot wait for a node's libvirt learns that it has not answered."""
+"""How long a caller waits for an answer, and what it learns if there is none."""
 
 from __future__ import annotations
 
+import asyncio
+
+import pytest
+
 from backends.clusters.simulated.backend import SimulatedBackend
-from backends.model.cluster import HypervisorState, LibvirtStatus
+from backends.model.cluster import HypervisorState, LibvirtStatus, StaleSource
 from backends.model.replace import replace
 
 
@@ -16,3 +20,13 @@ async def test_a_libvirt_that_has_not_answered_yet_is_named_as_that() -> None:
         assert seen[0].hypervisor.state is HypervisorState.UNKNOWN
         assert seen[0].hypervisor.reason == "it has not answered within 0.05 s"
         assert seen[1:] == tuple(others)
+
+
+@pytest.mark.parametrize("late", [True, False])
+async def test_only_a_late_answer_is_waited_for_beyond_the_limit(late: bool) -> None:
+    async with SimulatedBackend(speed=0) as backend:
+        fresh = backend.cluster
+        silence = StaleSource("pacemaker", "alpha", fresh.taken_at - 20, "slow", late)
+        backend._states.publish(replace(fresh, stale=(silence,)))
+        asyncio.get_running_loop().call_later(0.2, backend._states.publish, fresh)
+        assert (await backend.wait_for_answer()).stale == (() if late else (silence,))

@@ -188,6 +188,8 @@ async def test_an_answer_that_fills_a_thin_line_is_no_silence(site: Site, alpha:
         site.program("crm_mon", f'[ "$1" != -i ] || exec sleep 1000\n{drops}\n{answers}')
         happens(site, 2, standby=True)
         await until(lambda: backend.cluster.stale_pacemaker(), "told as old")
+        assert backend.cluster.stale_pacemaker().late
+        assert (await backend.wait_for_answer(within_s=0.1)).stale_pacemaker() is None
         await shown(backend, NodeState.STANDBY)
         assert listeners(backend) == 1 and backend.cluster.stale_pacemaker() is None
 
