@@ -21,11 +21,12 @@ _REMOVALS = ("cleared", "constraint-removed")
 
 def with_author(event: Event, journal: Journal) -> Event:
     """`credit` for an event that has just been seen."""
-    if _TOOL.search(event.text) is None:
+    if event.who is None or _TOOL.search(event.who) is None:
         return event
     now = time.time()
     sent = journal.commands_since(now - RECORDED_WITHIN_S)
-    return replace(event, text=credit(event.text, now, event.kind, event.vm, event.node, sent))
+    who = credit(event.who, now, event.kind, event.vm, event.node, sent)
+    return replace(event, text=event.text.replace(event.who, who), who=who)
 
 
 def credit(

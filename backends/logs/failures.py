@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 
 from backends.aio.threads import run_in_thread
-from backends.analysis.health.events import Event, failure_text
+from backends.analysis.health.events import Event
 from backends.backend import Backend
 from backends.logs.coverage import Coverage
 from backends.logs.diagnosis import CANDIDATES, diagnose, period
@@ -45,12 +45,10 @@ async def explain_failures(
 
 async def with_errors(backend: Backend, events: Sequence[Event], cluster: Cluster) -> list[Event]:
     """The events that led to this state, each failure with its error."""
-    texts = {event.text for event in events}
-    failures = {text: each for each in cluster.failures if (text := failure_text(each)) in texts}
-    explained = await explain_failures(backend, failures.values(), cluster)
-    errors = dict(zip(failures, explained, strict=True))
+    failures = [event.failure for event in events if event.failure is not None]
+    errors = dict(zip(failures, await explain_failures(backend, failures, cluster), strict=True))
     return [
-        replace(event, text=str(error)) if (error := errors.get(event.text)) else event
+        replace(event, text=str(errors[event.failure])) if event.failure else event
         for event in events
     ]
 

@@ -31,7 +31,7 @@ def is_planned(event: Event, cluster: Cluster, journal: Journal) -> bool:
         return False
     if event.kind == "node" and node.rolling_reboot and node.state is NodeState.OFFLINE:
         return True
-    if event.kind == "node" or (event.kind == "fencing" and not event.text.endswith("failed")):
+    if event.kind == "node" or (event.kind == "fencing" and event.state != "failed"):
         tests = (each for each in _current(cluster, journal) if each.kind == fence_test.KIND)
         return any(each.source == node.name for each in tests)
     return False

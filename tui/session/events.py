@@ -8,7 +8,7 @@ from functools import partial
 
 from backends.analysis.health.events import Event, changes
 from backends.analysis.health.incidents import Incident, IncidentWatch, is_alarm, with_event
-from backends.analysis.health.restarts import RestartWatch, as_recorded, is_estimated
+from backends.analysis.health.restarts import RestartWatch, as_recorded
 from backends.journal.authorship import with_author
 from backends.journal.store import Journal, constraint_times
 from backends.model.cluster import Cluster
@@ -123,7 +123,7 @@ class SessionEvents:
         failures = [event for event in events if event.kind == "failure"]
         if failures and self.newest is not None:
             self.on_failures(failures, self.newest)
-        if restarts := [event.at for event in events if is_estimated(event)]:
+        if restarts := [event.at for event in events if event.is_estimated]:
             self.on_restart(min(restarts))
         for event in filter(is_alarm, events):
             self.unread = with_event(self.unread, event)

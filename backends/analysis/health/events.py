@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from operator import attrgetter
+from typing import NamedTuple
 
 from msgspec import Struct
 
@@ -24,6 +25,19 @@ class Event(Struct, frozen=True):
     node: str | None = None
     cause: str | None = None
     """The lost node that it follows from."""
+    state: str | None = None
+    """What a node, a VM, a fencing, the quorum or the maintenance mode has changed to."""
+    who: str | None = None
+    failure: Failure | None = None
+    reason: str = ""
+    """Why a guest was restarted."""
+    is_estimated: bool = False
+    """Whether its downtime is what was seen, and not yet what was recorded."""
+
+    @property
+    def code(self) -> str:
+        """Such as `node-unclean` or `fencing-failed`."""
+        return f"{self.kind}-{self.state}" if self.state else self.kind
 
 
 _NODE_SEVERITY = {
@@ -32,7 +46,6 @@ _NODE_SEVERITY = {
     NodeState.OFFLINE: Severity.BAD,
 }
 _GONE = (NodeState.UNCLEAN, NodeState.OFFLINE)
-_IN_STANDBY = f"is {node_state_text(NodeState.STANDBY)}"
 _VM_SEVERITY = {
     VMState.RUNNING: Severity.GOOD,
     VMState.FAILED: Severity.BAD,
@@ -50,13 +63,7 @@ def changes(before: Cluster, after: Cluster) -> tuple[Event, ...]:
         return ()
     author = _author(before, after)
     ends = _broken_migrations(before, after)
-    return tuple(
-        Event(
-            *(after.taken_at, kind, severity, _with_author(kind, text, author), vm, node),
-            cause=ends.get(vm or "") if kind == "migration-failed" else None,
-        )
-        for kind, severity, text, vm, node in _changes(before, after)
-    )
+    return tuple(_event(change, after.taken_at, author, ends) for change in _changes(before, after))
 
 
 def _broken_migrations(before: Cluster, after: Cluster) -> dict[str, str]:
@@ -79,13 +86,26 @@ def _author(before: Cluster, after: Cluster) -> Author | None:
     return new.author
 
 
-def _with_author(kind: str, text: str, author: Author | None) -> str:
+class _Change(NamedTuple):
+    kind: str
+    severity: Severity
+    text: str
+    vm: str | None = None
+    node: str | None = None
+    state: str | None = None
+    failure: Failure | None = None
+
+
+def _event(change: _Change, at: float, author: Author | None, ends: Mapping[str, str]) -> Event:
     """The author is named with what only a change of the configuration can cause."""
-    configured = kind.startswith("constraint") or text.endswith(_IN_STANDBY)
-    return f"{text} (by {author})" if configured and author is not None else text
+    kind, severity, text, vm, node, state, failure = change
+    configured = kind in ("constraint", "constraint-removed") or state == NodeState.STANDBY
+    who = str(author) if configured and author is not None else None
+    cause = ends.get(vm or "") if kind == "migration-failed" else None
+    text += f" (by {who})" if who else ""
+    return Event(at, kind, severity, text, vm, node, cause, state, who, failure)
 
 
-_Change = tuple[str, Severity, str, str | None, str | None]
 _told = attrgetter("state", "node", "constraints")
 """What `_of_vm` compares."""
 
@@ -96,12 +116,11 @@ def _changes(before: Cluster, after: Cluster) -> Iterator[_Change]:
     for node in after.nodes:
         yield from _of_node(nodes.pop(node.name, None), node)
     for name in nodes:
-        yield (
+        yield _Change(
             "node-removed",
             Severity.WARNING,
             f"{name} was removed from the configuration",
-            None,
-            name,
+            node=name,
         )
     vms = {vm.id: vm for vm in before.vms}
     migrations = {m.vm: m for m in before.migrations}
@@ -113,23 +132,26 @@ def _changes(before: Cluster, after: Cluster) -> Iterator[_Change]:
         if known is not vm and (known is None or _told(known) != _told(vm)):
             yield from _of_vm(known, vm, migrations.get(vm.id))
     for name in vms:
-        yield (
-            "vm-removed",
-            Severity.WARNING,
-            f"{name} was removed from the configuration",
-            name,
-            None,
+        yield _Change(
+            "vm-removed", Severity.WARNING, f"{name} was removed from the configuration", name
         )
     remembered = set(before.failures)
     for failure in after.failures:
         if failure not in remembered:
-            yield "failure", Severity.BAD, failure_text(failure), failure.resource, failure.node
+            yield _Change(
+                "failure",
+                Severity.BAD,
+                failure_text(failure),
+                failure.resource,
+                failure.node,
+                failure=failure,
+            )
     seen = set(before.fencing)
     for fencing in after.fencing:
         if fencing not in seen:
             severity = Severity.WARNING if fencing.status == "success" else Severity.BAD
             text = f"fencing of {fencing.node} ({fencing.action}): {fencing.status}"
-            yield "fencing", severity, text, None, fencing.node
+            yield _Change("fencing", severity, text, node=fencing.node, state=fencing.status)
 
 
 def failure_text(failure: Failure) -> str:
@@ -141,41 +163,46 @@ def _of_cluster(before: Cluster, after: Cluster) -> Iterator[_Change]:
     if before.quorum != after.quorum and after.quorum is not None:
         severity = Severity.GOOD if after.quorum else Severity.BAD
         text = "the cluster has quorum" if after.quorum else "the cluster lost quorum"
-        yield "quorum", severity, text, None, None
+        yield _Change("quorum", severity, text, state="gained" if after.quorum else "lost")
     if before.dc != after.dc and after.dc is not None:
-        yield "dc", Severity.NEUTRAL, f"{after.dc} is the DC", None, after.dc
+        yield _Change("dc", Severity.NEUTRAL, f"{after.dc} is the DC", node=after.dc)
     if before.queried_node != after.queried_node and before.queried_node and after.queried_node:
         text = f"now querying {after.queried_node} instead of {before.queried_node}"
-        yield "voice", Severity.WARNING, text, None, after.queried_node
+        yield _Change("voice", Severity.WARNING, text, node=after.queried_node)
     if before.maintenance != after.maintenance and after.maintenance is not None:
         word = "is in" if after.maintenance else "left"
-        yield "maintenance", Severity.WARNING, f"the cluster {word} maintenance mode", None, None
+        yield _Change(
+            "maintenance",
+            Severity.WARNING,
+            f"the cluster {word} maintenance mode",
+            state="on" if after.maintenance else "off",
+        )
     old = {(stale.source, stale.node) for stale in before.stale}
     new = {(stale.source, stale.node) for stale in after.stale}
     for stale in after.stale:
         if (stale.source, stale.node) not in old:
             where = f" on {stale.node}" if stale.node else ""
             text = f"{stale.source}{where} does not answer: {stale.reason}"
-            yield "stale", Severity.WARNING, text, None, stale.node
+            yield _Change("stale", Severity.WARNING, text, node=stale.node)
     for source, name in sorted(old - new, key=str):
         where = f" on {name}" if name else ""
-        yield "fresh", Severity.GOOD, f"{source}{where} answers again", None, name
+        yield _Change("fresh", Severity.GOOD, f"{source}{where} answers again", node=name)
 
 
 def _of_node(before: Node | None, after: Node) -> Iterator[_Change]:
     if before is None:
-        yield "node-added", Severity.NEUTRAL, f"{after.name} was added", None, after.name
+        yield _Change("node-added", Severity.NEUTRAL, f"{after.name} was added", node=after.name)
         return
     if before.state is not after.state:
         severity = _NODE_SEVERITY.get(after.state, Severity.WARNING)
         text = f"{after.name} is {node_state_text(after.state)}"
-        yield "node", severity, text, None, after.name
+        yield _Change("node", severity, text, node=after.name, state=after.state.value)
 
 
 def _of_migration(before: Migration | None, after: Migration | None, vm: VM) -> Iterator[_Change]:
     if after is not None and before is None:
         way = f"{after.source} → {after.target or '?'}"
-        yield (
+        yield _Change(
             "migration-started",
             Severity.NEUTRAL,
             f"{vm.id} is migrating {way}",
@@ -184,23 +211,23 @@ def _of_migration(before: Migration | None, after: Migration | None, vm: VM) -> 
         )
     elif after is not None and before is not None and after.phase is not before.phase:
         text = f"{vm.id}: {after.phase.value}"
-        yield "migration-phase", Severity.NEUTRAL, text, vm.id, after.target
+        yield _Change("migration-phase", Severity.NEUTRAL, text, vm.id, after.target)
     elif before is not None and after is None:
         if vm.node == before.target and vm.state in (VMState.RUNNING, VMState.PAUSED):
             text = f"{vm.id} is on {vm.node}"
-            yield "migration-done", Severity.GOOD, text, vm.id, vm.node
+            yield _Change("migration-done", Severity.GOOD, text, vm.id, vm.node)
         elif vm.node is None and vm.state is VMState.UNKNOWN:
             text = f"the migration of {vm.id} has ended; it is not yet known where it runs"
-            yield "migration-ended", Severity.WARNING, text, vm.id, before.target
+            yield _Change("migration-ended", Severity.WARNING, text, vm.id, before.target)
         elif before.target is not None and _has_arrived(vm, before.target):
             text = f"{vm.id} reached {before.target}, but Pacemaker could not finish the migration"
-            yield "migration-failed", Severity.BAD, text, vm.id, before.target
+            yield _Change("migration-failed", Severity.BAD, text, vm.id, before.target)
         elif before.target in vm.nodes and vm.state is VMState.STOPPING:  # it may have arrived
             text = f"the migration of {vm.id} to {before.target} has failed"
-            yield "migration-failed", Severity.BAD, text, vm.id, before.target
+            yield _Change("migration-failed", Severity.BAD, text, vm.id, before.target)
         else:
             text = f"the migration of {vm.id} ended without reaching {before.target or 'a target'}"
-            yield "migration-failed", Severity.BAD, text, vm.id, before.target
+            yield _Change("migration-failed", Severity.BAD, text, vm.id, before.target)
 
 
 def _has_arrived(vm: VM, target: str) -> bool:
@@ -210,25 +237,27 @@ def _has_arrived(vm: VM, target: str) -> bool:
 
 def _of_vm(before: VM | None, after: VM, migrated: Migration | None) -> Iterator[_Change]:
     if before is None:
-        yield "vm-added", Severity.NEUTRAL, f"{after.id} was added", after.id, after.node
+        yield _Change("vm-added", Severity.NEUTRAL, f"{after.id} was added", after.id, after.node)
         return
     settled = after.state is VMState.RUNNING and before.state is VMState.MIGRATING
     if before.state is not after.state and after.state is not VMState.MIGRATING and not settled:
         severity = _VM_SEVERITY.get(after.state, Severity.NEUTRAL)
-        yield "vm", severity, _standing(after), after.id, after.node
+        yield _Change(
+            "vm", severity, _standing(after), after.id, after.node, state=after.state.value
+        )
     elif before.node != after.node and after.node and before.node and migrated is None:
         text = f"{after.id} went from {before.node} to {after.node}"
-        yield "vm-moved", Severity.WARNING, text, after.id, after.node
+        yield _Change("vm-moved", Severity.WARNING, text, after.id, after.node)
     gone = {constraint.id for constraint in before.constraints}
     for constraint in after.constraints:
         if constraint.id not in gone:
             text = f"constraint {constraint.id} was set"
-            yield "constraint", Severity.NEUTRAL, text, after.id, constraint.node
+            yield _Change("constraint", Severity.NEUTRAL, text, after.id, constraint.node)
     left = {constraint.id for constraint in after.constraints}
     for constraint in before.constraints:
         if constraint.id not in left:
             text = f"constraint {constraint.id} was removed"
-            yield "constraint-removed", Severity.NEUTRAL, text, after.id, constraint.node
+            yield _Change("constraint-removed", Severity.NEUTRAL, text, after.id, constraint.node)
 
 
 def _standing(vm: VM) -> str:

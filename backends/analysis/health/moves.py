@@ -59,6 +59,6 @@ def headline(steps: Sequence[Event]) -> Event:
     text = result.text
     if result.kind == _ARRIVED:
         text += f" after a migration of {span_text(result.at - start.at)}"
-    authors = ("".join(step.text.partition(" (by ")[1:]) for step in steps)
-    author = " (by vmferry)" if result.kind == "report" else next(filter(None, authors), "")
-    return replace(result, at=steps[0].at, text=text + author, node=start.node)
+    who = "vmferry" if result.kind == "report" else next((s.who for s in steps if s.who), None)
+    text += f" (by {who})" if who else ""
+    return replace(result, at=steps[0].at, text=text, node=start.node, who=who)

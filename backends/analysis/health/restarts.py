@@ -11,7 +11,6 @@ For Pacemaker such a VM runs all the time, and libvirt logs neither. Only who wa
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct
@@ -28,7 +27,6 @@ UP = frozenset({VMState.RUNNING, VMState.PAUSED, VMState.MIGRATING})
 TIMED_OUT = 2
 """`PCMK_EXEC_TIMEOUT`"""
 
-_ESTIMATE = re.compile(r"\(down about [^)]*\)")
 _FAILED_STOP = ("stop-failed", "stop-timed-out")
 SEEN_WITHIN_S = 10.0
 """How far apart the board and the history may date the same restart."""
@@ -102,12 +100,13 @@ def _new_start(seen: _Seen, vm: VM) -> Operation | None:
 
 
 def _event(seen: _Seen, vm: VM, started: Operation, now: float) -> Event:
+    why = f"{seen.lost_node} was lost" if seen.lost_node else _why(seen, vm)
     down = ""
     if seen.down_since is not None:
         down = f" (down about {span_text(max(1.0, now - seen.down_since))})"
-    why = f"{seen.lost_node} was lost" if seen.lost_node else _why(seen, vm)
-    text = f"{vm.id} was REBOOTED on {started.node}{down}{f': {why}' if why else ''}"
-    return Event(now, RESTARTED, Severity.BAD, text, vm.id, started.node, seen.lost_node)
+    text = f"{vm.id} was REBOOTED on {started.node}{down}{why and f': {why}'}"
+    event = Event(now, RESTARTED, Severity.BAD, text, vm.id, started.node, seen.lost_node)
+    return replace(event, reason=why, is_estimated=bool(down))
 
 
 def _why(seen: _Seen, vm: VM) -> str:
@@ -128,13 +127,9 @@ def _why(seen: _Seen, vm: VM) -> str:
     return f"its {what} failed on {last.node}{f': {last.exit_reason}' if last.exit_reason else ''}"
 
 
-def is_estimated(event: Event) -> bool:
-    return event.kind == RESTARTED and _ESTIMATE.search(event.text) is not None
-
-
 def as_recorded(event: Event, entries: Sequence[Entry]) -> Event:
     """The event itself if it has no estimate, or if its outage is not recorded."""
-    if not is_estimated(event):
+    if not event.is_estimated:
         return event
     found = [
         (abs(outage.ended - event.at), outage, entry)
@@ -147,13 +142,14 @@ def as_recorded(event: Event, entries: Sequence[Entry]) -> Event:
     apart_s, outage, first = min(found, key=lambda each: each[0])
     if apart_s > SEEN_WITHIN_S:
         return event
-    before, why = _ESTIMATE.split(event.text, maxsplit=1)
+    why = event.reason and f": {event.reason}"
     stop = next((e for e in first.all() if e.kind in _FAILED_STOP and e.node == event.cause), None)
     if stop is not None:
         why = f": {event.cause} was fenced after {stop.vm or 'a resource'} failed to stop"
     elif not why and first.outage != outage:
         why = f", after {first.text}{f' (by {first.who})' if first.who else ''}"
-    return replace(event, text=f"{before}(down {span_text(outage.printed_s)}){why}")
+    text = f"{event.vm} was REBOOTED on {event.node} (down {span_text(outage.printed_s)}){why}"
+    return replace(event, text=text, is_estimated=False)
 
 
 class ResetAndPauseWatch:

@@ -13,9 +13,6 @@ from backends.analysis.op_history import failed_migration
 from backends.model.cluster import LOST, VM, Cluster, VMState
 from backends.model.text import all_of
 
-CHECK_NAME = "where it runs"
-"""The name of this comparison among the doctor's findings."""
-
 _CHANGING = (VMState.STARTING, VMState.STOPPING, VMState.MIGRATING)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from backends.analysis.health.events import Event
+from backends.analysis.health.events import Event, changes
 from backends.analysis.health.incidents import Incident, with_event
 from backends.analysis.health.restarts import RESTARTED, RestartWatch
 from backends.clusters.simulated import SimulatedBackend
@@ -91,3 +91,11 @@ def test_a_pause_lasts_until_libvirt_says_that_the_guest_runs() -> None:
     assert "web1 was paused for 30 s" in whole.text
     (found_paused,) = told_of(paused, {})
     assert "for at least 10 s" in found_paused.text
+
+
+async def test_events_have_codes_that_tell_their_new_state() -> None:
+    async with SimulatedBackend(speed=0, scenario="fencing-fails") as backend:
+        before = backend.cluster
+        await backend.advance(20)
+        codes = {event.code for event in changes(before, backend.cluster)}
+    assert {"node-unclean", "vm-unknown", "fencing-failed"} <= codes

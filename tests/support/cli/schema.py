@@ -287,6 +287,7 @@ class SummaryLine(Strict):
 class EventLine(Strict):
     schema: Literal[1]
     event: str
+    code: str
     at: float
     severity: Literal["good", "neutral", "warning", "bad"]
     text: str

@@ -85,6 +85,7 @@ def event_document(event: Event) -> Document:
     return {
         "schema": SCHEMA,
         "event": event.kind,
+        "code": event.code,
         "at": _number(event.at),
         "severity": event.severity.value,
         "text": event.text,

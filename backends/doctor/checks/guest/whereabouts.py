@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator
 
-from backends.analysis.health.sightings import CHECK_NAME, advise_on_sighting, describe_sighting
+from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
 from backends.analysis.op_history import places
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
@@ -13,6 +13,7 @@ from backends.model.cluster import VM, Cluster, VMState
 from backends.model.findings import Code, Effect, Finding, Fix, State, Topic
 from backends.model.text import all_of
 
+CHECK_NAME = "where it runs"
 _AT_REST = (VMState.RUNNING, VMState.FAILED, VMState.BLOCKED)
 
 
