@@ -146,6 +146,8 @@ class Obstacle(msgspec.Struct, frozen=True):
 
     node: str
     reason: str
+    needs: str | None = None
+    """The resource that would have to run there first."""
 
 
 class ConstraintKind(StrEnum):

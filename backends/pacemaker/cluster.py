@@ -313,7 +313,7 @@ def _find_group_obstacles(
     first = next((each for each in reversed(vm.after) if not places.get(each)), None)
     if first is not None:
         why = f"{first} comes before it in {vm.group}, and does not run"
-        yield from (Obstacle(node, why) for node in states)
+        yield from (Obstacle(node, why, first) for node in states)
 
 
 def _find_stickiness_obstacles(

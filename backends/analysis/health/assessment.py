@@ -15,6 +15,7 @@ from backends.analysis.health.causes import (
     down_no_later_than,
     failed_fencings,
     failure_text,
+    fault_of_failure,
     fault_of_lost,
     is_halted,
     why_down,
@@ -116,7 +117,7 @@ class HealthAssessor:
                 last = now, (*_of_vm(now), *_of_mobility(now))
             self._vms[vm.id] = last
             yield last[1]
-        yield tuple(_of_other_failures(failures, known.errors))
+        yield tuple(_of_other_failures(cluster, failures, known.errors))
 
     def _all(
         self, cluster: Cluster, known: HealthInputs, faults: Mapping[str, str]
@@ -360,12 +361,12 @@ def _of_vm(known: _Judged) -> Iterator[Problem]:
 
 
 def _of_other_failures(
-    failures: Mapping[str, tuple[Failure, ...]], errors: Errors
+    cluster: Cluster, failures: Mapping[str, tuple[Failure, ...]], errors: Errors
 ) -> Iterator[Problem]:
     """Failures of resources that are no VMs count for their nodes."""
     for failure in chain.from_iterable(failures.values()):
-        text = failure_text(failure, errors)
-        yield Problem(Grade.WARNING, ProblemKind.FAILURE, text, node=failure.node)
+        text, fault = failure_text(failure, errors), fault_of_failure(cluster, failure)
+        yield Problem(Grade.WARNING, ProblemKind.FAILURE, text, node=failure.node, fault=fault)
 
 
 def confined_by_bans(cluster: Cluster, vms: Iterable[VM]) -> Iterator[Problem]:

@@ -59,6 +59,10 @@ def failure_text(failure: Failure, errors: Errors) -> str:
     return f"{failure.task} of {failure.resource} failed on {failure.node}{said and f': {said}'}"
 
 
+def fault_of_failure(cluster: Cluster, failure: Failure) -> str:
+    return f"{'VM' if cluster.vm(failure.resource) else 'resource'} {failure.resource}"
+
+
 def why_lost(cluster: Cluster, node: str) -> Cause:
     """For a VM on a node that is lost, and not known to be off."""
     if is_halted(cluster):
@@ -75,9 +79,11 @@ def why_down(cluster: Cluster, vm: VM, failures: Sequence[Failure], errors: Erro
     if (held := _held(cluster, vm)) is not None:
         return held
     if starts := [each for each in failures if each.task == "start"]:
-        return _failed(vm, starts, errors)
+        return _failed(cluster, vm, starts, errors)
     hosts = [node for node in cluster.nodes if node.kind is not NodeKind.GUEST]
     usable = {node.name for node in hosts if node.can_host}
+    if below := _failures_of_needed(cluster, vm, usable):
+        return _failed(cluster, vm, below, errors)
     barriers = list(_barriers(vm, usable))
     unclean = next((node.name for node in hosts if node.unclean), None)
     if unclean is not None and usable - {node for node, _ in barriers}:
@@ -95,7 +101,7 @@ def why_down(cluster: Cluster, vm: VM, failures: Sequence[Failure], errors: Erro
             steps.insert(0, Step("remove its bans", f"vmferry clear {vm.id}", "c"))
         reason = "; ".join(reasons)
         return Cause(f"VM {vm.id}" if _bans(vm, usable) else reason, reason, tuple(steps))
-    return _failed(vm, failures[-1:], errors) if failures else Cause("down")
+    return _failed(cluster, vm, failures[-1:], errors) if failures else Cause("down")
 
 
 def _held(cluster: Cluster, vm: VM) -> Cause | None:
@@ -116,14 +122,35 @@ def _held(cluster: Cluster, vm: VM) -> Cause | None:
     return None
 
 
-def _failed(vm: VM, failures: Sequence[Failure], errors: Errors) -> Cause:
+def _failed(cluster: Cluster, vm: VM, failures: Sequence[Failure], errors: Errors) -> Cause:
+    """`failures`: of the VM itself, or of what it needs."""
     *earlier, last = failures
-    others = all_of(dict.fromkeys(each.node for each in earlier if each.node != last.node))
+    alike = (each.node for each in earlier if each.resource == last.resource)
+    others = all_of(dict.fromkeys(node for node in alike if node != last.node))
     reason = failure_text(last, errors) + (others and f" (it also failed on {others})")
     fix = fix_for(error) if (error := errors.get(last)) else None
-    again = "clean up its failures, so that Pacemaker tries again"
-    steps = (Step(fix or "mend that error"), Step(again, f"vmferry cleanup {vm.id}", "C"))
-    return Cause(f"VM {vm.id}", reason, steps)
+    again = Step(
+        "clean up its failures, so that Pacemaker tries again",
+        f"vmferry cleanup {last.resource}",
+        "C" if last.resource == vm.id else None,
+    )
+    return Cause(fault_of_failure(cluster, last), reason, (Step(fix or "mend that error"), again))
+
+
+def _failures_of_needed(cluster: Cluster, vm: VM, nodes: set[str]) -> list[Failure]:
+    """The failed starts of what the VM needs, and has on none of these nodes; the newest last."""
+    lacking = {(each.needs, each.node) for each in vm.obstacles if each.needs}
+    needed = {name for name, _ in lacking if all((name, node) in lacking for node in nodes)}
+    starts = (each for each in cluster.failures if each.task == "start" and nodes)
+    found = (each for each in starts if not needed.isdisjoint(_lineage(cluster, each.resource)))
+    return sorted(found, key=lambda each: each.at or 0.0)
+
+
+def _lineage(cluster: Cluster, name: str) -> Iterator[str]:
+    """A resource, and the groups and clones that contain it."""
+    yield name
+    if (resource := cluster.resource(name)) is not None and resource.parent is not None:
+        yield from _lineage(cluster, resource.parent)
 
 
 def _bans(vm: VM, nodes: set[str]) -> list[str]:

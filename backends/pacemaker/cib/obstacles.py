@@ -58,7 +58,7 @@ class Obstacles(Struct, frozen=True):
             yield from (Obstacle(node, why) for node in there)
         else:
             why = f"{one.name} requires it on the same node as {one.other}, which is not there"
-            yield from (Obstacle(node, why) for node in self.nodes if node not in there)
+            yield from (Obstacle(node, why, one.other) for node in self.nodes if node not in there)
 
     def without_room(self, vm: str, places: Mapping[str, tuple[str, ...]]) -> Iterator[Obstacle]:
         """The nodes that have too little capacity left for a VM."""

@@ -12,10 +12,12 @@ from backends.model.cluster import (
     Fencing,
     Node,
     NodeState,
+    Obstacle,
     Operation,
     VMState,
 )
 from backends.model.replace import replace
+from backends.model.resources import Resource
 from support.cli.still_backend import StillBackend
 
 NODES = tuple(Node(name, name, NodeState.ONLINE) for name in ("alpha", "bravo"))
@@ -93,6 +95,19 @@ def test_guests_that_are_down_for_one_reason_are_one_problem(vmferry):
     said = vmferry("check", "--quick", on=StillBackend(replace(WELL, vms=vms, stops_all=True))).out
     assert "5 VMs are DOWN: stop-all-resources is set (vm0, vm1, vm2, vm3, vm4)" in said
     assert "errors=1 " in said
+
+
+def test_storage_that_fails_to_start_is_the_cause_for_the_guests_on_it(vmferry):
+    lacks = tuple(Obstacle(node.name, "it is not there", "images-clone") for node in NODES)
+    cluster = replace(
+        WELL,
+        vms=tuple(VM(name, VMState.STOPPED, obstacles=lacks) for name in ("db", "web")),
+        resources=(Resource("images", parent="images-clone"),),
+        failures=tuple(Failure("images", n.name, "start", 1, "bad superblock", 1.0) for n in NODES),
+    )
+    said = vmferry("check", "--quick", on=StillBackend(cluster)).out
+    assert "2 VMs are DOWN: start of images failed on bravo: bad superblock" in said
+    assert "vmferry cleanup images" in said and "errors=1 warnings=0" in said
 
 
 def test_a_guest_that_libvirt_does_not_find_is_not_said_to_run(vmferry):
