@@ -46,9 +46,9 @@ def failed_fencings(cluster: Cluster, node: str) -> list[Fencing]:
         if each.status != "pending":
             failed = [*failed, each] if each.status == "failed" else []
     is_tried = any(each.status == "pending" for each in attempts)
-    if is_tried and failed and cluster.taken_at - (failed[-1].at or 0.0) > _RETRIED_WITHIN_S:
-        return []
-    return failed
+    last_at = failed[-1].at if failed else None
+    is_old = last_at is not None and cluster.taken_at - last_at > _RETRIED_WITHIN_S
+    return [] if is_tried and is_old else failed
 
 
 def failure_text(failure: Failure, errors: Errors) -> str:

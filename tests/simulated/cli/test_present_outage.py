@@ -78,6 +78,7 @@ def test_a_start_that_fails_everywhere_needs_no_history(vmferry, words):
     [
         ([("pending", None)], "node-unclean"),
         ([("pending", None), ("failed", 9_990.0)], "fencing-failed"),
+        ([("pending", None), ("failed", None)], "fencing-failed"),
         ([("pending", None), ("failed", 100.0)], "node-unclean"),
         ([("success", 9_995.0), ("failed", 9_990.0)], "node-unclean"),
         ([("failed", 9_995.0), ("success", 9_990.0)], "fencing-failed"),
