@@ -56,6 +56,9 @@ class RecordingBoard:
     def show_verdicts(self, verdicts: Mapping[str, Verdict], best: str | None = None) -> None:
         self.verdicts, self.best = verdicts, best
 
+    def show_estimates(self, node: str, estimates: object) -> None:
+        pass
+
 
 class RecordingUI:
     def __init__(self) -> None:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from functools import partial
 from typing import Protocol
 
@@ -12,7 +13,9 @@ from backends.analysis.moves.balance import best_target
 from backends.analysis.moves.verdict import deciding_state
 from backends.model.cluster import VM, Cluster
 from backends.model.errors import VmferryError
+from backends.model.migration import Estimate
 from backends.model.plan import Verdict
+from backends.operations.core.measurements import estimate_migrations
 from backends.operations.core.protection import protections
 from backends.operations.core.steps import require_vm
 from backends.operations.move.proposal import MoveOptions, MoveProposal, propose_move
@@ -39,6 +42,8 @@ PICK_UP = ActionSpec(
 )
 """The board binds its key, because only the board has nodes to drop a VM on."""
 _GROUP = "preview"
+_REST_S = 0.4
+"""A card that only passes over a node is not measured for it."""
 
 
 class DragBoard(Protocol):
@@ -56,6 +61,8 @@ class DragBoard(Protocol):
         """The visible nodes, which get their verdicts first."""
 
     def show_verdicts(self, verdicts: Mapping[str, Verdict], best: str | None = None) -> None: ...
+
+    def show_estimates(self, node: str, estimates: Sequence[Estimate]) -> None: ...
 
 
 class MoveAction:
@@ -80,6 +87,9 @@ class MoveAction:
         self._dragged: tuple[str, ...] = ()
         self._asked: object = None
         """What the verdicts belong to; `None` while they are being asked for."""
+        self._target: str | None = None
+        self._measuring = asyncio.Lock()
+        """QEMU measures a guest's dirty rate once at a time."""
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
         return True
@@ -112,7 +122,31 @@ class MoveAction:
     def put_back(self) -> None:
         """Stop asking for verdicts."""
         self._runner.ui.cancel_background(_GROUP)
-        self._dragged, self._verdicts = (), {}
+        self._dragged, self._verdicts, self._target = (), {}, None
+
+    def aimed(self, node: str | None) -> None:
+        """Forecast the copies to this node, once its verdict says that there would be any."""
+        self._target = node
+        verdict = self._verdicts.get(node or "")
+        if verdict is not None and verdict.kind.is_live and not verdict.reboots:
+            self._runner.ui.run_in_background("estimate", partial(self._estimate, verdict))
+
+    async def _estimate(self, verdict: Verdict) -> None:
+        """It is never cancelled: the plan waits for its sample, and uses it."""
+        await asyncio.sleep(_REST_S)
+        runner, node = self._runner, verdict.node
+        async with self._measuring:
+            if self._verdicts.get(self._target or "") != verdict:
+                return
+            dragged = self._dragged
+            vms = filter(None, map(runner.backend.cluster.vm, dragged))
+            trips = [(vm, node) for vm in vms if vm.node not in (None, node)]
+            with suppress(VmferryError):  # the slot has no forecast then, and the plan says why
+                found = await estimate_migrations(
+                    runner.backend, runner.journal, trips, runner.policy
+                )
+                if dragged == self._dragged:
+                    self._board.show_estimates(node, found)
 
     async def _preview(self, vms: tuple[str, ...]) -> None:
         state = deciding_state(self._runner.backend.cluster)
@@ -126,6 +160,8 @@ class MoveAction:
                     verdicts |= some
                     self._verdicts = dict(verdicts)
                     self.show_verdicts()
+                    if self._target in some:
+                        self.aimed(self._target)
                     self._health_monitor.take_verdicts(vms, self._verdicts)
         except VmferryError as error:
             self._runner.show_failure("no verdicts", error)
@@ -147,7 +183,8 @@ class MoveAction:
 
         async def make(_variant: int) -> Confirmation:
             options = MoveOptions(protect="protect" in choices, keep="keep" in choices)
-            proposal = await propose_move(self._runner.context, vms, node, options)
+            async with self._measuring:
+                proposal = await propose_move(self._runner.context, vms, node, options)
             return proposal_dialog(proposal, self._move, _switches(proposal, choices))
 
         self._runner.propose(f"Move {names(vms)} to {node}", make)

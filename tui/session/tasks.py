@@ -16,6 +16,7 @@ from widgets.bars.tasks import Task
 from widgets.base.lines import Span
 from widgets.base.marks import FORECAST_MARKS, GUARDED, Tone
 from widgets.base.text import sparkline
+from widgets.board.cards import time_left_s
 from widgets.details.chart import Samples
 
 
@@ -128,12 +129,10 @@ def _migration(vm: VM, migration: Migration, forecast: Forecast | None) -> Task:
         keys.insert(0, ("D", "Finish"))
     else:
         facts.append((rate_text(migration.rate_bytes_per_s), Tone.MUTED))
-        if forecast is not None and forecast.eta_s is not None:
-            facts.append((f"{duration_text(forecast.eta_s)} left", Tone.TEXT))
-        elif migration.remaining_bytes is not None and migration.rate_bytes_per_s:
-            # How many passes will follow is not known yet.
-            left = duration_text(migration.remaining_bytes / migration.rate_bytes_per_s)
-            facts.append((f"pass {migration.iteration or 1}: {left} left", Tone.TEXT))
+        rest_s, is_of_pass = time_left_s(migration, forecast)
+        if rest_s is not None:
+            which = f"pass {migration.iteration or 1}: " if is_of_pass else ""
+            facts.append((f"{which}{duration_text(rest_s)} left", Tone.TEXT))
     if migration.throttle_percent:
         facts.append((f"throttled {migration.throttle_percent} %", Tone.WARN))
     if vm.maintenance:

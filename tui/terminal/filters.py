@@ -14,8 +14,8 @@ from textual.color import Color
 from textual.filter import LineFilter
 from textual.theme import Theme
 
-_MISSING_GLYPHS = "●○◉◐◔◆△▽✖✔⚠⊘⊗‖⇄➜⇠⚑★◌◫◷▶▸▴▾✎…–╭╮╰╯━╸╌┏┓┗┛┃┠┨▁▂▃▅▆▇▏␣⇅‹›�↻"
-_REPLACEMENTS = "•o@%.♦^vx√!/X║↔→←¶*°≡t►►^v~.-┌┐└┘═─-╔╗╚╝║╟╢__▄▄██│_↕<>?↨"
+_MISSING_GLYPHS = "●○◉◐◔◆△▽✖✔⚠⊘⊗‖⇄➜⇠⚑★◌◫◷▶▸▴▾✎…–╭╮╰╯━╸╌╎┏┓┗┛┃┠┨▁▂▃▅▆▇▏␣⇅‹›�↻"
+_REPLACEMENTS = "•o@%.♦^vx√!/X║↔→←¶*°≡t►►^v~.-┌┐└┘═─-|╔╗╚╝║╟╢__▄▄██│_↕<>?↨"
 _CONTROL_PICTURES = {0x2400 + code: "?" for code in range(0x22)}
 CONSOLE_GLYPHS = {
     **dict(zip(map(ord, _MISSING_GLYPHS), _REPLACEMENTS, strict=True)),

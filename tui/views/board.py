@@ -42,6 +42,9 @@ class BoardView(View[Board]):
     def on_board_picked_up(self, event: Board.PickedUp) -> None:
         self.services.moving.picked_up(event.vms)
 
+    def on_board_target_changed(self, event: Board.TargetChanged) -> None:
+        self.services.moving.aimed(event.node)
+
     def on_board_put_back(self) -> None:
         self.services.moving.put_back()
 

@@ -15,6 +15,7 @@ from textual.strip import Strip
 
 from backends.analysis.health.problems import Assessment
 from backends.model.cluster import Cluster
+from backends.model.migration import Estimate
 from backends.model.plan import Verdict
 from backends.model.replace import replace
 from widgets.base.selection import Selection
@@ -91,6 +92,11 @@ class Board(ScrollView, can_focus=True):
     def show_verdicts(self, verdicts: Mapping[str, Verdict], best: str | None = None) -> None:
         """Show what a move of the dragged VMs to each node would be, and the best node."""
         self._controller.set_verdicts(verdicts, best)
+        self._renew()
+
+    def show_estimates(self, node: str, estimates: Sequence[Estimate]) -> None:
+        """Show how long the dragged VMs would take to get to this node."""
+        self._controller.session = self._controller.session.with_estimates(node, estimates)
         self._renew()
 
     def select(self, vm: str | None, node: str | None = None) -> None:
@@ -187,7 +193,7 @@ class Board(ScrollView, can_focus=True):
                 self._place()
         viewport = self.viewport
         ranking = self._choosing.update(viewport)
-        self._shown = ViewState(viewport, selection, session, self._mouse.pointer, ranking)
+        self._shown = ViewState(viewport, selection, session, self._mouse.hand, ranking)
         self._draw(before.viewport)
         if not selection.same_place(before.selection):
             self.post_message(self.SelectionChanged(selection.vm, selection.node))

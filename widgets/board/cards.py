@@ -39,29 +39,40 @@ from widgets.board.scene import Card
 _UNMANAGED = " no resource "
 _BOTH_SIZES = 24
 """Cells from which a card has vCPUs beside its memory."""
+_WHOLE_UNIT = 17
+"""Cells from which it has `16 GiB` instead of `16G`."""
 _WIDE = 34
 """Cells from which a card has words and a bar instead of short forms."""
+_SHORTEST_BAR = 4
+_CLOSE = 2
+"""A timeout threatens if it is less than so many times the time left away."""
 
 
 def paint_card(
-    card: Card, width: int, lines: int, look: StyleLookup, ground: Background, marked: bool
+    card: Card,
+    width: int,
+    lines: int,
+    look: StyleLookup,
+    ground: Background,
+    marked: bool,
+    *,
+    divided: bool = False,
 ) -> tuple[Line, ...]:
-    """A card of `lines` lines (1 or 2), each `width` cells wide."""
+    """A card of `lines` lines (1 or 2), each `width` cells wide. `divided`: a line parts it from
+    the card beside it."""
     edge: Span = (" ", Tone.TEXT)
-    if ground in (Background.CURSOR, Background.DRAGGED):
+    if ground is Background.CURSOR:
         edge = ("▌", Tone.ACCENT)
     if marked:
         edge = ("◉" if lines == 1 else "▌", Tone.ACCENT)
+    end: Span = ("│", Tone.FAINT) if divided else (" ", Tone.TEXT)
     inner = width - 2
-    if card.arriving:
-        texts = _arriving(card, lines)
-    elif card.migration is not None:
+    if card.migration is not None:
         texts = _migrating(card, card.migration, inner, lines)
     else:
         texts = _resting(card, inner, lines, marked)
     return tuple(
-        row(width, [edge, *left], [*right, (" ", Tone.TEXT)], look=look, ground=ground)
-        for left, right in texts
+        row(width, [edge, *left], [*right, end], look=look, ground=ground) for left, right in texts
     )
 
 
@@ -115,7 +126,8 @@ def _resting(card: Card, width: int, lines: int, marked: bool) -> list[_Spans]:
         bytes_text(vm.memory_bytes),
         memory,
     )
-    sizes = sizes[width < _BOTH_SIZES :]  # cards of one width say the same things
+    # Cards of one width say the same things.
+    sizes = sizes[(width < _BOTH_SIZES) + (width < _WHOLE_UNIT) :]
     size = next((text for text in sizes if cell_len(text) <= room), "")
     if vm.node is None and vm.vcpus is None and vm.memory_bytes is None:
         size = UNKNOWN
@@ -151,13 +163,13 @@ def _load(percent: float | None, width: int) -> list[Span]:
 
 
 def _migrating(card: Card, migration: Migration, width: int, lines: int) -> list[_Spans]:
+    """Source and target show the same copy."""
     mark = VM_MARKS[VMState.MIGRATING]
     percent = migration.percent
-    target = migration.target if migration.target else "?"
     title: list[Span] = [
-        (f"{mark.glyph} ", mark.tone),
-        (card.vm.id, _name_tone(card)),
-        (f" → {target}", mark.tone),
+        (f"{ARRIVING_GLYPH if card.arriving else mark.glyph} ", mark.tone),
+        (card.vm.id, Tone.MUTED if card.arriving else _name_tone(card)),
+        (f" ← {migration.source}" if card.arriving else f" → {migration.target or '?'}", mark.tone),
     ]
     number: list[Span] = [(f" {percent_text(percent)}", Tone.STRONG)]
     if signs := _signs(card, migration):
@@ -172,7 +184,7 @@ def _migrating(card: Card, migration: Migration, width: int, lines: int) -> list
     if percent is None or percent >= 100:
         left: list[Span] = [("  ", Tone.TEXT), (migration.phase.value, mark.tone)]
         return [(title, number), (left, [])]
-    numbers = _progress(migration, card.forecast, width)
+    numbers = _progress(migration, card.forecast, width - 2 - _SHORTEST_BAR)
     room = width - 2 - _cells(numbers)
     filled, empty = gauge_parts(percent, min(32, room))
     left = [("  ", Tone.TEXT), (filled, mark.tone), (empty, Tone.FAINT)]
@@ -184,9 +196,7 @@ def _signed(
 ) -> _Spans:
     """The second line with the sign in place of the bar and the deadline."""
     sign = next((each for each in signs if _cells([each]) < width), signs[-1])
-    numbers = _progress(replace(migration, deadline_s=None), forecast, width)
-    while numbers and 1 + _cells([sign, *numbers]) > width:
-        numbers.pop(0)
+    numbers = _progress(replace(migration, deadline_s=None), forecast, width - 1 - _cells([sign]))
     return [(" ", Tone.TEXT), sign], numbers
 
 
@@ -217,42 +227,41 @@ def _signs(card: Card, migration: Migration) -> list[Span]:
         return []
     left_s = reboots_in_s(card.vm, migration)
     if left_s is None:
-        return [(f" {mark.glyph} {mark.word}", mark.tone)]
+        timeout = f"{mark.word}, timeout in {duration_text(migration.deadline_s)}"
+        words = [mark.word] if migration.deadline_s is None else [timeout, mark.word]
+        return [(f" {mark.glyph} {word}", mark.tone) for word in words]
     left = duration_text(left_s)
     words = [f"{mark.word}, REBOOT in {left}", f"REBOOT in {left}", f"REBOOT {left}", left]
     return [(f" {mark.glyph} {word}", Tone.BAD) for word in words]
 
 
-def _progress(migration: Migration, forecast: Forecast | None, width: int) -> list[Span]:
-    """Rate, elapsed time, and the time until the timeout."""
-    eta_s = forecast.eta_s if forecast is not None else None
+def _progress(migration: Migration, forecast: Forecast | None, room: int) -> list[Span]:
+    """The rate and the time left, as far as there is room. A timeout that threatens takes the place
+    of the rate."""
+    rate, deadline_s = migration.rate_bytes_per_s, migration.deadline_s
+    left_s, is_rough = time_left_s(migration, forecast)
     tone = Tone.BAD if forecast is not None and forecast.bad else Tone.TEXT
-    rate = migration.rate_bytes_per_s
-    spans: list[Span] = []
-    if rate is not None:
-        spans.append((f" {rate_text(rate) if width >= _WIDE else rate_short(rate)}", Tone.MUTED))
-    if eta_s is not None:
-        spans.append((f" {duration_text(eta_s)}", tone))
-    if migration.deadline_s is not None:
-        before = " of " if width >= _WIDE else "/"
-        eta = before if eta_s is not None else f" {UNKNOWN}{before}"
-        spans.append((f"{eta}{duration_text(migration.deadline_s)}", Tone.MUTED))
-    return spans
+    time = f" {'~' * is_rough}{duration_text(left_s)}"
+    left: list[Span] = [] if left_s is None else [(f"{time} left", tone)]
+    ways: list[list[Span]] = []
+    if deadline_s is not None and left_s is not None and deadline_s < _CLOSE * left_s:
+        timeout = (f" timeout {duration_text(deadline_s)}", Tone.WARN)
+        ways = [[*left, (",", Tone.MUTED), timeout], [timeout]]
+    elif rate is not None:
+        dot = " ·" if left else ""
+        ways = [[(f" {text(rate)}{dot}", Tone.MUTED), *left] for text in (rate_text, rate_short)]
+    ways += [left, [(time, tone)] if left else []]
+    return next((way for way in ways if _cells(way) <= room), [])
 
 
-def _arriving(card: Card, lines: int) -> list[_Spans]:
-    migration = card.migration
-    source = migration.source if migration else "?"
-    percent = migration.percent if migration else None
-    title: list[Span] = [
-        (f"{ARRIVING_GLYPH} ", Tone.BUSY),
-        (card.vm.id, Tone.MUTED),
-        (f" ← {source}", Tone.MUTED),
-    ]
-    number: list[Span] = [(f" {percent_text(percent)}", Tone.MUTED)]
-    phase = migration.phase.value if migration else ""
-    second: _Spans = ([("  ", Tone.TEXT), (f"arriving · {phase}", Tone.MUTED)], [])
-    return [(title, number), second][:lines]
+def time_left_s(migration: Migration, forecast: Forecast | None) -> tuple[float | None, bool]:
+    """Seconds until a copy ends, and whether they are only those of its current pass: how many
+    passes will follow is not known at first."""
+    if forecast is not None and (forecast.bad or forecast.eta_s is not None):
+        return forecast.eta_s, False
+    if migration.remaining_bytes is None or not migration.rate_bytes_per_s:
+        return None, False
+    return migration.remaining_bytes / migration.rate_bytes_per_s, True
 
 
 def _name_tone(card: Card) -> Tone:

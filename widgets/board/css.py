@@ -28,7 +28,7 @@ Board {
     & > .board--on-cursor { background: $primary 24%; }
     & > .board--on-cursor-blurred { background: $foreground 10%; }
     & > .board--on-marked { background: $primary 14%; }
-    & > .board--on-dragged { background: $primary 24%; text-style: italic; }
+    & > .board--on-dragged { background: $primary 24%; }
     & > .board--on-live { background: $success 22%; }
     & > .board--on-side-effects { background: $warning 22%; }
     & > .board--on-reboot { background: $error 24%; }

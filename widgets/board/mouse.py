@@ -11,6 +11,7 @@ from textual.scroll_view import ScrollView
 from widgets.base.messages import MENU_BUTTON, ContextMenuRequested
 from widgets.board import drag
 from widgets.board.autoscroll import AutoScroll
+from widgets.board.carried import Hand
 from widgets.board.controller import BoardController
 from widgets.board.layout import Hit, Part
 from widgets.board.navigation import Position
@@ -37,8 +38,8 @@ class Mouse:
         self._look_at = look_at
         self._choosing = choosing
         self.edge = AutoScroll(board, self._dragged_on)
-        self.pointer: Offset | None = None
-        """Where the mouse is during a drag."""
+        self.hand: Hand | None = None
+        self._grip = 0
 
     @property
     def captured(self) -> bool:
@@ -89,6 +90,7 @@ class Mouse:
             return self._controller.select(card.vm.id, None)
         if card is not None:
             self._controller.go((hit.column, hit.card))
+            self._grip = at.x - self._viewport().place(hit.column, hit.card).x
             self._press(event, card.vm.id, at)
         elif hit.part is Part.HEAD:
             self._controller.go((hit.column, None))
@@ -115,7 +117,7 @@ class Mouse:
         at, _ = self._over(event)
         self._controller.feed(drag.Move(*at, self._node_at(at)))
         if self._controller.session.dragging:
-            self.pointer = at
+            self.hand = Hand(at, self._grip)
             self.edge.point(at)
         self._look_at(None)
 
@@ -146,14 +148,15 @@ class Mouse:
 
     def let_go(self) -> None:
         self.edge.leave()
-        self.pointer = None
+        self.hand = None
         if self.captured:
             self._board.release_mouse()
 
     def _dragged_on(self) -> None:
         """The board has scrolled under the pointer: aim at what is there now."""
-        if self.pointer is None or not self._controller.session.by_mouse:
+        if self.hand is None or not self._controller.session.by_mouse:
             self.edge.leave()
         else:
-            self._controller.feed(drag.Move(*self.pointer, self._node_at(self.pointer)))
+            at = self.hand.pointer
+            self._controller.feed(drag.Move(*at, self._node_at(at)))
             self._look_at(None)

@@ -1,9 +1,8 @@
-"""What is drawn above the columns during a drag: a label, and a line at the bottom. Pure."""
+"""The line at the bottom of the board during a drag. Pure."""
 
 from __future__ import annotations
 
 from rich.cells import cell_len
-from textual.geometry import Offset, Region, Size
 
 from backends.model.plan import Verdict
 from widgets.base.lines import Background, Line, Span, StyleLookup, row
@@ -11,24 +10,10 @@ from widgets.base.marks import Tone, verdict_mark
 from widgets.base.text import escape_control
 from widgets.board.drag import Dragging
 
-_LABEL_WIDTH = 24
-
 
 def drag_text(drag: Dragging) -> str:
     """The dragged VMs in a word or two."""
     return escape_control(drag.vms[0]) if len(drag.vms) == 1 else f"{len(drag.vms)} VMs"
-
-
-def label_region(drag: Dragging, pointer: Offset, view: Size) -> Region:
-    """The label's place: below and to the right of the pointer, always inside the view."""
-    width = min(_LABEL_WIDTH, cell_len(drag_text(drag)) + 4)
-    x = max(0, min(pointer.x + 1, view.width - width))
-    return Region(x, max(0, min(pointer.y + 1, view.height - 2)), width, 1)
-
-
-def paint_label(drag: Dragging, width: int, look: StyleLookup) -> Line:
-    text: Span = (f" ⇅ {drag_text(drag)} ", Tone.STRONG)
-    return row(width, [text], look=look, ground=Background.LABEL)
 
 
 def paint_foot(drag: Dragging, verdict: Verdict | None, width: int, look: StyleLookup) -> Line:
@@ -38,14 +23,16 @@ def paint_foot(drag: Dragging, verdict: Verdict | None, width: int, look: StyleL
     if drag.typed:
         missing = "" if drag.target is not None else "  no such node"
         left.append((f"   {drag.typed}▏{missing}", Tone.STRONG))
+    ground = Background.LABEL
     if verdict is not None and drag.sources != {drag.target}:
+        ground = Background.ALARM if verdict.reboots else ground
         mark = verdict_mark(verdict)
         left.append((f"   {mark.glyph} {mark.word}", Tone.STRONG))
         left.append(("".join(f": {reason}" for reason in verdict.reasons[:1]), Tone.TEXT))
     taken = sum(cell_len(text) for text, _ in left)
     hint = next((each for each in _hints(drag) if taken + cell_len(each) + 2 <= width), "")
     hint = hint or _hints(drag)[-1]
-    return row(width, left, [(f"  {hint}", Tone.TEXT)], look=look, ground=Background.LABEL)
+    return row(width, left, [(f"  {hint}", Tone.TEXT)], look=look, ground=ground)
 
 
 def _hints(drag: Dragging) -> tuple[str, ...]:

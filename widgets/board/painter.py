@@ -6,18 +6,20 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import Struct, field
 from rich.segment import Segment
-from textual.geometry import Offset, Region
+from textual.geometry import Region
 from textual.strip import Strip
 
+from backends.model.replace import replace
 from widgets.base.lines import Background, Line, StyleLookup, changed_spans
 from widgets.base.marks import Tone
 from widgets.base.selection import Selection
 from widgets.base.text import widest
+from widgets.board import carried
 from widgets.board.cards import paint_card, paint_unmanaged
 from widgets.board.headers import Frame, Header, frame_of, paint_header, paint_row
 from widgets.board.navigation import Position
 from widgets.board.node_strip import paint_overview
-from widgets.board.overlays import label_region, paint_foot, paint_label
+from widgets.board.overlays import paint_foot
 from widgets.board.scene import Card, CardKey, Column, Scene
 from widgets.board.target_list import TargetList
 from widgets.board.targets import DragSession, DropVerdict
@@ -46,8 +48,9 @@ def dirty_regions(
 
     `None` if there are so many that drawing everything is faster.
     """
-    spots = [(spot, before.spots.get(spot), painted) for spot, painted in now.spots.items()]
-    others = [each for each in spots if each[1] is not each[2]]
+    spots = {} if now.spots is before.spots else now.spots
+    pairs = ((spot, before.spots.get(spot), painted) for spot, painted in spots.items())
+    others = [each for each in pairs if each[1] is not each[2]]
     if len(others) > MANY_REGIONS:
         return None
     regions = [
@@ -79,8 +82,7 @@ class ViewState(Struct, frozen=True):
     viewport: Viewport = field(default_factory=Viewport)
     selection: Selection = field(default_factory=Selection)
     session: DragSession = field(default_factory=DragSession)
-    pointer: Offset | None = None
-    """Where the mouse is during a drag."""
+    hand: carried.Hand | None = None
     ranking: TargetList | None = None
     """The list of targets, if it is shown."""
 
@@ -98,13 +100,15 @@ class Painter:
         self._name_cells = 0
         self._held: frozenset[str] = frozenset()
         self._overlays: list[tuple[Region, Line]] = []
+        self._columns: PaintedBoard | None = None
+        self._pushed: tuple[carried.Slot, list[tuple[Region, Line]]] | None = None
 
     def forget(self) -> None:
         """Forget everything: the styles have changed."""
         self._shown = ViewState()
         self._cards.clear()
         self._heads.clear()
-        self._overview = None
+        self._overview = self._columns = self._pushed = None
 
     def keep(self, scene: Scene) -> None:
         """Forget cards that are gone, once there are more than the scene has."""
@@ -115,7 +119,10 @@ class Painter:
     def paint_board(self, shown: ViewState) -> PaintedBoard:
         """Paint everything that is visible."""
         self._begin(shown)
-        viewport = shown.viewport
+        self._columns = self._columns or self._paint_columns(shown.viewport)
+        return replace(self._columns, overlays=self._overlays)
+
+    def _paint_columns(self, viewport: Viewport) -> PaintedBoard:
         spots: dict[Position, tuple[Line, ...]] = {}
         columns = viewport.columns()
         for column in columns:
@@ -127,7 +134,7 @@ class Painter:
                 spots[column, index] = self._card_lines(content, index, widths[index % len(widths)])
         spots.update({(column, None): self._head_lines(column) for column in columns})
         frames = {column: self._frame(column) for column in columns}
-        return PaintedBoard(spots, frames, self._overlays)
+        return PaintedBoard(spots, frames)
 
     def strip(self, shown: ViewState, y: int, width: int) -> Strip:
         """Line `y` of the view, `width` cells of it."""
@@ -140,12 +147,16 @@ class Painter:
         return strip
 
     def _begin(self, shown: ViewState) -> None:
-        if shown is not self._shown:
-            self._shown = shown
+        """If only the mouse has moved, the columns stay as they were painted."""
+        if shown is self._shown:
+            return
+        before, self._shown = self._shown, shown
+        if before.hand is None or replace(before, hand=shown.hand) != shown:
+            self._columns = self._pushed = None
             self._frames.clear()
             self._name_cells = widest(shown.viewport.scene.nodes)
             self._held = frozenset(shown.session.vms)
-            self._overlays = self._above(shown)
+        self._overlays = self._above(shown)
 
     def _line(self, y: int, width: int) -> Strip:
         """A line of the whole board, at least up to the right edge of the view."""
@@ -193,26 +204,29 @@ class Painter:
         return body
 
     def _card_lines(self, column: Column, index: int, width: int) -> tuple[Line, ...]:
-        lines = self._shown.viewport.layout.card_lines
+        layout = self._shown.viewport.layout
+        lines, divided = layout.card_lines, bool((index + 1) % layout.lanes)
         if index >= len(column.cards):
             domain = column.unmanaged[index - len(column.cards)]
             return paint_unmanaged(domain, width, lines, self._look)
         card = column.cards[index]
         ground = self._ground(card)
         marked = card.vm.id in self._shown.selection.marked and not card.arriving
-        drawn = (width, lines, ground, marked)
+        is_held = card.vm.id in self._held and not card.arriving
+        drawn = (width, lines, ground, marked, is_held, divided)
         known = self._cards.get(card.key)
         if known is not None and known[0] is card and known[1] == drawn:
             return known[2]
-        painted = paint_card(card, width, lines, self._look, ground, marked)
+        if is_held:
+            painted = carried.paint_outline(card.vm.id, width, lines, self._look)
+        else:
+            painted = paint_card(card, width, lines, self._look, ground, marked, divided=divided)
         self._cards[card.key] = card, drawn, painted
         return painted
 
     def _ground(self, card: Card) -> Background:
         if card.arriving:
             return Background.PLAIN
-        if card.vm.id in self._held:
-            return Background.DRAGGED
         if card.vm.id == self._shown.selection.vm:
             return Background.CURSOR
         return Background.MARKED if card.vm.id in self._shown.selection.marked else Background.PLAIN
@@ -268,9 +282,41 @@ class Painter:
             return above
         verdict = session.verdicts.get(session.target or "")
         foot = paint_foot(session.dragging, verdict, view.width, self._look)
+        above += self._slot_and_card(shown)
         above += shown.ranking.painted(self._look) if shown.ranking is not None else ()
         above.append((Region(0, view.height - 1, view.width, 1), foot))
-        if shown.pointer is not None:
-            region = label_region(session.dragging, shown.pointer, view)
-            above.append((region, paint_label(session.dragging, region.width, self._look)))
         return above
+
+    def _slot_and_card(self, shown: ViewState) -> Iterator[tuple[Region, Line]]:
+        viewport, session, hand = shown.viewport, shown.session, shown.hand
+        covered = shown.ranking.region if shown.ranking is not None else None
+        slot = carried.find_slot(viewport, session, hand, covered)
+        card, offer = carried.find_card(viewport, session, hand), None
+        if slot is not None and (node := viewport.scene.columns[slot.column].node) is not None:
+            if self._pushed is None or self._pushed[0] != slot:
+                self._pushed = slot, list(self._push_down(slot))
+            yield from self._pushed[1]
+            filled = carried.is_in_slot(slot, card, viewport, hand)
+            lines = carried.paint_slot(session, node, slot.region.width, self._look, filled=filled)
+            yield from _placed(slot.region, lines)
+            card, offer = None if filled else card, session.offer(node)
+        if card is not None:
+            lines = carried.paint_carried(session, viewport.scene, card, offer, self._look)
+            yield from _placed(card, lines)
+
+    def _push_down(self, slot: carried.Slot) -> Iterator[tuple[Region, Line]]:
+        """The lines of a column below its slot."""
+        viewport = self._shown.viewport
+        column = viewport.layout.columns[slot.column].translate(-viewport.scroll)
+        last = viewport.place(slot.column, max(0, viewport.layout.counts[slot.column] - 1))
+        end = min(column.bottom - 1, viewport.view.height, last.bottom + slot.pushes)
+        for y in range(slot.region.bottom, end if slot.pushes else 0):
+            line = [self._blank(slot.region.width)]
+            if y - slot.pushes >= slot.region.y:
+                line = self._body_line(slot.column, y - slot.pushes - column.y)[1:-1]
+            yield Region(slot.region.x, y, slot.region.width, 1), line
+
+
+def _placed(region: Region, lines: Sequence[Line]) -> Iterator[tuple[Region, Line]]:
+    for y, line in enumerate(lines, region.y):
+        yield Region(region.x, y, region.width, 1), line

@@ -148,7 +148,9 @@ def _column_cards(
             known = known or {each.key: each for each in before.cards}
             card = known.get((vm.id, bool(migration)))
         if migration is not None:
-            card = _card(card, vm, migration, True, inputs.stale)
+            card = _card(
+                card, vm, migration, True, inputs.stale, inputs.assessment.forecasts.get(vm.id)
+            )
         elif not alike or card is None or card.vm is not vm or vm.id in inputs.moving:
             old = is_stale(vm, node_silent=stale, pacemaker_silent=inputs.stale)
             card = _card(

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping
 from msgspec import Struct, field
 
 from backends.model.cluster import VM, Cluster, Node, VMState
+from backends.model.migration import Estimate
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
 from widgets.base.text import escape_control
@@ -51,6 +52,8 @@ class DragSession(Struct, frozen=True):
     """The node that would have the most free memory and CPU, if that is known."""
     dragged: tuple[VM, ...] = ()
     """The dragged VMs, from the newest cluster state."""
+    estimates: Mapping[str, tuple[Estimate, ...]] = field(default_factory=dict)
+    """Of their copies, by the nodes that they were held over."""
 
     @property
     def dragging(self) -> drag.Dragging | None:
@@ -98,6 +101,9 @@ class DragSession(Struct, frozen=True):
 
     def with_verdicts(self, verdicts: Mapping[str, Verdict], best: str | None) -> DragSession:
         return replace(self, verdicts=dict(verdicts), best=best)
+
+    def with_estimates(self, node: str, estimates: Iterable[Estimate]) -> DragSession:
+        return replace(self, estimates={**self.estimates, node: tuple(estimates)})
 
     def offer(self, node: Node | None) -> DropVerdict | None:
         """What a move to this node would be; `None` without a drag or a node."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
@@ -373,3 +374,17 @@ async def test_the_node_under_the_pointer_comes_first_and_the_rest_ends_with_the
         await operator.until_sees("✔ LIVE")
         await operator.press("escape")
         await operator.until(lambda: backend.given_up, "nothing more is asked")
+
+
+async def test_a_card_that_rests_on_a_node_gets_the_forecast_of_its_plan(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async with at_the_app(backend, journal) as operator:
+        await operator.pick_up("web1")
+        await operator.type("bravo")
+        await operator.until_sees("╰ takes ")
+        [(least, most)] = re.findall(r"takes (\d+)–(\d+) s", operator.screen_text())
+        await operator.press("enter")
+        pattern = rf"web1\D+{least}\D+{most} s"
+        await operator.until(lambda: bool(re.search(pattern, operator.screen_text())), "planned")
+        assert not writes(operator)

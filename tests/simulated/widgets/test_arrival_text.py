@@ -51,7 +51,7 @@ async def test_a_copy_that_comes_late_is_told_with_one_number() -> None:
     assert "arrives in   2:30, timeout in 1:40" in told
 
 
-async def test_in_the_first_pass_there_is_no_time_to_go() -> None:
+async def test_in_the_first_pass_the_time_left_is_a_rough_one() -> None:
     told = await told_of(replace(COPY, iteration=1, eta_s=None, remaining_bytes=1 << 30))
-    assert "– of 1:40" in told
+    assert "~0:09 left" in told
     assert "arrives in   –, timeout in 1:40" in told

@@ -69,8 +69,9 @@ async def test_a_migration_shows_progress_and_a_ghost_on_the_target() -> None:
         assert "➜ web01 → node02" in screen
         assert "⇠ web01 ← node01" in screen
         assert "62%" in lines[y]
-        for text in ("118 MiB/s", "0:12", "1:40", "━"):
-            assert text in lines[y + 1]
+        assert screen.count("118 MiB/s · 0:12 left") == 2, "on the source and on the target"
+        assert "━" in lines[y + 1]
+        assert "1:40" not in screen, "this timeout does not threaten"
         flight = hands.board.cluster.migrations[0]
         later = replace(flight, remaining_bytes=1 << 28)
         await hands.show(replace(hands.board.cluster, migrations=(later,)))
@@ -79,6 +80,21 @@ async def test_a_migration_shows_progress_and_a_ghost_on_the_target() -> None:
             replace(hands.board.cluster, migrations=(replace(later, phase=Phase.SWITCHING),))
         )
         assert "switching over" in hands.screen_text()
+
+
+async def test_a_timeout_is_shown_when_it_comes_close() -> None:
+    cluster = migrating(make_cluster(), "web01", "node02")
+    close = replace(cluster.migrations[0], deadline_s=20.0)
+    async with on_board(replace(cluster, migrations=(close,))) as hands:
+        assert "0:12 left, timeout 0:20" in hands.screen_text()
+
+
+async def test_cards_side_by_side_are_parted_by_a_line() -> None:
+    async with on_board(make_cluster(16, 500)) as hands:
+        hands.board.dense = True
+        assert hands.board.viewport.layout.lanes > 1
+        line = hands.lines()[hands.where("web01")[1]]
+        assert line.count("%│") == hands.board.viewport.layout.lanes - 1
 
 
 async def test_where_there_is_little_room_a_card_tells_its_target_rather_than_draw_a_bar() -> None:

@@ -19,6 +19,7 @@ from widgets.base.lines import Background, changed_spans
 from widgets.base.marks import Tone
 from widgets.base.selection import Selection
 from widgets.board import drag, messages
+from widgets.board.carried import Hand
 from widgets.board.controller import BoardController
 from widgets.board.model import BoardModel
 from widgets.board.navigation import Direction
@@ -116,7 +117,7 @@ AFTER = {
     "VMs are marked": replace(BEFORE, selection=Selection(marked=frozenset({"web01", "db01"}))),
     "a VM is in the hand": replace(BEFORE, session=carrying(None)),
     "it is aimed": replace(BEFORE, session=carrying("node02")),
-    "the mouse aims": replace(BEFORE, session=carrying("node03"), pointer=Offset(50, 20)),
+    "the mouse aims": replace(BEFORE, session=carrying("node03"), hand=Hand(Offset(50, 20))),
     "the DC is another": shown(with_node(make_cluster(3, 9), node("node02", is_dc=True))),
 }
 
