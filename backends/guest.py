@@ -15,9 +15,11 @@ from msgspec import Struct
 
 from backends.backend import Backend
 from backends.model.cluster import VM
-from backends.model.errors import CommandFailed, Refused, Unreachable
+from backends.model.errors import CommandFailed, Refused, Unknown, Unreachable
 from backends.model.findings import NO_ANSWER, Probe
 from backends.model.guest import Traffic
+from backends.model.names import find_vm
+from backends.model.text import any_of, some_of
 from backends.pacemaker.secrets import REDACTED, masked
 
 _VIRSH = ("virsh", "-q", "-c", "qemu:///system")
@@ -50,6 +52,37 @@ async def read_addresses(backend: Backend, vms: Iterable[VM]) -> dict[str, tuple
         for vm, section in zip(guests[node], sections, strict=False):
             addresses[vm.id] = tuple(dict.fromkeys(parse_addresses(section)))
     return addresses
+
+
+async def identify_vm(backend: Backend, typed: str) -> str:
+    """The VM that has this name or this IP address. Raises `Unknown`."""
+    name = await name_at(backend, typed)
+    return find_vm(backend.cluster, name).id
+
+
+async def name_at(backend: Backend, typed: str) -> str:
+    """For an IP address, the one VM that has it; any other word as it is. A name that looks like
+    an address stays a name. Raises `Unknown`."""
+    cluster = backend.cluster
+    try:
+        address = str(ipaddress.ip_address(typed))
+    except ValueError:
+        return typed
+    is_vm = any(typed in (vm.id, vm.domain) for vm in cluster.vms)
+    if is_vm or cluster.node(typed) or cluster.resource(typed):
+        return typed
+    running = [vm for vm in cluster.vms if vm.node is not None]
+    known = await read_addresses(backend, running)
+    owners = [vm for vm, addresses in known.items() if address in addresses]
+    if owners[1:]:
+        raise Unknown(f"more than one VM has the address {address}", fix=f"write {any_of(owners)}")
+    if owners:
+        return owners[0]
+    silent = [vm.id for vm in running if not known.get(vm.id)]
+    doubt = f"; the addresses of {some_of(silent)} are not known now" if silent else ""
+    raise Unknown(
+        f"no running VM is known to have the address {address}{doubt}", fix="write its name"
+    )
 
 
 def _build_address_probe(vms: Iterable[VM]) -> Probe:

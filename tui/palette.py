@@ -1,10 +1,11 @@
-"""The palette: a name goes there, and the words of the command line act (`stop web2`)."""
+"""The palette: a name or an address goes there, and the command line's words act (`stop web2`)."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
+from itertools import islice
 from typing import NamedTuple
 
 from textual.command import DiscoveryHit, Hit, Hits, Provider
@@ -12,6 +13,7 @@ from textual.content import Content
 
 from tui.actions.registry import SPECS
 from tui.screens.main import MainScreen
+from tui.session.guests import ADDRESS
 from tui.synonyms import words_for_label
 from tui.themes import OURS
 from tui.views.registry import VIEWS
@@ -59,6 +61,16 @@ class ClusterCommands(Provider):
 
     async def search(self, query: str) -> Hits:
         words = query.casefold().split()
+        for place, word in enumerate(words):
+            if not (ADDRESS.search(word) and isinstance(screen := self.screen, MainScreen)):
+                continue
+            owners = await screen.controller.guests.owners(word)
+            if words[1:] and list(owners.values()) == [word]:
+                words[place] = next(iter(owners)).casefold()
+            for vm, address in islice(owners.items(), 0 if words[1:] else _MOST_NAMES):
+                text = escape_control(f"Go to VM {vm}  {address}")
+                run = partial(screen.go_to, Selection(vm=vm))
+                yield Hit(_USUAL, Content(text), run, text, "Select it on the board")
         for number, command in enumerate(self._commands(words)):
             if score := command.score(words):
                 score -= number * 1e-7  # equal ones keep their order

@@ -46,6 +46,8 @@ OPTIONS = {
     "doctor": ("--json", "--vm"),
     "audit": ("--json", "--pairs"),
     "migrate": ("--json", "--yes", "--allow-reboot", "--protect", "--keep", "--dry-run"),
+    "move": ("--json", "--yes", "--allow-reboot", "--protect", "--keep", "--dry-run"),
+    "console": (),
     "abort": ("--json", "--yes", "--allow-reboot", "--dry-run"),
     "clear": ("--json", "--yes", "--allow-reboot", "--dry-run"),
     "evacuate": (

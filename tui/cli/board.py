@@ -46,9 +46,9 @@ def moment_of(at: str | None) -> float | None:
     return parse_time(at, time.time())
 
 
-def need_terminal() -> None:
+def need_terminal(what: str = "the board") -> None:
     """Raises `BadConfiguration` if stdin or stdout is not a terminal."""
     if not (sys.stdin.isatty() and sys.stdout.isatty()):
         raise BadConfiguration(
-            "the board needs a terminal", fix="`vmferry status` and `vmferry watch` do not need one"
+            f"{what} needs a terminal", fix="`vmferry status` and `vmferry watch` do not need one"
         )

@@ -24,12 +24,12 @@ SECTIONS = {
         *("report", "preview", "doctor", "audit", "check"),
     ),
     "Commands that change a VM": (
-        *("migrate", "abort", "start", "stop", "restart", "ban", "prefer"),
+        *("move", "migrate", "abort", "start", "stop", "restart", "ban", "prefer"),
         *("clear", "cleanup", "refresh", "manage", "unmanage"),
     ),
     "Commands that change a node": ("evacuate", "unstandby", "fence-test", "confirm-fencing"),
     "Commands that change the cluster": ("rolling-reboot", "maintenance", "undo"),
-    "Other commands": ("demo", "completion"),
+    "Other commands": ("console", "demo", "completion"),
 }
 """The commands as the help lists them. Each is a module of `tui.cli.commands` with a function of
 the same name."""
@@ -43,6 +43,9 @@ HOST = (
     "HOST is any node of the cluster, written as for ssh. Without one, vmferry uses the default "
     "cluster of the configuration file, or the cluster that this machine belongs to."
 )
+
+LATER = frozenset({"move", "console"})
+"""Commands whose names earlier versions took for hosts. A known host keeps its name."""
 
 NOT_YET = frozenset({"record", "replay"})
 """Names of commands that later versions will have. They are never taken for a host."""
@@ -65,7 +68,8 @@ class Group(Command, click.Group):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        if args[0] in COMMANDS or args[0] in FORMER_NAMES:
+        is_host = args[0] in LATER and not ctx.resilient_parsing and _is_host(ctx, args[0])
+        if (args[0] in COMMANDS or args[0] in FORMER_NAMES) and not is_host:
             return super().resolve_command(ctx, args)
         if ctx.resilient_parsing:  # for the completion, which shows no errors
             return board.name, board, args
@@ -74,15 +78,10 @@ class Group(Command, click.Group):
                 f"this version has no command {args[0]!r} (if it is a host: --host {args[0]})",
                 ctx,
             )
-        if args[0] == "console" and not is_known_host(
-            args[0], ctx.params["ssh_config"], ctx.params["known_hosts"]
-        ):
-            raise Unknown(
-                "there is no command 'console'",
-                fix="open the board, select the VM and press V. If it is a host: --host console",
-            )
         words = list(takewhile(lambda word: not word.startswith("-"), args))
         for position, word in enumerate(words):
+            if word in LATER:
+                continue
             if word in COMMANDS:
                 raise click.UsageError(
                     f"{word!r} is a command and comes first: vmferry {word} … "
@@ -95,9 +94,7 @@ class Group(Command, click.Group):
     def _refuse_misspelt(self, ctx: click.Context, word: str, others: list[str]) -> None:
         """Raise `Unknown` if this word is probably not a host but a command."""
         intended = intended_command(word, COMMANDS)
-        if intended is None or is_known_host(
-            word, ctx.params["ssh_config"], ctx.params["known_hosts"]
-        ):
+        if intended is None or _is_host(ctx, word):
             return
         raise Unknown(
             f"there is no command {word!r}",
@@ -126,6 +123,10 @@ class Group(Command, click.Group):
         super().format_options(ctx, formatter)
 
 
+def _is_host(ctx: click.Context, word: str) -> bool:
+    return is_known_host(word, ctx.params["ssh_config"], ctx.params["known_hosts"])
+
+
 @click.group(
     cls=Group,
     invoke_without_command=True,
@@ -135,7 +136,7 @@ class Group(Command, click.Group):
     examples={
         "vmferry alpha": "Open the board of the cluster that alpha belongs to",
         "vmferry alpha --at 02:13": "Show it as it was at 02:13",
-        "vmferry migrate --help": "Describe a command, with examples",
+        "vmferry move --help": "Describe a command, with examples",
     },
     epilog=f"{HOST} Exit codes: {', '.join(f'{code} {code.meaning}' for code in ExitCode)}.",
 )

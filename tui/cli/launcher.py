@@ -26,7 +26,7 @@ def show_board(
     journal: Journal | None = None,
     clock: Callable[[], float] = time.time,
     at: float | None = None,
-    app_class: type[VmferryApp] = VmferryApp,
+    app_class: Callable[..., VmferryApp] = VmferryApp,
 ) -> int:
     """Show a cluster until the operator quits. `journal`: by default that of the user.
 

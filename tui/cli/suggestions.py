@@ -12,6 +12,8 @@ import click
 from tui.synonyms import OTHER_WORDS
 
 _OPTIONS = {"help": "--help", "version": "--version"}
+_HOSTS = frozenset({"consul"})
+"""Usual names of hosts that look like a misspelt command."""
 _CLOSE = 0.75
 """How similar two words are, from 0 to 1, so that one may be a misspelling of the other."""
 
@@ -22,7 +24,7 @@ def intended_command(word: str, commands: Collection[str]) -> str | None:
     known = {**OTHER_WORDS, **_OPTIONS, **{command: command for command in commands}}
     if word in known:
         return known[word]
-    if not word.isalpha():  # names of hosts have digits and dots, misspelt commands do not
+    if word in _HOSTS or not word.isalpha():  # hosts have digits and dots, misspelt commands none
         return None
     swapped = [command for command in commands if sorted(command) == sorted(word)]
     close = get_close_matches(word, known, 1, _CLOSE) or swapped

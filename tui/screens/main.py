@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import time
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -33,6 +32,7 @@ from tui.screens.controller import Controller
 from tui.screens.keys import KEYS, help_screen, offered
 from tui.screens.switcher import ViewSwitcher
 from tui.session import doctor
+from tui.session.guests import ADDRESS
 from tui.session.logs import LogSubject
 from tui.session.tasks import TaskList, memory_chart
 from tui.ui import ScreenInterface
@@ -59,7 +59,6 @@ from widgets.details.pane import Details
 
 _NOT_YET = "No problem found so far. vmferry is still checking."
 _ONLY_MARKS = "Nothing is wrong now. Press A to remove the marks of rebooted guests."
-_ADDRESS = re.compile(r"\d\.|\.\d|[0-9a-f]:")
 _ANSWER_S = 15.0
 _DETAILS_CELLS = 46
 _FEW_VMS = 12
@@ -188,7 +187,7 @@ class MainScreen(Screen[None]):
 
     def _addresses(self) -> Mapping[str, tuple[str, ...]]:
         """libvirt is asked only for those that are looked at, or looked for."""
-        if _ADDRESS.search(self.switcher.view.filter_text):
+        if ADDRESS.search(self.switcher.view.filter_text):
             return self.controller.guests.addresses(self.cluster.vms)
         vm = self.cluster.vm(self.selection.vm or "") if self.details_open else None
         return self.controller.guests.addresses([vm] if vm else [])

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import re
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from functools import partial
@@ -12,6 +14,8 @@ from backends.model.errors import VmferryError
 from backends.model.guest import Traffic
 from tui.session.runner import ActionRunner
 
+ADDRESS = re.compile(r"\d\.|\.\d|[0-9a-f]:")
+"""Whether a search may be for an IP address."""
 ADDRESSES_S = 300.0
 TRAFFIC_S = 10.0
 FIRST_TRAFFIC_S = 1.0
@@ -24,6 +28,7 @@ class GuestService:
     def __init__(self, runner: ActionRunner) -> None:
         self._runner = runner
         self._reading = False
+        self._search: asyncio.Task[None] | None = None
         self._addresses: Mapping[str, tuple[str, ...]] = {}
         self._addresses_due: dict[str, float] = {}
         self._counters: dict[str, Counters] = {}
@@ -38,6 +43,21 @@ class GuestService:
         if due := [vm for vm in running if self._addresses_due.get(vm.id, now) <= now]:
             self._begin(partial(self._read_addresses, due))
         return self._addresses
+
+    async def owners(self, address: str) -> Mapping[str, str]:
+        """The VMs with an address that begins like this, each with that address."""
+        cluster, now = self._runner.backend.cluster, time.monotonic()
+        running = [vm for vm in cluster.vms if vm.state is VMState.RUNNING]
+        if cluster.history_position is not None:
+            return {}
+        if self._search is None or self._search.done():
+            due = [vm for vm in running if self._addresses_due.get(vm.id, now) <= now]
+            self._search = asyncio.create_task(self._read_addresses(due)) if due else None
+        if self._search is not None:
+            await asyncio.shield(self._search)  # the next letter cancels this search
+        pairs = ((vm.id, each) for vm in running for each in self._addresses.get(vm.id, ()))
+        found = [(vm, each) for vm, each in pairs if each.startswith(address)]
+        return dict([pair for pair in found if pair[1] == address] or found)
 
     def traffic(self, vm: VM) -> Traffic | None:
         """The rates of the one VM whose details are open; `None` until they are known."""

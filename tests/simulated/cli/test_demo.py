@@ -71,10 +71,16 @@ def test_commands_see_the_scenario_and_no_real_cluster(vmferry, line, code, text
     assert vmferry.target is None
 
 
+def test_a_misspelt_command_gets_a_suggestion(vmferry) -> None:
+    ended = vmferry("demo", "mvoe", "web1", "bravo")
+    assert ended.code == 2
+    assert "`vmferry demo move web1 bravo`" in ended.err
+
+
 def test_console_is_not_taken_for_a_host(vmferry) -> None:
     ended = vmferry("console", "web1")
     assert ended.code == 2
-    assert "press V" in ended.err
+    assert "a console needs a terminal" in ended.err
 
 
 @pytest.mark.parametrize(("options", "verdict"), [((), "REFUSED"), (("--no-protect",), "REBOOT")])

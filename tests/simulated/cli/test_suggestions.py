@@ -19,6 +19,8 @@ KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJ8Gv3l4OgZyIaJ0rgN2ZdXr1ESwNnHc6yTTn
         ("STATUS", "vmferry status"),
         ("migrat web1 bravo", "vmferry migrate web1 bravo"),
         ("wyh web1 --at 02:13", "vmferry why web1 --at 02:13"),
+        ("mvoe web1 bravo", "vmferry move web1 bravo"),
+        ("consol web1", "vmferry console web1"),
         ("alpha stauts", "vmferry status alpha"),
         ("help", "vmferry --help"),
         ("help migrate", "vmferry migrate --help"),
@@ -38,14 +40,15 @@ def test_what_was_probably_meant_is_told(vmferry: Vmferry, typed: str, meant: st
 
 
 @pytest.mark.parametrize(
-    "host", ["alpha", "node1", "status1", "demo.example.com", "root@stauts", "stauts:22", "db"]
+    "host",
+    ["alpha", "node1", "status1", "demo.example.com", "root@stauts", "stauts:22", "db", "consul"],
 )
 def test_names_of_hosts_stay_names_of_hosts(vmferry: Vmferry, host: str) -> None:
     """They get as far as the board, which needs a terminal."""
     assert "the board needs a terminal" in vmferry(host).err
 
 
-@pytest.mark.parametrize("host", ["stauts", "standby"])
+@pytest.mark.parametrize("host", ["stauts", "standby", "move", "console"])
 @pytest.mark.parametrize("by", ["alias", "included alias", "host key", "option", "other file"])
 def test_a_host_with_such_a_name_can_be_meant(
     vmferry: Vmferry, home: Path, host: str, by: str

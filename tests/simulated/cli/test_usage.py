@@ -50,7 +50,7 @@ COMMANDS = [
     *("migrate", "abort", "evacuate", "unstandby", "rolling-reboot", "fence-test", "clear"),
     *("start", "stop", "restart", "maintenance", "manage", "unmanage", "cleanup", "refresh"),
     *("ban", "prefer", "confirm-fencing", "undo"),
-    *("demo", "completion"),
+    *("move", "console", "demo", "completion"),
 ]
 NOT_YET = ["record", "replay"]
 

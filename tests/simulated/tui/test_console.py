@@ -8,8 +8,11 @@ from textual.containers import VerticalScroll
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
+from backends.model.errors import VmferryError
 from support.app_operator import Operator, at_the_app
 from support.app_scene import arrived, colleague_moves
+from support.waiting import until
+from tui.console import ConsoleApp
 from tui.dialogs.console import ConsoleScreen
 
 
@@ -92,3 +95,25 @@ async def test_earlier_output_is_there_when_the_console_is_opened_again(
         await operator.press("escape")
         again = await open_console(operator, "web1")
         assert again._terminal.text().splitlines()[0] == earlier
+
+
+async def test_the_command_opens_the_console_and_ends_with_it(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    errors: list[VmferryError] = []
+    app = ConsoleApp("WEB1", errors.append, backend, journal)
+    async with app.run_test() as pilot:
+        operator = Operator(app, pilot, backend)
+        await operator.until_sees("Console of web1")
+        await operator.press("escape")
+        await until(lambda: not app.is_running, "it has ended")
+    assert (app.return_code, errors) == (0, [])
+
+
+async def test_the_command_says_that_there_is_no_such_vm(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    errors: list[VmferryError] = []
+    async with ConsoleApp("wbe1", errors.append, backend, journal).run_test():
+        await until(lambda: errors, "the error")
+    assert "did you mean web1" in str(errors[0])

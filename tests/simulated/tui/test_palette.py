@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
+from backends.guest import read_addresses
 from backends.journal.store import Journal
 from support.app_operator import Operator, at_the_app
 
@@ -106,3 +107,13 @@ async def test_start_finds_nothing_that_stops_a_running_guest(backend, journal) 
     async with at_the_app(backend, journal) as operator:
         await look_for(operator, "start web1")
         await operator.until_sees("No matches")
+
+
+@pytest.mark.parametrize(("verb", "found"), [("", "Go to VM web2"), ("stop ", "Shut down: web2")])
+async def test_an_address_stands_for_its_vm(
+    backend: SimulatedBackend, journal: Journal, verb: str, found: str
+) -> None:
+    async with at_the_app(backend, journal) as operator:
+        address = (await read_addresses(backend, backend.cluster.vms))["web2"][0]
+        await look_for(operator, f"{verb}{address}")
+        await operator.until_sees(found)

@@ -6,7 +6,7 @@ from functools import partial
 
 import click
 
-from backends.model.names import find_vm
+from backends.guest import identify_vm
 from backends.model.replace import replace
 from backends.operations.core.steps import require_vm
 from backends.operations.rescue.proposal import abort_or_recover, propose_rescue
@@ -43,7 +43,7 @@ def abort(session: Session, given: ChangeOptions, vm: str) -> int:
 
 
 async def _abort(typed: str, cli: Invocation) -> None:
-    vm = find_vm(cli.backend.cluster, typed).id
+    vm = await identify_vm(cli.backend, typed)
     spared = await cli.prepare(aborted=vm)
     try:
         mode = abort_or_recover(require_vm(cli.backend.cluster, vm))

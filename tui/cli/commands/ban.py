@@ -40,5 +40,6 @@ def ban(
         session,
         given,
         "ban",
-        lambda cluster: plan_change(cluster, kind, resource_id(cluster, vm), node, limit),
+        vm,
+        lambda cluster, name: plan_change(cluster, kind, resource_id(cluster, name), node, limit),
     )

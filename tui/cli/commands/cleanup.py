@@ -31,5 +31,6 @@ def cleanup(session: Session, given: ChangeOptions, name: str) -> int:
         session,
         given,
         "cleanup",
-        lambda cluster: plan_change(cluster, ChangeKind.CLEANUP, name),
+        name,
+        lambda cluster, named: plan_change(cluster, ChangeKind.CLEANUP, named),
     )

@@ -6,7 +6,7 @@ from functools import partial
 
 import click
 
-from backends.model.names import find_vm
+from backends.guest import identify_vm
 from backends.operations.core.steps import require_vm
 from backends.operations.move.clear import propose_clear
 from tui.cli.completion import names_of
@@ -37,7 +37,7 @@ def clear(session: Session, given: ChangeOptions, vm: str) -> int:
 
 
 async def _clear(typed: str, cli: Invocation) -> None:
-    name = find_vm(cli.backend.cluster, typed).id
+    name = await identify_vm(cli.backend, typed)
     await cli.prepare()
     vm, subject = require_vm(cli.backend.cluster, name), vm_subject(cli.backend, name)
     if not vm.constraints:

@@ -35,5 +35,6 @@ def confirm_fencing(session: Session, given: ChangeOptions, node: str, powered_o
         session,
         given,
         "confirm-fencing",
-        lambda cluster: plan_change(cluster, ChangeKind.CONFIRM_FENCING, node),
+        node,
+        lambda cluster, _name: plan_change(cluster, ChangeKind.CONFIRM_FENCING, node),
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import fcntl
 import os
+import shlex
 import shutil
 import tempfile
 import time
@@ -16,6 +17,7 @@ from click.core import ParameterSource
 
 from backends.clusters.simulated import SCENARIOS, SimulatedBackend
 from backends.journal.store import Journal
+from backends.model.errors import Unknown
 from backends.model.replace import replace
 from tui.cli.board import AT, moment_of, need_terminal
 from tui.cli.config import Target
@@ -23,6 +25,7 @@ from tui.cli.context import takes_session
 from tui.cli.group import COMMANDS, vmferry
 from tui.cli.options import COMMON, Command
 from tui.cli.session import Session
+from tui.cli.suggestions import intended_command
 
 _PREFIX = "vmferry-demo-"
 _STATE_HOME = "XDG_STATE_HOME"
@@ -82,6 +85,17 @@ class DemoCommand(Command, click.Group):
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         return None if cmd_name == self.name else vmferry.get_command(ctx, cmd_name)
+
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        known = self.list_commands(ctx)
+        is_known = ctx.resilient_parsing or self.get_command(ctx, args[0]) is not None
+        intended = None if is_known else intended_command(args[0], known)
+        if intended is not None and intended in known:
+            line = shlex.join(["vmferry", "demo", intended, *args[1:]])
+            raise Unknown(f"there is no command {args[0]!r}", fix=f"did you mean `{line}`?")
+        return super().resolve_command(ctx, args)
 
     def sections(self, ctx: click.Context) -> dict[str, list[tuple[str, str]]]:
         return {**super().sections(ctx), "Scenarios": list(SCENARIOS.items())}

@@ -20,9 +20,9 @@ from backends.doctor.text import (
     total,
     verdict,
 )
+from backends.guest import identify_vm
 from backends.model.errors import VmferryError
 from backends.model.findings import Finding, Report, State
-from backends.model.names import find_vm
 from tui.cli.completion import names_of
 from tui.cli.context import run, takes_hosts
 from tui.cli.exits import ExitCode
@@ -81,7 +81,8 @@ async def _examine(
 ) -> tuple[str | None, Report, str | None, Mobility]:
     async with backend:
         if vm is not None:
-            vm = find_vm(await backend.with_domains(), vm).id
+            await backend.with_domains()
+            vm = await identify_vm(backend, vm)
         report, cluster = await examine(backend), backend.cluster
         return vm, report, cluster.name, await _mobility(backend, vm, report) if vm else UNKNOWN
 

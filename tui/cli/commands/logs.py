@@ -12,10 +12,10 @@ import click
 
 from backends.aio.race import cancel
 from backends.backend import Backend
+from backends.guest import identify_vm
 from backends.logs.merge import FoldedLine, HeldBack, LogFilter, fold
 from backends.logs.reader import EVERY_S, LogPortion, read_logs, readable_nodes
 from backends.model.logs import Level, LogLine, LogRequest, Source
-from backends.model.names import find_vm
 from backends.model.replace import replace
 from backends.model.text import moment_text
 from tui.cli.completion import names_of
@@ -134,7 +134,7 @@ async def _read(
             hosts = [node.rpartition("@")[2] for node in nodes]
             nodes = tuple(host for host in hosts if cluster.node(host) is not None)
         if only.vm is not None:
-            only = replace(only, vm=find_vm(cluster, only.vm).id)
+            only = replace(only, vm=await identify_vm(backend, only.vm))
         printing = asyncio.create_task(printer.keep_printing())
         try:
             await read_logs(

@@ -40,7 +40,7 @@ def maintenance(session: Session, given: ChangeOptions, name: str, end: bool) ->
     running. To empty a node, use `evacuate`. Shows what Pacemaker would do, and asks first.
     """
 
-    def choose(cluster: Cluster) -> Change | str:
+    def choose(cluster: Cluster, name: str) -> Change | str:
         if cluster.vm(name) is not None:
             return plan_change(cluster, _KINDS["vm"][end], name)
         if name == WHOLE and cluster.node(name) is None:
@@ -48,4 +48,4 @@ def maintenance(session: Session, given: ChangeOptions, name: str, end: bool) ->
         kind = "vm" if cluster.node(name) is None and cluster.resource(name) else "node"
         return plan_change(cluster, _KINDS[kind][end], name)
 
-    return run_change(session, given, "maintenance", choose)
+    return run_change(session, given, "maintenance", name, choose)

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 
 import click
 
-from backends.model.names import find_vm
+from backends.guest import identify_vm
+from backends.model.errors import Unknown
 from backends.operations.core.steps import (
     Progress,
     Stage,
@@ -16,9 +18,19 @@ from tui.cli.completion import names_of
 from tui.cli.formats.proposal import move_document
 from tui.cli.options import Command
 from tui.cli.runner.options import ChangeOptions, takes_change_options
-from tui.cli.runner.run import Invocation, invoke
-from tui.cli.runner.subject import vm_subject
+from tui.cli.runner.run import NEXT_START, Invocation, invoke
+from tui.cli.runner.subject import node_subject, vm_subject
 from tui.cli.session import Session
+
+PROTECT = click.option(
+    "--protect",
+    is_flag=True,
+    help="Keep on-fail=block afterwards, so that no failed migration ever reboots the guest.",
+)
+KEEP = click.option(
+    "--keep", is_flag=True, help="Keep the constraint of the move, so that VM prefers NODE."
+)
+_SEVERAL = "`vmferry move VM… NODE` takes several"
 
 
 @click.command(
@@ -31,14 +43,8 @@ from tui.cli.session import Session
 )
 @click.argument("vm", shell_complete=names_of("vms"))
 @click.argument("node", shell_complete=names_of("nodes"))
-@click.option(
-    "--protect",
-    is_flag=True,
-    help="Keep on-fail=block afterwards, so that no failed migration ever reboots the guest.",
-)
-@click.option(
-    "--keep", is_flag=True, help="Keep the constraint of the move, so that VM prefers NODE."
-)
+@PROTECT
+@KEEP
 @takes_change_options()
 def migrate(
     session: Session, given: ChangeOptions, vm: str, node: str, protect: bool, keep: bool
@@ -47,16 +53,27 @@ def migrate(
 
     Shows the plan and asks first. Ctrl-C detaches; running migrations continue.
     """
+    if session.is_demo and session.options.hosts:
+        raise Unknown("migrate takes one VM, and the demo no HOST", fix=_SEVERAL)
     options = MoveOptions(protect, keep)
-    return invoke(session, given, "migrate", partial(_migrate, vm, node, options))
+    return invoke(session, given, "migrate", partial(move_vms, [vm], node, options))
 
 
-async def _migrate(typed: str, node: str, options: MoveOptions, cli: Invocation) -> None:
-    vm = find_vm(cli.backend.cluster, typed).id
+async def move_vms(typed: Sequence[str], node: str, options: MoveOptions, cli: Invocation) -> None:
+    backend = cli.backend
+    vms = list(dict.fromkeys([await identify_vm(backend, each) for each in typed]))
+    if backend.cluster.node(node) is None and backend.cluster.vm(node) is not None:
+        raise Unknown(f"no node {node!r} in this cluster: that is a VM", fix=_SEVERAL)
     await cli.prepare()
-    proposal = await propose_move(cli.context, [vm], node, options)
-    subject, left_behind = vm_subject(cli.backend, vm), partial(_left_behind, vm, node)
+    proposal = await propose_move(cli.context, vms, node, options)
+    subject, left_behind = vm_subject(backend, vms[0]), partial(_left_behind, vms[0], node)
+    if vms[1:]:
+        subject, left_behind = node_subject(backend, node, vms), partial(_left_of_queue, node)
     await cli.offer(proposal, move_document(proposal), subject, left_behind=left_behind)
+
+
+def _left_of_queue(node: str, _last: Progress) -> str:
+    return f"detached: running migrations to {node} continue, and no others are begun. {NEXT_START}"
 
 
 def _left_behind(vm: str, node: str, last: Progress) -> str:

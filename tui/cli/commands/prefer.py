@@ -41,5 +41,6 @@ def prefer(
         session,
         given,
         "prefer",
-        lambda cluster: plan_change(cluster, kind, resource_id(cluster, vm), node, limit),
+        vm,
+        lambda cluster, name: plan_change(cluster, kind, resource_id(cluster, name), node, limit),
     )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import click
 
+from backends.guest import name_at
 from backends.journal.store import Journal
 from backends.model.names import find_vm
 from backends.operations.core.proposal import Context
@@ -46,5 +47,5 @@ def preview(session: Session, vm: str, node: str, as_json: bool) -> int:
 async def _preview(context: Context, typed: str, node: str) -> MoveProposal:
     async with context.backend as backend:
         await backend.with_domains()
-        vm = find_vm(await backend.settled(), typed)
+        vm = find_vm(await backend.settled(), await name_at(backend, typed))
         return await propose_move(context, [vm.id], node)

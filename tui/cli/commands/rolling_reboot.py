@@ -10,9 +10,9 @@ import click
 from msgspec import Struct
 
 from backends.backend import Backend
+from backends.guest import identify_vm
 from backends.journal.store import Journal
 from backends.model.errors import Refused, WorkflowFailed
-from backends.model.names import find_vm
 from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.operations.core.proposal import Context, Level, Remark
@@ -211,8 +211,8 @@ async def _plan(
         requested.nodes,
         command=requested.command,
         pauses=requested.pauses,
-        restarted=tuple(find_vm(context.backend.cluster, vm).id for vm in requested.restarted),
-        shut_down=tuple(find_vm(context.backend.cluster, vm).id for vm in requested.shut_down),
+        restarted=[await identify_vm(context.backend, vm) for vm in requested.restarted],
+        shut_down=[await identify_vm(context.backend, vm) for vm in requested.shut_down],
         protect=requested.protect,
         policy=context.policy,
         found=examination,

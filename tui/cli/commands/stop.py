@@ -32,5 +32,9 @@ def stop(session: Session, given: ChangeOptions, vm: str, power_off: bool) -> in
     """
     kind = ChangeKind.POWER_OFF if power_off else ChangeKind.STOP
     return run_change(
-        session, given, "stop", lambda cluster: plan_change(cluster, kind, resource_id(cluster, vm))
+        session,
+        given,
+        "stop",
+        vm,
+        lambda cluster, name: plan_change(cluster, kind, resource_id(cluster, name)),
     )

@@ -13,6 +13,7 @@ from backends.analysis.health.problems import Grade
 from backends.analysis.placement import in_words
 from backends.analysis.remedies import findings_for
 from backends.backend import Backend
+from backends.guest import name_at
 from backends.history.gaps import is_out_of_reach, no_events_text
 from backends.history.protocol import HasHistory
 from backends.history.record import ClusterHistory
@@ -130,6 +131,7 @@ async def _placement(backend: Backend, subject: str) -> PlacementReasons:
     await backend.wait_for_answer()
     cluster = await backend.with_domains()
     nodes = {node.name: node for node in cluster.nodes}
+    subject = await name_at(backend, subject)
     name = resolve(subject, dict.fromkeys(nodes) | vm_names(cluster), "VM or node")
     if (vm := cluster.vm(name)) is not None:
         return await explain_placement(backend, cluster, vm)

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 import click
 
 from backends.backend import Backend
+from backends.guest import name_at
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
 from backends.model.names import find_vm
@@ -21,8 +22,8 @@ from tui.cli.runner.run import Invocation, invoke
 from tui.cli.runner.subject import Subject, node_state_words, state_of, state_words
 from tui.cli.session import Session
 
-Choose = Callable[[Cluster], Change | str]
-"""Returns the change, or why it is not possible now. Raises `Unknown`."""
+Choose = Callable[[Cluster, str], Change | str]
+"""Returns the change to what is named, or why it is not possible now. Raises `Unknown`."""
 takes_consent = takes_change_options(
     yes="Do not ask. Refused if it would stop a guest that you did not ask to stop.",
     allow_reboot="With --yes: accept that such guests will be stopped.",
@@ -39,7 +40,8 @@ def vm_command(
             session,
             given,
             name,
-            lambda cluster: plan_change(cluster, kind, resource_id(cluster, vm)),
+            vm,
+            lambda cluster, named: plan_change(cluster, kind, resource_id(cluster, named)),
         )
 
     callback.__doc__ = text
@@ -48,13 +50,17 @@ def vm_command(
     return make(argument(takes_consent(callback)))
 
 
-def run_change(session: Session, given: ChangeOptions, command: str, choose: Choose) -> int:
+def run_change(
+    session: Session, given: ChangeOptions, command: str, typed: str, choose: Choose
+) -> int:
     """Show the change that was chosen, ask, and carry it out."""
 
     async def body(cli: Invocation) -> None:
-        choose(cli.backend.cluster)  # a misspelt name is an error before anything else is done
+        name = await name_at(cli.backend, typed)
+        choose(cli.backend.cluster, name)  # a misspelt name is an error before anything is done
         await cli.prepare()
-        await offer_change(cli, await propose_change(cli.context, choose(cli.backend.cluster)))
+        change = choose(cli.backend.cluster, name)
+        await offer_change(cli, await propose_change(cli.context, change))
 
     return invoke(session, given, command, body)
 

@@ -37,16 +37,18 @@ ALLOW_UNCHECKED = click.option(
 def takes_change_options(
     yes: str = "Do not ask. Refused if a guest would be rebooted.",
     allow_reboot: str = "With --yes: accept that guests are rebooted.",
+    hosts: Callable[[Callable[..., int]], Callable[..., Any]] = takes_hosts,
 ) -> Callable[[Callable[..., int]], Callable[..., int]]:
     """Add these options and the HOST arguments to a command, which gets `ChangeOptions` after its
-    session. `yes` and `allow_reboot` are their help texts."""
+    session. `yes` and `allow_reboot` are their help texts. `hosts`: `takes_session` for a command
+    without HOST arguments."""
     options = (
         click.option("--yes", is_flag=True, help=yes),
         click.option("--allow-reboot", is_flag=True, help=allow_reboot),
         ALLOW_UNCHECKED,
         DRY_RUN,
         click.option("--json", "as_json", is_flag=True, help="One JSON object per line on stdout."),
-        takes_hosts,
+        hosts,
     )
 
     def add(function: Callable[..., int]) -> Callable[..., int]:

@@ -1,0 +1,47 @@
+"""`vmferry move`: `migrate` in the board's words, for any number of VMs."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import click
+
+from backends.operations.move.proposal import MoveOptions
+from tui.cli.commands.migrate import KEEP, PROTECT, move_vms
+from tui.cli.completion import names_of
+from tui.cli.context import takes_session
+from tui.cli.options import Command
+from tui.cli.runner.options import ChangeOptions, takes_change_options
+from tui.cli.runner.run import invoke
+from tui.cli.session import Session
+
+
+@click.command(
+    cls=Command,
+    short_help="Move one VM or several to a node.",
+    examples={
+        "vmferry move web1 bravo": "Move web1 to bravo; asks first",
+        "vmferry move web1 dns1 bravo --host alpha": "Move both, in the cluster of alpha",
+    },
+)
+@click.argument(
+    "vms", metavar="VM...", nargs=-1, required=True, shell_complete=names_of("vms", "nodes")
+)
+@click.argument("node", shell_complete=names_of("vms", "nodes"))
+@PROTECT
+@KEEP
+@takes_change_options(hosts=takes_session)
+def move(
+    session: Session,
+    given: ChangeOptions,
+    vms: tuple[str, ...],
+    node: str,
+    protect: bool,
+    keep: bool,
+) -> int:
+    """Move each VM to NODE, and wait until all have arrived.
+
+    Shows the plan and asks first. Name the cluster with --host or -c. Ctrl-C detaches; running
+    migrations continue.
+    """
+    return invoke(session, given, "move", partial(move_vms, vms, node, MoveOptions(protect, keep)))
