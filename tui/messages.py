@@ -21,6 +21,13 @@ class Redraw(Message, bubble=False):
 
 
 @dataclass
+class Finished(Message, bubble=False):
+    """An action has ended well."""
+
+    text: str
+
+
+@dataclass
 class Connected(Message):
     """The backend is open."""
 

@@ -83,6 +83,9 @@ class ClusterCommands(Provider):
                 run = partial(screen.action_view, view.NAME)
                 others = (view.NAME, view.TAB.title.lower(), *words_for_label(view.TITLE))
                 yield _Command(f"View: {view.TITLE}", view.ABOUT, run, other_words=others)
+            if screen.controller.reboot.action is not None:
+                stop, about = screen.controller.reboot.stop_after_node, "After the current node"
+                yield _Command("Stop the rolling reboot", about, stop, _GO_TO)
             yield _Command("Refresh", "Read the cluster again now", screen.action_refresh)
             yield _Command("Pause", "Pause the display, or resume it", screen.action_pause)
             yield _Command("Filter", "Show only some VMs", screen.action_filter)
@@ -119,8 +122,10 @@ def _of_cluster(screen: MainScreen, words: Sequence[str]) -> Iterator[_Command]:
     named += (Selection(resource=n) for n in _named([r.id for r in cluster.resources], words))
     listed: set[str] = set()
     for chosen in (*named, here, *map(Selection, all_nodes if words and not nodes else ())):
+        # What is not possible is listed only if it is asked for, and for this subject.
+        is_meant = len(words) > 1 if chosen in named else chosen is here and not named
         for command in _actions(screen, chosen, _HERE if chosen is here and not named else _USUAL):
-            if command.text not in listed:
+            if command.text not in listed and (is_meant or command.weight > _BARRED):
                 listed.add(command.text)
                 yield command
     if here.vm is not None:

@@ -12,11 +12,13 @@ from backends.model.cluster import CibVersion
 from tui.dialogs.confirm import ConfirmDialog
 from tui.dialogs.content import Make, Then
 from tui.dialogs.notice import Dialog, Shown
-from tui.messages import Redraw
+from tui.messages import Finished, Redraw
 from widgets.base.text import escape_control
 
 _ERROR_S = 40.0
 """How long an error is shown, in seconds."""
+_DONE = "Done"
+"""Notices with this title are shown in the message line, where they cover no card."""
 Severity = Literal["information", "warning", "error"]
 T = TypeVar("T")
 
@@ -120,6 +122,9 @@ class ScreenInterface:
         timeout_s: float | None = None,
     ) -> None:
         text = "\n".join(map(escape_control, text.split("\n")))
+        if title == _DONE:
+            self._screen.post_message(Finished(text))
+            return
         self._screen.notify(text, title=title, severity=severity, timeout=timeout_s, markup=False)
 
     def redraw(self) -> None:

@@ -20,7 +20,6 @@ from backends.operations.reboot.outdated import outdated
 from backends.operations.reboot.plan import plan_rolling_reboot
 from backends.operations.reboot.progress import unfinished_reboot
 from backends.operations.reboot.proposal import (
-    RebootProposal,
     propose_end,
     propose_reboot,
     propose_rest,
@@ -37,7 +36,8 @@ from tui.dialogs.content import (
 )
 from tui.dialogs.proposal import proposal_dialog
 from tui.session.queue import QueueService
-from tui.session.runner import ActionRunner, RunningAction
+from tui.session.reboot import RebootService
+from tui.session.runner import ActionRunner
 from widgets.base.selection import Selection
 
 ROLLING_REBOOT = ActionSpec(
@@ -47,6 +47,7 @@ ROLLING_REBOOT = ActionSpec(
     Scope.CLUSTER,
     command="rolling-reboot",
 )
+_RUNS = "A rolling reboot is running. Press z to stop it after the current node."
 
 
 @dataclass(slots=True)
@@ -105,19 +106,22 @@ async def _needing_reboot(backend: Backend) -> Mapping[str, str]:
 
 
 class RollingRebootAction:
-    def __init__(self, runner: ActionRunner, queue: QueueService) -> None:
+    def __init__(self, runner: ActionRunner, queue: QueueService, reboot: RebootService) -> None:
         self._runner = runner
+        self._reboot = reboot
         self._queue = queue
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
         return len(cluster.nodes) > 1
 
     def objection(self, chosen: Selection) -> str | None:
-        return self._queue.objection(alone=True)
+        return _RUNS if self._reboot.action is not None else self._queue.objection(alone=True)
 
     def begin(self, chosen: Selection) -> None:
         runner = self._runner
-        if unfinished_reboot(runner.journal, runner.backend.cluster) is not None:
+        if self._reboot.action is not None:
+            runner.warn(_RUNS)
+        elif unfinished_reboot(runner.journal, runner.backend.cluster) is not None:
             runner.propose("Continue the rolling reboot", partial(self._make_rest, Choices()))
         else:
             make = partial(
@@ -157,7 +161,7 @@ class RollingRebootAction:
         context = replace(self._runner.context, report=draft.examination.report)
         proposal = await propose_reboot(context, plan, self._queue.watch)
         switches = tuple(draft.switches(backend.cluster, plan.turns, undecided))
-        return proposal_dialog(proposal, self._start, switches)
+        return proposal_dialog(proposal, self._reboot.start, switches)
 
     async def _make_rest(self, choices: Choices, _variant: int) -> Confirmation:
         self._queue.require_free(alone=True)
@@ -170,14 +174,4 @@ class RollingRebootAction:
                 proposal = await propose_rest(context, self._queue.watch)
         except Refused as error:
             return replace(refused(error.text), switches=switches)
-        return proposal_dialog(proposal, self._start, switches)
-
-    def _start(self, proposal: RebootProposal) -> None:
-        action = RunningAction(
-            (),
-            proposal.doing,
-            "The rolling reboot has stopped",
-            whole_node=True,
-            reboots_nodes=True,
-        )
-        self._runner.start(proposal, action=action)
+        return proposal_dialog(proposal, self._reboot.start, switches)

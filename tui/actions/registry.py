@@ -48,7 +48,7 @@ ACTIONS = (
     Registration(BRING_BACK, lambda g: EndStandbyAction(g.runner, g.queue,
                                                         seen=g.session_events.before_standby)),
     Registration(BALANCE, lambda g: BalanceAction(g.runner, g.queue)),
-    Registration(ROLLING_REBOOT, lambda g: RollingRebootAction(g.runner, g.queue)),
+    Registration(ROLLING_REBOOT, lambda g: RollingRebootAction(g.runner, g.queue, g.reboot)),
     Registration(EXAMINE, lambda g: g.doctor),
     Registration(PICK_UP, lambda g: g.moving),
     Registration(CHECKLIST, lambda g: ChecklistAction(g.runner, g.checklist)),

@@ -15,6 +15,7 @@ from tui.session.health import HealthMonitor
 from tui.session.history import SessionHistory
 from tui.session.logs import LogService, LogSubject
 from tui.session.queue import QueueService
+from tui.session.reboot import RebootService
 from tui.session.resources import ResourceSettingsService
 from tui.session.runner import ActionRunner
 from widgets.board import Board
@@ -28,6 +29,7 @@ class Services(Struct, frozen=True):
     audits: AuditService
     resource_settings: ResourceSettingsService
     queue: QueueService
+    reboot: RebootService
     moving: MoveAction
     fixing: FixAction
     session_events: SessionEvents

@@ -24,6 +24,7 @@ from tui.session.health import HealthMonitor
 from tui.session.history import SessionHistory
 from tui.session.logs import LogService, LogSubject
 from tui.session.queue import QueueService
+from tui.session.reboot import RebootService
 from tui.session.resources import ResourceSettingsService
 from tui.session.runner import ActionRunner
 from tui.ui import UserInterface
@@ -58,6 +59,7 @@ class Controller:
         self.guests = GuestService(runner)
         self.logs = LogService(runner, clock)
         self.queue = queue = QueueService(runner, doctor.adjust)
+        self.reboot = RebootService(runner)
         self.health_monitor = HealthMonitor(
             runner,
             doctor=doctor,
@@ -80,6 +82,7 @@ class Controller:
             audits=self.audits,
             resource_settings=ResourceSettingsService(runner),
             queue=queue,
+            reboot=self.reboot,
             moving=self.move_action,
             fixing=self.fix_action,
             session_events=self.session_events,

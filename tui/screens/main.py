@@ -26,6 +26,7 @@ from backends.model.text import moment_text
 from tui import messages
 from tui.actions.menu import ActionMenu
 from tui.actions.move import PICK_UP
+from tui.actions.reboot import ROLLING_REBOOT
 from tui.actions.registry import SPECS
 from tui.dialogs.errors import report_worker_error
 from tui.screens.controller import Controller
@@ -60,6 +61,7 @@ from widgets.details.pane import Details
 _NOT_YET = "No problem found so far. vmferry is still checking."
 _ONLY_MARKS = "Nothing is wrong now. Press A to remove the marks of rebooted guests."
 _ANSWER_S = 15.0
+_RESULT_S = 8.0
 _DETAILS_CELLS = 46
 _FEW_VMS = 12
 """On a node."""
@@ -109,7 +111,7 @@ class MainScreen(Screen[None]):
         )
         self.switcher = ViewSwitcher(self.controller.views)
         self._title_text = title
-        self._task_list = TaskList(self.controller.runner)
+        self._task_list = TaskList(self.controller.runner, self.controller.reboot)
         self._wants_details: bool | None = None
         self._answer_timer: Timer | None = None
         self._shown: Cluster | None = None
@@ -283,13 +285,16 @@ class MainScreen(Screen[None]):
     def action_go_to_vm(self, vm: str) -> None:
         self.go_to(Selection(vm=vm))
 
-    def _answer(self, text: Content | None) -> None:
+    def on_finished(self, event: messages.Finished) -> None:
+        self._answer(styled("✔ ", Tone.OK) + styled(event.text), _RESULT_S)
+
+    def _answer(self, text: Content | None, for_s: float = _ANSWER_S) -> None:
         """Show the answer to a key for a while, in a line that covers nothing."""
         self.query_one(MessageLine).answer = text
         if self._answer_timer is not None:
             self._answer_timer.stop()
         if text is not None:
-            self._answer_timer = self.set_timer(_ANSWER_S, partial(self._answer, None))
+            self._answer_timer = self.set_timer(for_s, partial(self._answer, None))
 
     def _show_checklist(self, vm: str) -> None:
         def select() -> None:
@@ -406,10 +411,24 @@ class MainScreen(Screen[None]):
             pane.scroll_relative(y=lines, animate=False)
 
     def action_stop_queue(self) -> None:
-        self._change_queue(self.controller.queue.stop)
+        """A rolling reboot is stopped after its node first: at once, a guest may stay off."""
+        reboot, queue = self.controller.reboot, self.controller.queue.state
+        state = reboot.state(self.cluster)
+        is_last = state is not None and not state.left[1:]
+        if reboot.action is not None and not reboot.is_stopping and not is_last:
+            reboot.stop_after_node()
+        elif reboot.action is not None and (queue is None or queue.finished):
+            self._answer(styled("The rolling reboot stops once this node is back in service."))
+        else:
+            self._change_queue(self.controller.queue.stop)
 
     def action_pause_queue(self) -> None:
-        self._change_queue(self.controller.queue.toggle_pause)
+        reboot, queue = self.controller.reboot, self.controller.queue.state
+        is_stopped = reboot.action is None and reboot.state(self.cluster) is not None
+        if is_stopped and (queue is None or queue.finished):
+            self._begin(Selection(), ROLLING_REBOOT.name)
+        else:
+            self._change_queue(self.controller.queue.toggle_pause)
 
     def _change_queue(self, change: Callable[[], None]) -> None:
         state = self.controller.queue.state

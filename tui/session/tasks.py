@@ -11,6 +11,7 @@ from backends.model.cluster import VM, Cluster, Migration, Phase
 from backends.model.replace import replace
 from backends.model.text import duration_text, percent_text, rate_text, some_of
 from backends.operations.reboot.boot_id import BOOTS_WITHIN_S
+from tui.session.reboot import RebootService, RebootState
 from tui.session.runner import ActionRunner, RunningAction
 from widgets.bars.tasks import Task
 from widgets.base.lines import Span
@@ -24,10 +25,9 @@ class TaskList:
     """Migrations and rolling reboots are read from the cluster, so those of others are listed,
     too."""
 
-    def __init__(self, runner: ActionRunner) -> None:
+    def __init__(self, runner: ActionRunner, reboot: RebootService) -> None:
         self._runner = runner
-        self._to_reboot: dict[str, None] = {}
-        """The nodes of the rolling reboot, with those that have had their turn."""
+        self._reboot = reboot
         self._gone_since: dict[str, float] = {}
 
     def current(
@@ -37,12 +37,14 @@ class TaskList:
         actions = self._runner.under_way
         queue = queue if queue is not None and not queue.finished else None
         due = [node.name for node in cluster.nodes if node.rolling_reboot]
-        self._to_reboot = {**self._to_reboot, **dict.fromkeys(due)} if due else {}
         self._gone_since = {
             node: self._gone_since.get(node, cluster.taken_at) for node in assessment.rebooting
         }
-        reboot = next((each for each in actions if due and each.reboots_nodes), None)
-        tasks = list(self._rolling_reboot(cluster, due, reboot, queue)) if due else []
+        state = self._reboot.state(cluster)
+        reboot = self._reboot.action if state is not None else None
+        tasks = list(self._rolling_reboot(cluster, state, queue)) if state is not None else []
+        if due and state is None and self._reboot.action is None:
+            tasks.append(_foreign_reboot(cluster, due))
         moving = {migration.vm for migration in cluster.migrations}
         shows_queue = queue is not None and bool(queue.items[1:] or queue.having(ItemState.QUEUED))
         listed = moving.union(item.vm for item in queue.items) if queue and shows_queue else moving
@@ -54,7 +56,7 @@ class TaskList:
                 title = f"◔ {action.what[:1].upper()}{action.what[1:]}"
                 tasks.append(Task((title, Tone.BUSY), ((step, Tone.TEXT),)))
         if queue is not None and shows_queue:
-            tasks.append(_queue(queue, sorted(moving)))
+            tasks.append(_queue(queue, sorted(moving), can_stop=reboot is None))
         migrations = (
             _migration(vm, migration, assessment.forecasts.get(vm.id))
             for migration in cluster.migrations
@@ -68,27 +70,47 @@ class TaskList:
         return progress.text if progress is not None else "checking"
 
     def _rolling_reboot(
-        self,
-        cluster: Cluster,
-        due: list[str],
-        action: RunningAction | None,
-        queue: QueueState | None,
+        self, cluster: Cluster, state: RebootState, queue: QueueState | None
     ) -> Iterator[Task]:
-        done = [node for node in self._to_reboot if node not in due]
-        facts: list[Span] = [(f"{len(done)} of {len(self._to_reboot)} nodes done", Tone.TEXT)]
-        facts += [(f"✔ {some_of(done)}", Tone.OK)] if done else []
-        facts.append((f"to do: {some_of(due)}", Tone.MUTED))
+        node, *later = state.left
+        action, total = self._reboot.action, len(state.done) + len(state.left)
+        turn = f"{node} is back" if state.is_back else f"now {node}"
+        elsewhere = action is None and self._reboot.runs_elsewhere(cluster)
+        if action is None and not elsewhere:
+            turn = f"stopped {'before' if state.is_between_turns else 'at'} {node}"
+        facts: list[Span] = [(f"{len(state.done)} of {total} done", Tone.TEXT), (turn, Tone.STRONG)]
+        facts += [(f"✔ {some_of(state.done)}", Tone.OK)] if state.done else []
+        facts += [(f"then {some_of(later)}", Tone.MUTED)] if later else []
+        off = f"{some_of(state.off)} {'are' if state.off[1:] else 'is'}"
+        if elsewhere:
+            yield Task(
+                ("◔ Rolling reboot", Tone.BUSY), (*facts, ("in another vmferry", Tone.MUTED))
+            )
+            return
         if action is None:
-            yield Task(("‖ Rolling reboot", Tone.WARN), tuple(facts), ((".", "Menu"),))
-            mark = next(node.rolling_reboot for node in cluster.nodes if node.rolling_reboot)
-            step = f"paused, stopped, or running in another vmferry; begun by {mark}"
-        else:
-            yield Task(("◔ Rolling reboot", Tone.BUSY), tuple(facts))
-            step = _direction(queue) if queue is not None else self._step(action)
-            for node, since in self._gone_since.items():
-                waited, limit = map(duration_text, (cluster.taken_at - since, BOOTS_WITHIN_S))
-                step = f"{node}: rebooting for {waited}; giving up at {limit}"
-        yield Task(("", Tone.TEXT), ((step, Tone.TEXT),))
+            yield Task(("‖ Rolling reboot", Tone.WARN), tuple(facts), (("Z", "Continue"),))
+            if state.off:
+                yield Task(("", Tone.TEXT), ((f"✖ {off} still OFF until it continues", Tone.BAD),))
+            return
+        keys = [("z", f"Stop after {node}")] if later else []
+        steps: list[Span] = [(f"{off} off", Tone.WARN)] if state.off else []
+        if self._reboot.is_stopping and later:
+            steps.insert(0, (f"stops after {node}", Tone.WARN))
+        if self._reboot.is_stopping or not later:
+            keys = [("z", "Stop now")] if queue is not None else []
+        step = _direction(queue) if queue is not None else self._step(action)
+        for name, since in self._gone_since.items():
+            waited, limit = map(duration_text, (cluster.taken_at - since, BOOTS_WITHIN_S))
+            step = f"{name}: rebooting for {waited}; giving up at {limit}"
+        yield Task(("◔ Rolling reboot", Tone.BUSY), tuple(facts), tuple(keys))
+        yield Task(("", Tone.TEXT), (*steps, (step, Tone.TEXT)))
+
+
+def _foreign_reboot(cluster: Cluster, due: list[str]) -> Task:
+    """Only the marks on its nodes are known."""
+    mark = next(node.rolling_reboot for node in cluster.nodes if node.rolling_reboot)
+    facts = ((f"not done: {some_of(due)}", Tone.TEXT), (f"begun by {mark}", Tone.MUTED))
+    return Task(("◔ Rolling reboot", Tone.WARN), facts)
 
 
 def _direction(queue: QueueState) -> str:
@@ -97,7 +119,7 @@ def _direction(queue: QueueState) -> str:
     return f"moving VMs from {some_of(sources)} to {some_of(targets)}"
 
 
-def _queue(queue: QueueState, migrating: list[str]) -> Task:
+def _queue(queue: QueueState, migrating: list[str], *, can_stop: bool) -> Task:
     facts = [(f"{len(queue.having(ItemState.DONE))} of {len(queue.items)} done", Tone.TEXT)]
     running, waiting = queue.having(ItemState.RUNNING), queue.having(ItemState.QUEUED)
     if queue.stopped is not None or queue.paused:
@@ -111,7 +133,7 @@ def _queue(queue: QueueState, migrating: list[str]) -> Task:
     elif waiting:
         facts.append((f"next: {waiting[0].vm}", Tone.MUTED))
     keys = (("t", "Edit"), ("Z", "Resume" if queue.paused else "Pause"), ("z", "Stop"))
-    return Task(("◷ Queue", Tone.BUSY), tuple(facts), keys)
+    return Task(("◷ Queue", Tone.BUSY), tuple(facts), keys if can_stop else keys[:-1])
 
 
 def _migration(vm: VM, migration: Migration, forecast: Forecast | None) -> Task:

@@ -207,9 +207,9 @@ def _state(header: Header) -> list[Span]:
     if node.health:
         spans.append((f", health {node.health}", Tone.WARN))
     if node.rolling_reboot and not is_rebooting(node):
-        spans.append((", reboot due", Tone.MUTED))
+        spans.append((", rolling reboot", Tone.MUTED))
         if node.state is NodeState.ONLINE and not (node.health or header.column.stale):
-            return [("reboot due", Tone.BUSY)]
+            return [("rolling reboot", Tone.BUSY)]
     return spans
 
 

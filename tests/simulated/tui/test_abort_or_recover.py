@@ -71,7 +71,7 @@ async def test_our_own_aborted_move_ends_without_a_second_alarm(
         await operator.until(lambda: arrived(operator, "web1", str(home)), "back at rest")
         assert operator.app.screen is operator.main
         assert not left_behind(operator)
-        assert operator.sees("· the move was called off"), "told as what was wanted"
+        await operator.until_sees("· the move was called off")  # told as what was wanted
         await operator.press("w")
         await operator.until_sees("you aborted the migration of web1 to bravo")
         await operator.press("escape", "t")

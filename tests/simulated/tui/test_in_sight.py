@@ -97,7 +97,7 @@ async def test_a_rolling_reboot_says_what_it_waits_for_and_is_no_crash_until_it_
         )
         await operator.type("REBOOT")
         await confirm(operator)
-        await operator.until_sees("◔ Rolling reboot  0 of 3 nodes done")
+        await operator.until_sees("◔ Rolling reboot  0 of 3 done")
         await operator.until_sees("charlie: rebooting for ", step_s=5)
         assert operator.sees("giving up at 30:00") and operator.sees("◔ charlie")
         events = operator.controller.session_events

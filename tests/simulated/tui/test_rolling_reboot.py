@@ -10,9 +10,12 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import MiB
 from backends.journal.store import Journal
 from backends.operations.reboot import boot_id
+from support.app_operator import Operator, at_the_app
+from support.app_scene import confirm, writes
 from support.operations.scene import living
 from support.recording_ui import Table, text
 from tui.actions.reboot import RollingRebootAction
+from tui.session.reboot import RebootService
 from widgets.base.selection import Selection
 
 
@@ -33,7 +36,7 @@ async def test_each_option_is_turned_on_by_itself_and_the_plan_follows(
     charlie.stays_off = False
     before = [guest.on_fail for guest in backend.world.state.guests.values()]
     table = Table(backend, journal)
-    action = RollingRebootAction(table.runner, table.queue)
+    action = RollingRebootAction(table.runner, table.queue, RebootService(table.runner))
     action.begin(Selection())
     keys = [each.key for each in (await table.proposal()).switches]
     assert keys == [*"123rwt"], "no node needs a reboot"
@@ -70,7 +73,7 @@ async def test_it_is_confirmed_once_and_goes_on_after_a_node_that_stayed_off(
 ) -> None:
     monkeypatch.setattr(boot_id, "BOOTS_WITHIN_S", 60.0)
     table = Table(backend, journal)
-    action = RollingRebootAction(table.runner, table.queue)
+    action = RollingRebootAction(table.runner, table.queue, RebootService(table.runner))
     action.begin(Selection())
     assert "bravo is left out: mail cannot migrate live" in text(await table.proposal())
     first = await table.proposal()
@@ -95,3 +98,59 @@ async def test_it_is_confirmed_once_and_goes_on_after_a_node_that_stayed_off(
     assert [host.boots for host in backend.world.state.hosts.values()] == [2, 1, 2]
     assert table.ui.said[-1] == "2 nodes done, and all VMs are back"
     await table.ui.close()
+
+
+def small_cluster() -> SimulatedBackend:
+    """`mail`, on bravo, cannot migrate live."""
+    backend = SimulatedBackend(3, 5, 1, 0, "calm")
+    for guest in backend.world.state.guests.values():
+        guest.dirty_rate_bytes_per_s, guest.memory_bytes = 0.0, 64 * MiB
+    return backend
+
+
+async def begin_with_shutdown(operator: Operator) -> None:
+    operator.main.action_start("rolling_reboot")
+    await operator.until_sees("or shut down while")
+    await operator.press("ctrl+w")
+    await operator.until_sees("mail is shut down")
+    await operator.type("REBOOT")
+    await confirm(operator)
+
+
+async def test_it_is_stopped_after_the_node_that_reboots_and_continued(journal: Journal) -> None:
+    backend = small_cluster()
+    hosts = backend.world.state.hosts
+    async with at_the_app(backend, journal, size=(80, 24)) as operator:
+        await begin_with_shutdown(operator)
+        await operator.until_sees("bravo: rebooting for", step_s=3)
+        assert operator.sees("mail is off") and operator.sees("z Stop after bravo")
+        await operator.press("z")
+        await operator.until_sees("stops after bravo")
+        await operator.until_sees("1 of 3 done  stopped before charlie", step_s=3)
+        assert {name: host.boots for name, host in hosts.items()} == {
+            "alpha": 1,
+            "bravo": 2,
+            "charlie": 1,
+        }
+        assert backend.world.guest("mail").host == "bravo"
+        assert "bravo" in writes(operator)[-1], "nothing was begun for the next node"
+        assert not operator.app.query("Toast")
+        await operator.press("Z")
+        await operator.until_sees("Continue the rolling reboot")
+        await confirm(operator)
+        await operator.until_sees("now charlie")
+        await operator.until(lambda: hosts["charlie"].boots == 2, "it goes on", step_s=5)
+        assert hosts["bravo"].boots == 2
+
+
+async def test_a_guest_that_a_failure_leaves_off_is_named(
+    journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(boot_id, "BOOTS_WITHIN_S", 60.0)
+    backend = small_cluster()
+    backend.world.state.hosts["bravo"].stays_off = True
+    async with at_the_app(backend, journal) as operator:
+        await begin_with_shutdown(operator)
+        await operator.until_sees("stopped at bravo", step_s=5)
+        assert operator.sees("mail is still OFF") and operator.sees("Z Continue")
+        assert "--continue" not in operator.screen_text()

@@ -1,0 +1,151 @@
+"""Follows this operator's rolling reboot in its journal entry, and stops it between two nodes."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from pathlib import Path
+
+from msgspec import Struct
+
+from backends.aio.race import cancel
+from backends.journal.format import read
+from backends.journal.store import Note
+from backends.model.cluster import Cluster
+from backends.model.errors import VmferryError
+from backends.model.reboot import RollingReboot
+from backends.model.replace import replace
+from backends.operations.core.steps import Progress, ProgressCallback, Stage
+from backends.operations.reboot.progress import GIVE_UP, GO_ON, Mark, unfinished_reboot
+from backends.operations.reboot.proposal import RebootProposal
+from backends.operations.reboot.rules import in_order
+from tui.session.runner import ActionRunner, RunningAction
+
+_LOOK_S = 0.01
+"""Between two turns the cluster is examined, which takes far longer than this."""
+
+
+class RebootState(Struct, frozen=True):
+    """How far a rolling reboot has come."""
+
+    done: tuple[str, ...]
+    left: tuple[str, ...]
+    """In their order. The first has its turn, or is next."""
+    is_between_turns: bool = False
+    is_back: bool = False
+    """Whether the first of `left` has been rebooted."""
+    off: tuple[str, ...] = ()
+    """The guests that it has shut down, and that do not run again yet."""
+
+
+def reboot_state(cluster: Cluster, reboot: RollingReboot, notes: tuple[Note, ...]) -> RebootState:
+    def having(mark: Mark) -> dict[str, Note]:
+        return {note.node: note for note in notes if note.stage == mark and note.node}
+
+    done, begun = having(Mark.DONE), having(Mark.BEGUN)
+    turn = {node: note for node, note in begun.items() if node not in done}
+    waiting = in_order(cluster, [node for node in reboot.nodes if node not in begun])
+    homeless = {vm for node, note in turn.items() for vm, home in note.places if home == node}
+    return RebootState(
+        tuple(done),
+        (*turn, *waiting),
+        is_between_turns=not turn,
+        is_back=not having(Mark.REBOOTED).keys().isdisjoint(turn),
+        off=tuple(
+            name
+            for name in reboot.shut_down
+            if name in homeless and (vm := cluster.vm(name)) is not None and vm.node is None
+        ),
+    )
+
+
+class RebootService:
+    def __init__(self, runner: ActionRunner) -> None:
+        self._runner = runner
+        self._action: RunningAction | None = None
+        self._stop = asyncio.Event()
+        self._entry: tuple[str, tuple[Path, RollingReboot] | None] = ("", None)
+        """The mark on the nodes, and its entry if it is this operator's."""
+        self._notes: tuple[int, tuple[Note, ...]] = (0, ())
+        """The size of that entry's file, and its notes."""
+
+    @property
+    def action(self) -> RunningAction | None:
+        """`None` unless this vmferry is carrying it out now."""
+        return self._action if self._action in self._runner.under_way else None
+
+    @property
+    def is_stopping(self) -> bool:
+        return self.action is not None and self._stop.is_set()
+
+    def state(self, cluster: Cluster) -> RebootState | None:
+        """`None` if no node is marked, or if somebody else has marked them."""
+        mark = next((node.rolling_reboot for node in cluster.nodes if node.rolling_reboot), "")
+        if mark != self._entry[0]:
+            self._entry, self._notes = (mark, self._find_entry(cluster, mark)), (0, ())
+        if self._entry[1] is None or cluster.history_position is not None:
+            return None
+        path, reboot = self._entry[1]
+        with suppress(OSError):  # it has just ended
+            if (size := path.stat().st_size) != self._notes[0]:
+                lines = read(path.read_bytes()).entries
+                self._notes = size, tuple(each for each in lines if isinstance(each, Note))
+        state = reboot_state(cluster, reboot, self._notes[1])
+        return state if state.left else None
+
+    def runs_elsewhere(self, cluster: Cluster) -> bool:
+        """Whether another vmferry of this operator is carrying it out."""
+        return any(intent.rolling_reboot for intent in self._runner.journal.running(cluster))
+
+    def _find_entry(self, cluster: Cluster, mark: str) -> tuple[Path, RollingReboot] | None:
+        found = unfinished_reboot(self._runner.journal, cluster) if mark else None
+        if found is None or (reboot := found[1].rolling_reboot) is None or reboot.mark != mark:
+            return None
+        return found[0], reboot
+
+    def start(self, proposal: RebootProposal) -> None:
+        """Carry out what its dialog has confirmed."""
+
+        async def run(completed: RebootProposal, report: ProgressCallback) -> None:
+            def report_keys(progress: Progress) -> None:
+                report(replace(progress, text=_with_keys(progress.text)))
+
+            running = asyncio.ensure_future(proposal.run(completed, report_keys))
+            stopping = asyncio.create_task(self._stop_between_turns(running))
+            try:
+                await asyncio.wait([running])
+            finally:
+                await cancel(stopping, running)
+            if running.cancelled():
+                report(Progress("", Stage.DONE, "the rolling reboot is stopped; Z continues it"))
+            elif (error := running.exception()) is not None:
+                if isinstance(error, VmferryError) and error.fix:
+                    error.fix = _with_keys(error.fix)
+                raise error
+
+        self._stop.clear()
+        failed = "The rolling reboot has stopped"
+        self._action = RunningAction(
+            (), proposal.doing, failed, whole_node=True, reboots_nodes=True
+        )
+        self._runner.start(replace(proposal, run=run), action=self._action)
+
+    def stop_after_node(self) -> None:
+        """Let the current node have its whole turn, and begin no other."""
+        self._stop.set()
+        self._runner.ui.redraw()
+
+    async def _stop_between_turns(self, running: asyncio.Future[None]) -> None:
+        """Until the journal has the next turn, nothing is sent and nothing is half done."""
+        await self._stop.wait()
+        while True:
+            state = self.state(self._runner.backend.cluster)
+            if state is not None and state.is_between_turns and state.done:
+                running.cancel()
+                return
+            await asyncio.sleep(_LOOK_S)
+
+
+def _with_keys(text: str) -> str:
+    """The board's keys in place of the commands that go on."""
+    return text.replace(f"`{GO_ON}`", "Z").replace(f"`{GIVE_UP}`", "Z and then g")
