@@ -67,9 +67,11 @@ class EvacuateAction:
         proposal = await propose_evacuation(
             context, node, way, protect=protect, on_queue=self._queue.watch
         )
+        is_protected = {move.vm for move in proposal.plan.moves} <= {*proposal.safeguards.protected}
+        vms = on_node(context.backend.cluster, node)
         switches = (
             choices.switch("standby", "e", "every VM at once, by standby"),
-            *protection_switch(choices, on_node(context.backend.cluster, node)),
+            *protection_switch(choices, vms, is_protected=is_protected),
         )
         return proposal_dialog(proposal, self._evacuate, switches)
 

@@ -15,6 +15,7 @@ from backends.model.cluster import VM, Cluster
 from backends.model.errors import VmferryError
 from backends.model.migration import Estimate
 from backends.model.plan import Verdict
+from backends.model.replace import replace
 from backends.operations.core.measurements import estimate_migrations
 from backends.operations.core.protection import protections
 from backends.operations.core.steps import require_vm
@@ -195,9 +196,13 @@ class MoveAction:
         self._queue.enqueue(proposal)
 
 
-def protection_switch(choices: Choices, vms: Sequence[VM]) -> Iterator[Switch]:
+def protection_switch(
+    choices: Choices, vms: Sequence[VM], *, is_protected: bool = False
+) -> Iterator[Switch]:
+    """`is_protected`: whether all of them have it for this move anyway."""
     if protections(vms):
-        yield choices.switch("protect", "f", "on-fail=block for good")
+        switch = choices.switch("protect", "f", "keep the protection (on-fail=block) afterwards")
+        yield replace(switch, is_detail=is_protected)
 
 
 def _switches(proposal: MoveProposal, choices: Choices) -> Iterator[Switch]:
@@ -207,7 +212,9 @@ def _switches(proposal: MoveProposal, choices: Choices) -> Iterator[Switch]:
         return
     [verdict], cluster = proposal.verdicts, proposal.context.backend.cluster
     vms = [require_vm(cluster, name) for name in verdict.vms]
-    yield from protection_switch(choices, [vm for vm in vms if not verdict.restarts(vm.id)])
+    live = [vm for vm in vms if not verdict.restarts(vm.id)]
+    is_protected = {vm.id for vm in live} <= {*proposal.safeguards.protected}
+    yield from protection_switch(choices, live, is_protected=is_protected)
     replaces = all(deliberate_removed_by_move(vm, verdict.node) for vm in vms)
     if "keep" in choices or verdict.returns_to is not None or replaces:
         yield choices.switch("keep", "k", f"keep the constraint: prefer {verdict.node}")

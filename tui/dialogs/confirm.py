@@ -44,6 +44,7 @@ from widgets.base.text import escape_control
 _CHANGED = "⚠ The cluster has changed, and so has the plan. Please read it again."
 _TOO_EARLY = "⚠ Enter was pressed before the plan was shown. Nothing was sent yet."
 _MOST_CHANGES = 3
+_SPARE_CELLS = 6
 _READ_ONLY = (
     f"read-only: {READ_ONLY}. Run these commands yourself, or start vmferry without --read-only."
 )
@@ -139,7 +140,10 @@ class ConfirmDialog(Modal[Then]):
                 yield Vertical(id="switches")
                 yield Static(styled(_TOO_EARLY, Tone.WARN), id="early")
                 yield Static(id="hint")
-                yield Input(id="word", compact=True, select_on_focus=False)
+                with Horizontal(id="field"):
+                    yield Static("▸ [", markup=False)
+                    yield Input(id="word", compact=True, select_on_focus=False)
+                    yield Static("]", markup=False)
                 with Horizontal(id="buttons"):
                     yield Button("", id="option")
                     yield Button("", id="details")
@@ -147,8 +151,9 @@ class ConfirmDialog(Modal[Then]):
                     yield Button("Cancel", id="cancel")
 
     def on_mount(self) -> None:
-        for name in ("#switches", "#early", "#hint", "#word", "#confirm", "#option", "#details"):
-            self.query_one(name).display = False
+        for part in self.query("#switches, #early, #hint, #field, #word, #confirm, #option"):
+            part.display = False
+        self.query_one("#details").display = False
         self._make()
         self.set_interval(RENEWED_EVERY_S, self._replace_if_obsolete)
 
@@ -212,10 +217,12 @@ class ConfirmDialog(Modal[Then]):
         confirm.drawn_at = None
         option = self.query_one("#option", Button)
         hint = self.query_one("#hint", Static)
-        hint.display = word.display = typed
+        hint.display = word.display = self.query_one("#field").display = typed
         confirm.display = typed or enter
         word.value = ""
-        hint.update(styled(f"Type {' or '.join(proposal.words)} to {proposal.purpose}", Tone.MUTED))
+        word.styles.width = max(map(len, proposal.words), default=0) + _SPARE_CELLS
+        words = Content(" or ").join(styled(each, Tone.BAD) for each in proposal.words)
+        hint.update(Content.assemble("Type ", words, styled(f" to {proposal.purpose}")))
         option.display = proposal.option is not None and can
         option.label = styled(f"{self._key_label('o')} {proposal.option or ''}")
         option.refresh(layout=True)
@@ -240,11 +247,13 @@ class ConfirmDialog(Modal[Then]):
 
     async def _show_switches(self) -> None:
         place, switches = self.query_one("#switches"), self._switches()
-        place.display = bool(switches)
+        shown = [each.on or self._shows_details or not each.is_detail for each in switches]
+        place.display = any(shown)
         if len(place.children) != len(switches):
             await place.remove_children()
             await place.mount_all(_Checkbox(partial(self._turn, n)) for n in range(len(switches)))
-        for box, switch in zip(place.query(_Checkbox), switches, strict=True):
+        for box, switch, is_shown in zip(place.query(_Checkbox), switches, shown, strict=True):
+            box.display = is_shown
             head = f"[{'x' if switch.on else ' '}] {self._key_label(switch.key):<2} "
             box.update(styled(head, Tone.STRONG) + styled(switch.text))
 
@@ -283,6 +292,7 @@ class ConfirmDialog(Modal[Then]):
     @on(Button.Pressed, "#details")
     async def action_details(self) -> None:
         self._shows_details = not self._shows_details
+        await self._show_switches()
         await self._show_answer()
 
     def _switches(self) -> tuple[Switch, ...]:

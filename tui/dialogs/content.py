@@ -111,6 +111,8 @@ class Switch:
     on: bool
     turn: Then = field(compare=False)
     """Turns it on or off for the next proposal."""
+    is_detail: bool = False
+    """Whether it is shown only with the details, or when it is on."""
 
 
 @dataclass(frozen=True, slots=True)

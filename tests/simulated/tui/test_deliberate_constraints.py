@@ -86,5 +86,8 @@ async def test_nothing_is_offered_to_be_kept_where_nothing_is_on_purpose(
 ) -> None:
     async with at_the_app(backend, journal) as operator:
         await operator.drag("web1", "bravo")
-        await operator.until_sees("[ ] f  on-fail")
+        await operator.until_sees("d Details")
+        assert not operator.sees("[ ]"), "a routine move has no checkbox"
+        await operator.press("d")
+        await operator.until_sees("[ ] f  keep the protection")
         assert not operator.sees("keep the constraint")
