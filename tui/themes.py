@@ -48,6 +48,10 @@ LIGHT = Theme(
     dark=False,
     variables={
         "block-cursor-text-style": "none",
+        # Textual would darken these until they are nearly black.
+        "text-success": "#006410",
+        "text-warning": "#8f3f00",
+        "text-error": "#b00020",
         "footer-key-foreground": "#2c6594",
         "footer-description-foreground": "#5c646c",
         "footer-background": "#efeee9",

@@ -10,6 +10,7 @@ from textual.widgets import ContentSwitcher
 from tui.views.base import AnyView, Tab
 from tui.views.board import BoardView
 from widgets.bars.tabs import Label
+from widgets.base.marks import Tone
 
 
 class ViewSwitcher(ContentSwitcher):
@@ -42,9 +43,12 @@ class ViewSwitcher(ContentSwitcher):
         return pages[(pages.index(self.view) + step) % len(pages)]
 
     def tabs(self) -> Iterator[Label]:
-        """Each has the count of the first of its pages that has one."""
+        """Each has the count of the first of its pages that has one. What later pages warn of is
+        not wrong now, so it is not amber."""
         for tab, pages in self._pages.items():
             count = next(filter(None, (page.count() for page in pages)), None)
+            if count is not None and count.tone is Tone.WARN and pages[0].count() is None:
+                count = count._replace(tone=Tone.MUTED)
             yield Label(pages[0].NAME, tab.title, tab is self.view.TAB, count, tab.value)
 
     def pages(self) -> Iterator[Label]:

@@ -22,7 +22,7 @@ from widgets.doctor.rows import Examination, new_and_gone
 
 EXAMINE = ActionSpec(
     "examine",
-    "Examine",
+    "Run doctor",
     "Run the doctor",
     Scope.CLUSTER,
     changes=False,

@@ -51,5 +51,5 @@ class MigrationWarnings:
             f"{end}. {ways}",
             f"The migration of {escape_control(vm)} is {forecast.kind.value}",
             severity="warning",
-            timeout_s=20,
+            timeout_s=min(20, migration.deadline_s or 20),  # it must not outlive the copy
         )

@@ -16,6 +16,7 @@ from backends.journal.store import Journal
 from backends.model.cluster import Cluster, Failure
 from backends.model.errors import VmferryError
 from backends.model.failures import OperationError
+from backends.model.text import moment_text
 from backends.model.timeline import Entry
 from tui.session.events import RECENT, SessionEvents
 from tui.session.runner import ActionRunner
@@ -113,6 +114,9 @@ class SessionHistory:
         missing = missing_records(record, began)
         gaps = [each for each in missing if each.kind != EXPIRED]
         self._expired = "".join(f"; {each.text}" for each in missing if each.kind == EXPIRED)
+        if record.files and [(each.kind, each.node) for each in missing] == [(EXPIRED, None)]:
+            now = self._runner.backend.cluster.taken_at
+            self._expired = f"; history since {moment_text(record.files[0].at, now)}"
         last_viewed = self._session_events.last_viewed or began
         is_wanted = newest_or_serious(events.entries, RECENT, last_viewed)
         first = await explain_events(record, events, is_wanted)

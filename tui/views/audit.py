@@ -19,7 +19,7 @@ class FailoverView(View[LossTable]):
     ABOUT = "The audit: what the failure of each node would do to the VMs"
 
     BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("d", "detail", "More or less", id="audit.detail",
+        Binding("d", "detail", "Density", id="audit.detail",
                 tooltip="Show or hide the VMs that would fail over"),
     ]  # fmt: skip
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from textual.geometry import Offset
 
+from backends.analysis.moves.queue import ItemState
 from backends.model.cluster import Cluster
+from backends.model.replace import replace
 from tui.views.base import Tab, View
 from widgets.base.selection import Selection
 from widgets.board import Board
@@ -18,7 +20,13 @@ class BoardView(View[Board]):
         return self.services.board
 
     def draw(self, cluster: Cluster) -> None:
-        self.widget.show(cluster, self.services.health_monitor.assessment)
+        """A move that runs counts as queued before and after its copy: its constraint is no
+        leftover."""
+        assessment, queue = self.services.health_monitor.assessment, self.services.queue.state
+        if queue is not None and (running := queue.having(ItemState.RUNNING)):
+            targets = {item.vm: item.move.node for item in running}
+            assessment = replace(assessment, queued={**assessment.queued, **targets})
+        self.widget.show(cluster, assessment)
 
     def highlighted(self) -> Selection:
         return self.widget.selection

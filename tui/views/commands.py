@@ -17,7 +17,7 @@ class CommandsView(View[CommandList]):
     ABOUT = "The commands that vmferry has sent to the nodes"
 
     BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("d", "detail", "More or less", id="commands.detail",
+        Binding("d", "detail", "Density", id="commands.detail",
                 tooltip="Show or hide the commands that only read"),
     ]  # fmt: skip
 

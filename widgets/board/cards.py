@@ -101,7 +101,7 @@ def _resting(card: Card, width: int, lines: int, marked: bool) -> list[_Spans]:
     if lines == 2 and _cells([*title, *in_full]) + 2 <= width:
         signs = in_full
     if card.queued_for is not None:
-        signs = [_queued(card.queued_for, title, width)]
+        signs = [] if card.queued_for == vm.node else [_queued(card.queued_for, title, width)]
     doubted = card.stale and vm.state is not VMState.UNKNOWN
     word = f"{mark.word}?" if doubted else mark.word
     percent = None if card.stale else vm.cpu_percent

@@ -36,6 +36,8 @@ Board {
     & > .board--on-alarm { background: $error; color: auto; text-style: bold; }
     & > .board--on-label { background: $primary; color: auto; text-style: bold; }
 
+    &:light > .board--warn { text-style: bold; }
+
     &:ansi {
         & > .board--muted { color: ansi_default; text-style: dim; }
         & > .board--faint { color: ansi_bright_black; text-style: dim; }

@@ -29,7 +29,7 @@ KEYS: list[BindingType] = [
             tooltip="Details; during a drag, drop"),
     Binding("x,shift+space", "mark", "Mark", id="board.mark",
             tooltip="Mark the VM: marked VMs move together"),
-    Binding("d", "dense", "More or less", show=False, id="board.detail",
+    Binding("d", "dense", "Density", show=False, id="board.detail",
             tooltip="One line per VM, or two"),
     Binding("tab", "targets", "Targets", show=False, id="board.targets",
             tooltip="During a drag: show or hide the list of nodes, the best first"),

@@ -54,10 +54,11 @@ def chart(samples: Samples, width: int, top: str = "100%") -> Iterator[Content]:
     columns = samples.columns(room)
     for line in range(_LINES):
         bars = "".join(_cell(percent, _LINES - 1 - line) for percent in columns)
-        scale = styled(f"{'' if line else top:>4}{'│' if line else '┤'}", Tone.MUTED)
+        mark = {0: top, _LINES - 1: "0"}.get(line, "")
+        scale = styled(f"{mark:>4}{'┤' if mark else '│'}", Tone.MUTED)
         yield Content.assemble(scale, styled(bars, Tone.ACCENT))
     began = f"{duration_text(samples.span_s)} ago"
-    yield styled(f"   0 {began:<{max(0, room - 3)}}now", Tone.MUTED)
+    yield styled(f"     {began:<{max(0, room - 3)}}now", Tone.MUTED)
 
 
 def _mean(percents: Sequence[float | None]) -> float | None:

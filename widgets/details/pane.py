@@ -114,8 +114,8 @@ class Details(VerticalScroll, can_focus=False):
         judged = assessment or Assessment()
         if vm is not None and (known := cluster.vm(vm)) is not None:
             self._loads = self._loads.after(vm, known.cpu_percent, cluster.taken_at)
-            lines = [*vm_lines(cluster, known, judged, since or {}, self._chart(), traffic)]
-            lines[2:2] = self._copy_chart(cluster.migration(vm))  # below name and state
+            copy = self._copy_chart(cluster.migration(vm))
+            lines = [*vm_lines(cluster, known, judged, since or {}, self._chart(), traffic, copy)]
         elif node is not None and (host := cluster.node(node)) is not None:
             self._loads = self._loads.after(node, host.cpu_percent, cluster.taken_at)
             lines = [*node_lines(cluster, host, judged, self._chart())]
@@ -131,6 +131,7 @@ def vm_lines(
     since: Mapping[str, float],
     chart: Iterable[Content] = (),
     traffic: Traffic | None = None,
+    copy_chart: Iterable[Content] = (),
 ) -> Iterator[Content]:
     yield styled(vm.id, Tone.STRONG)
     mark = state_mark(vm)
@@ -141,7 +142,7 @@ def vm_lines(
         forecast = assessment.forecasts.get(vm.id)
         left_s = reboots_in_s(vm, migration)
         barred = unprotected(cluster, vm)
-        yield from _migration(migration, forecast, left_s, barred, guarded=vm.maintenance)
+        yield from _migration(vm, migration, forecast, left_s, barred, copy_chart)
     elif vm.state in (VMState.BLOCKED, VMState.FAILED):
         yield Content("")
         yield keyed("a", "recover it: its guest is not restarted")
@@ -219,12 +220,12 @@ def _place(vm: VM) -> Content:
 
 
 def _migration(
+    vm: VM,
     migration: Migration,
     forecast: Forecast | None,
     left_s: float | None,
     barred: Unmet | None,
-    *,
-    guarded: bool,
+    chart: Iterable[Content],
 ) -> Iterator[Content]:
     yield from heading("Migration")
     way = styled(f"{migration.source} → {migration.target or '?'}  ")
@@ -233,7 +234,8 @@ def _migration(
     full, rest = gauge_parts(percent, 24)
     number = styled(f" {percent_text(percent)}")
     yield Content.assemble(styled(full, Tone.BUSY), styled(rest, Tone.FAINT), number)
-    yield from _forecast(migration, forecast, left_s, barred, guarded=guarded)
+    yield from _forecast(vm, migration, forecast, left_s, barred)
+    yield from chart
     left, total = bytes_text(migration.remaining_bytes), bytes_text(migration.total_bytes)
     yield field("left", f"{left} of {total}")
     yield field("rate", rate_text(migration.rate_bytes_per_s))
@@ -250,16 +252,15 @@ def _migration(
 
 
 def _forecast(
+    vm: VM,
     migration: Migration,
     forecast: Forecast | None,
     left_s: float | None,
     barred: Unmet | None,
-    *,
-    guarded: bool,
 ) -> Iterator[Content]:
     """Why a copy will not arrive in time, when its guest is rebooted, and the keys that help.
     `barred`: why the migration can be neither guarded nor aborted."""
-    bad = forecast is not None and forecast.bad
+    bad, guarded = forecast is not None and forecast.bad, vm.maintenance
     if guarded:
         yield styled(f"{GUARDED.glyph} {GUARDED.word}: a timeout will not reboot it", GUARDED.tone)
     if forecast is not None and bad:
@@ -268,6 +269,7 @@ def _forecast(
     if migration.phase is Phase.COPYING:
         if bad:
             yield keyed("D", "allow more downtime")
+        if bad and vm.migration_speed_bytes_per_s:
             yield keyed("S", "raise its speed limit")
         if barred is not None and not guarded:
             why = f"it can be neither guarded nor aborted: {barred.option}"

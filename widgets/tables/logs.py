@@ -60,7 +60,7 @@ class LogView(PaintedList):
                 tooltip="The whole line, and those around it"),
         Binding("o", "change('source')", "Source", id="log.source",
                 tooltip="Only one log, such as that of Pacemaker or the kernel, or all"),
-        Binding("d", "change('level')", "More or less", id="log.detail",
+        Binding("d", "change('level')", "Density", id="log.detail",
                 tooltip="Only warnings and errors; notices too; or everything"),
         Binding("minus", "change('period')", "Earlier", id="log.earlier", key_display="-",
                 tooltip="Read four times as far back"),

@@ -54,6 +54,10 @@ def summary(state: QueueState | None) -> Content:
     if state.stopped is not None:
         why = state.stopped.removeprefix("stopped ")
         how = styled(f"■ stopped {why}" if why != state.stopped else f"■ stopped: {why}", Tone.BAD)
+    elif state.finished and (failed := len(state.having(ItemState.FAILED))):
+        how = styled(f"✖ {failed} failed", Tone.BAD)
+    elif state.finished and done < len(state.items):
+        how = styled(f"⊘ ended, {len(state.items) - done} left out", Tone.WARN)
     elif state.finished:
         how = styled("✔ finished", Tone.OK)
     elif state.paused:

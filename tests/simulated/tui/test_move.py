@@ -388,3 +388,18 @@ async def test_a_card_that_rests_on_a_node_gets_the_forecast_of_its_plan(
         pattern = rf"web1\D+{least}\D+{most} s"
         await operator.until(lambda: bool(re.search(pattern, operator.screen_text())), "planned")
         assert not writes(operator)
+
+
+async def test_a_move_shows_neither_its_constraint_as_a_leftover_nor_a_notice_over_the_cards(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    async with at_the_app(backend, journal) as operator:
+        await operator.drag("web1", "bravo")
+        await confirm(operator)
+
+        def has_ended() -> bool:
+            assert not operator.sees("⚑")
+            return operator.sees("✔ web1 is on bravo") and not operator.controller.runner.under_way
+
+        await operator.until(has_ended, "moved", step_s=0.5)
+        assert not operator.app.query("Toast")

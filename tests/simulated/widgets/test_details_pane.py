@@ -111,7 +111,8 @@ async def test_a_vm_tells_its_disks_its_networks_since_when_it_runs_and_its_load
         r"uptime +\S+, since it started",
         r"CPU over time",
         r"100%┤",
-        r"   0 0:00 ago +now",
+        r"   0┤",
+        r" +0:00 ago +now",
     ):
         assert any(re.match(pattern, line) for line in told), (pattern, told)
 
