@@ -16,8 +16,9 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import NamedTuple
 
-from animation import animate
+from animation import animate, with_pointer
 from textual.events import MouseDown, MouseMove, MouseUp
+from textual.geometry import Offset
 from textual.pilot import Pilot
 
 from backends.clusters.simulated import SimulatedBackend
@@ -41,11 +42,26 @@ class Still:
         self.backend = backend
         self.board = app.query_one(Board)
         self.frames: list[tuple[str, float]] = []
+        self.poster = 0
+        """The frame for viewers that do not animate."""
 
-    async def film(self, seconds: float) -> None:
+    async def film(self, seconds: float, pointer: Offset | None = None) -> None:
         """Add the screen to an animation, for so long."""
         await self.pilot.pause()
-        self.frames.append((self.app.export_screenshot(title="vmferry"), seconds))
+        svg = self.app.export_screenshot(title="vmferry")
+        self.frames.append((svg if pointer is None else with_pointer(svg, *pointer), seconds))
+
+    async def carry(self, vm: str, node: str, verdict: str, outlook: str) -> Offset:
+        """Film a drag, until the slot has said this; returns where the button is still down."""
+        for step, at in enumerate(drag_path(self.app, vm, node, DRAG_STEPS)):
+            self.app.post_message(mouse_event(MouseMove if step else MouseDown, at))
+            if step:
+                await self.until(lambda: verdict in self.text() and "asking" not in self.text())
+            await self.film(0.1 if step else 0.8, at)
+        await self.until(lambda: outlook in self.text())
+        self.poster = len(self.frames)
+        await self.film(2.2, at)
+        return at
 
     async def wait(self, seconds: float) -> None:
         """Let simulated time pass, as seen in pictures."""
@@ -115,12 +131,10 @@ async def board(shot: Still) -> None:
 
 
 async def drag(shot: Still) -> None:
-    """From the press of the button to the arrival."""
-    for step, at in enumerate(drag_path(shot.app, "web1", "charlie", DRAG_STEPS)):
-        shot.app.post_message(mouse_event(MouseMove if step else MouseDown, at))
-        if step:
-            await shot.until(lambda: "LIVE" in shot.text() and "asking" not in shot.text())
-        await shot.film(1.5 if step in (0, DRAG_STEPS) else 0.12)
+    """A move that would reboot its guest is put back. Another one is followed to its arrival."""
+    await shot.carry("legacy-erp", "bravo", "REBOOT", "a guest stops")
+    await shot.pilot.press("escape")
+    at = await shot.carry("web1", "charlie", "LIVE", "takes")
     shot.app.post_message(mouse_event(MouseUp, at))
     await shot.until(lambda: bool(shot.app.screen.query("#confirm:focus")))
     await shot.film(3)
@@ -197,7 +211,7 @@ async def make(png: Path | None) -> None:
         async with still(picture) as shot:
             await picture.scene(shot)
             await shot.film(1)
-        svg = animate(shot.frames, DRAG_STEPS) if shot.frames[1:] else shot.frames[0][0]
+        svg = animate(shot.frames, shot.poster) if shot.frames[1:] else shot.frames[0][0]
         (HERE / f"{name}.svg").write_text(svg)
         print(f"{name}.svg")
         if png is not None:

@@ -42,7 +42,9 @@ def drag_path(app: VmferryApp, vm: str, node: str, steps: int) -> Iterator[Offse
     for step in range(steps + 1):
         viewport = board.viewport
         head = viewport.place(viewport.scene.index(node) or 0, None)
-        end = board.content_region.offset + Offset(head.x + head.width // 2, head.bottom - 1)
+        end = board.content_region.offset + Offset(head.x + 3, head.bottom - 1)
+        if len(viewport.layout.bands) == 1:  # straight across, below the verdicts
+            end = Offset(end.x, start.y)
         yield start.blend(end, step / steps)
 
 
