@@ -15,13 +15,13 @@ from backends.aio.threads import run_in_thread
 from backends.analysis.fencing import why_unfenced
 from backends.audit import boot
 from backends.audit.replicas import judge_replicas, replica_probes
-from backends.audit.storage import Disks, describe_fault
+from backends.audit.storage import Disks, describe_fault, find_silent_replicas
 from backends.audit.survey import Survey, find_late, survey_nodes
 from backends.backend import Backend
 from backends.doctor.probes import PROCESSES
 from backends.model.audit import Loss, Shutdown
 from backends.model.cluster import Cluster
-from backends.model.findings import NO_ANSWER, Code, ProbeResult, Report, State
+from backends.model.findings import NO_ANSWER, ProbeResult, Report, State
 from backends.model.reboot import Problem
 from backends.model.replace import replace
 from backends.pacemaker.config.resolver import ResolvedConfig
@@ -96,7 +96,7 @@ def _judge(
         ),
         waits=(
             *(each.text for each in (*stale, *served) if each.passes),
-            *_find_silent_replicas(node, report),
+            *(describe_fault(each) for each in find_silent_replicas(report) if each.node != node),
             *survey.late,
             *own.late,
         ),
@@ -119,13 +119,6 @@ def _find_last_replicas(cluster: Cluster, node: str, report: Report) -> Iterator
         if reasons and all(why or not disks.may_be_on(vm, place) for place, why in found.items()):
             text = f"without {node}, {vm.id} has no good disk ({reasons[0].text})"
             yield Problem(vm.id, text, any(each.passes for each in reasons))
-
-
-def _find_silent_replicas(node: str, report: Report) -> Iterator[str]:
-    """The DRBD devices on other nodes whose state is not known."""
-    for each in report.unchecked.findings:
-        if each.code is Code.REPLICA_SILENT and each.node not in (node, *report.restricted_nodes):
-            yield describe_fault(each)
 
 
 def _find_boot_faults(node: str, report: Report) -> Iterator[str]:

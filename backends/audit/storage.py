@@ -9,9 +9,21 @@ from backends.model.cluster import VM, Cluster
 from backends.model.findings import Code, Finding, Report, State
 from backends.model.replace import replace
 from backends.model.replicas import ReplicaSet, Shortage
+from backends.model.text import all_of
 
 _ACCESS = frozenset({Code.ISCSI, Code.SECRETS})
 """Faults that keep a guest from starting, not only from migrating."""
+_LACKS = frozenset(
+    {
+        Code.CONFIG_MISSING,
+        Code.DEVICE_MISSING,
+        Code.DISK_MISSING,
+        Code.GROUP_MISSING,
+        Code.ADDRESS_MISSING,
+        Code.PORT_TAKEN,
+    }
+)
+"""The same, but Pacemaker tries another node after such a start."""
 
 
 class Disks:
@@ -55,22 +67,49 @@ def describe_fault(fault: Finding) -> str:
     return f"{fault.check}{f' on {fault.node}' if fault.node else ''}: {fault.seen}"
 
 
+def find_silent_replicas(report: Report) -> Iterator[Finding]:
+    """The DRBD devices whose state is not known, though this login can ask for it."""
+    for each in report.unchecked.findings:
+        if each.code is Code.REPLICA_SILENT and each.node not in report.restricted_nodes:
+            yield each
+
+
 def with_storage(cluster: Cluster, audit: Audit, report: Report | None) -> Audit:
-    """The audit with the VMs that would find stale data on their node, or none."""
-    if report is None or not (disks := Disks(report)):
+    """The audit with the VMs that would find stale data on their node, or could start on none."""
+    if report is None:
         return audit
-    return replace(audit, reports=tuple(_judge(cluster, each, disks) for each in audit.reports))
+    if silent := sorted({each.node or "" for each in find_silent_replicas(report)}):
+        caveat = f"DRBD on {all_of(silent)} has not said whether its replicas are up to date"
+        audit = replace(audit, caveats=(*audit.caveats, caveat))
+    disks, lacks = Disks(report), Report(tuple(filter(_stops_start, report.findings)))
+    if not (disks or lacks.findings):
+        return audit
+    reports = (_judge(cluster, each, disks, lacks) for each in audit.reports)
+    return replace(audit, reports=tuple(reports))
 
 
-def _judge(cluster: Cluster, report: LossReport, disks: Disks) -> LossReport:
+def _stops_start(finding: Finding) -> bool:
+    return finding.code in _LACKS and finding.hinders and not finding.live_only
+
+
+def _judge(cluster: Cluster, report: LossReport, disks: Disks, lacks: Report) -> LossReport:
     fates = {each.vm: each for each in report.vms}
+    fates |= {each.vm: each for each in _without_host(cluster, report, lacks)}
     fates |= {each.vm: each for each in _without_disks(cluster, report, disks)}
     return replace(report, vms=tuple(fates.values()))
 
 
+def _without_host(cluster: Cluster, report: LossReport, lacks: Report) -> Iterator[VMFate]:
+    hosts = {node.name for node in cluster.nodes if node.can_host} - {*report.loss.nodes}
+    for each in report.vms:
+        faults = {fault.node: fault for fault in lacks.affecting(each.vm)}
+        if each.fate is Fate.STARTED and each.target in faults and hosts <= faults.keys():
+            yield VMFate(each.vm, each.node, Fate.LOST, reason=describe_fault(faults[each.target]))
+
+
 def _without_disks(cluster: Cluster, report: LossReport, disks: Disks) -> Iterator[VMFate]:
     targets, lost = {each.vm: each.target for each in report.vms}, report.loss.nodes
-    for vm in cluster.vms:
+    for vm in cluster.vms if disks else ():
         node = targets.get(vm.id, vm.node)
         if vm.node and node and node not in lost and (shortage := disks.shortage(vm, node, lost)):
             fate = Fate.LOST if vm.node in lost else Fate.STOPPED

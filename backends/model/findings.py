@@ -76,6 +76,7 @@ class Code(StrEnum):
     MIGRATION_TIMEOUT = "migration-timeout"
     LEFTOVERS = "leftovers"
     CONFINED = "confined"
+    CONFIG_MISSING = "config-missing"
     ADDRESS_MISSING = "address-missing"
     PORT_TAKEN = "port-taken"
     DEVICE_MISSING = "device-missing"

@@ -68,8 +68,9 @@ class ReplicaSet(Struct, frozen=True):
             own = "is not up to date" if self.replicas[0].has_disk else "has no disk"
             holders = [str(each) for each in self.replicas[1:] if each.current and each.is_reached]
             source = f"only {all_of(holders)} has the data" if holders else "reaches no current one"
-            early = "; a standby already stops DRBD" if in_order and self.is_managed else ""
-            return Shortage(f"{where} {own}, and {source}{early}", passes)
+            if in_order and self.is_managed:
+                source += ", where Pacemaker stops DRBD as soon as the standby begins"
+            return Shortage(f"{where} {own}, and {source}", passes)
         if not self._has_quorum(others if in_order and self.is_managed else self.replicas, left):
             absent = [str(each) for each in others if not each.is_reached]
             why = f", since it does not reach {all_of(absent)}" if absent else ""

@@ -423,11 +423,11 @@ def _of_copies(cluster: Cluster, forecasts: Mapping[str, Forecast]) -> Iterator[
 
 def _of_report(report: Report | None, faulty: frozenset[str]) -> Iterator[Problem]:
     """What the doctor found wrong, for each VM concerned. Its warnings appear only in its
-    own view, and so does what follows from the fault of a `faulty` node."""
+    own view, and so does what follows from another error, or the fault of a `faulty` node."""
     for finding in report.findings if report is not None else ():
         if finding.code in (Code.QUORUM, Code.WHEREABOUTS):
             continue  # the cluster state has it too, and is newer
-        if finding.state is State.WRONG and not finding.involves(faulty):
+        if finding.state is State.WRONG and not (finding.cause or finding.involves(faulty)):
             where = f" on {finding.node}" if finding.node else ""
             whose = f"{finding.vm}: " if finding.vm else ""
             what = f"{finding.check}{where}"

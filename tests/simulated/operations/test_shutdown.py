@@ -356,6 +356,24 @@ async def test_the_power_of_the_only_disk_is_not_cut(backend: SmallCluster) -> N
         await plan_fence_test(backend, "bravo")
 
 
+async def test_a_replica_that_does_not_answer_is_not_taken_for_good(backend: SmallCluster) -> None:
+    with_one_disk(backend, next(backend.world.state.on("alpha")).id, "alpha", "UpToDate")
+    assert summary(await audit(backend, report=await examine(backend)), 0) == "can lose any node"
+    backend.world.state.hosts["bravo"].tells["storage drbd proc"] = "?"
+    report = await examine(backend)
+    assert "DRBD on bravo has not said" in summary(await audit(backend, report=report), 0)
+    assert (await judge_shutdowns(backend, ["alpha"], report))["alpha"].waits
+
+
+@pytest.mark.parametrize(("nodes", "survived"), [(2, False), (3, True)])
+async def test_a_vm_that_can_start_on_no_other_node_does_not_come_back(nodes, survived) -> None:
+    async with living(SmallCluster(nodes)) as backend:
+        backend.world.state.hosts["bravo"].tells["config files"] = "12  /another.xml\n"
+        without_alpha = (await audit(backend, report=await examine(backend))).reports[0]
+        assert without_alpha.is_survived is survived
+        assert all("is missing" in each.reason for each in without_alpha.down)
+
+
 async def test_what_no_boot_brings_back_is_in_the_plan(backend: SmallCluster) -> None:
     backend.answers["units at boot"] = ProbeResult(0, "pacemaker enabled\nsanlock disabled\n")
     backend.answers["mounts at boot"] = ProbeResult(0, "manual ocfs2 /srv/a\nmanual nfs /home\n")

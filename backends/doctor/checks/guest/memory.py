@@ -182,7 +182,7 @@ def _judge_loss(
             "loss of the node",
             State.WARNING,
             f"without {lost} there is no room for {', '.join(left_over)}",
-            "they are not started until there is room; nor can the node be evacuated",
+            "they stay down, or are started on a full node; nor can the node be evacuated",
             lost,
             fixes=(Fix(("more memory, or fewer or smaller VMs",)),),
             concerns=tuple(left_over),

@@ -18,7 +18,7 @@ from backends.doctor.checks.storage import providers
 from backends.doctor.checks.storage.paths import PathInfo
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import unanswered
-from backends.model.findings import Effect, Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.findings import Code, Effect, Finding, Fix, MigrationPath, Probe, State, Topic
 from backends.model.replace import replace
 
 _CHECK = "config file"
@@ -152,6 +152,7 @@ def _bad(vm: str, node: str, file: str, missing: bool, source: str | None) -> Fi
             vm,
             copy,
             effect=Effect.ARRIVING_FAILS,
+            code=Code.CONFIG_MISSING,
         )
     return Finding(
         Topic.RESOURCE,

@@ -41,7 +41,7 @@ class Storage(Struct, frozen=True):
     places: Mapping[str, Mapping[str, PathInfo]] = field(default_factory=dict)
     same_groups: frozenset[str] = frozenset()
     following: frozenset[str] = frozenset()
-    """The paths of VMs that move cold, which Pacemaker provides on one node at a time."""
+    """The paths that Pacemaker provides on one node at a time."""
 
     def where(self, path: str, hosts: Iterable[str]) -> dict[str, PathInfo]:
         """What a path is on each of these nodes, where that is known."""

@@ -67,8 +67,8 @@ def _survey(context: CheckContext) -> Storage:
     )
     following = frozenset(
         place.path
-        for vm, resource in context.vms
-        for place in (storage.paths_of(vm) if resource.allow_migrate is False else ())
+        for vm, _ in context.vms
+        for place in storage.paths_of(vm)
         if any(each.on_one_node for each in providers.layers(context, vm.node or "", place))
     )
     return replace(storage, following=following)
