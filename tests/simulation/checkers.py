@@ -22,7 +22,8 @@ _KEEPS_RUNNING = re.compile(r"^(\w+)\b[^;]*; its guest (?:keeps running|was not 
 def of_write(trial: Trial, process: Process, before: set[str], after: set[str]) -> Iterator[str]:
     """After a command has changed the configuration."""
     state = trial.state
-    is_rescue = any("name=maintenance" in each for each in (before | after) - trial.theirs)
+    holds = any("name=maintenance" in each for each in (before | after) - trial.theirs)
+    is_rescue = holds and trial.witness.has_seen_trouble
     for guest in copying(state) if not is_rescue else ():
         if state.now - guest.activity.since > BLIND_S and guest.id not in _consented(process):
             yield f"{process} changed the configuration during the copy of {guest.id}"

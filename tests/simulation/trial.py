@@ -288,12 +288,12 @@ class Trial:
             raise asyncio.CancelledError
         before = settings(self.state)
         yield
+        self._look()
         if (after := settings(self.state)) != before:
             self.changed_by[process] ^= before ^ after
             self._complain(checkers.of_write(self, process, before, after))
         if self.state.now <= self._blind_until:
             self.excused |= self.witness.foresee()
-        self._look()
 
     # What disturbances do
 

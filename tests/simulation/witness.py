@@ -38,6 +38,8 @@ class Witness:
         """VMs, and the nodes whose replicas of their disks are behind."""
         self.moved: set[str] = set()
         """The VMs that Pacemaker has begun to move."""
+        self.has_seen_trouble = False
+        """Whether a VM has failed, or was in maintenance during its migration."""
         self._lives = {guest.id: _life(state, guest) for guest in state.guests.values()}
         self._recent: deque[tuple[float, set[tuple[str, str | None]]]] = deque()
 
@@ -51,6 +53,8 @@ class Witness:
                 self.harms.setdefault(Harm(guest.id, "ran on stale data"), state.now)
             if guest.activity and guest.activity.kind is ActionKind.MIGRATE:
                 self.moved.add(guest.id)
+            is_guarded = guest.maintenance and guest.activity is not None
+            self.has_seen_trouble |= guest.failed or is_guarded
             if len(guest.found_on) > 1:
                 self.harms.setdefault(Harm(guest.id, "ran twice"), state.now)
         if state.unsettled:
