@@ -109,7 +109,7 @@ def _may_find_other_data(report: Report, vm: str) -> bool:
     devices = report.devices.get(vm)
     if devices is None or any((disk.source or "").startswith("/dev/") for disk in devices.disks):
         return True
-    return any(finding.check == "drbd" for finding in report.affecting(vm))
+    return any(each.code and each.code.is_of_drbd for each in report.affecting(vm))
 
 
 def _is_news(finding: Finding) -> bool:

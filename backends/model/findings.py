@@ -88,6 +88,7 @@ class Code(StrEnum):
     DISK_DIFFERS = "disk-differs"
     GROUP_MISSING = "group-missing"
     ISCSI = "iscsi"
+    DRBD = "drbd"
     REPLICA_SILENT = "replica-silent"
     REPLICA_UNUSABLE = "replica-unusable"
     REPLICA_BEHIND = "replica-behind"
@@ -95,6 +96,10 @@ class Code(StrEnum):
     REPLICA_LOST = "replica-lost"
     REPLICA_QUORUM = "replica-quorum"
     SPLIT_BRAIN = "split-brain"
+
+    @property
+    def is_of_drbd(self) -> bool:
+        return self in (Code.DRBD, Code.SPLIT_BRAIN) or self.name.startswith("REPLICA_")
 
 
 class Family(StrEnum):

@@ -82,7 +82,8 @@ def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
                 seen = f"/dev/drbd{minor} ({vms}): DRBD there did not report its state"
                 silent = _finding(State.UNKNOWN, seen, "", code=Code.REPLICA_SILENT)
                 findings.append(replace(silent, node=node, doubt=Doubt.NO_ANSWER))
-        yield from (replace(finding, concerns=use.vms) for finding in findings)
+        for finding in findings:
+            yield replace(finding, concerns=use.vms, code=finding.code or Code.DRBD)
 
 
 def replica_sets(context: CheckContext, storage: Storage) -> tuple[ReplicaSet, ...]:
