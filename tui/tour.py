@@ -14,6 +14,8 @@ from tui.app import VmferryApp
 
 _VM, _TARGET, _LOST = "web1", "charlie", "bravo"
 _GROUP = "tour"
+_GRIP = 10
+"""Cells into the card: there the pointer does not hide its name."""
 
 
 class Caption(Static):
@@ -39,10 +41,11 @@ def drag_path(app: VmferryApp, vm: str, node: str, steps: int) -> Iterator[Offse
     board.select(vm)
     start = board.cursor_at
     assert start is not None, "the board has not been laid out"
+    start += Offset(_GRIP, 0)
     for step in range(steps + 1):
         viewport = board.viewport
         head = viewport.place(viewport.scene.index(node) or 0, None)
-        end = board.content_region.offset + Offset(head.x + 3, head.bottom - 1)
+        end = board.content_region.offset + Offset(head.x + 3 + _GRIP, head.bottom - 1)
         if len(viewport.layout.bands) == 1:  # straight across, below the verdicts
             end = Offset(end.x, start.y)
         yield start.blend(end, step / steps)
