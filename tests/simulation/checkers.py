@@ -25,7 +25,9 @@ def of_write(trial: Trial, process: Process, before: set[str], after: set[str]) 
     holds = any("name=maintenance" in each for each in (before | after) - trial.theirs)
     is_rescue = holds and trial.witness.has_seen_trouble
     for guest in copying(state) if not is_rescue else ():
-        if state.now - guest.activity.since > BLIND_S and guest.id not in _consented(process):
+        is_doomed = not state.hosts[guest.activity.target].alive
+        is_known = state.now - guest.activity.since > BLIND_S
+        if is_known and not is_doomed and guest.id not in _consented(process):
             yield f"{process} changed the configuration during the copy of {guest.id}"
     ids = {_id(each) for each in after}
     for each in sorted(before & trial.theirs - after):

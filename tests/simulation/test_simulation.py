@@ -12,7 +12,7 @@ from backends.model.replace import replace
 from simulation.clusters import by_hand, split_replicas
 from simulation.disturbances import DISTURBANCES, Disturbance
 from simulation.operations import OPERATIONS
-from simulation.search import seeded
+from simulation.search import seeded, singles
 from simulation.trial import Case, Trial, run
 from support.paths import ROOT
 
@@ -22,6 +22,25 @@ def test_undisturbed_each_operation_does_what_it_promises(operation: str) -> Non
     result = run(Case(0, operation))
     assert (result.code, result.complaints) == (0, []), "\n".join(result.trace)
     assert result.possible
+
+
+QUICK = {
+    "migrate": (
+        *("killed", "guest-off", "source-dies", "target-silent", "replica-stale"),
+        *("hand-overtakes", "vmferry-aborts-it", "vmferry-moves-other"),
+    ),
+    "evacuate": ("replica-lures",),
+}
+"""`make test-simulation` has all the others."""
+
+
+@pytest.mark.parametrize(
+    ("operation", "disturbance"), [(name, each) for name in QUICK for each in QUICK[name]]
+)
+def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> None:
+    cases = [case for case in singles(operation) if disturbance in dict(case.strikes)]
+    assert cases
+    assert not {str(case): said for case in cases if (said := run(case).complaints)}
 
 
 def test_each_disturbance_has_its_moments() -> None:
