@@ -14,8 +14,6 @@ from itertools import chain, repeat
 from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
-from msgspec import Struct
-
 from backends.aio.latest import Latest
 from backends.aio.limits import stretch
 from backends.analysis.moves.risks import also_stopped, possible_failures
@@ -34,8 +32,11 @@ from backends.model.plan import (
     Verdict,
     drop_pending,
 )
+from backends.model.record import Life
 from backends.model.replace import replace
 from backends.pacemaker.agents import KNOWN, Agents
+from backends.writer import CommandResult as CommandResult
+from backends.writer import Writer
 
 if TYPE_CHECKING:
     from backends.model.audit import Loss, PlannedMoves
@@ -50,34 +51,6 @@ _NOT_KNOWN = "not known which other guests would be stopped if a migration faile
 _FIRST_ASKED = (2, 4, 8)
 """The number of nodes in the first question of `predict_each`, in the second, and in all others."""
 LATE_WITHIN_S = 120.0
-
-
-class CommandResult(Struct, frozen=True):
-    """How a command ended. `exit_status` is `None` if the connection was lost, which is a
-    failure."""
-
-    exit_status: int | None
-    stdout: bytes = b""
-    stderr: bytes = b""
-
-
-class Writer(ABC):
-    """Sends commands that change the cluster."""
-
-    @abstractmethod
-    async def send(self, command: Command) -> CommandResult:
-        """Carry out one confirmed command.
-
-        Raises `CommandFailed`, `NotPermitted`, `Unreachable` or `TimedOut`.
-        """
-
-    async def require_permission(self, commands: Sequence[Command]) -> str | None:
-        """Ask whether this login may send these commands, without sending them.
-
-        Returns `None` if it may, or why that is not known. Raises `NotPermitted`, which names the
-        missing permission.
-        """
-        return None
 
 
 class Console(ABC):
@@ -97,7 +70,8 @@ class Backend(ABC):
     cluster."""
 
     def __init__(self, *, writer: Writer | None, agents: Agents = KNOWN) -> None:
-        self.writer = writer
+        self.writer: object | None = writer
+        """Its type is hidden, so that only who may import `Writer` can send."""
         self.agents = agents
         self.commands = CommandLog()
         self._states: Latest[Cluster] = Latest()
@@ -120,6 +94,15 @@ class Backend(ABC):
     async def why_no_login(self, node: str) -> str | None:
         """Why this login cannot run commands on the node, however often it tries."""
         return None
+
+    async def require_permission(self, commands: Sequence[Command]) -> str | None:
+        """See `Writer.require_permission`."""
+        writer = self.writer
+        return await writer.require_permission(commands) if isinstance(writer, Writer) else None
+
+    async def show_life(self, run: str, *, is_running: bool) -> None:  # noqa: B027
+        """Tell everybody whether this operation is running, without a change of the CIB. It counts
+        for `ABANDONED_AFTER_S`. Raises what `Writer.send` raises."""
 
     @abstractmethod
     async def open(self) -> None:
@@ -265,14 +248,16 @@ class Backend(ABC):
         with suppress(TimeoutError):
             async with asyncio.timeout(within_s):
                 async for cluster in self.states():
-                    if not any(map(_expected, cluster.nodes)):
+                    is_asking = any(each.life is Life.NOT_ASKED for each in cluster.records)
+                    if not is_asking and not any(map(_expected, cluster.nodes)):
                         return cluster
         reason = f"it has not answered within {within_s:g} s"
         nodes = tuple(_with_reason(node, reason) for node in self.cluster.nodes)
         return replace(self.cluster, nodes=nodes)
 
     async def with_domains(self) -> Cluster:
-        """The state once the names of the VMs' domains were read, or could not be."""
+        """The state once the names of the VMs' domains and the signs of life of other operations
+        were read, or could not be."""
         return self.cluster
 
     async def wait_for_answer(self, *, within_s: float = 10.0) -> Cluster:

@@ -103,14 +103,30 @@ def deliberate_removed_by_any_move(vm: VM, targets: Collection[str]) -> tuple[Co
 def clear_command(vm: VM, target: str | None) -> Command:
     """The command that removes the constraints in `removed_by_move`."""
     if target is None or removed_by_move(vm, target) == removed_by_move(vm, None):
-        return commands.clear(vm.id)
-    return commands.clear_move(vm.id, target)
+        return commands.for_good(commands.clear(vm.id))
+    return commands.for_good(commands.clear_move(vm.id, target))
+
+
+def clearing_own(vm: VM, target: str | None, earlier: Collection[Constraint]) -> list[Command]:
+    """Like `clear_command`, but what somebody else has set since the move stays. `earlier`: what
+    `removed_by_move` was before the move."""
+
+    def is_own(each: Constraint) -> bool:
+        if each.kind is ConstraintKind.PREFER:
+            return (each.node, each.expires) == (target, None)
+        return each in earlier
+
+    own = tuple(filter(is_own, vm.constraints))
+    if own and own == removed_by_move(vm, target):
+        return [clear_command(vm, target)]
+    return [commands.for_good(commands.delete_constraint(each.id)) for each in own]
 
 
 def clearing_all(vm: VM) -> tuple[Command, ...]:
     """The commands that remove every constraint that a move or a ban has left on the VM."""
     left = tuple(commands.delete_constraint(c.id) for c in vm.constraints if c.node_left)
-    return (commands.clear(vm.id), *left) if removed_by_move(vm, None) or not left else left
+    every = (commands.clear(vm.id), *left) if removed_by_move(vm, None) or not left else left
+    return tuple(map(commands.for_good, every))
 
 
 def describe(vm: VM, target: str, *, keep: bool = False) -> Iterator[str]:

@@ -8,19 +8,19 @@ field with a default needs no new format. A change that an older vmferry must no
 
 from __future__ import annotations
 
+from enum import StrEnum
+from typing import Any
+
 import msgspec
 
-from backends.journal.fingerprint import Fingerprint, Recorded
-from backends.model.change import Hold, Step
-from backends.model.cluster import Constraint
-from backends.model.plan import Command
-from backends.model.reboot import RollingReboot
+from backends.journal.fingerprint import Fingerprint
+from backends.journal.intents import KINDS, Intent, UnknownIntent
+from backends.model.change import Hold
+from backends.model.replace import replace
 from backends.model.vm_settings import BlockedOperation
 
 FORMAT = 2
 
-Calls = tuple[tuple[str, str, int, float | None], ...]
-"""A VM's operation history: node, task, call id, and time in epoch seconds."""
 Trip = tuple[str, str | None, str | None]
 """A VM, its node before, and its node afterwards; `None` where it was stopped."""
 
@@ -33,84 +33,28 @@ class Header(msgspec.Struct, frozen=True, tag="journal"):
     """The version that wrote the file."""
 
 
-class Evacuee(msgspec.Struct, frozen=True):
-    """A VM that was on the node when its evacuation began."""
-
-    vm: str
-    target: str | None
-    """Where it was to go; `None` if it was not to be moved."""
-    reboot: bool
-    """Whether the operator confirmed that its guest is stopped."""
-    calls: Calls = ()
-
-
-class Intent(msgspec.Struct, frozen=True, tag="intent"):
-    """What a workflow is to do: enough to finish it without the process that began it."""
-
-    kind: str
-    cluster: str | None
-    vm: str
-    source: str | None
-    target: str | None
-    reboot: bool
-    at: float
-    calls: Calls = ()
-    """The VM's operation history when the workflow began."""
-    maintenance: str | None = None
-    """The VM's own maintenance attribute when the workflow began. It is restored at the end."""
-    confirmed: tuple[str, ...] = ()
-    """The VMs whose guests may be stopped by a move or after it, as the operator confirmed."""
-    keep: bool = False
-    """Whether a move leaves its constraint. The evacuation that it is part of removes it."""
-    way: str | None = None
-    """Of an evacuation: by standby or VM by VM. Its `source` is the node, and its `vm` is empty.
-    The guards that it sets have the same `way`. Of a fix: when it is applied."""
-    evacuees: tuple[Evacuee, ...] = ()
-    commands: tuple[Command, ...] = ()
-    """Of a fix: all commands that are to be sent."""
-    steps: tuple[Step, ...] = ()
-    """Of a change, such as a restart: its commands, and what proves each of them."""
-    undo: tuple[Step, ...] = ()
-    """Of a change: what takes it back."""
-    undoes: float | None = None
-    """Of a change or a move that takes back an earlier action: its `queued_at`, or its `at`."""
-    undo_until: float | None = None
-    """When the constraint that `undo` sets again expires."""
-    removed: tuple[Constraint, ...] = ()
-    """Of a move: the earlier bans and preferences of its VM, which are removed with its own."""
-    queued_at: float | None = None
-    """Of a move: the same for all that were confirmed together."""
-    fingerprint: Fingerprint | None = None
-    """Of the cluster when the workflow began; `None` in format 1."""
-    rolling_reboot: RollingReboot | None = None
-
-    @property
-    def consented(self) -> tuple[str, ...]:
-        """All guests whose stop the operator has confirmed."""
-        own = self.confirmed or ((self.vm,) if self.reboot and self.vm else ())
-        return (*own, *(each.vm for each in self.evacuees if each.reboot))
-
-    @property
-    def recorded(self) -> tuple[Recorded, ...]:
-        """The complete operation histories of the VMs concerned, when the workflow began."""
-        histories = ((self.vm, self.calls), *((each.vm, each.calls) for each in self.evacuees))
-        return tuple((vm, *call) for vm, calls in histories for call in calls)
-
-
 class Note(msgspec.Struct, frozen=True, tag="note"):
-    """What is about to be done, or what was seen."""
+    """What is about to be done, or what was seen. `text` is only for people."""
 
     at: float
     stage: str
     text: str
     command: str | None = None
     node: str | None = None
+    edits: tuple[str, ...] = ()
+    """The commands of which a conditional write was made."""
+    boot_id: str | None = None
+    """Of the node, before its reboot."""
+    pause: str | None = None
+    """The `Pause` that a rolling reboot has made."""
+    was_restarted: bool = False
+    """Whether the guest had been restarted before its rescue began."""
     places: tuple[tuple[str, str], ...] = ()
     """VMs, and the nodes where they were."""
     accepted: tuple[str, ...] = ()
     """The problems that the operator has accepted, as `Problem.key`."""
     blocked: tuple[BlockedOperation, ...] = ()
-    """The operations that have `on-fail=block` until the end of a rolling reboot."""
+    """Of earlier versions: the operations that have `on-fail=block` or tuning until the end."""
     trips: tuple[Trip, ...] = ()
     """The VMs that a change has moved, stopped or started."""
     fingerprint: Fingerprint | None = None
@@ -119,15 +63,34 @@ class Note(msgspec.Struct, frozen=True, tag="note"):
     """The resources that a rescue puts into maintenance besides its VM."""
 
 
+class End(StrEnum):
+    """What is left of an operation that has ended."""
+
+    DONE = "done"
+    """Its commands have had an effect, whether or not all went well."""
+    NOT_MOVED = "not moved"
+    REJECTED = "rejected"
+    """The cluster has refused its last command."""
+
+
 class Closed(msgspec.Struct, frozen=True, tag="closed"):
     at: float
     outcome: str
+    """Only for people."""
+    end: End | None = None
+    """`None` on disk before there was this field."""
 
 
 Entry = Intent | Note | Closed
+_OF_EVERY_INTENT = {"type": "intent", "vm": "", "source": None, "target": None, "reboot": False}
+"""Earlier versions need these fields."""
 
-encode = msgspec.json.Encoder().encode
-_decode = msgspec.json.Decoder(Header | Entry).decode
+
+def encode(entry: Header | Entry) -> bytes:
+    is_intent = isinstance(entry, Intent)
+    return msgspec.json.encode(
+        _OF_EVERY_INTENT | msgspec.to_builtins(entry) if is_intent else entry
+    )
 
 
 class Contents(msgspec.Struct, frozen=True):
@@ -175,6 +138,26 @@ def read(data: bytes) -> Contents:
 def _read_line(line: bytes) -> Header | Entry | str:
     """The parsed line, or why it cannot be parsed."""
     try:
-        return _decode(line)
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        fields = msgspec.json.decode(line, type=dict[str, Any])
+        if fields.get("type") == "intent":
+            return msgspec.convert(fields, KINDS.get(str(fields.get("kind")), UnknownIntent))
+        return _upgrade(msgspec.convert(fields, Header | Note | Closed))
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         return str(error)
+
+
+def _upgrade(line: Header | Note | Closed) -> Header | Note | Closed:
+    """Fill in the fields for which earlier versions had only their texts."""
+    match line:
+        case Note(stage="rebooting", boot_id=None):
+            return replace(line, boot_id=line.text)
+        case Note(stage="paused", pause=None):
+            return replace(line, pause=line.text)
+        case Note(text="it had been restarted before it was guarded"):
+            return replace(line, was_restarted=True)
+        case Closed(end=None, outcome="refused by the cluster"):
+            return replace(line, end=End.REJECTED)
+        case Closed(end=None):
+            has_stayed = line.outcome.startswith(("not sent", "failed", "called off"))
+            return replace(line, end=End.NOT_MOVED if has_stayed else End.DONE)
+    return line

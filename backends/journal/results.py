@@ -39,7 +39,7 @@ class MigrationResults:
                 draft.unlink(missing_ok=True)
 
     def _read_all(self) -> dict[str, list[MigrationResult]]:
-        with suppress(OSError, ValueError, msgspec.DecodeError):
+        with suppress(OSError, ValueError, RecursionError, msgspec.DecodeError):
             data = self._file.read_bytes()
             return msgspec.json.decode(data, type=dict[str, list[MigrationResult]])
         return {}

@@ -19,29 +19,20 @@ from contextlib import suppress
 from functools import cache
 from itertools import chain
 from pathlib import Path
-from typing import Self
+from typing import Any, Self
 
 import msgspec
 import platformdirs
 
 from backends.journal.fingerprint import Fingerprint, fingerprint, is_same_cluster
-from backends.journal.format import (
-    Closed,
-    Contents,
-    Entry,
-    Evacuee,
-    Header,
-    Intent,
-    Note,
-    encode,
-    read,
-)
+from backends.journal.format import Closed, Contents, End, Entry, Header, Note, encode, read
+from backends.journal.intents import Intent, MoveIntent
 from backends.journal.last_viewed import LastViewed
 from backends.journal.results import MigrationResults
 from backends.model.cluster import Cluster, ConstraintKind
 from backends.model.errors import BadConfiguration
 
-__all__ = ["Closed", "Evacuee", "Intent", "Journal", "JournalEntry", "NotResumable", "Note"]
+__all__ = ["Closed", "Intent", "Journal", "JournalEntry", "NotResumable", "Note"]
 
 KEEP_CLOSED = 200
 _NO_LOCKS = frozenset({errno.ENOLCK, errno.EOPNOTSUPP, errno.ENOSYS})
@@ -82,19 +73,21 @@ class JournalEntry:
     def lines(self) -> tuple[Entry, ...]:
         return tuple(self._entries)
 
-    def note(
-        self, stage: str, text: str, *, command: str | None = None, node: str | None = None
-    ) -> None:
-        """Append one line and wait until it is on disk. Raises `BadConfiguration`."""
-        self.write(Note(time.time(), stage, text, command, node))
+    @property
+    def notes(self) -> list[Note]:
+        return [line for line in self._entries if isinstance(line, Note)]
 
-    def close(self, outcome: str) -> None:
+    def note(self, stage: str, text: str, **fields: Any) -> None:
+        """Append a `Note`, and wait until it is on disk. Raises `BadConfiguration`."""
+        self.write(Note(time.time(), stage, text, **fields))
+
+    def close(self, outcome: str, end: End = End.DONE) -> None:
         """Record that the workflow has ended.
 
         If this cannot be written, the next start finds the workflow, with nothing left to do.
         """
         try:
-            self.write(Closed(time.time(), outcome))
+            self.write(Closed(time.time(), outcome, end))
             _archive(self.path)
         except (BadConfiguration, OSError) as error:
             logging.warning("%s stays open: %s", self.path, error)
@@ -196,7 +189,7 @@ class Journal:
 
     def running_elsewhere(self, cluster: Cluster, vm: str) -> Intent | None:
         """The workflow that another vmferry is running for this VM, if any."""
-        return next((intent for intent in self.running(cluster) if intent.vm == vm), None)
+        return next((intent for intent in self.running(cluster) if intent.resource == vm), None)
 
     def running(self, cluster: Cluster) -> Iterator[Intent]:
         """The workflows on this cluster that any vmferry is running."""
@@ -401,7 +394,6 @@ def constraint_times(journal: Journal, cluster: Cluster) -> dict[str, float]:
     for intent in chain(
         journal.finished(cluster), (each for _, each in journal.unfinished(cluster))
     ):
-        name = left.get((intent.vm, intent.target))
-        if name is not None and intent.kind == "move":
+        if isinstance(intent, MoveIntent) and (name := left.get((intent.vm, intent.target))):
             found[name] = max(intent.at, found.get(name, 0.0))
     return found

@@ -78,14 +78,12 @@ class Hold(Struct, frozen=True):
     migration: tuple[str, str | None] | None = None
     """Source and target, if it is a VM that is migrating."""
 
-    @property
-    def begin(self) -> Command:
-        command = commands.set_maintenance(self.resource)
-        return Command(command.argv, f"{command.purpose}, so that the probe does not disturb it")
+    def begin(self, cause: str) -> Command:
+        return commands.hold(self.resource, cause, ", so that the probe does not disturb it")
 
     @property
     def end(self) -> Command:
-        return commands.restore_maintenance(self.resource, self.before)
+        return commands.release(self.resource, self.before)
 
 
 class Change(Struct, frozen=True):

@@ -15,6 +15,7 @@ from functools import cached_property
 import msgspec
 from msgspec import Struct
 
+from backends.model.record import Record
 from backends.model.resources import FailCount, Resource
 from backends.model.timeline import HistoryPosition
 from backends.model.vm_settings import VMSettings
@@ -388,6 +389,8 @@ class Cluster:
     failures: tuple[Failure, ...] = ()
     fail_counts: tuple[FailCount, ...] = ()
     fencing: tuple[Fencing, ...] = ()
+    records: tuple[Record, ...] = ()
+    """What operations of vmferry have set for a while."""
     stale: tuple[StaleSource, ...] = ()
     history_position: HistoryPosition | None = None
     """Where in the history a past state is; `None` for the present."""

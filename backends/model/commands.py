@@ -1,7 +1,8 @@
 """The commands that change a cluster, argument by argument. They work on every distribution.
 
 Sources: crm_resource(8) and crm_standby(8) of Pacemaker 2.1, virsh(1) of libvirt 9. The operator
-sees each command exactly as it is here before it is sent.
+sees each command before it is sent. Those that are marked as an `Edit` say what a part of a
+conditional write does: `cib/editor.py` makes the command of it.
 """
 
 from __future__ import annotations
@@ -9,8 +10,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from backends.model.cluster import Constraint, ConstraintKind
-from backends.model.plan import Command
+from backends.model.plan import Command, Edit
 from backends.model.quoting import escaped
+from backends.model.replace import replace
 from backends.model.vm_settings import Options
 
 MAINTENANCE = "maintenance"
@@ -29,12 +31,31 @@ SET_OPERATION = ("cibadmin", "--modify", "--allow-create", "--scope", "resources
 LIBVIRT_URI = "qemu:///system"
 """Without it, virsh of a login other than root asks that user's own daemon."""
 VIRSH = ("virsh", "-c", LIBVIRT_URI)
+PATCH = ("cibadmin", "--patch", "--xml-text")
 _WHICH = frozenset({"id", "name", "interval"})
 
 
+def patch(text: str, purpose: str) -> Command:
+    """Several changes in one write, which is refused if the configuration has changed."""
+    return Command((*PATCH, text), purpose)
+
+
+def is_patch(command: Command) -> bool:
+    return command.argv[:-1] == PATCH
+
+
+def for_good(command: Command) -> Command:
+    """As an edit that stays."""
+    return replace(command, edit=Edit())
+
+
+def for_now(command: Command, cause: str | None = None) -> Command:
+    """As an edit that holds for the time of the operation."""
+    return replace(command, edit=Edit(lasts=False, cause=cause))
+
+
 def move(vm: str, node: str) -> Command:
-    """Prefer `node` with INFINITY. This writes the CIB three times; the last write starts the
-    migration."""
+    """Prefer `node` with INFINITY, and lift a ban on it."""
     return Command(
         ("crm_resource", "--move", "--resource", vm, "--node", node),
         f"tell Pacemaker to run {vm} on {node}",
@@ -58,11 +79,10 @@ def move_together(places: Mapping[str, str]) -> Command:
     return Command((*SET_CONSTRAINTS, text), f"tell Pacemaker to run {told}")
 
 
-def moves(places: Mapping[str, str]) -> Command:
-    """`move` for one VM, `move_together` for several."""
-    if len(places) == 1:
-        return move(*next(iter(places.items())))
-    return move_together(places)
+def moves(places: Mapping[str, str], *, keep: bool = False) -> Command:
+    """The edit that moves these VMs. `keep`: the constraints stay afterwards."""
+    command = move(*next(iter(places.items()))) if len(places) == 1 else move_together(places)
+    return for_good(command) if keep else for_now(command)
 
 
 def clear_node_history(vm: str, node: str) -> Command:
@@ -217,6 +237,17 @@ def restore_maintenance(vm: str, before: str | None) -> Command:
     return Command(command.argv, f"take {vm} out of maintenance mode")
 
 
+def hold(resource: str, cause: str, why: str = "") -> Command:
+    """Put a resource into maintenance for a while, for the sake of `cause`."""
+    command = set_maintenance(resource)
+    return for_now(replace(command, purpose=f"{command.purpose}{why}"), cause)
+
+
+def release(resource: str, before: str | None) -> Command:
+    """End a `hold`."""
+    return for_good(restore_maintenance(resource, before))
+
+
 def set_node_maintenance(node: str) -> Command:
     """Pacemaker no longer starts, stops, moves or monitors anything on the node."""
     words = ("--node", node, "--name", MAINTENANCE, "--update", "true")
@@ -316,32 +347,7 @@ def override_migration(
     changed += _operation((*migrate_from, *on_fail)) if migrate_from else ""
     text = f'<primitive id="{escaped(vm)}"><operations>{changed}</operations></primitive>'
     values = ", ".join(map("=".join, (*on_fail, *timeout, *parameters.items())))
-    return Command((*SET_OPERATION, text), f"set {values} for this migration of {vm}")
-
-
-def replace_operation(vm: str, operation: str) -> Command:
-    """Give an operation exactly these options, because `--modify` cannot remove one. `operation`:
-    its whole element.
-
-    Without the scope, old releases of Pacemaker elect the DC again after each replacement.
-    """
-    words = ("cibadmin", "--replace", "--scope", "resources", "--xml-text", operation)
-    return Command(words, _RESTORE.format(vm))
-
-
-def delete_operation(vm: str, op_id: str) -> Command:
-    """Let the VM have the operation of its template again, or none."""
-    text = f'<op id="{escaped(op_id)}"/>'
-    return Command(("cibadmin", "--delete", "--xml-text", text), _RESTORE.format(vm))
-
-
-def delete_operations(vm: str) -> Command:
-    """Remove all operations of the VM itself, with the element that contains them."""
-    path = f'//primitive[@id="{vm}"]/operations'
-    return Command(("cibadmin", "--delete", "--xpath", path), _RESTORE.format(vm))
-
-
-_RESTORE = "restore the migration settings of {0}"
+    return for_now(Command((*SET_OPERATION, text), f"set {values} for this migration of {vm}"))
 
 
 def _operation(options: Options, content: str = "") -> str:

@@ -15,6 +15,7 @@
     ├── ClusterStopped      Pacemaker is installed there but does not run
     ├── BadAnswer           an answer that cannot be parsed, is damaged or too long
     ├── CommandFailed       a command ended with an error
+    │   └── Outdated            a conditional write came too late, and changed nothing
     ├── Unknown             no such VM, node or command
     ├── Refused             vmferry will not do it, and says why
     ├── WorkflowFailed      a workflow did not complete; says in which state the VM is
@@ -92,6 +93,10 @@ class BadAnswer(VmferryError):
 
 class CommandFailed(VmferryError):
     """A command ended with an error."""
+
+
+class Outdated(CommandFailed):
+    """The configuration has changed since a conditional write was made for it."""
 
 
 class Unknown(VmferryError):

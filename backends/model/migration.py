@@ -21,6 +21,8 @@ class MigrationPolicy(Struct, frozen=True):
     """Whether `on-fail=block` is set for the move, and the VM is recovered after a failure."""
     max_pause_ms: int | None = None
     """`None`: `DEFAULT_MAX_PAUSE_MS`, or the VM's own `migration_downtime` if that is more."""
+    tune: bool = True
+    """Whether timeout and options are fitted to the forecast."""
 
 
 DEFAULT_POLICY = MigrationPolicy()
@@ -41,6 +43,7 @@ class Estimate(Struct, frozen=True):
     rate_bytes_per_s: tuple[int, int] | None = None
     dirty_rate_bytes_per_s: int | None = None
     link_bytes_per_s: int | None = None
+    resident_bytes: int | None = None
 
 
 class MigrationResult(Struct, frozen=True):

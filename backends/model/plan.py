@@ -13,16 +13,31 @@ from backends.model.cluster import CibVersion
 from backends.model.replace import replace
 
 
-class Command(Struct, frozen=True):
+class Edit(Struct, frozen=True):
+    """Marks a command that is not sent as it is, but becomes part of a conditional write."""
+
+    lasts: bool = True
+    """Otherwise it holds for the time of the operation, and gets a `Record`."""
+    cause: str | None = None
+    """The resource for whose sake a meta attribute is set."""
+
+
+class Command(Struct, frozen=True, omit_defaults=True):
     """One command, argument by argument. `node` is `None` for the queried node."""
 
     argv: tuple[str, ...]
     purpose: str
     node: str | None = None
+    edit: Edit | None = None
 
     def __str__(self) -> str:
         """The command line, quoted for a shell."""
         return shlex.join(self.argv)
+
+    @property
+    def name(self) -> str:
+        """For a message: a patch is named by what it does."""
+        return f"`cibadmin --patch` ({self.purpose})" if "--patch" in self.argv else f"`{self}`"
 
 
 @dataclass(frozen=True, slots=True)

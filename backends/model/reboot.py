@@ -36,7 +36,7 @@ class RollingReboot(Struct, frozen=True):
     left_out: tuple[str, ...] = ()
     """The nodes that were asked for and cannot be rebooted."""
     protect: bool = False
-    """Whether VMs have `on-fail=block` from the turn of their node until the end."""
+    """Whether every migration is protected, whatever the policy says."""
     targets: tuple[tuple[str, str], ...] = ()
     """Where each VM migrates live when its node is emptied, as long as it can."""
     policy: MigrationPolicy = DEFAULT_POLICY

@@ -9,7 +9,7 @@ Options = tuple[tuple[str, str], ...]
 
 
 class BlockedOperation(Struct, frozen=True):
-    """An operation of a VM on which a workflow sets `on-fail=block` or tuning for a while."""
+    """An operation of a VM with `on-fail=block` or tuning for a while, as old journals have it."""
 
     vm: str
     id: str
@@ -37,3 +37,8 @@ class VMSettings(Struct, frozen=True):
     migrate_options: str | None = None
     """Its options for `virsh migrate`; `None` if parameters on `migrate_to` cannot reliably
     override them."""
+    migrateuri: str | None = None
+    forgets_failures: bool = False
+    """Whether it has a `failure-timeout`, which also ends a block."""
+    blocks_for_now: bool = False
+    """Whether its `on-fail=block` is only that of an operation of vmferry."""

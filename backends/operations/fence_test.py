@@ -6,7 +6,6 @@ cuts nothing lets Pacemaker start the VMs of a lost node a second time.
 
 from __future__ import annotations
 
-import time
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 
@@ -16,7 +15,8 @@ from backends.aio.limits import stretch
 from backends.aio.threads import run_in_thread
 from backends.backend import Backend
 from backends.history.protocol import HasHistory
-from backends.journal.store import Intent, Journal, JournalEntry, Note
+from backends.journal.intents import FenceTestIntent
+from backends.journal.store import Journal, JournalEntry, Note
 from backends.model import commands
 from backends.model.audit import Shutdown
 from backends.model.cluster import Cluster, Fencing
@@ -32,17 +32,14 @@ from backends.model.resources import ChangedOption
 from backends.model.text import all_of
 from backends.operations.core.completion import complete
 from backends.operations.core.marks import why_reserved
-from backends.operations.core.preflight import require_permission
 from backends.operations.core.proposal import Context, Level, Proposal, Remark
+from backends.operations.core.run import Run
 from backends.operations.core.spec import OperationSpec, Order
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
     Stage,
     require_node,
-    require_writer,
-    send,
-    sending,
 )
 from backends.operations.evacuation.rules import on_node
 from backends.operations.reboot.boot_id import (
@@ -56,7 +53,6 @@ from backends.operations.reboot.rules import voters, why_not_now
 from backends.pacemaker.cib.resource_settings import parse_resource_settings
 from backends.pacemaker.config.defaults import RENAMED
 
-KIND = "fence test"
 PROVEN, DISPROVEN = "fencing proven", "fencing disproven"
 """The stages of the last note of a test."""
 CUT_WITHIN_S = 60.0
@@ -95,9 +91,8 @@ async def propose_fence_test(context: Context, node: str) -> Proposal[FenceTest]
     return await complete(draft)
 
 
-async def _run(proposal: Proposal[FenceTest], report: ProgressCallback) -> None:
-    backend, journal = proposal.context.backend, proposal.context.journal
-    await prove_fencing(backend, proposal.name, proposal.plan, journal, report)
+async def _run(proposal: Proposal[FenceTest], run: Run) -> None:
+    await prove_fencing(run, proposal.name, proposal.plan)
 
 
 async def plan_fence_test(backend: Backend, node: str) -> FenceTest:
@@ -162,16 +157,14 @@ def objection(cluster: Cluster, name: str) -> str | None:
     return why_reserved(node) or why_not_now(cluster, name, mark, voters(cluster))
 
 
-async def prove_fencing(
-    backend: Backend, node: str, plan: FenceTest, journal: Journal, report: ProgressCallback
-) -> None:
+async def prove_fencing(run: Run, node: str, plan: FenceTest) -> None:
     """Have the node fenced, and wait until it has booted anew.
 
     Raises `Refused` if nothing was sent; `WorkflowFailed` if the device does not do its work, or if
     the node does not come back.
     """
-    require_writer(backend)
-    await require_permission(backend, "", plan.commands, report)
+    backend, report = run.backend, run.report
+    await run.require_permission(plan.commands)
     await wait_until_dispensable(backend, node, report)
     if (reason := objection(backend.cluster, node)) is not None:
         raise Refused(reason, where=node)
@@ -180,17 +173,14 @@ async def prove_fencing(
     if before is None:
         raise Refused("its boot id cannot be read, so a power cut could not be proven", where=node)
     cluster = backend.cluster
-    intent = Intent(KIND, cluster.name, "", node, None, False, time.time())
-    entry = journal.create_entry(intent, cluster)
-    try:
-        await _fence(backend, entry, node, plan.fence, before, report)
-        entry.write(Note(backend.cluster.taken_at, PROVEN, f"{node} has a new boot id", node=node))
-        await rejoin(backend, entry, node, plan.start, report)
+    with run.begin(FenceTestIntent(node=node)) as part:
+        await _fence(part, node, plan.fence, before)
+        proof = Note(backend.cluster.taken_at, PROVEN, f"{node} has a new boot id", node=node)
+        part.entry.write(proof)
+        await rejoin(part, node, plan.start)
         if has_libvirt(require_node(cluster, node)):
             await wait_for_libvirt(backend, node, report)
-        entry.close("proven")
-    finally:
-        entry.release()
+        part.entry.close("proven")
     report(
         Progress(
             "",
@@ -201,25 +191,18 @@ async def prove_fencing(
     )
 
 
-async def _fence(
-    backend: Backend,
-    entry: JournalEntry,
-    node: str,
-    command: Command,
-    before: str,
-    report: ProgressCallback,
-) -> None:
-    report(sending("", Stage.MOVING, command))
+async def _fence(run: Run, node: str, command: Command, before: str) -> None:
+    backend, entry, report = run.backend, run.entry, run.report
     earlier, status, reason = backend.cluster.fencing, "success", "the fencer reports a failure"
     try:
-        await send(backend, entry, Stage.MOVING, command)
+        await run.on_node(command, Stage.MOVING)
     except TimedOut:
         status = await _follow_fencing(backend, node, earlier, report) or "unknown"
     except CommandFailed as error:  # stonith_admin has a timeout of its own
         status = await _follow_fencing(backend, node, earlier, report) or "failed"
         reason = error.what
     if status == "failed":
-        raise _disproven(backend, entry, f"the fence device does not work: {reason}")
+        raise _disproven(backend, entry, node, f"the fence device does not work: {reason}")
     try:
         await wait_for_new_boot(backend, node, before, report, goes_down_within_s=CUT_WITHIN_S)
     except WorkflowFailed as error:
@@ -233,7 +216,7 @@ async def _fence(
                 fix=f"keep it in standby until `stonith_admin --history {node}` shows the end",
             ) from error
         what = f"the fence device reports success, but does not cut the power: {error.what}"
-        raise _disproven(backend, entry, what) from error
+        raise _disproven(backend, entry, node, what) from error
 
 
 async def _follow_fencing(
@@ -254,8 +237,7 @@ async def _follow_fencing(
     return "pending"
 
 
-def _disproven(backend: Backend, entry: JournalEntry, what: str) -> WorkflowFailed:
-    node = entry.intent.source
+def _disproven(backend: Backend, entry: JournalEntry, node: str, what: str) -> WorkflowFailed:
     entry.write(Note(backend.cluster.taken_at, DISPROVEN, what, node=node))
     entry.close("disproven")
     return WorkflowFailed(
@@ -268,13 +250,10 @@ def _disproven(backend: Backend, entry: JournalEntry, what: str) -> WorkflowFail
     )
 
 
-async def finish_fence_test(
-    backend: Backend, entry: JournalEntry, report: ProgressCallback
-) -> None:
+async def finish_fence_test(run: Run, intent: FenceTestIntent) -> None:
     """An interrupted test proves nothing, and leaves nothing to do."""
-    node = entry.intent.source or ""
-    entry.close("interrupted")
-    report(Progress("", Stage.DONE, f"the fence test of {node} was interrupted: repeat it"))
+    run.entry.close("interrupted")
+    run.say(Stage.DONE, f"the fence test of {intent.node} was interrupted: repeat it")
 
 
 async def last_fencings(backend: Backend, journal: Journal) -> dict[str, float | None]:
@@ -303,8 +282,8 @@ def _newest(found: Iterable[tuple[str | None, float]]) -> dict[str, float]:
 
 
 FENCE_TEST = OperationSpec(
-    (KIND,),
-    lambda intent: f"testing the fence device of {intent.source}",
+    FenceTestIntent,
+    lambda intent: f"testing the fence device of {intent.node}",
     finish_fence_test,
     Order.NODES,
 )

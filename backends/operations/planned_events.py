@@ -12,9 +12,9 @@ from itertools import islice
 
 from backends.analysis.health.events import Event
 from backends.analysis.health.restarts import RESTARTED
+from backends.journal.intents import FenceTestIntent
 from backends.journal.store import Intent, Journal
 from backends.model.cluster import Cluster, NodeState
-from backends.operations import fence_test
 
 _LATE_S = 10.0
 """An event may be seen this long after the action that has caused it has ended."""
@@ -32,8 +32,8 @@ def is_planned(event: Event, cluster: Cluster, journal: Journal) -> bool:
     if event.kind == "node" and node.rolling_reboot and node.state is NodeState.OFFLINE:
         return True
     if event.kind == "node" or (event.kind == "fencing" and event.state != "failed"):
-        tests = (each for each in _current(cluster, journal) if each.kind == fence_test.KIND)
-        return any(each.source == node.name for each in tests)
+        tests = (each for each in _current(cluster, journal) if isinstance(each, FenceTestIntent))
+        return any(each.node == node.name for each in tests)
     return False
 
 

@@ -3,18 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Any
 
 from msgspec import Struct
 
 from backends.analysis.op_history import Call, calls
 from backends.backend import Backend
-from backends.journal.store import Intent, Journal, JournalEntry, Note, NotResumable, recognizes
+from backends.journal.intents import (
+    NodeIntent,
+    RebootIntent,
+    UnknownIntent,
+    VMIntent,
+)
+from backends.journal.store import Intent, Journal, JournalEntry, NotResumable, recognizes
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused
+from backends.model.replace import replace
 from backends.operations.change.proposal import CHANGE
 from backends.operations.core.closing import ClosingCheck
+from backends.operations.core.run import start_run
 from backends.operations.core.spec import OperationSpec
-from backends.operations.core.steps import Progress, ProgressCallback, Stage, require_vm
+from backends.operations.core.steps import Progress, ProgressCallback, Stage
 from backends.operations.evacuation.proposal import EVACUATION
 from backends.operations.fence_test import FENCE_TEST
 from backends.operations.fixes.deferred import is_due, waits
@@ -24,10 +33,10 @@ from backends.operations.move.proposal import MOVE
 from backends.operations.reboot.progress import is_marked
 from backends.operations.reboot.proposal import ROLLING_REBOOT
 from backends.operations.rescue.proposal import RESCUE
-from backends.operations.rescue.supervision import SUPERVISE
+from backends.operations.rescue.supervision import SUPERVISE, supervise_again
 from backends.operations.unstandby import UNSTANDBY
 
-OPERATIONS = (
+OPERATIONS: tuple[OperationSpec[Any], ...] = (
     CHANGE,
     MOVE,
     CLEAR,
@@ -39,7 +48,7 @@ OPERATIONS = (
     ROLLING_REBOOT,
     FENCE_TEST,
 )
-_BY_KIND = {kind: spec for spec in OPERATIONS for kind in spec.kinds}
+_BY_INTENT = {spec.intent: spec for spec in OPERATIONS}
 _SAME_TIME_S = 3600.0
 """How far from an entry's last line the operations that it caused may be dated."""
 
@@ -56,10 +65,11 @@ class Interrupted(Struct, frozen=True):
     """Those of `entries` that may belong to a twin of this cluster."""
 
 
-def spec_of(intent: Intent) -> OperationSpec:
+def spec_of(intent: Intent) -> OperationSpec[Any]:
+    if not isinstance(intent, UnknownIntent):
+        return _BY_INTENT[type(intent)]
     what = f"'{intent.kind}' of {intent.vm or intent.source}"
-    unknown = OperationSpec((), lambda _: what, f"this version cannot finish {what}")
-    return _BY_KIND.get(intent.kind, unknown)
+    return OperationSpec(UnknownIntent, lambda _: what, f"this version cannot finish {what}")
 
 
 def describe(intent: Intent) -> str:
@@ -111,17 +121,19 @@ def _began_here(cluster: Cluster, entry: JournalEntry) -> bool | None:
     intent = entry.intent
     if (same := recognizes(intent, cluster)) is not None:
         return same
+    if intent.run is not None and any(each.run == intent.run for each in cluster.records):
+        return True
     if waits(intent):  # perhaps for months: every recorded operation may be gone
         return cluster.vm(intent.vm) is not None
-    if intent.rolling_reboot is not None:
+    if isinstance(intent, RebootIntent):
         return is_marked(cluster, intent)
     if intent.fingerprint is None or not intent.fingerprint.operations:
         # Format 1 recorded no more than the VMs concerned, whose history a move replaces.
-        has_node = intent.source is None or cluster.node(intent.source) is not None
-        return has_node and (not intent.vm or cluster.vm(intent.vm) is not None)
+        has_node = not isinstance(intent, NodeIntent) or cluster.node(intent.node) is not None
+        return has_node and (not intent.resource or cluster.vm(intent.resource) is not None)
     if not _left_a_trace(cluster, intent):
         return False
-    vms = filter(None, map(cluster.vm, (intent.vm, *(each.vm for each in intent.evacuees))))
+    vms = filter(None, (cluster.vm(each.vm) for each in intent.parts))
     times = (operation.at or 0.0 for vm in vms for operation in vm.history)
     return any(abs(at - entry.lines[-1].at) < _SAME_TIME_S for at in times) or None
 
@@ -129,51 +141,54 @@ def _began_here(cluster: Cluster, entry: JournalEntry) -> bool | None:
 def _left_a_trace(cluster: Cluster, intent: Intent) -> bool:
     """Whether one of its VMs was moved to its target, has a constraint for that node, or has a
     maintenance attribute that this workflow may have set."""
-    targets = {intent.vm: intent.target, **{each.vm: each.target for each in intent.evacuees}}
-    for name, target in targets.items():
-        vm = cluster.vm(name)
-        if vm is None:
+    before = intent.maintenance if isinstance(intent, VMIntent) else None
+    for part in intent.parts:
+        if (vm := cluster.vm(part.vm)) is None:
             continue
-        to_target = any(each.node == target is not None for each in vm.constraints)
-        moved = any(each.target == target is not None for each in vm.history)
-        if to_target or moved or vm.own_maintenance not in (None, intent.maintenance):
+        to_target = any(each.node == part.target is not None for each in vm.constraints)
+        moved = any(each.target == part.target is not None for each in vm.history)
+        if to_target or moved or vm.own_maintenance not in (None, before):
             return True
     return False
 
 
 async def resume(backend: Backend, entry: JournalEntry, report: ProgressCallback) -> None:
     """Finish one workflow, check all guests, and release the entry. Raises `VmferryError`."""
-    spec, vm, cluster = spec_of(entry.intent), entry.intent.vm, backend.cluster
+    intent, cluster, journal = entry.intent, backend.cluster, Journal(entry.path.parent)
+    spec, vm = spec_of(intent), intent.resource
     try:
         if isinstance(spec.finish, str):
             raise Refused(spec.finish)
         if vm and cluster.vm(vm) is None and cluster.resource(vm) is None:
             entry.close("the VM is gone")
             report(Progress(vm, Stage.DONE, f"{vm} is no longer in the configuration"))
-        elif not spec.resumes_unsent and _nothing_happened(backend, entry):
+        elif not spec.resumes_unsent and _nothing_happened(cluster, entry):
             entry.close("nothing was sent")
             report(Progress(vm, Stage.DONE, f"{vm}: nothing had been sent, nothing is left to do"))
         else:
-            journal = Journal(entry.path.parent)
-            async with ClosingCheck(backend, journal, entry.intent.consented).watching():
-                await spec.finish(backend, entry, report)
+            async with (
+                start_run(backend, journal, report, intent.run) as run,
+                ClosingCheck(backend, journal, intent.consented).watching(),
+                supervise_again(replace(run, entries=(entry,))) as supervised,
+            ):
+                await spec.finish(supervised, intent)
     finally:
         entry.release()
 
 
-def _nothing_happened(backend: Backend, entry: JournalEntry) -> bool:
+def _nothing_happened(cluster: Cluster, entry: JournalEntry) -> bool:
     """Whether the first command never reached the cluster, or left no trace there."""
-    vm = require_vm(backend.cluster, entry.intent.vm)
-    sent = [line for line in entry.lines if isinstance(line, Note) and line.command]
+    intent = entry.intent
+    if not isinstance(intent, VMIntent) or (vm := cluster.vm(intent.vm)) is None:
+        return False
+    sent = [note for note in entry.notes if note.command]
     if not entry.is_damaged and all(note.stage == Stage.PREPARING for note in sent):
         return True
-    untouched = not vm.constraints and vm.own_maintenance == entry.intent.maintenance
-    return untouched and _without_target(calls(vm), entry) == _without_target(
-        entry.intent.calls, entry
-    )
 
+    def elsewhere(history: Sequence[Call]) -> list[Call]:
+        """The history on the target may be deleted before a move is sent. The move itself has left
+        a trace on the source as well."""
+        return [call for call in history if call[0] != intent.destination]
 
-def _without_target(history: Sequence[Call], entry: JournalEntry) -> tuple[Call, ...]:
-    """Leave out the operations on the target: that history may be deleted before a move is sent.
-    The move itself has left a trace on the source as well."""
-    return tuple(call for call in history if call[0] != entry.intent.target)
+    untouched = not vm.constraints and vm.own_maintenance == intent.maintenance
+    return untouched and elsewhere(calls(vm)) == elsewhere(intent.calls)

@@ -5,51 +5,71 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
+from backends.analysis.states import standing_text
+from backends.model.cluster import Cluster
 from backends.model.errors import Refused
+from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.core.closing import ClosingCheck
 from backends.operations.core.facts import confirm_facts
 from backends.operations.core.proposal import AnyProposal, Consent
+from backends.operations.core.run import Run, start_run
 from backends.operations.core.safeguards import Safeguards
-from backends.operations.core.steps import Progress, ProgressCallback, Stage, require_writer
-from backends.operations.rescue.supervision import supervise
+from backends.operations.core.steps import Progress, ProgressCallback, Stage
+from backends.operations.rescue.supervision import protect_for_good, supervise
 
 
 async def run_proposal(proposal: AnyProposal, consent: Consent, report: ProgressCallback) -> None:
     """Raises `Refused` if nothing was sent; `WorkflowFailed` if the operation did not complete, or
     if a guest came to harm."""
-    result: list[Progress] = []
+    backend = proposal.context.backend
+    result: list[tuple[Progress, Cluster]] = []
+    has_ended = False
 
     def hold_result(progress: Progress) -> None:
         """Success is reported only after the closing check."""
-        if result:
-            report(result.pop())
-        if progress.stage is Stage.DONE and progress.vm in ("", proposal.name):
-            result.append(progress)
+        if result and not has_ended:
+            report(result.pop()[0])
+        if not result and progress.stage is Stage.DONE and progress.vm in ("", proposal.name):
+            result.append((progress, backend.cluster))
         else:
             report(progress)
 
-    async with safe_path(proposal, consent, hold_result):
-        await proposal.run(proposal, hold_result)
+    async with safe_path(proposal, consent, hold_result) as run:
+        await proposal.run(proposal, run)
+        has_ended = True
     if result:
-        report(result.pop())
+        report(_bring_up_to_date(*result.pop(), backend.cluster))
+
+
+def _bring_up_to_date(result: Progress, then: Cluster, now: Cluster) -> Progress:
+    """The VM may have moved again while the operation was wound up."""
+    before, after = then.vm(result.vm), now.vm(result.vm)
+    if before is None or after is None or before.node in (None, after.node):
+        return result
+    place = f"{after.id} is on {after.node}" if after.node else standing_text(after)
+    return replace(result, text=f"{result.text}; since then it has left: {place}")
 
 
 @asynccontextmanager
 async def safe_path(
     proposal: AnyProposal, consent: Consent, report: ProgressCallback
-) -> AsyncIterator[None]:
+) -> AsyncIterator[Run]:
     """All that surrounds the commands of an operation."""
     backend, journal = proposal.context.backend, proposal.context.journal
-    require_writer(backend)
-    require_possible(proposal)
-    _require_consent(proposal, consent)
-    check = ClosingCheck(backend, journal, consent.stopped, proposal.actions)
-    safeguards = Safeguards() if proposal.in_turns else proposal.safeguards
-    facts = confirm_facts(backend, proposal.facts, allow_unchecked=consent.unchecked)
-    async with facts, check.watching(), supervise(backend, journal, safeguards, report):
-        yield
-        await check.settle()
+    async with start_run(backend, journal, report) as run:
+        require_possible(proposal)
+        _require_consent(proposal, consent)
+        await confirm_facts(backend, proposal.facts, allow_unchecked=consent.unchecked)
+        unchecked = [action.resource for action in proposal.facts.actions if consent.unchecked]
+        adopted = frozenset(record.key for record in proposal.adopted)
+        run = replace(run, unchecked=unchecked, adopted=adopted)
+        check = ClosingCheck(backend, journal, (*consent.stopped, *proposal.dead), proposal.actions)
+        safeguards = Safeguards() if proposal.in_turns else proposal.safeguards
+        async with check.watching(), supervise(run, safeguards) as supervised:
+            await protect_for_good(supervised)
+            yield supervised
+            await check.settle()
 
 
 def require_possible(proposal: AnyProposal) -> None:

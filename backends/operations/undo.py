@@ -8,8 +8,8 @@ from itertools import islice
 
 from msgspec import Struct
 
-from backends.analysis.moves.outcome import MoveOutcome
-from backends.journal.format import Closed, Entry, Note, Trip
+from backends.journal.format import Closed, End, Entry, Note, Trip
+from backends.journal.intents import ChangeIntent, EvacuationIntent, MoveIntent, SupervisionIntent
 from backends.journal.store import Intent, Journal
 from backends.model.change import Change
 from backends.model.cluster import Cluster, ConstraintKind
@@ -19,18 +19,14 @@ from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.change.bans import plan_again
 from backends.operations.change.proposal import propose_change
-from backends.operations.change.run import REJECTED
 from backends.operations.core.completion import advise, with_report
 from backends.operations.core.proposal import AnyProposal, Context, Level, Remark
 from backends.operations.core.spec import PastAction
 from backends.operations.core.steps import Stage
-from backends.operations.evacuation import run
 from backends.operations.move.proposal import MoveOptions, MoveProposal, propose_moves
-from backends.operations.rescue.recovery import SUPERVISION
 from backends.operations.resume import describe, spec_of
 
 MOST = 10
-_NOT_ARRIVED = ("not sent", MoveOutcome.FAILED, MoveOutcome.CALLED_OFF)
 
 
 class _Done(Struct, frozen=True):
@@ -39,6 +35,16 @@ class _Done(Struct, frozen=True):
     intent: Intent
     trips: tuple[Trip, ...]
     end: Closed
+
+    @property
+    def undoes(self) -> float | None:
+        return self.intent.undoes if isinstance(self.intent, MoveIntent | ChangeIntent) else None
+
+    @property
+    def action(self) -> float:
+        """The same for all workflows of one action, and for those that undo it."""
+        queued_at = self.intent.queued_at if isinstance(self.intent, MoveIntent) else None
+        return self.undoes or queued_at or self.intent.at
 
 
 def past_actions(journal: Journal, cluster: Cluster) -> tuple[PastAction, ...]:
@@ -49,11 +55,11 @@ def past_actions(journal: Journal, cluster: Cluster) -> tuple[PastAction, ...]:
     """
     found = (_done(*each) for each in journal.finished_entries(cluster))
     ended = sorted(filter(None, found), key=lambda done: done.intent.at)
-    evacuations = [done for done in ended if done.intent.kind == run.KIND]
+    evacuations = [done for done in ended if isinstance(done.intent, EvacuationIntent)]
     actions: dict[float, list[_Done]] = defaultdict(list)
     for done in ended:
         if not any(_is_part_of(done.intent, each) for each in evacuations):
-            actions[done.intent.undoes or done.intent.queued_at or done.intent.at].append(done)
+            actions[done.action].append(done)
     past = (_action(cluster, at, actions[at]) for at in sorted(actions, reverse=True))
     return tuple(islice(filter(None, past), MOST))
 
@@ -61,37 +67,38 @@ def past_actions(journal: Journal, cluster: Cluster) -> tuple[PastAction, ...]:
 def _done(intent: Intent, lines: Sequence[Entry]) -> _Done | None:
     notes, end = [line for line in lines if isinstance(line, Note)], lines[-1]
     sent = [note for note in notes if note.command and note.stage != Stage.PREPARING]
-    if not sent or not isinstance(end, Closed) or intent.kind == SUPERVISION:
+    if not sent or not isinstance(end, Closed) or isinstance(intent, SupervisionIntent):
         return None
-    if end.outcome == REJECTED and len(sent) == 1:
+    if end.end is End.REJECTED and len(sent) == 1:
         return None
-    if intent.kind == "move" and not end.outcome.startswith(_NOT_ARRIVED):
+    if isinstance(intent, MoveIntent) and end.end is not End.NOT_MOVED:
         return _Done(intent, ((intent.vm, intent.source, intent.target),), end)
     return _Done(intent, tuple(trip for note in notes for trip in note.trips), end)
 
 
 def _is_part_of(intent: Intent, emptying: _Done) -> bool:
     during = emptying.intent.at <= intent.at <= emptying.end.at
-    return during and (intent.kind, intent.source) == ("move", emptying.intent.source)
+    node = emptying.intent.node if isinstance(emptying.intent, EvacuationIntent) else None
+    return during and isinstance(intent, MoveIntent) and intent.source == node
 
 
 def _action(cluster: Cluster, at: float, workflows: Sequence[_Done]) -> PastAction | None:
     """`workflows`: those of one action, and those that have undone it. `None` if all is undone."""
-    own = [done.intent for done in workflows if done.intent.undoes is None]
+    own = [done.intent for done in workflows if done.undoes is None]
     is_undone = len(own) < len(workflows)
     if not own:
         return None
-    if own[0].kind != "move" and not is_undone:
+    if not isinstance(own[0], MoveIntent) and not is_undone:
         return _past(cluster, own[0])
     what = describe(own[0])
     if len(own) > 1:
-        targets = dict.fromkeys(each.target or "" for each in own)
-        what = f"moving {all_of(each.vm for each in own)} to {all_of(targets)}"
+        targets = dict.fromkeys(part.target or "" for each in own for part in each.parts)
+        what = f"moving {all_of(each.resource for each in own)} to {all_of(targets)}"
     if moves := tuple(_ways_back(cluster, workflows)):
         return PastAction(at, f"{what} (partly undone)" if is_undone else what, moves=moves)
     if is_undone and (again := next(_constraints_back(cluster, workflows), None)):
         return PastAction(at, f"{what} (partly undone)", replace(again, undoes=at))
-    why = "; ".join(_where(cluster, each.vm) for each in own)
+    why = "; ".join(_where(cluster, each.resource) for each in own)
     return None if is_undone else PastAction(at, what, why_not=why)
 
 
@@ -108,10 +115,11 @@ def _ways_back(cluster: Cluster, workflows: Sequence[_Done]) -> Iterator[tuple[s
 def _constraints_back(cluster: Cluster, workflows: Sequence[_Done]) -> Iterator[Change]:
     """Changes that restore the bans and preferences that these moves have removed, each once. The
     constraint that a move has kept is not one of them."""
-    kept = {done.intent.vm for done in workflows if done.intent.keep}
-    for number, done in enumerate(workflows):
-        later = [each.intent.steps for each in workflows[number:]]
-        for constraint in done.intent.removed:
+    intents = [done.intent for done in workflows]
+    kept = {each.vm for each in intents if isinstance(each, MoveIntent) and each.keep}
+    for number, intent in enumerate(intents):
+        later = [each.steps for each in intents[number:] if isinstance(each, ChangeIntent)]
+        for constraint in intent.removed if isinstance(intent, MoveIntent) else ():
             is_own = constraint.vm in kept and constraint.kind is ConstraintKind.PREFER
             again = None if is_own else plan_again(cluster, constraint)
             if again is not None and again.steps not in later:

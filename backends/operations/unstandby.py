@@ -3,24 +3,21 @@
 from __future__ import annotations
 
 import shlex
-import time
 from collections.abc import Collection, Iterable, Sequence
-from contextlib import aclosing
 
 from backends.aio.limits import stretch
 from backends.analysis.moves.batches import with_history_cleared
 from backends.analysis.preconditions import ending_standby, standby_unended
 from backends.analysis.stops import stopped_guests
-from backends.backend import Backend, ticking
-from backends.journal.store import Intent, Journal, JournalEntry
+from backends.backend import Backend
+from backends.journal.intents import UnstandbyIntent
 from backends.model.audit import PlannedMoves
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused, WorkflowFailed
-from backends.model.plan import Action, Verdict
+from backends.model.plan import Action, Command, Verdict
 from backends.model.text import some_of
 from backends.operations.core.completion import advise, complete, with_report
 from backends.operations.core.marks import why_reserved
-from backends.operations.core.preflight import require_permission, wait_until_safe
 from backends.operations.core.proposal import (
     AnyProposal,
     Context,
@@ -28,23 +25,17 @@ from backends.operations.core.proposal import (
     Remark,
     describe_actions,
 )
+from backends.operations.core.run import Run
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.spec import OperationSpec, Order
 from backends.operations.core.steps import (
-    Progress,
-    ProgressCallback,
     Stage,
     require_node,
-    require_writer,
-    send,
-    sending,
     settled,
-    wait_until_no_migration,
 )
-from backends.operations.evacuation.run import BACK, last_evacuees
+from backends.operations.evacuation.run import last_evacuees
 from backends.operations.move.proposal import MoveProposal, propose_moves
 
-KIND = BACK
 NOTICED_WITHIN_S = 30.0
 
 
@@ -80,9 +71,8 @@ async def propose_unstandby(context: Context, node: str) -> Proposal[tuple[str, 
     return await complete(draft)
 
 
-async def _run(proposal: AnyProposal, report: ProgressCallback) -> None:
-    backend, journal = proposal.context.backend, proposal.context.journal
-    await end_standby(backend, proposal.name, journal, report, confirmed=proposal.stopped)
+async def _run(proposal: AnyProposal, run: Run) -> None:
+    await end_standby(run, proposal.name, confirmed=proposal.stopped)
 
 
 async def predict_end_of_standby(backend: Backend, node: str) -> tuple[Action, ...]:
@@ -92,35 +82,21 @@ async def predict_end_of_standby(backend: Backend, node: str) -> tuple[Action, .
     )
 
 
-async def end_standby(
-    backend: Backend,
-    node: str,
-    journal: Journal,
-    report: ProgressCallback,
-    *,
-    confirmed: Collection[str] = (),
-) -> None:
+async def end_standby(run: Run, node: str, *, confirmed: Collection[str] = ()) -> None:
     """End the standby of a node. `confirmed`: the VMs whose restart the operator has confirmed.
 
     Raises `Unknown`; `Refused` before anything was sent; `WorkflowFailed` afterwards.
     """
-    require_writer(backend)
-    cluster = backend.cluster
+    backend, cluster = run.backend, run.cluster
     require_endable(cluster, node)
     predicted = await predict_end_of_standby(backend, node)
     if stopped := _unconfirmed_stops(cluster, predicted, confirmed):
         raise Refused(f"Pacemaker would immediately stop and start {stopped}", where=node)
     needed = with_history_cleared([ending_standby(require_node(cluster, node))], cluster, predicted)
-    await require_permission(backend, "", needed, report)
-    reboot = bool(confirmed)
-    entry = journal.create_entry(
-        Intent(KIND, cluster.name, "", node, None, reboot, time.time(), confirmed=tuple(confirmed)),
-        cluster,
-    )
-    try:
-        await finish_end_standby(backend, entry, report, confirmed)
-    finally:
-        entry.release()
+    await run.require_permission(needed)
+    intent = UnstandbyIntent(node=node, confirmed=tuple(confirmed))
+    with run.begin(intent) as part:
+        await finish_end_standby(part.allowing(confirmed), intent)
 
 
 def require_endable(cluster: Cluster, node: str) -> None:
@@ -148,64 +124,40 @@ def _unconfirmed_stops(
     return ", ".join(sorted(set(stopped_guests(cluster, predicted)) - set(confirmed)))
 
 
-async def finish_end_standby(
-    backend: Backend, entry: JournalEntry, report: ProgressCallback, confirmed: Collection[str] = ()
-) -> None:
+async def finish_end_standby(run: Run, intent: UnstandbyIntent) -> None:
     """End the standby if it has not ended yet, and wait for the VMs that go back by themselves.
 
     A later run does not begin a restart that was confirmed, since whoever confirmed it may be gone.
     Raises `WorkflowFailed` if the end of the standby would cause such a restart, or if a VM that
     goes back by itself cannot be prepared for that.
     """
-    node = entry.intent.source or ""
-    await wait_until_no_migration(backend)
-    known = backend.cluster.node(node)
-    if known is not None and known.standby:
-        command = ending_standby(known)
-        predicted: list[Sequence[Action]] = []
-        try:
-            await wait_until_safe(
-                backend, entry, command, report, confirmed, on_predicted=predicted.append
-            )
-        except Refused as error:
-            entry.close("its standby was not ended")
-            raise WorkflowFailed(
-                f"it stays in standby: {error.what}",
-                where=node,
-                fix="try again to end the standby, and review the new plan",
-            ) from error
-        report(sending("", Stage.MOVING, command))
-        await send(backend, entry, Stage.MOVING, command)
-        await _ended(backend, node)
-        if starting := sorted({action.primitive for action in predicted[-1]}):
-            report(Progress("", Stage.FOLLOWING, f"waiting for {some_of(starting)}"))
-        await settled(backend, {action.resource for action in predicted[-1]})
-        await wait_until_no_migration(backend)
-    entry.close("taken back")
-    report(Progress("", Stage.DONE, f"{node} is out of standby"))
+    node = intent.node
 
+    def list_commands(cluster: Cluster) -> list[Command]:
+        known = cluster.node(node)
+        return [ending_standby(known)] if known is not None and known.standby else []
 
-async def _ended(backend: Backend, node: str) -> None:
-    """Wait until the cluster state shows the end of the standby. Raises `WorkflowFailed`."""
-    left_s, last = stretch(NOTICED_WITHIN_S), time.monotonic()
-    async with aclosing(ticking(backend)) as states:
-        async for cluster in states:
-            known = cluster.node(node)
-            if known is None or not known.standby:
-                return
-            now = time.monotonic()
-            if cluster.stale_pacemaker() is None:
-                left_s -= now - last
-            last = now
-            if left_s <= 0:
-                raise WorkflowFailed(
-                    f"it is still in standby {stretch(NOTICED_WITHIN_S):.0f} s "
-                    "after the command to end it",
-                    where=node,
-                    fix=(
-                        f"check what keeps it there: crm_standby --node {shlex.quote(node)} --query"
-                    ),
-                )
+    try:
+        actions = await run.change(list_commands, Stage.MOVING)
+    except Refused as error:
+        run.entry.close("its standby was not ended")
+        raise WorkflowFailed(
+            f"it stays in standby: {error.what}",
+            where=node,
+            fix="try again to end the standby, and review the new plan",
+        ) from error
+    if not await run.until(lambda now: not list_commands(now), within_s=NOTICED_WITHIN_S):
+        raise WorkflowFailed(
+            f"it is still in standby {stretch(NOTICED_WITHIN_S):.0f} s after the command to end it",
+            where=node,
+            fix=f"check what keeps it there: crm_standby --node {shlex.quote(node)} --query",
+        )
+    if starting := sorted({action.primitive for action in actions}):
+        run.say(Stage.FOLLOWING, f"waiting for {some_of(starting)}")
+    await settled(run.backend, {action.resource for action in actions})
+    await run.wait_for_migrations()
+    run.entry.close("taken back")
+    run.say(Stage.DONE, f"{node} is out of standby")
 
 
 def vms_away(context: Context, node: str, also: Iterable[str] = ()) -> tuple[str, ...]:
@@ -243,8 +195,8 @@ async def propose_return(context: Context, node: str, also: Sequence[str] = ()) 
 
 
 UNSTANDBY = OperationSpec(
-    (KIND,),
-    lambda intent: f"ending the standby of {intent.source}",
+    UnstandbyIntent,
+    lambda intent: f"ending the standby of {intent.node}",
     finish_end_standby,
     Order.NODES,
     undo="evacuate the node again instead",

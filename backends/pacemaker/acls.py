@@ -106,10 +106,6 @@ def _changed(command: Command) -> _Element | None:
             return _OPTIONS
         case (*words, text) if tuple(words) == SET_OPERATION:
             return _resource(etree.fromstring(text).get("id", ""))
-        case ("cibadmin", "--replace", *_, text):
-            operation = etree.fromstring(text).get("id", "")
-            path = "configuration/resources//op"
-            return _Element(f"operation {operation}", path, "id", operation)
         case (*words, text) if tuple(words) == SET_CONSTRAINTS or "<rsc_location" in text:
             return _CONSTRAINTS
         case _:

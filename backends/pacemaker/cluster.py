@@ -80,6 +80,7 @@ def build_cluster(status: Status, cib: Cib, agents: Agents = KNOWN) -> Cluster:
         failures=status.failures,
         fail_counts=status.fail_counts,
         fencing=status.fencing,
+        records=cib.records,
     )
 
 

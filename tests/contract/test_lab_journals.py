@@ -11,7 +11,13 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import Guest, MiB
 from backends.journal.format import read
-from backends.journal.store import Intent, Journal, Note
+from backends.journal.store import Journal, Note
+from backends.journal.intents import EvacuationIntent, MoveIntent
+from backends.operations.core.marks import new_owner
+from backends.pacemaker.cib.editor import Editor
+from backends.pacemaker.cib.overrides import as_records
+from backends.pacemaker.cib.patches import apply_patch
+from lxml import etree
 from backends.model.errors import WorkflowFailed
 from backends.operations.core.proposal import Context
 from backends.operations.reboot.proposal import propose_rest
@@ -29,7 +35,7 @@ def test_every_line_is_read(path: Path) -> None:
     lines = [line for line in path.read_text().splitlines() if '"type":"journal"' not in line]
     contents = read(path.read_bytes())
     assert (len(contents.entries), contents.trouble) == (len(lines), None)
-    assert contents.has_ended == (path.parent.name == "closed")
+    assert contents.has_ended == path.parent.name.endswith("closed")
     assert "ing " in describe(contents.entries[0])
 
 
@@ -39,8 +45,9 @@ def rebuild(folder: Path) -> SimulatedBackend:
     lines = [
         line for path in sorted(folder.glob("*.jsonl")) for line in read(path.read_bytes()).entries
     ]
-    intents = [line for line in lines if isinstance(line, Intent)]
-    sources = {each.vm: intent.source for intent in intents for each in (intent, *intent.evacuees)}
+    evacuations = (line for line in lines if isinstance(line, EvacuationIntent))
+    sources = {each.vm: intent.node for intent in evacuations for each in intent.evacuees}
+    sources |= {line.vm: line.source for line in lines if isinstance(line, MoveIntent)}
     cib = parse_cib((folder / "cib.xml").read_bytes())
     backend = SimulatedBackend(3, 0, 1, 0, "calm", clock=lambda: lines[-1].at)
     state = backend.world.state
@@ -58,7 +65,7 @@ def rebuild(folder: Path) -> SimulatedBackend:
     return backend
 
 
-@pytest.mark.parametrize("case", sorted(path.parent.name for path in SAMPLES.glob("*/cib.xml")))
+@pytest.mark.parametrize("case", sorted(path.name for path in SAMPLES.glob("*-*ed") if "closed" not in path.name))
 async def test_an_interrupted_one_is_finished(case: str, tmp_path: Path) -> None:
     journal = Journal(shutil.copytree(SAMPLES / case, tmp_path / "acts"))
     async with living(rebuild(SAMPLES / case)) as backend:
@@ -73,3 +80,16 @@ async def test_an_interrupted_one_is_finished(case: str, tmp_path: Path) -> None
             assert backend.world.state.hosts["alpha"].boots == 2
         assert not list((tmp_path / "acts").glob("*.jsonl"))
         assert (left_behind(backend), boots(backend)) == ([], before)
+        assert b"vmferry-" not in await backend.configuration()
+
+
+def test_protection_and_tuning_of_the_journal_are_taken_back_in_the_real_cib() -> None:
+    folder = SAMPLES / "8a14daca-migrate-killed"
+    notes = (read(path.read_bytes()).entries[1:] for path in folder.glob("*.jsonl"))
+    records = as_records(each for lines in notes for note in lines for each in note.blocked)
+    cib = (folder / "cib.xml").read_bytes()
+    patch = Editor(cib, new_owner("run")).write((), records, ())
+    apply_patch(root := etree.fromstring(cib), patch.argv[-1])
+    operations = root.xpath("//primitive[@id='web1']/operations/op[starts-with(@name, 'migrate')]")
+    found = [(op.get("timeout"), op.get("on-fail"), len(op)) for op in operations]
+    assert found == [("180s", None, 0), ("60s", None, 0)]

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
+from itertools import groupby
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -12,23 +14,16 @@ from typing import Any
 from backends.backend import Backend
 from backends.journal.store import Journal, JournalEntry
 from backends.model.cluster import VM, Phase
-from backends.model.errors import VmferryError, WorkflowFailed
-from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
+from backends.model.errors import VmferryError
+from backends.model.migration import MigrationPolicy
 from backends.model.plan import Plan
 from backends.operations.core.proposal import AnyProposal, Context
-from backends.operations.core.safeguards import plan_safeguards
-from backends.operations.core.steps import Progress, ProgressCallback, Stage
-from backends.operations.evacuation.rules import EvacuationPlan, EvacuationWay
-from backends.operations.evacuation.run import Evacuation
+from backends.operations.core.steps import Progress, Stage
 from backends.operations.move.proposal import plan_of, propose_move
-from backends.operations.move.run import complete_migration
-from backends.operations.move.start import open_entries, send_moves
-from backends.operations.reboot.progress import unfinished_reboot
-from backends.operations.reboot.run import continue_rolling_reboot
-from backends.operations.rescue.supervision import supervise
-from backends.operations.resume import find_interrupted, resume
+from backends.operations.resume import find_interrupted
 from backends.operations.runner import run_proposal
 
+_OPEN_EPOCHS = 'source epoch="EPOCH"/><target epoch="EPOCH+1"'
 Workflow = Callable[..., Awaitable[None]]
 
 
@@ -37,19 +32,6 @@ async def carry_out(workflow: Workflow, *args: Any, **options: Any) -> list[Prog
     reports: list[Progress] = []
     await workflow(*args, report=reports.append, **options)
     return reports
-
-
-async def migrate_supervised(
-    backend: Backend,
-    plan: Plan,
-    journal: Journal,
-    report: ProgressCallback,
-    policy: MigrationPolicy = DEFAULT_POLICY,
-) -> None:
-    """A move with the safeguards that every front end gives it."""
-    safeguards = await plan_safeguards(backend, journal, plan.verdict.actions, policy)
-    async with supervise(backend, journal, safeguards, report):
-        await migrate(backend, plan, journal, report)
 
 
 async def failure_of(run: Awaitable[object]) -> VmferryError:
@@ -99,8 +81,44 @@ def written(backend: Backend) -> list[str]:
 
 
 def written_as_planned(backend: Backend) -> list[str]:
-    """Without the steps of the pause, which a plan can only announce."""
-    return [command for command in written(backend) if "migrate-setmaxdowntime" not in command]
+    """Without the steps of the pause, which a plan can only announce, and with the words that a
+    plan has for what is only known later."""
+    return [as_planned(each) for each in written(backend) if "migrate-setmaxdowntime" not in each]
+
+
+def as_planned(command: str) -> str:
+    command = re.sub(r'source epoch="\d+"/><target epoch="\d+"', _OPEN_EPOCHS, command)
+    command = re.sub(r'(vmferry-since" value=")[^"]*', r"\1TIME", command)
+    return re.sub(r'(vmferry-[^"&]*?-|vmferry-run" value=")[0-9a-f]{8}\b', r"\1RUN", command)
+
+
+def outline(commands: Iterable[object]) -> list[str]:
+    """Edits and writes in the same words: which constraints come and go, and the other commands."""
+    steps = []
+    for command in map(str, commands):
+        if command.startswith(("cibadmin", "crm_resource --move", "crm_resource --clear")):
+            gone = r"delete\" path=\"[^\"]*cli-prefer-([^&]*)|--clear --resource (\S+)"
+            new = r'rsc="([^"]*)" role="Started" node="([^"]*)"|--move --resource (\S+) --node (\S+)'
+            steps += sorted(f"clear {''.join(each)}" for each in re.findall(gone, command))
+            steps += sorted(" ".join(("move", *filter(None, each))) for each in re.findall(new, command))
+        elif "migrate-setmaxdowntime" not in command:
+            steps.append(command)
+    runs = groupby(steps, lambda step: step.startswith("clear") or step)
+    return [step for _, run in runs for step in sorted(run)]
+
+
+def moved(backend: Backend) -> list[dict[str, str]]:
+    """For each write that has moved VMs, their targets."""
+    pattern = r'<rsc_location id="cli-prefer-[^"]*" rsc="([^"]*)" role="Started" node="([^"]*)"'
+    return [dict(pairs) for each in written(backend) if (pairs := re.findall(pattern, each))]
+
+
+def is_clearing(command: object, vm: str = "") -> bool:
+    """Whether it removes the constraint of a move."""
+    return (
+        f'"delete" path="/cib/configuration/constraints/rsc_location[@id=&apos;cli-prefer-{vm}'
+        in str(command)
+    )
 
 
 def unfinished(journal: Journal) -> list[str]:
@@ -111,32 +129,8 @@ def unfinished(journal: Journal) -> list[str]:
     return [entry.intent.kind for entry in entries]
 
 
-def stopped_reboot(backend: Backend, journal: Journal) -> JournalEntry:
-    """The rolling reboot that the operator may continue."""
-    found = unfinished_reboot(journal, backend.cluster)
-    assert found is not None
-    entry = journal.lock(found[0])
-    assert entry is not None
-    return entry
-
-
-async def go_on(backend: Backend, journal: Journal) -> None:
-    """As after a new start: first what the last run has left, then the rolling reboot."""
-    for entry in find_interrupted(backend, journal).entries:
-        try:
-            await carry_out(resume, backend, entry)
-        except WorkflowFailed as error:
-            assert "ended early" in str(error)
-    await carry_out(continue_rolling_reboot, backend, stopped_reboot(backend, journal), journal)
-
-
 async def confirm_and_run(proposal: AnyProposal) -> list[Progress]:
     return await carry_out(run_proposal, proposal, proposal.full_consent)
-
-
-def without_safeguards(commands: Iterable[str]) -> list[str]:
-    """Leave out what sets the operations of a VM for its migration, and takes that back."""
-    return [command for command in commands if "<op " not in command]
 
 
 async def preview_plan(backend: Backend, vm: str, node: str) -> Plan:
@@ -149,37 +143,3 @@ async def preview_plan(backend: Backend, vm: str, node: str) -> Plan:
 def interrupted(backend: Backend, journal: Journal) -> tuple[JournalEntry, ...]:
     """The unfinished workflows that can be finished here."""
     return find_interrupted(backend, journal).entries
-
-
-async def evacuate(
-    backend: Backend,
-    plan: EvacuationPlan,
-    way: EvacuationWay,
-    journal: Journal,
-    report: ProgressCallback,
-    *,
-    allow_reboot: bool = False,
-) -> None:
-    """`Evacuation.run` for callers that need no queue."""
-    await Evacuation(backend, plan, way, journal, allow_reboot=allow_reboot).run(report)
-
-
-async def migrate(
-    backend: Backend,
-    plan: Plan,
-    journal: Journal,
-    report: ProgressCallback,
-) -> None:
-    """Carry out the confirmed plan of one VM and verify the result. For several VMs use
-    `MoveQueue`.
-
-    Raises `Refused` before the move was sent; `WorkflowFailed` afterwards.
-    """
-    if len(plan.vms) != 1:
-        raise ValueError(f"{len(plan.vms)} VMs in one move")
-    [entry] = open_entries(backend, [plan], journal)
-    try:
-        await send_moves(backend, [entry], [plan], report)
-        await complete_migration(backend, entry, report, entry.intent.confirmed)
-    finally:
-        entry.release()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from backends.model.cluster import Cluster
-from backends.operations.move.clear import propose_clear
+from backends.operations.move.clear import find_abandoned, propose_clear
 from tui.action import ActionSpec, Scope
 from tui.dialogs.content import (
     Confirmation,
@@ -31,13 +31,14 @@ class ClearAction:
 
     def suits(self, cluster: Cluster, chosen: Selection) -> bool:
         vm = cluster.vm(chosen.vm) if chosen.vm is not None else None
-        return vm is not None and bool(vm.constraints)
+        return vm is not None and bool(vm.constraints or find_abandoned(cluster, vm.id))
 
     def objection(self, chosen: Selection) -> str | None:
         vm = self._runner.selected_vm(chosen)
         if vm is None:
             return NO_VM
-        return None if vm.constraints else f"no move has left a constraint on {vm.id}"
+        suits = self.suits(self._runner.backend.cluster, chosen)
+        return None if suits else f"no move has left a constraint on {vm.id}"
 
     def begin(self, chosen: Selection) -> None:
         vm = self._runner.vm_or_warn(chosen)

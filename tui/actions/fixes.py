@@ -66,7 +66,8 @@ class FixAction:
     def _finish_waiting(self, entry: JournalEntry) -> None:
         """Apply a waiting fix, because its VM has stopped."""
         intent = entry.intent
-        action = RunningAction((intent.vm,), describe(intent), f"{intent.vm}: not fixed completely")
+        vm = intent.resource
+        action = RunningAction((vm,), describe(intent), f"{vm}: not fixed completely")
         workflow = partial(resume, self._runner.backend, entry)
         self._runner.carry_out(action, workflow, self._doctor.examine)
 

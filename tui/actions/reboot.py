@@ -90,7 +90,7 @@ class _Draft:
             yield self.options.switch("outdated", "n", "only outdated nodes")
         yield self.options.switch("pause", "t", "pause each time a node is back")
         if not self.is_protected and protections(cluster.vms):
-            yield self.options.switch("protect", "f", "on-fail=block from the start to the end")
+            yield self.options.switch("protect", "f", "on-fail=block during each migration")
 
     def chosen_nodes(self, cluster: Cluster) -> list[str]:
         nodes = self.needing if "outdated" in self.options else members(cluster)

@@ -90,7 +90,8 @@ class _TuneAction(ABC):
         action = RunningAction(
             (vm,), f"tuning the migration of {vm}", f"{vm}: its migration was not changed"
         )
-        self._runner.carry_out(action, partial(tune_migration, self._runner.backend, vm, command))
+        backend, journal = self._runner.backend, self._runner.journal
+        self._runner.carry_out(action, partial(tune_migration, backend, journal, vm, command))
 
 
 class SpeedAction(_TuneAction):

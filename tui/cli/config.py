@@ -8,6 +8,7 @@ The file is TOML. It is `vmferry/config.toml` in the user's configuration direct
     log = "~/vmferry.log"
     theme = "vmferry-light"     # or another theme from the palette of the board
     protect = true              # on-fail=block during each move; also allowed for one cluster
+    tune = true                 # fit timeout and options to each move; also for one cluster
     max_pause = "500ms"         # of a migrating guest; also allowed for one cluster
 
     [[hooks]]                   # run when something has gone wrong, with the event on stdin
@@ -94,6 +95,7 @@ class ClusterEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     timeout_factor: Annotated[float, msgspec.Meta(ge=1, le=100)] = 1.0
     read_only: bool = False
     protect: bool | None = None
+    tune: bool | None = None
     max_pause: str | int | None = None
     agents: tuple[AgentEntry | AgentName, ...] = ()
 
@@ -112,6 +114,7 @@ class Configuration(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     log: str | None = None
     theme: str | None = None
     protect: bool = True
+    tune: bool = True
     max_pause: str | int | None = None
     agents: tuple[AgentEntry | AgentName, ...] = ()
     clusters: dict[str, dict[str, object]] = {}
@@ -208,13 +211,18 @@ def _resolve_policy(
     options: Options, configuration: Configuration, entry: ClusterEntry | None, path: Path
 ) -> MigrationPolicy:
     protect = configuration.protect if entry is None or entry.protect is None else entry.protect
+    tune = configuration.tune if entry is None or entry.tune is None else entry.tune
     pause = configuration.max_pause if entry is None or entry.max_pause is None else entry.max_pause
     try:
         pause_ms = None if pause is None else parse_pause_ms(str(pause))
     except ValueError as error:
         fix = f"write it like {_EXAMPLES['max_pause']}"
         raise BadConfiguration(f"max_pause: {error}", where=str(path), fix=fix) from error
-    return MigrationPolicy(protect and not options.no_protect, options.max_pause_ms or pause_ms)
+    return MigrationPolicy(
+        protect=protect and not options.no_protect,
+        max_pause_ms=options.max_pause_ms or pause_ms,
+        tune=tune and not options.no_tune,
+    )
 
 
 def _hook(written: HookEntry, file: Path) -> tuple[str, ...]:
@@ -339,6 +347,7 @@ _EXAMPLES = {
     "hosts": 'hosts = ["alpha", "bravo"]',
     "read_only": "read_only = true",
     "protect": "protect = false",
+    "tune": "tune = false",
     "max_pause": 'max_pause = "800ms"',
     "timeout_factor": "timeout_factor = 3",
     "sudo": "sudo = true",
@@ -378,6 +387,7 @@ class Options(Struct, frozen=True):
     timeout_factor: int | None = None
     log: Path | None = None
     no_protect: bool = False
+    no_tune: bool = False
     max_pause_ms: int | None = None
 
     def after(self, earlier: Options) -> Options:

@@ -111,6 +111,12 @@ _EVERYWHERE = (
         help="Do not set on-fail=block for a move: a failed migration may reboot its guest.",
     ),
     _option(
+        "--no-tune",
+        is_flag=True,
+        section=COMMON,
+        help="Keep the timeout and the options of a migration as they are configured.",
+    ),
+    _option(
         *("--max-pause", "max_pause_ms"),
         type=parse_pause_ms,
         metavar="TIME",

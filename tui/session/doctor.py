@@ -8,13 +8,12 @@ from collections.abc import Awaitable, Callable
 
 from backends.analysis.states import silent_nodes
 from backends.backend import Backend
-from backends.doctor.advice import adjust_verdict
 from backends.model.cluster import CibVersion, Cluster
 from backends.model.errors import VmferryError
 from backends.model.findings import Finding, Report
 from backends.model.plan import Verdict
 from backends.model.replace import replace
-from backends.operations.core.completion import expect_protection
+from backends.operations.core.completion import advise
 from tui.action import ActionSpec, Scope
 from tui.session.runner import ActionRunner
 from widgets.base.selection import Selection
@@ -75,13 +74,7 @@ class DoctorService:
         """The verdict with the doctor's findings applied, if there are any."""
         if self.report is None:
             return verdict
-        adjusted = adjust_verdict(self._runner.backend.cluster, verdict, self.report)
-        if not adjusted.expected_failures:
-            return adjusted
-        cluster = expect_protection(
-            self._runner.context, adjusted.expected_failures, for_good=False
-        )
-        return adjust_verdict(cluster, verdict, self.report)
+        return advise(replace(self._runner.context, report=self.report), verdict)
 
     def examine(self) -> None:
         """Examine the cluster; if an examination runs, once more after it."""

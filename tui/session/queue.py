@@ -69,9 +69,7 @@ class QueueService:
                 self._runner.join(action, self._host)
                 self._runner.warn("Waiting for earlier moves. Press t to see the queue.", "Queued")
                 return
-            queue = MoveQueue(
-                self._runner.backend, self._runner.journal, moves, advised=self._advised, path=path
-            )
+            queue = MoveQueue(self._runner.backend, moves, path, advised=self._advised)
         except VmferryError as error:
             self._runner.show_failure("not queued", error)
             return

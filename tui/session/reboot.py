@@ -10,12 +10,14 @@ from msgspec import Struct
 
 from backends.aio.race import cancel
 from backends.journal.format import read
+from backends.journal.intents import RebootIntent
 from backends.journal.store import Note
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError
 from backends.model.reboot import RollingReboot
 from backends.model.replace import replace
-from backends.operations.core.steps import Progress, ProgressCallback, Stage
+from backends.operations.core.run import Run
+from backends.operations.core.steps import Progress, Stage
 from backends.operations.reboot.progress import GIVE_UP, GO_ON, Mark, unfinished_reboot
 from backends.operations.reboot.proposal import RebootProposal
 from backends.operations.reboot.rules import in_order
@@ -95,29 +97,31 @@ class RebootService:
 
     def runs_elsewhere(self, cluster: Cluster) -> bool:
         """Whether another vmferry of this operator is carrying it out."""
-        return any(intent.rolling_reboot for intent in self._runner.journal.running(cluster))
+        return any(isinstance(each, RebootIntent) for each in self._runner.journal.running(cluster))
 
     def _find_entry(self, cluster: Cluster, mark: str) -> tuple[Path, RollingReboot] | None:
         found = unfinished_reboot(self._runner.journal, cluster) if mark else None
-        if found is None or (reboot := found[1].rolling_reboot) is None or reboot.mark != mark:
+        if found is None or found[1].reboot.mark != mark:
             return None
-        return found[0], reboot
+        return found[0], found[1].reboot
 
     def start(self, proposal: RebootProposal) -> None:
         """Carry out what its dialog has confirmed."""
 
-        async def run(completed: RebootProposal, report: ProgressCallback) -> None:
+        async def carry_out(completed: RebootProposal, run: Run) -> None:
             def report_keys(progress: Progress) -> None:
-                report(replace(progress, text=_with_keys(progress.text)))
+                run.report(replace(progress, text=_with_keys(progress.text)))
 
-            running = asyncio.ensure_future(proposal.run(completed, report_keys))
+            running = asyncio.ensure_future(
+                proposal.run(completed, replace(run, report=report_keys))
+            )
             stopping = asyncio.create_task(self._stop_between_turns(running))
             try:
                 await asyncio.wait([running])
             finally:
                 await cancel(stopping, running)
             if running.cancelled():
-                report(Progress("", Stage.DONE, "the rolling reboot is stopped; Z continues it"))
+                run.say(Stage.DONE, "the rolling reboot is stopped; Z continues it")
             elif (error := running.exception()) is not None:
                 if isinstance(error, VmferryError) and error.fix:
                     error.fix = _with_keys(error.fix)
@@ -128,7 +132,7 @@ class RebootService:
         self._action = RunningAction(
             (), proposal.doing, failed, whole_node=True, reboots_nodes=True
         )
-        self._runner.start(replace(proposal, run=run), action=self._action)
+        self._runner.start(replace(proposal, run=carry_out), action=self._action)
 
     def stop_after_node(self) -> None:
         """Let the current node have its whole turn, and begin no other."""

@@ -291,7 +291,7 @@ class ActionRunner:
 
 def _left(entry: JournalEntry) -> RunningAction:
     intent, what = entry.intent, describe(entry.intent)
-    vms = (intent.vm,) if intent.vm else tuple(evacuee.vm for evacuee in intent.evacuees)
+    vms = tuple(part.vm for part in intent.parts)
     return RunningAction(
         vms, what, f"{what}: an earlier run left this unfinished, and finishing it has failed"
     )

@@ -21,6 +21,7 @@ from backends.analysis.health.causes import (
     why_down,
     why_lost,
 )
+from backends.analysis.health.leftovers import judge_leftovers
 from backends.analysis.health.problems import (
     Grade,
     Health,
@@ -133,6 +134,7 @@ class HealthAssessor:
             else problems
         )
         yield tuple(_of_copies(cluster, known.forecasts))
+        yield tuple(judge_leftovers(cluster))
         faulty = frozenset(name for name, fault in faults.items() if fault)
         if known.report is not self._report[0] or faulty != self._faulty:
             self._report = (known.report, tuple(_of_report(known.report, faulty)))

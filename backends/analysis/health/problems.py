@@ -52,6 +52,8 @@ class ProblemKind(StrEnum):
     NODE = "node"
     STATE = "state"
     COPY = "copy"
+    ABANDONED = "abandoned"
+    """What an operation that no longer runs has left in the configuration."""
     CLUSTER = "cluster"
     SOURCE = "source"
     """A source of the cluster state that does not answer."""

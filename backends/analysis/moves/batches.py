@@ -73,7 +73,7 @@ def move_commands(
                 for name in wave
                 if ran_on_before(vms[name], places[name])
             ),
-            commands.moves({name: places[name] for name in wave}),
+            commands.moves({name: places[name] for name in wave}, keep=keep),
             *(clear_command(vms[name], places[name]) for name in wave if not keep),
         )
     )

@@ -15,6 +15,8 @@ from backends.model.text import bytes_text, rate_text, span_text
 STEPS = 3
 PATIENCE_S = 60.0
 """A copy is given up when it has stalled for this long with the same pause and throttle."""
+RATE_WINDOW_S = 30.0
+"""A rate has to hold for this long before a copy is given up for it."""
 _ABORT_S = 5.0
 _GUARDED_ABORT_S = 15.0
 """Without `on-fail=block`, the VM has to be put into maintenance first."""
@@ -52,6 +54,20 @@ def must_abort(vm: VM, migration: Migration, stalled_s: float) -> bool:
     return is_hopeless or (spare_s is not None and spare_s <= 0)
 
 
+def cannot_arrive(migration: Migration, best_rate: float, unsent_bytes: float) -> bool:
+    """Whether the timeout comes before the end of this pass, even at the best recent rate.
+
+    Empty pages take no time. So in the first pass only `unsent_bytes` count: what is surely in use
+    and has not been sent.
+    """
+    if migration.remaining_bytes is None or migration.deadline_s is None or not best_rate:
+        return False
+    left_bytes: float = migration.remaining_bytes
+    if (migration.iteration or 1) == 1:
+        left_bytes = min(left_bytes, unsent_bytes)
+    return left_bytes / best_rate > migration.deadline_s
+
+
 def _spare_s(vm: VM, migration: Migration) -> float | None:
     """The time until an abort has to begin."""
     if migration.deadline_s is None or vm.migrate_to_timeout_s is None:
@@ -74,6 +90,6 @@ def explain_abort(migration: Migration, budget_ms: int) -> tuple[str, str]:
         rate = rate_text(migration.rate_bytes_per_s)
         rest = f", with {bytes_text(migration.remaining_bytes)} left at {rate}"
     return (
-        f"{what}, just before its timeout{rest}",
+        f"{what}, since it could not end before its timeout{rest}",
         "no pause would do: check the link, or give migrate_to a longer timeout",
     )

@@ -70,6 +70,7 @@ def estimate_migration(
         rate_bytes_per_s=(round(slow), round(fast)),
         dirty_rate_bytes_per_s=dirty,
         link_bytes_per_s=sample.link_bytes_per_s,
+        resident_bytes=sample.resident_bytes,
     )
     if not vm.memory_bytes:
         return estimate
@@ -164,7 +165,7 @@ def fit_options(vm: VM, estimate: Estimate) -> tuple[str, ...]:
         has_spare_link
         and (busy or (estimate.first_pass_s or 0) > SHORTEST_TIMEOUT_S / 2)
         and speed_limit_bytes_per_s(vm) is None
-        and not _NOT_PARALLEL.search(own)
+        and not _NOT_PARALLEL.search(f"{own} {vm.settings.migrateuri or ''}")
     )
     return (*([AUTO_CONVERGE] if throttles else ()), *([PARALLEL] if splits else ()))
 

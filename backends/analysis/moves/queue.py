@@ -29,10 +29,10 @@ class Move(Struct, frozen=True):
     """The VMs whose restart the operator confirmed."""
     together: tuple[str, ...] = ()
     """The VMs that were confirmed for the same node. The move of one may bring others along."""
-    protect: bool = False
-    """Whether `on-fail=block` is set first."""
     keep: bool = False
-    """Whether the constraint of the move stays."""
+    """Whether the move leaves its constraint."""
+    for_good: bool = False
+    """Whether that also stays after the operation."""
     undoes: float | None = None
     """When the action began that this move takes back, in epoch seconds."""
 

@@ -17,12 +17,14 @@ from backends.clusters.hypervisor.watcher import Watcher, load_client
 from backends.clusters.live.fetch import load_parser
 from backends.clusters.live.merge import MergeCache, Progress, affected_nodes, merge
 from backends.clusters.live.sightings import Sightings
+from backends.clusters.live.signs import Signs
 from backends.clusters.live.watcher import PacemakerWatcher
 from backends.clusters.live.writer import LiveWriter
 from backends.clusters.ssh import HostPool, Login
 from backends.model.cluster import Cluster, Migration, NodeKind, Phase, StaleSource
 from backends.model.errors import Refused, Unreachable, VmferryError, is_denial
 from backends.model.plan import Action, Command, FailedOperation, Prediction, Transition
+from backends.model.record import Life
 from backends.model.replace import replace
 from backends.pacemaker import domains
 from backends.pacemaker.agents import KNOWN, Agents
@@ -88,6 +90,9 @@ class LiveBackend(Backend):
         self._pacemaker_watcher = PacemakerWatcher(
             self._host_pool, self.agents, self._watch, self._take_state, self._mark_stale
         )
+        self._signs = Signs(
+            self._pacemaker_watcher.active_host, self._host_pool.host, self._publish
+        )
         self._watchers: dict[str, Watcher] = {}
         self._wants_events = False
         self._tasks: list[asyncio.Task[None]] = []
@@ -119,6 +124,9 @@ class LiveBackend(Backend):
             return error.what if is_denial(error) else None
         return None
 
+    async def show_life(self, run: str, *, is_running: bool) -> None:
+        await self._signs.give(run, is_running=is_running)
+
     async def open(self) -> None:
         self._tasks.append(asyncio.create_task(asyncio.to_thread(_load)))
         try:
@@ -127,7 +135,8 @@ class LiveBackend(Backend):
             await self._disconnect()
             self._connect()  # so that the next attempt starts afresh
             raise
-        self._tasks += map(asyncio.create_task, (self._listen(), self._listen_to_libvirt()))
+        listeners = (self._listen(), self._listen_to_libvirt(), self._signs.follow())
+        self._tasks += map(asyncio.create_task, listeners)
 
     async def _listen(self) -> None:
         """Watch for changes, but not at once: a one-off query has ended by then, and has started no
@@ -219,6 +228,9 @@ class LiveBackend(Backend):
     async def with_domains(self) -> Cluster:
         if self._naming is not None:
             await asyncio.wait([self._naming])
+        async for cluster in self.states():
+            if all(record.life is not Life.NOT_ASKED for record in cluster.records):
+                break
         return self.cluster
 
     def read_log(
@@ -347,7 +359,7 @@ class LiveBackend(Backend):
             self._merge_cache,
             self._huge_pages,
         )
-        cluster = self._sightings.add_to(cluster, views, before)
+        cluster = self._signs.add_to(self._sightings.add_to(cluster, views, before))
         queried_node = self._pacemaker_watcher.reading.host
         self._states.publish(replace(cluster, queried_node=queried_node, taken_at=time.time()))
         rest_s = min(REST_FACTOR * (time.monotonic() - began), LONGEST_REST_S)

@@ -6,16 +6,20 @@ import asyncio
 from collections.abc import Sequence
 
 from backends.aio.threads import run_in_thread
-from backends.backend import CommandResult, Writer
 from backends.clusters.live.watcher import PacemakerWatcher
 from backends.clusters.ssh import Host, HostPool
-from backends.model.errors import CommandFailed, NotPermitted
+from backends.model.commands import is_patch
+from backends.model.errors import CommandFailed, NotPermitted, Outdated
 from backends.model.plan import Command
 from backends.pacemaker import acls
+from backends.writer import CommandResult, Writer
 
 WRITE_TIMEOUT_S = 30.0
 
 _INSUFFICIENT_PRIVILEGES = 4
+_OLD = 103
+_LONGEST_ARGUMENT = 16_000
+"""A longer patch goes to standard input: sshd takes no command line of any length."""
 
 
 class LiveWriter(Writer):
@@ -27,7 +31,10 @@ class LiveWriter(Writer):
 
     async def send(self, command: Command) -> CommandResult:
         host = await self._host(command)
-        answer = await host.run(command.argv, timeout_s=WRITE_TIMEOUT_S, writes=True)
+        argv, stdin = command.argv, b""
+        if is_patch(command) and len(argv[-1]) > _LONGEST_ARGUMENT:
+            argv, stdin = (*argv[:-2], "--xml-pipe"), argv[-1].encode()
+        answer = await host.run(argv, stdin=stdin, timeout_s=WRITE_TIMEOUT_S, writes=True)
         self._pacemaker_watcher.look()
         if answer.exit_status == 0:
             return answer
@@ -38,8 +45,9 @@ class LiveWriter(Writer):
                 where=host.name,
                 fix="log in as root, or use --sudo",
             )
-        raise CommandFailed(
-            f"`{command}` exited with {answer.exit_status}: {said or 'no output'}",
+        error = Outdated if is_patch(command) and answer.exit_status == _OLD else CommandFailed
+        raise error(
+            f"{command.name} exited with {answer.exit_status}: {said or 'no output'}",
             where=host.name,
         )
 

@@ -17,10 +17,11 @@ from typing import TYPE_CHECKING
 
 from backends.aio.threads import run_in_thread
 from backends.analysis.constraints import ids_kept_by_moves
-from backends.backend import Backend, CommandResult, Console, Writer
+from backends.backend import Backend, CommandResult, Console
 from backends.clusters.simulated import cib, scenarios
 from backends.clusters.simulated import losses as predict_losses
 from backends.clusters.simulated import probes as probe_output
+from backends.clusters.simulated.commands import OLD
 from backends.clusters.simulated.console import SimulatedConsole
 from backends.clusters.simulated.excerpt import SettledVMs
 from backends.clusters.simulated.node_logs import REMARKS, printed
@@ -29,11 +30,12 @@ from backends.clusters.simulated.world import TICK_S, World
 from backends.command_log import CommandLog
 from backends.doctor import script as doctor_round
 from backends.model.audit import NO_LOSS, Loss, PlannedMoves
-from backends.model.errors import BadConfiguration, CommandFailed, Unreachable
+from backends.model.errors import BadConfiguration, CommandFailed, Outdated, Unreachable
 from backends.model.findings import Facts, Probe
 from backends.model.logs import LogRequest
 from backends.model.plan import Action, Command, FailedOperation, Prediction, Transition
 from backends.model.replace import replace
+from backends.writer import Writer
 
 if TYPE_CHECKING:
     from backends.history.record import ClusterHistory
@@ -109,6 +111,13 @@ class SimulatedBackend(Backend):
     async def refresh(self) -> None:
         """Publish the current state."""
         self._catch_up()
+
+    async def show_life(self, run: str, *, is_running: bool) -> None:
+        if is_running:
+            self.world.state.signs[run] = time.monotonic()
+        else:
+            self.world.state.signs.pop(run, None)
+            self._states.publish(self.world.cluster())
 
     async def advance(self, seconds: float) -> None:
         """Let that much simulated time pass now, and publish the state after each step."""
@@ -295,8 +304,8 @@ class _Writer(Writer):
             recorder.stdin, recorder.stdout, recorder.stderr = b"", answer.stdout, answer.stderr
         if answer.exit_status != 0:
             said = " ".join(answer.stderr.decode().split())
-            raise CommandFailed(
-                f"`{command}` exited with {answer.exit_status}: {said or 'no output'}",
+            raise (Outdated if answer.exit_status == OLD else CommandFailed)(
+                f"{command.name} exited with {answer.exit_status}: {said or 'no output'}",
                 where=node,
             )
         await backend.refresh()

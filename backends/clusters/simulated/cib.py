@@ -5,7 +5,7 @@ Its status section has the nodes and their operation history.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from lxml import etree
 
@@ -136,9 +136,36 @@ def _head(state: State) -> dict[str, str]:
     }
 
 
-def _meta(state: State, element: etree._Element) -> None:
+def _meta(state: State, element: etree._Element, meta: Mapping[str, str] | None = None) -> None:
+    """An attribute stands in the set in which it was created."""
     name = element.get("id", "")
-    _pairs(element, "meta_attributes", f"{name}-meta", state.meta.get(name, {}))
+    meta, further = state.meta.get(name, {}) if meta is None else meta, state.records.get(name, {})
+    elsewhere = {key for pairs in further.values() for key in pairs}
+    _pairs(element, "meta_attributes", f"{name}-meta", _without(meta, elsewhere))
+    for set_id, pairs in further.items():
+        nvset = etree.SubElement(element, "meta_attributes", id=set_id, score="INFINITY")
+        for key, value in pairs.items():
+            if key in meta or key not in ACTED_ON:
+                pair_id = f"{set_id}-{key.removeprefix('vmferry-')}"
+                etree.SubElement(nvset, "nvpair", id=pair_id, name=key, value=meta.get(key, value))
+
+
+ACTED_ON = ("maintenance", "target-role")
+"""The meta attributes that a patch may set, and on which the scheduler acts."""
+
+
+def _without(pairs: Mapping[str, str], names: Collection[str]) -> dict[str, str]:
+    return {name: value for name, value in pairs.items() if name not in names}
+
+
+def resource_element(state: State, name: str) -> etree._Element:
+    """A VM as the CIB has it; of any other resource, the meta attributes."""
+    parent = etree.Element("resources")
+    if name in state.guests:
+        _vm(parent, state.guests[name], state)
+        return [*parent.iter("primitive")][-1]
+    _meta(state, element := etree.SubElement(parent, "primitive", id=name))
+    return element
 
 
 def _vm(resources: etree._Element, guest: Guest, state: State) -> None:
@@ -167,8 +194,7 @@ def _vm(resources: etree._Element, guest: Guest, state: State) -> None:
         meta["maintenance"] = "true"
     if not guest.managed and "is-managed" not in guest.inherited:
         meta["is-managed"] = "false"
-    if meta:
-        _pairs(primitive, "meta_attributes", f"{guest.id}-meta", meta)
+    _meta(state, primitive, meta)
     operations = etree.SubElement(primitive, "operations")
     for name, timeout_s, on_fail in (
         ("stop", guest.stop_timeout_s, None),

@@ -1,16 +1,21 @@
-"""What `cibadmin --modify`, `--replace` and `--delete` do to the CIB of the simulated cluster."""
+"""What `cibadmin --modify`, `--patch` and `--delete` do to the CIB of the simulated cluster."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from datetime import datetime
-from xml.etree.ElementTree import Element
+from xml.etree.ElementTree import Element, fromstring, tostring
 
+from lxml import etree
+
+from backends.clusters.simulated import cib
 from backends.clusters.simulated.state import Guest, Location, State
 from backends.model.cluster import ConstraintKind
 from backends.pacemaker.dates import parse_duration
 
 _LOCATION = "rsc_location"
+_RESOURCE = re.compile(r".*/(?:primitive|group|clone)\[@id='([^']*)'\](.*)")
 _OPERATIONS = ("migrate_to", "migrate_from", "stop")
 
 
@@ -27,22 +32,61 @@ def modify(state: State, element: Element) -> list[Guest] | None:
             return None
 
 
-def replace(state: State, element: Element) -> list[Guest] | None:
-    """Like `modify`, but what the element lacks is removed. Only for operations."""
-    for guest, name in _find_operation(state, element):
+def patch(state: State, diff: Element) -> dict[str, dict[str, str | None]]:
+    """Apply changes of constraints, operations and sets of meta attributes. Returns the resources
+    that they concern, each with the meta attributes that the caller has to set or remove."""
+    opened: dict[str, etree._Element] = {}
+    found: dict[str, dict[str, str | None]] = {}
+    for change in diff.iterfind("change"):
+        path = change.get("path", "")
+        if match := _RESOURCE.fullmatch(path):
+            name = match[1]
+            if name not in opened:
+                opened[name] = cib.resource_element(state, name)
+            _change_element(opened[name].find(f".{match[2]}"), change)
+        else:
+            found |= {guest.id: {} for guest in _change_constraint(state, change)}
+    for name, element in opened.items():
+        before, after = _read_meta(cib.resource_element(state, name)), _read_meta(element)
+        found[name] = {k: after.get(k) for k in cib.ACTED_ON if after.get(k) != before.get(k)}
+        sets = (each for each in element.iterfind("meta_attributes") if each.get("score"))
+        further = {each.get("id", ""): _read_meta(each, ".") for each in sets}
+        state.records = {k: v for k, v in {**state.records, name: further}.items() if v}
+        if (guest := state.guests.get(name)) is not None:
+            _replace_operations(guest, element)
+    return found
+
+
+def _read_meta(element: etree._Element, sets: str = "meta_attributes") -> dict[str, str]:
+    pairs = element.iterfind(f"{sets}/nvpair")
+    return {pair.get("name", ""): pair.get("value", "") for pair in pairs}
+
+
+def _change_element(element: etree._Element | None, change: Element) -> None:
+    if element is None:
+        raise KeyError(change.get("path"))
+    if change.get("operation") == "create":
+        element.append(etree.fromstring(tostring(change[0])))
+    elif change.get("operation") == "modify":
+        element.attrib.clear()
+        element.attrib.update([*change[0][0].attrib.items()])
+    elif (parent := element.getparent()) is not None:
+        parent.remove(element)
+
+
+def _change_constraint(state: State, change: Element) -> list[Guest]:
+    if change.get("operation") == "delete":
+        name = change.get("path", "").rpartition("@id='")[2].removesuffix("']")
+        return delete(state, Element(_LOCATION, id=name))
+    wanted = change if change.get("operation") == "create" else change[0]
+    return _preferences(state, wanted) or []
+
+
+def _replace_operations(guest: Guest, primitive: etree._Element) -> None:
+    for name in _OPERATIONS:
         _remove(guest, name)
-        _set(guest, name, element)
-        return [guest]
-    return None
-
-
-def delete_operations(state: State, xpath: str) -> list[Guest]:
-    """Delete all operations of a VM. No other XPath is supported here."""
-    guests = [g for g in state.guests.values() if xpath == f'//primitive[@id="{g.id}"]/operations']
-    for guest in guests:
-        for name in _OPERATIONS:
-            _remove(guest, name)
-    return guests
+    for operation in primitive.iterfind("operations/op"):
+        _set(guest, operation.get("name", ""), fromstring(etree.tostring(operation)))
 
 
 def _remove(guest: Guest, name: str) -> None:

@@ -17,6 +17,8 @@ from backends.model.replace import replace
 OK = 0
 USAGE = 64
 """`CRM_EX_USAGE`."""
+OLD = 103
+"""`CRM_EX_OLD`."""
 NO_SUCH = 105
 """`CRM_EX_NOSUCH`."""
 ALREADY = 108
@@ -47,10 +49,10 @@ _ATTRIBUTE_OPTIONS = (
 )
 _CIBADMIN_OPTIONS = (
     {
-        "M": "modify", "R": "replace", "D": "delete", "c": "allow-create", "o": "scope",
-        "X": "xml-text", "A": "xpath",
+        "M": "modify", "P": "patch", "D": "delete", "c": "allow-create", "o": "scope",
+        "X": "xml-text",
     },
-    ("scope", "xml-text", "xpath"),
+    ("scope", "xml-text"),
 )  # fmt: skip
 
 
@@ -329,13 +331,9 @@ def _true(_state: State, _words: list[str], _node: str | None) -> CommandResult:
 
 def _cibadmin(state: State, words: list[str], _node: str | None) -> CommandResult:
     options = _options(words, _CIBADMIN_OPTIONS)
-    acts = options.keys() & {"modify", "replace", "delete"}
-    if acts == {"delete"} and "xpath" in options:
-        for guest in cibadmin.delete_operations(state, options["xpath"]):
-            _configured(state, guest)
-        return CommandResult(OK)
+    acts = options.keys() & {"modify", "patch", "delete"}
     if len(acts) != 1 or "xml-text" not in options:
-        return _no(USAGE, "cibadmin: --modify, --replace or --delete, and --xml-text are needed")
+        return _no(USAGE, "cibadmin: --modify, --patch or --delete, and --xml-text are needed")
     try:
         element = ElementTree.fromstring(options["xml-text"])
     except ElementTree.ParseError as error:
@@ -344,12 +342,31 @@ def _cibadmin(state: State, words: list[str], _node: str | None) -> CommandResul
         for guest in cibadmin.delete(state, element):
             _configured(state, guest)
         return CommandResult(OK)
-    change = cibadmin.replace if "replace" in options else cibadmin.modify
-    changed = change(state, element)
+    if "patch" in options:
+        return _patch(state, element)
+    changed = cibadmin.modify(state, element)
     if changed is None:
         return _no(NO_SUCH, "cibadmin: No such device or address")
     for guest in changed:
         _configured(state, guest)
+    return CommandResult(OK)
+
+
+def _patch(state: State, diff: ElementTree.Element) -> CommandResult:
+    epoch = state.version.epoch
+    if diff.find(f"version/source[@epoch='{epoch}']") is None:
+        return _no(OLD, "Call cib_apply_diff failed: Update was older than existing configuration")
+    for name, meta in cibadmin.patch(state, diff).items():
+        guest = state.guests.get(name)
+        for key, value in meta.items():
+            if guest is None:
+                resources.set_meta(state, name, key, value)
+            else:
+                _meta(state, guest, key, value)
+        if guest is not None:
+            state.touch(guest)
+    state.version = replace(state.version, epoch=epoch)
+    state.configured()
     return CommandResult(OK)
 
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import time
 from collections import Counter
 from collections.abc import Iterator
-from functools import cache
+from functools import cache, lru_cache
 
 from backends.analysis.moves.progress import judge_passes
 from backends.analysis.moves.verdict import DEFAULT_TIMEOUT_S
@@ -38,9 +39,11 @@ from backends.model.cluster import (
 )
 from backends.model.commands import ROLLING_REBOOT
 from backends.model.plan import ActionKind
+from backends.model.record import ABANDONED_AFTER_S, Life, Record
 from backends.model.replace import replace
 from backends.model.resources import FailCount
 from backends.model.vm_settings import Options, VMSettings
+from backends.pacemaker.cib.records import RUN, parse_record
 from backends.pacemaker.config.options import shutdown_limit_s
 from backends.pacemaker.xml import number
 
@@ -103,6 +106,7 @@ class SnapshotBuilder:
             failures=tuple(state.failures),
             fail_counts=tuple(_fail_counts(state)),
             fencing=tuple(state.fencing),
+            records=tuple(_records(state, *state.records)),
             stale=tuple(_stale(state)),
             taken_at=state.now,
         )
@@ -130,6 +134,23 @@ class SnapshotBuilder:
             if self._nodes.get(host.name) != node:
                 self._nodes[host.name] = node
         return tuple(self._nodes.values())
+
+
+def _records(state: State, *names: str) -> Iterator[Record]:
+    oldest = time.monotonic() - ABANDONED_AFTER_S
+    for name in names:
+        for record in _read_records(name, tuple(_frozen_sets(state, name))):
+            is_running = state.signs.get(record.run, oldest) > oldest
+            yield replace(record, life=Life.RUNNING if is_running else Life.ABANDONED)
+
+
+def _frozen_sets(state: State, name: str) -> Iterator[Options]:
+    return (tuple(pairs.items()) for pairs in state.records.get(name, {}).values())
+
+
+@lru_cache(maxsize=256)
+def _read_records(name: str, sets: tuple[Options, ...]) -> tuple[Record, ...]:
+    return tuple(parse_record(name, dict(pairs)) for pairs in sets if RUN in dict(pairs))
 
 
 def _fail_counts(state: State) -> Iterator[FailCount]:
@@ -239,6 +260,7 @@ def vm_of(state: State, guest: Guest) -> VM:
             ),
             guest.parameters.get("migration_downtime"),
             None if guest.tuning else guest.parameters.get("migrate_options", ""),
+            any(s.name == "on-fail" for r in _records(state, guest.id) for s in r.settings),
         ),
         found_on=guest.found_on,
         history=tuple(guest.history.values()),
@@ -257,13 +279,18 @@ def _operation(guest: Guest, name: str, is_configured: object) -> Options:
 
 @cache
 def _settings(
-    migrate_to: Options, migrate_from: Options, downtime: str | None, options: str | None
+    migrate_to: Options,
+    migrate_from: Options,
+    downtime: str | None,
+    options: str | None,
+    blocks_for_now: bool,
 ) -> VMSettings:
     return VMSettings(
         migrate_to=migrate_to,
         migrate_from=migrate_from,
         migration_downtime_ms=number(downtime) or None,
         migrate_options=options,
+        blocks_for_now=blocks_for_now,
     )
 
 

@@ -268,6 +268,10 @@ class State(Struct):
     """The nodes on which each clone has an instance."""
     meta: dict[str, dict[str, str]] = field(default_factory=dict)
     """The meta attributes of resources that run no VM."""
+    records: dict[str, dict[str, dict[str, str]]] = field(default_factory=dict)
+    """By resource and by id, the further sets of meta attributes. Replaced, never changed."""
+    signs: dict[str, float] = field(default_factory=dict)
+    """When each operation gave its last sign of life, by this machine's monotonic clock."""
     constraints: list[Location] = field(default_factory=list)
     failures: list[Failure] = field(default_factory=list)
     fencing: list[Fencing] = field(default_factory=list)

@@ -12,6 +12,7 @@ from backends.history.inputs.transition import TransitionInput
 from backends.history.timeline.patch import Change, Part, Step, section
 from backends.model.cluster import Constraint, ConstraintKind
 from backends.model.timeline import Entry, Severity
+from backends.pacemaker.cib import records
 from backends.pacemaker.cib.locations import is_cli_constraint
 from backends.pacemaker.cib.parser import VMResource
 from backends.pacemaker.xml import parse
@@ -262,6 +263,8 @@ def _settings(top: etree._Element) -> dict[tuple[str, str, str], str]:
         owner = next(pair.iterancestors(*_OWNERS), top)
         kind = next((_KINDS[e.tag] for e in pair.iterancestors(*_KINDS)), "setting")
         name = pair.get("name") or ""
+        if name.startswith(records.PREFIX) and owner.tag != "op":
+            continue  # what a record describes is told by itself
         if owner.tag == "op":
             name = f"{name} of {owner.get('name')}"
             owner = next(owner.iterancestors(*_OWNERS[:-1]), top)

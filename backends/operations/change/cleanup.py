@@ -86,6 +86,6 @@ def _of_vm(cluster: Cluster, kind: ChangeKind, vm: VM, nodes: Sequence[str]) -> 
     probes = tuple(Step(commands.reprobe(name, node), Outcome.PROBED, node) for node in nodes)
     if vm.maintenance:
         return Change(kind, probes, vm=name, node=vm.node or "")
-    begin = Step(commands.set_maintenance(name), Outcome.IN_MAINTENANCE)
-    end = Step(commands.restore_maintenance(name, vm.own_maintenance), Outcome.OUT_OF_MAINTENANCE)
+    begin = Step(commands.hold(name, name), Outcome.IN_MAINTENANCE)
+    end = Step(commands.release(name, vm.own_maintenance), Outcome.OUT_OF_MAINTENANCE)
     return Change(kind, (begin, *probes, end), vm=name, node=vm.node or "")

@@ -73,7 +73,7 @@ async def _protect_bystanders(
 
 def _with_holds(change: Change, holds: Sequence[Hold]) -> Change:
     """They end last: if the probe finds the resource stopped, it is started beside them."""
-    begin = (Step(hold.begin, Outcome.IN_MAINTENANCE, bystander=hold.resource) for hold in holds)
+    begin = (Step(h.begin(change.vm), Outcome.IN_MAINTENANCE, bystander=h.resource) for h in holds)
     end = (Step(hold.end, Outcome.OUT_OF_MAINTENANCE, bystander=hold.resource) for hold in holds)
     return replace(change, steps=(*begin, *change.steps, *end))
 

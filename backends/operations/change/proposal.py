@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from backends.analysis.moves.batches import with_history_cleared
-from backends.journal.store import Intent
+from backends.journal.intents import ChangeIntent
 from backends.model.audit import PlannedMoves
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import Cluster
@@ -16,8 +16,8 @@ from backends.operations.change.rules import plan_change
 from backends.operations.change.run import finish_change, make_change
 from backends.operations.core.completion import complete
 from backends.operations.core.proposal import Context, Level, Proposal, Remark, describe_actions
+from backends.operations.core.run import Run
 from backends.operations.core.spec import OperationSpec, PastAction
-from backends.operations.core.steps import ProgressCallback
 
 
 async def propose_change(context: Context, change: Change | str) -> Proposal[Change]:
@@ -57,18 +57,17 @@ async def propose_change(context: Context, change: Change | str) -> Proposal[Cha
     return await complete(draft)
 
 
-async def _run(proposal: Proposal[Change], report: ProgressCallback) -> None:
-    backend, journal = proposal.context.backend, proposal.context.journal
-    await make_change(backend, proposal.plan, journal, report, confirmed=proposal.stopped)
+async def _run(proposal: Proposal[Change], run: Run) -> None:
+    await make_change(run, proposal.plan, confirmed=proposal.stopped)
 
 
-def _undo(cluster: Cluster, intent: Intent, past: PastAction) -> PastAction:
+def _undo(cluster: Cluster, intent: ChangeIntent, past: PastAction) -> PastAction:
     kind = ChangeKind(intent.kind)
     opposite = SPECS[kind].opposite
     left_s = None if intent.undo_until is None else intent.undo_until - cluster.taken_at
     if not intent.undo or opposite is None or (left_s is not None and left_s <= 0):
         return replace(past, why_not=SPECS[kind].no_undo or "vmferry cannot undo it")
-    last, node = intent.undo[-1], intent.source or ""
+    last, node = intent.undo[-1], intent.node or ""
     if is_reached(cluster, last.until, intent.vm, last.node or node):
         return replace(past, why_not="it has already been undone")
     try:
@@ -82,8 +81,8 @@ def _undo(cluster: Cluster, intent: Intent, past: PastAction) -> PastAction:
 
 
 CHANGE = OperationSpec(
-    tuple(ChangeKind),
-    lambda intent: SPECS[ChangeKind(intent.kind)].doing.format(intent.vm or intent.source),
+    ChangeIntent,
+    lambda intent: SPECS[ChangeKind(intent.kind)].doing.format(intent.vm or intent.node),
     finish_change,
     undo=_undo,
 )

@@ -2,33 +2,26 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Awaitable, Callable, Collection, Sequence
-from contextlib import aclosing
 from functools import partial
 
 from backends.aio.limits import stretch
 from backends.analysis.op_history import calls, was_started
 from backends.analysis.states import node_state_text, standing_text
-from backends.backend import Backend, ticking
-from backends.journal.store import Intent, Journal, JournalEntry, Note
+from backends.journal.format import End
+from backends.journal.intents import ChangeIntent
+from backends.journal.store import JournalEntry
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import Cluster, VMState
 from backends.model.errors import CommandFailed, NotPermitted, Refused, WorkflowFailed
-from backends.model.plan import Action
 from backends.model.resources import Resource
 from backends.operations.change.kinds import SPECS
 from backends.operations.change.plan import PredictedChange, predict_change
 from backends.operations.change.proofs import is_reached
-from backends.operations.core.preflight import require_permission, wait_until_safe
+from backends.operations.core.run import Run
 from backends.operations.core.steps import (
-    Progress,
-    ProgressCallback,
     Stage,
     is_busy,
-    require_writer,
-    send,
-    sending,
     settled,
 )
 from backends.operations.rescue.guard import MigrationGuard
@@ -38,38 +31,24 @@ __all__ = ["PredictedChange", "finish_change", "make_change", "predict_change"]
 IDLE_S = 30.0
 """If the cluster does nothing at all for this long, a change will not have its effect any more."""
 PROBE_BEGINS_WITHIN_S = 10.0
-REJECTED = "refused by the cluster"
-"""The outcome in the journal if the last command had no effect."""
 _RUNNING = (VMState.RUNNING, VMState.PAUSED)
 
 
-async def make_change(
-    backend: Backend,
-    change: Change,
-    journal: Journal,
-    report: ProgressCallback,
-    *,
-    confirmed: Collection[str] = (),
-) -> None:
+async def make_change(run: Run, change: Change, *, confirmed: Collection[str] = ()) -> None:
     """Make a change that the operator has confirmed, and follow it until its effect is proven.
 
     `confirmed`: the VMs whose guests may be stopped. Raises `Refused` if nothing was sent;
     `WorkflowFailed`, with the state of the VM or node, afterwards.
     """
-    require_writer(backend)
-    if (other := journal.running_elsewhere(backend.cluster, change.vm)) and change.vm:
+    if (other := run.journal.running_elsewhere(run.cluster, change.vm)) and change.vm:
         raise Refused(f"vmferry is still working on it ({other.kind})", where=change.vm)
-    await require_permission(backend, change.vm, [each.command for each in change.steps], report)
-    cluster = backend.cluster
-    vm = cluster.vm(change.vm)
-    intent = Intent(
+    await run.about(change.vm).require_permission(change.commands)
+    vm = run.cluster.vm(change.vm)
+    intent = ChangeIntent(
         kind=change.kind.value,
-        cluster=cluster.name,
         vm=change.vm,
-        source=change.node or None,
-        target=None,
+        node=change.node or None,
         reboot=bool(confirmed),
-        at=time.time(),
         calls=calls(vm) if vm is not None else (),
         maintenance=vm.own_maintenance if vm is not None else None,
         confirmed=tuple(confirmed),
@@ -78,73 +57,80 @@ async def make_change(
         undoes=change.undoes,
         undo_until=change.undo_until,
     )
-    entry = journal.create_entry(intent, cluster)
-    try:
-        await _carry_out(backend, entry, report, confirmed)
-    finally:
-        entry.release()
+    with run.begin(intent) as part:
+        await _carry_out(part.allowing(confirmed), intent)
 
 
-async def finish_change(backend: Backend, entry: JournalEntry, report: ProgressCallback) -> None:
+async def finish_change(run: Run, intent: ChangeIntent) -> None:
     """Finish a change that an earlier run began.
 
     If nothing was sent, nothing is. A power that was to be cut is not cut now: the guest is
     shutting down. Raises what `make_change` raises.
     """
-    name = entry.intent.vm or entry.intent.source or "the cluster"
+    name, entry = intent.vm or intent.node or "the cluster", run.entry
+    was_recorded = any(
+        _is_for_now(step) and str(step.command) in note.edits
+        for note in entry.notes
+        for step in intent.steps
+    )
     if not _sent(entry):
         entry.close("nothing was sent")
-        report(Progress(entry.intent.vm, Stage.DONE, f"{name}: nothing had been sent"))
-    elif entry.intent.kind == ChangeKind.POWER_OFF:
+        run.say(Stage.DONE, f"{name}: nothing had been sent")
+    elif intent.kind == ChangeKind.POWER_OFF:
         entry.close("being shut down")
-        report(Progress(entry.intent.vm, Stage.DONE, f"{name} was being shut down"))
+        run.say(Stage.DONE, f"{name} was being shut down")
+    elif was_recorded and not run.records:
+        entry.close("nothing left to do")
+        run.say(Stage.DONE, f"{name}: nothing of it is left in the configuration")
     else:
-        await settled(backend, {entry.intent.vm})
-        await _carry_out(backend, entry, report, ())
+        await settled(run.backend, {intent.vm})
+        await _carry_out(run, intent)
+
+
+def _is_for_now(step: Step) -> bool:
+    return step.command.edit is not None and not step.command.edit.lasts
 
 
 def _sent(entry: JournalEntry) -> set[str]:
-    return {line.command for line in entry.lines if isinstance(line, Note) and line.command}
+    return {each for note in entry.notes if note.command for each in (note.command, *note.edits)}
 
 
-async def _carry_out(
-    backend: Backend, entry: JournalEntry, report: ProgressCallback, confirmed: Collection[str]
-) -> None:
-    """Send the commands that were not sent yet, and prove each of them."""
-    intent = entry.intent
-    running = {vm.id: calls(vm) for vm in backend.cluster.vms if vm.state in _RUNNING}
-    sent, concerned = _sent(entry), {intent.vm} - {""}
-    places = {vm.id: vm.node for vm in backend.cluster.vms}
-    guard = partial(MigrationGuard(backend, Journal(entry.path.parent), report).check, concerned)
-    resource = backend.cluster.resource(intent.vm)
+async def _carry_out(run: Run, intent: ChangeIntent) -> None:
+    """Send the commands that were not sent yet, and prove each of them. An edit is always made
+    again: it changes nothing where it has arrived."""
+    running = {vm.id: calls(vm) for vm in run.cluster.vms if vm.state in _RUNNING}
+    sent, concerned = _sent(run.entry), {intent.vm} - {""}
+    places = {vm.id: vm.node for vm in run.cluster.vms}
+    guard = partial(MigrationGuard(run).check, concerned)
+    resource = run.cluster.resource(intent.vm)
+    begun = [number for number, step in enumerate(intent.steps) if str(step.command) in sent]
     for number, step in enumerate(intent.steps):
-        if str(step.command) in sent and step is not intent.steps[-1]:
+        is_sent = number in begun and not (number == begun[-1] and step.command.edit)
+        if is_sent and step is not intent.steps[-1]:
             continue
-        if str(step.command) not in sent:
-            concerned |= await _send(backend, entry, step, report, confirmed, first=number == 0)
-        report(Progress(intent.vm, Stage.FOLLOWING, _waiting(intent, step)))
-        await _prove(backend, entry, step, guard)
+        if not is_sent:
+            concerned |= await _send(run, intent, step, first=number == 0)
+        run.say(Stage.FOLLOWING, _waiting(intent, step))
+        await _prove(run, intent, step, guard)
         if step.until == Outcome.PROBED and resource is not None:
-            await _wait_until_found(backend, resource)
-    await settled(backend, concerned, guard)
-    moved = [
-        vm for vm in backend.cluster.vms if vm.id in concerned and vm.node != places.get(vm.id)
-    ]
+            await _wait_until_found(run, resource)
+    await settled(run.backend, concerned, guard)
+    moved = [vm for vm in run.cluster.vms if vm.id in concerned and vm.node != places.get(vm.id)]
     trips = tuple((vm.id, places.get(vm.id), vm.node) for vm in moved)
-    entry.write(Note(time.time(), Stage.PROVING, "it has taken effect", trips=trips))
+    run.entry.note(Stage.PROVING, "it has taken effect", trips=trips)
     restarted = {
-        vm.id for vm in backend.cluster.vms if vm.id in running and was_started(running[vm.id], vm)
+        vm.id for vm in run.cluster.vms if vm.id in running and was_started(running[vm.id], vm)
     }
-    entry.close("done")
+    run.entry.close("done")
     if intent.kind in (ChangeKind.CLEANUP, ChangeKind.REFRESH):
         restarted.discard(intent.vm)  # the probe has found that its guest had ended
-    if unconfirmed := sorted(restarted - {*confirmed, *intent.confirmed}):
+    if unconfirmed := sorted(restarted - {*intent.confirmed}):
         raise WorkflowFailed(
             f"{', '.join(unconfirmed)} restarted unexpectedly during this change",
             fix=f"`vmferry why {unconfirmed[0]}` says what happened",
         )
-    done = SPECS[ChangeKind(intent.kind)].done.format(intent.vm or intent.source)
-    report(Progress(intent.vm, Stage.DONE, done))
+    done = SPECS[ChangeKind(intent.kind)].done.format(intent.vm or intent.node)
+    run.say(Stage.DONE, done)
 
 
 _UNTIL = {
@@ -157,114 +143,78 @@ _UNTIL = {
 """Where "is" and the word of the journal would not say it."""
 
 
-def _waiting(intent: Intent, step: Step) -> str:
-    own = intent.vm or intent.source
+def _waiting(intent: ChangeIntent, step: Step) -> str:
+    own = intent.vm or intent.node
     name = (own if step.bystander is None else step.bystander) or "the cluster"
     words = next((text for known, text in _UNTIL.items() if known == step.until), None)
     return f"waiting until {name} {words or f'is {step.until}'}"
 
 
-async def _send(
-    backend: Backend,
-    entry: JournalEntry,
-    step: Step,
-    report: ProgressCallback,
-    confirmed: Collection[str],
-    *,
-    first: bool,
-) -> set[str]:
-    """Send one command, and return the resources that Pacemaker acts on because of it.
-
-    A command for one node only changes no configuration, so it need not wait for anything.
-    """
-    vm, command = entry.intent.vm, step.command
-    predicted: list[Sequence[Action]] = [()]
-    if command.node is None:
-        try:
-            await wait_until_safe(
-                backend, entry, command, report, confirmed, on_predicted=predicted.append
-            )
-        except Refused as error:
-            entry.close("refused")
-            if first:
-                raise
-            raise _not_sent(backend.cluster, entry.intent, step, error.what) from error
-    report(sending(vm, Stage.CHANGING, command))
+async def _send(run: Run, intent: ChangeIntent, step: Step, *, first: bool) -> set[str]:
+    """Send one command, and return the resources that Pacemaker acts on because of it."""
     try:
-        await send(backend, entry, Stage.CHANGING, command)
-    except (CommandFailed, NotPermitted) as error:
-        if first or isinstance(error, NotPermitted):
-            entry.close(REJECTED)
+        if step.command.node is None:
+            return {action.resource for action in await run.change(step.command, Stage.CHANGING)}
+        await run.on_node(step.command, Stage.CHANGING)
+    except (Refused, NotPermitted) as error:
+        run.entry.close("refused", End.DONE if isinstance(error, Refused) else End.REJECTED)
         if first:
             raise
-        if isinstance(error, NotPermitted):
-            raise _not_sent(backend.cluster, entry.intent, step, error.what) from error
+        raise _not_sent(run.cluster, intent, step, error.what) from error
+    except CommandFailed as error:
+        if first:
+            run.entry.close("refused by the cluster", End.REJECTED)
+            raise
         # The domain may have ended by itself just before: what counts is the state that follows.
-        report(Progress(vm, Stage.FOLLOWING, str(error)))
-    return {action.resource for action in predicted[-1]}
+        run.say(Stage.FOLLOWING, str(error))
+    return set()
 
 
 async def _prove(
-    backend: Backend, entry: JournalEntry, step: Step, guard: Callable[[], Awaitable[None]]
+    run: Run, intent: ChangeIntent, step: Step, guard: Callable[[], Awaitable[None]]
 ) -> None:
-    """Wait until the cluster state proves the effect. Only time in which the cluster is idle
-    counts. Raises `WorkflowFailed`."""
-    intent, left_s, last = entry.intent, stretch(IDLE_S), time.monotonic()
-    async with aclosing(ticking(backend)) as states:
-        async for cluster in states:
-            now = time.monotonic()
-            if cluster.stale_pacemaker() is None:
-                if _is_reached(cluster, intent, step):
-                    return
-                if not is_busy(cluster):
-                    left_s -= now - last
-                await guard()
-            last = time.monotonic()
-            if left_s <= 0:
-                break
-    entry.close("not proven")
-    why = f"Pacemaker did nothing for {stretch(IDLE_S):.0f} s after `{step.command}`"
-    rest = intent.steps[intent.steps.index(step) + 1 :]
-    raise _unfinished(backend.cluster, intent, rest, why)
+    """Wait until the cluster state proves the effect. Raises `WorkflowFailed`."""
+    is_proven = partial(_is_reached, intent=intent, step=step)
+    if not await run.until(is_proven, within_s=IDLE_S, idle=True, meanwhile=guard):
+        run.entry.close("not proven")
+        why = f"Pacemaker did nothing for {stretch(IDLE_S):.0f} s after `{step.command}`"
+        raise _unfinished(run.cluster, intent, intent.steps[intent.steps.index(step) + 1 :], why)
 
 
-async def _wait_until_found(backend: Backend, before: Resource) -> None:
+async def _wait_until_found(run: Run, before: Resource) -> None:
     """Wait for the probe of a resource that runs no VM, whose history the state does not have. If
     it was not active after all, that shows only in that nothing happens any more."""
-    await backend.refresh()
-    busy_at = time.monotonic()
-    async with aclosing(ticking(backend)) as states:
-        async for cluster in states:
-            resource = cluster.resource(before.id)
-            if is_busy(cluster) or cluster.stale_pacemaker() is not None:
-                busy_at = time.monotonic()
-            elif resource is None or dict(before.roles).keys() <= dict(resource.roles).keys():
-                return
-            if time.monotonic() > busy_at + stretch(PROBE_BEGINS_WITHIN_S):
-                return
+
+    def is_found(cluster: Cluster) -> bool:
+        now = cluster.resource(before.id)
+        is_active = now is None or dict(before.roles).keys() <= dict(now.roles).keys()
+        return is_active and not is_busy(cluster)
+
+    await run.backend.refresh()
+    await run.until(is_found, within_s=PROBE_BEGINS_WITHIN_S, idle=True)
 
 
-def _is_reached(cluster: Cluster, intent: Intent, step: Step) -> bool:
+def _is_reached(cluster: Cluster, intent: ChangeIntent, step: Step) -> bool:
     if step.bystander is not None:
         return is_reached(cluster, step.until, step.bystander, "")
-    return is_reached(
-        cluster, step.until, intent.vm, step.node or intent.source or "", intent.calls
-    )
+    return is_reached(cluster, step.until, intent.vm, step.node or intent.node or "", intent.calls)
 
 
-def _not_sent(cluster: Cluster, intent: Intent, step: Step, why: str) -> WorkflowFailed:
+def _not_sent(cluster: Cluster, intent: ChangeIntent, step: Step, why: str) -> WorkflowFailed:
     return _unfinished(cluster, intent, intent.steps[intent.steps.index(step) :], why)
 
 
-def _unfinished(cluster: Cluster, intent: Intent, rest: Sequence[Step], why: str) -> WorkflowFailed:
+def _unfinished(
+    cluster: Cluster, intent: ChangeIntent, rest: Sequence[Step], why: str
+) -> WorkflowFailed:
     """Says in which state the VM or node is, and which commands are still to do."""
     left = " and ".join(str(each.command) for each in rest)
     fix = f"fix the cause, then run: {left}" if left else "check the failed actions"
     return WorkflowFailed(f"{why}; {_state(cluster, intent)}", fix=fix)
 
 
-def _state(cluster: Cluster, intent: Intent) -> str:
-    vm, node = cluster.vm(intent.vm), cluster.node(intent.source or "")
+def _state(cluster: Cluster, intent: ChangeIntent) -> str:
+    vm, node = cluster.vm(intent.vm), cluster.node(intent.node or "")
     if vm is not None:
         return standing_text(vm)
     if node is None:

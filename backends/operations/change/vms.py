@@ -42,7 +42,11 @@ def stop(request: Request) -> Change | str:
 
 def restart(request: Request) -> Change | str:
     vm = request.vm
-    return _why_not_stoppable(request) or request.change_vm(stop_step(vm), start_step(vm))
+    stop, start = stop_step(vm), start_step(vm)
+    return _why_not_stoppable(request) or request.change_vm(
+        replace(stop, command=commands.for_now(stop.command, vm.id)),
+        replace(start, command=commands.for_good(start.command)),
+    )
 
 
 def power_off(request: Request) -> Change | str:

@@ -1,6 +1,8 @@
-"""Finds the resources that must be in maintenance while another one has no operation history.
+"""Finds the resources that must be in maintenance while another one migrates, or has no history.
 
-Until it is probed again, such a resource counts as stopped. In maintenance it is assigned to no
+What is ordered after a blocked VM is stopped.
+
+Until it is probed again, a resource counts as stopped. In maintenance it is assigned to no
 node, and what must run with it or after it is stopped without waiting for the probe
 (`pcmk__primitive_assign` of 2.1.5 and 3.0.0). Others move into the room that it seems to leave.
 """
@@ -11,13 +13,17 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 
 from msgspec import Struct
 
+from backends.aio.threads import run_in_thread
 from backends.analysis.stops import INTERRUPTING
 from backends.backend import Backend
 from backends.model.change import Hold
-from backends.model.cluster import Cluster
+from backends.model.cluster import LOST, Cluster
 from backends.model.plan import Action, Command, drop_pending
 from backends.model.resources import ResourceKind
 from backends.operations.core.simulation import predict_lasting_effects, predict_side_effects
+from backends.pacemaker.cib.dependencies import read_dependencies
+from backends.pacemaker.cib.locations import members_of
+from backends.pacemaker.xml import parse
 
 _MOST_ROUNDS = 4
 """Once a resource is held, the scheduler may move another one instead."""
@@ -46,7 +52,7 @@ async def find_bystanders(
     lasting = await predict_lasting_effects(backend, commands_with(holds)) if actions else []
     for _ in range(_MOST_ROUNDS):
         names = _disturbed(cluster, actions, lasting) - {resource}
-        needed = filter(None, (_plan_hold(cluster, name) for name in sorted(names)))
+        needed = filter(None, (plan_hold(cluster, name) for name in sorted(names)))
         more = tuple(dict.fromkeys((*holds, *needed)))
         if more == holds or (most is not None and len(more) > most):
             break
@@ -65,7 +71,7 @@ def _disturbed(
     return names - {each.id for each in cluster.resources if each.is_fence_device}
 
 
-def _plan_hold(cluster: Cluster, name: str) -> Hold | None:
+def plan_hold(cluster: Cluster, name: str) -> Hold | None:
     """`None` if no command can put it into maintenance."""
     if (vm := cluster.vm(name)) is not None:
         if vm.orphan or vm.maintenance or vm.settings.maintenance_in_the_way:
@@ -81,3 +87,30 @@ def _plan_hold(cluster: Cluster, name: str) -> Hold | None:
     if resource is None or resource.orphan or resource.maintenance:
         return None
     return Hold(resource.id, resource.own_maintenance)
+
+
+def is_active(cluster: Cluster, name: str) -> bool:
+    """Whether it runs on a node that is not lost. A clone or a group runs if a member does."""
+    lost = {node.name for node in cluster.nodes if node.state in LOST}
+    if (vm := cluster.vm(name)) is not None:
+        return bool(vm.nodes) and lost.isdisjoint(vm.nodes)
+    members = (each for each in cluster.resources if name in (each.id, each.parent))
+    return any(
+        {*dict(each.roles)} - lost or (each.id != name and is_active(cluster, each.id))
+        for each in members
+    )
+
+
+async def find_dependents(backend: Backend, vms: Sequence[str]) -> dict[str, tuple[str, ...]]:
+    """For each of these VMs, the primitives that are ordered after it or colocated with it."""
+    return await run_in_thread(_read_dependents, await backend.configuration(), vms)
+
+
+def _read_dependents(cib: bytes, vms: Sequence[str]) -> dict[str, tuple[str, ...]]:
+    root = parse(cib, "cibadmin")
+    graph = read_dependencies(root, members_of(root))
+    needs = {
+        name: {*graph.ordered_after(name), *graph.colocated_with(name)} - {name}
+        for name in sorted({*graph.orders, *graph.colocations})
+    }
+    return {vm: tuple(name for name, needed in needs.items() if vm in needed) for vm in vms}

@@ -110,6 +110,7 @@ class ClosingCheck:
 
     async def _pending(self) -> set[str]:
         """Between two transitions nothing is under way, so the scheduler is asked as well."""
+        await self._backend.wait_for_answer(within_s=0)  # one that is only late
         if under_way := self._under_way():
             return under_way
         actions = await self._backend.simulate(())

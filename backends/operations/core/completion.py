@@ -4,28 +4,33 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
+from functools import partial
 from itertools import chain
 
+from backends.aio.threads import run_in_thread
 from backends.analysis.hosts import why_start_fails
 from backends.analysis.moves.risks import automatic_protection, failed_stops, risks, unknown_libvirt
 from backends.analysis.moves.verdict import make_plan
 from backends.analysis.preconditions import unprotected
 from backends.analysis.stops import limits_of, stopped_guests, why_migration_fails
 from backends.audit.impact import audit_moves
+from backends.backend import Backend
 from backends.doctor.advice import adjust_verdict, age_in_words, remarks
 from backends.model.audit import AuditChange
 from backends.model.cluster import Cluster
-from backends.model.commands import standby
-from backends.model.errors import CommandFailed, VmferryError
+from backends.model.commands import moves, standby
+from backends.model.errors import BadAnswer, VmferryError
 from backends.model.findings import Code, Doubt, Finding, Report
-from backends.model.plan import ActionKind, Verdict, VerdictKind
+from backends.model.plan import ActionKind, Command, Verdict, VerdictKind
+from backends.model.record import describe_settings
 from backends.model.replace import replace
 from backends.operations.core.facts import Judgement, find_moves, judge_actions
 from backends.operations.core.proposal import AnyProposal, Context, Level, P, Proposal, Remark
-from backends.operations.core.protection import protections, with_on_fail_block
-from backends.operations.core.safeguards import Safeguards, plan_safeguards
+from backends.operations.core.protection import with_on_fail_block
+from backends.operations.core.safeguards import Safeguards, choose_safeguards, plan_safeguards
 from backends.operations.core.steps import require_vm
+from backends.operations.core.writes import list_writes
 
 _MOST_MAIN_COMMANDS = 3
 
@@ -37,10 +42,11 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
     if draft.refusal is not None:
         return draft
     is_short = len(draft.commands) <= _MOST_MAIN_COMMANDS
-    main_commands = draft.main_commands or (draft.commands if is_short else ())
+    main = draft.main_commands or (draft.commands if is_short else ())
+    main_commands = tuple(command for command in main if command.edit is None)
     reading = asyncio.create_task(_read_facts(draft))
     facts, losses, draft = await asyncio.gather(
-        reading, _audit(draft, reading), _add_safeguards(draft)
+        reading, _audit(draft, reading), _add_safeguards(_adopt(draft))
     )
     context = replace(
         draft.context, report=facts.report if facts.report.findings else draft.context.report
@@ -77,8 +83,13 @@ async def with_report(context: Context) -> Context:
 
 
 def advise(context: Context, verdict: Verdict) -> Verdict:
-    """The verdict with the doctor's findings."""
-    return adjust_verdict(context.backend.cluster, verdict, context.report or Report(()))
+    """The verdict with the doctor's findings, for VMs that have the protection of their move."""
+    report = context.report or Report(())
+    advised = adjust_verdict(context.backend.cluster, verdict, report)
+    if not advised.expected_failures:
+        return advised
+    cluster = expect_protection(context, advised.expected_failures, for_good=False)
+    return adjust_verdict(cluster, verdict, report)
 
 
 async def _check_logins(draft: Proposal[P]) -> Proposal[P]:
@@ -133,38 +144,69 @@ def expect_protection(context: Context, vms: Iterable[str], *, for_good: bool) -
     return with_on_fail_block(cluster, names)
 
 
+def _adopt(draft: Proposal[P]) -> Proposal[P]:
+    """An operation takes back what abandoned ones have left on its VMs, or for their sake."""
+    names = {draft.name, *(action.resource for action in draft.actions)}
+    records = draft.context.backend.cluster.records
+    found = (each for each in records if each.is_abandoned and each.cause in names)
+    adopted = tuple(dict.fromkeys((*draft.adopted, *found)))
+    remarks = (
+        Remark(
+            f"takes back what {each.by} left on {each.resource} at {each.since}: "
+            f"{describe_settings(replace(each, prefers=None))}"
+        )
+        for each in adopted
+        if each.settings
+    )
+    return replace(draft, adopted=adopted, effects=(*draft.effects, *remarks))
+
+
 async def _add_safeguards(draft: Proposal[P]) -> Proposal[P]:
     """Add protection and forecast, and the other guests that a failure would stop all the same."""
     context, backend = draft.context, draft.context.backend
-    first = protections([require_vm(backend.cluster, name) for name in draft.protected])
     live = [action for action in draft.actions if action.resource not in draft.stopped]
+    safeguards = await plan_safeguards(
+        backend, context.journal, live, context.policy, draft.protected
+    )
     try:
-        safeguards = await plan_safeguards(backend, context.journal, live, context.policy, first)
-    except CommandFailed as error:
+        commands = await _list_writes(draft, safeguards)
+    except BadAnswer as error:
         safeguards = Safeguards(warnings=(f"no migration can be protected: {error.text}",))
-    before = (*first, *safeguards.before)
-    plans = [make_plan(backend.cluster, verdict) for verdict in draft.verdicts]
-    failures = await asyncio.gather(*(backend.stopped_by_failures(plan, before) for plan in plans))
+        commands = await _list_writes(draft, safeguards)
+    failures = await asyncio.gather(
+        *(_warn_of_failures(backend, safeguards, verdict) for verdict in draft.verdicts)
+    )
     # The last note holds for every migration. Those of many VMs would hide the warnings.
     shown = -1 if len(safeguards.vms) == 1 else 0
-    own = (command for command in draft.commands if command not in first)
-    later = _describe_later_tuning(safeguards) if draft.in_turns else ()
+    later = [_TUNED_LATER] if draft.in_turns and safeguards.vms else []
     return replace(
         draft,
         safeguards=safeguards,
-        commands=draft.commands if draft.in_turns else (*before, *own, *safeguards.after),
+        commands=commands,
         forecast=(*draft.forecast, *safeguards.notes[:shown]),
         risks=(*draft.risks, *safeguards.notes[shown:], *later),
         warnings=(*draft.warnings, *safeguards.warnings, *chain.from_iterable(failures)),
     )
 
 
-def _describe_later_tuning(safeguards: Safeguards) -> Iterator[str]:
-    """These commands are made anew in each turn, so they are not among those of the plan."""
-    if safeguards.vms:
-        yield "in its turn, each migration gets a timeout and options that fit its guest then"
-    for command in safeguards.before:
-        yield f"as things stand, this is sent for the move and taken back: {command}"
+_TUNED_LATER = "in its turn, each migration gets a timeout and options that fit its guest then"
+
+
+async def _list_writes(draft: AnyProposal, safeguards: Safeguards) -> tuple[Command, ...]:
+    if not (safeguards.vms or draft.adopted or any(each.edit for each in draft.commands)):
+        return draft.commands
+    backend, adopted = draft.context.backend, {each.key for each in draft.adopted}
+    cib, cluster = await backend.configuration(), backend.cluster
+    given = (cib, cluster, draft.commands, draft.actions, safeguards, adopted)
+    return await run_in_thread(partial(list_writes, *given, clears_at_once=not draft.verdicts))
+
+
+async def _warn_of_failures(
+    backend: Backend, safeguards: Safeguards, verdict: Verdict
+) -> tuple[str, ...]:
+    move = moves(dict.fromkeys(verdict.vms, verdict.node))
+    guards = await choose_safeguards(backend, safeguards, [move], verdict.actions)
+    return await backend.stopped_by_failures(make_plan(backend.cluster, verdict), guards)
 
 
 def _apply_findings(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:

@@ -1,14 +1,12 @@
 """Judges what an operation would do by all that the nodes tell, the same for every operation.
 
 The scheduler knows neither the storage nor libvirt. `judge_actions` adds both to a plan,
-`confirm_facts` goes around its run, and `require_live` comes before each command that moves a VM.
+`confirm_facts` comes before its run, and `require_live` before each command that moves a VM.
 """
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import asynccontextmanager
-from weakref import WeakKeyDictionary
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
@@ -29,9 +27,6 @@ from backends.model.plan import Action, ActionKind, Command, Unchecked
 from backends.model.replace import replace
 from backends.operations.core.copies import rule_out_copies
 from backends.operations.core.steps import Progress, ProgressCallback, Stage
-
-_consents: WeakKeyDictionary[Backend, list[frozenset[str]]] = WeakKeyDictionary()
-"""For each running operation with that consent, the VMs that it may move unchecked."""
 
 
 class Judgement(Struct, frozen=True):
@@ -80,22 +75,14 @@ async def judge_actions(
     )
 
 
-@asynccontextmanager
 async def confirm_facts(
     backend: Backend, judgement: Judgement, *, allow_unchecked: bool = False
-) -> AsyncIterator[None]:
-    """Ask again where the guests run, and keep the consent while the operation lasts. Raises
-    `Refused`."""
+) -> None:
+    """Ask again where the guests run. Raises `Refused`."""
     _, doubts = await rule_out_copies(backend, judgement.commands, judgement.actions)
     if not allow_unchecked:
         doubts += await _check_starts(backend, judgement.actions)
         _require_checked((*judgement.not_checked, *doubts))
-    vms = frozenset(action.resource for action in judgement.actions if allow_unchecked)
-    _consents.setdefault(backend, []).append(vms)
-    try:
-        yield
-    finally:
-        _consents[backend].remove(vms)
 
 
 async def require_live(
@@ -105,11 +92,13 @@ async def require_live(
     confirmed: Collection[str] = (),
     *,
     does_not_fit: Collection[str] = (),
+    unchecked: Collection[str] = (),
 ) -> None:
     """Ask the nodes whether these moves would fail now, and report what could not be checked.
 
     `confirmed`: the VMs that are refused only for the sake of their data.
-    `does_not_fit`: the VMs whose plan says that the target has too little memory. Raises `Refused`.
+    `does_not_fit`: the VMs whose plan says that the target has too little memory.
+    `unchecked`: the VMs that may move without an answer about their data. Raises `Refused`.
     """
     wanted = (Action(ActionKind.MIGRATE, vm, target=node) for vm, node in targets.items())
     if not (moves := find_moves(backend.cluster, wanted)):
@@ -124,7 +113,7 @@ async def require_live(
         if vm not in confirmed:
             _require_no_fault(findings, move, needs_room=vm not in does_not_fit)
         doubts = list_unchecked(findings, [move])
-        if not any(vm in vms for vms in _consents.get(backend, ())):
+        if vm not in unchecked:
             _require_checked(doubts)
         for doubt in doubts:
             report(Progress(vm, Stage.PREPARING, f"not checked: {doubt}"))

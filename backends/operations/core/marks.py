@@ -1,13 +1,16 @@
-"""The mark by which a rolling reboot tells other operators that it is working on a node."""
+"""How an operation tells other operators whose it is: in its records, and in the mark of a
+rolling reboot on a node."""
 
 from __future__ import annotations
 
 import getpass
+import os
 import socket
 import time
 
 from backends.model.cluster import Node
 from backends.model.commands import unmark_for_reboot
+from backends.model.record import Record
 
 
 def new_mark() -> str:
@@ -25,5 +28,18 @@ def why_reserved(node: Node) -> str | None:
     )
 
 
+def new_owner(run: str, since: str | None = None) -> Record:
+    """The record of an operation that has set nothing yet."""
+    return Record("", run, _login(), since or time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()))
+
+
 def _operator() -> str:
-    return f"{getpass.getuser()}@{socket.gethostname()} since "
+    return f"{_login()} since "
+
+
+def _login() -> str:
+    try:
+        user = getpass.getuser()
+    except (KeyError, OSError):  # a user id without a name, as in a container
+        user = str(os.getuid())
+    return f"{user}@{socket.gethostname()}"

@@ -16,10 +16,11 @@ from backends.model.cluster import CibVersion, Cluster
 from backends.model.findings import Report
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from backends.model.plan import Action, ActionKind, Command, Verdict
+from backends.model.record import Record
 from backends.model.text import some_of
 from backends.operations.core.facts import Judgement
+from backends.operations.core.run import Run
 from backends.operations.core.safeguards import Safeguards
-from backends.operations.core.steps import ProgressCallback
 
 UNCHECKED = "UNCHECKED"
 """The word that accepts what could not be checked."""
@@ -68,7 +69,7 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     context: Context
     plan: P
     """The operation's own plan."""
-    run: Callable[[Proposal[P], ProgressCallback], Awaitable[None]]
+    run: Callable[[Proposal[P], Run], Awaitable[None]]
     """Is given the completed proposal."""
     name: str
     """The VM or node that it is about."""
@@ -81,7 +82,7 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
 
     # What happens
     commands: tuple[Command, ...] = ()
-    """Exactly what is sent, in order."""
+    """Exactly what is sent, in order. A draft has edits, of which `complete` makes writes."""
     actions: tuple[Action, ...] = ()
     """What the scheduler does because of them."""
     verdicts: tuple[Verdict, ...] = ()
@@ -89,6 +90,8 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     protected: tuple[str, ...] = ()
     """The VMs that get `on-fail=block` first, for good."""
     safeguards: Safeguards = _NO_SAFEGUARDS
+    adopted: tuple[Record, ...] = ()
+    """What abandoned operations have left, and it takes back."""
     facts: Judgement = _NO_FACTS
     in_turns: bool = False
     """Whether it reads facts and sets safeguards for each of its parts, when that is due."""
@@ -121,6 +124,8 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     """Those of them whose stop is the purpose."""
     powered_off: tuple[str, ...] = ()
     """Those of them that get no time to shut down."""
+    dead: tuple[str, ...] = ()
+    """The VMs whose guests have already ended, so that their start is no surprise."""
     needs_unchecked: bool = False
     """Whether something in `not_checked` needs a consent of its own."""
     hazard: str = ""

@@ -1,29 +1,16 @@
-"""Set `on-fail=block` on VMs, so that a failed migration does not stop their guests.
-
-This needs no journal: each command is complete in itself, and restarts nothing.
-"""
+"""`on-fail=block` for good, so that no failed migration of a VM stops its guest. Pure."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from backends.backend import Backend
 from backends.model import commands
 from backends.model.cluster import VM, Cluster
 from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.model.vm_settings import Options
-from backends.operations.core.steps import (
-    ProgressCallback,
-    Stage,
-    require_vm,
-    require_writer,
-    sending,
-    wait_for,
-)
 
 BLOCK = "block"
-NOTICED_WITHIN_S = 15.0
 
 
 def protections(vms: Sequence[VM]) -> tuple[Command, ...]:
@@ -33,7 +20,9 @@ def protections(vms: Sequence[VM]) -> tuple[Command, ...]:
     Each VM gets operations of its own, since one in a template would change other VMs too.
     """
     return tuple(
-        commands.block_failed_migrations(vm.id, missing) for vm in vms if (missing := _missing(vm))
+        commands.for_good(commands.block_failed_migrations(vm.id, missing))
+        for vm in vms
+        if (missing := _missing(vm))
     )
 
 
@@ -43,7 +32,7 @@ def _missing(vm: VM) -> tuple[Options, ...]:
         (vm.migrate_to_on_fail, vm.settings.migrate_to),
         (vm.migrate_from_on_fail, vm.settings.migrate_from),
     )
-    options = [own for on_fail, own in found if on_fail != BLOCK]
+    options = [own for on_fail, own in found if on_fail != BLOCK or vm.settings.blocks_for_now]
     return () if None in options else tuple(own for own in options if own is not None)
 
 
@@ -58,22 +47,3 @@ def with_on_fail_block(cluster: Cluster, vms: Sequence[str]) -> Cluster:
             for vm in cluster.vms
         ),
     )
-
-
-async def set_on_fail_block(backend: Backend, vms: Sequence[str], report: ProgressCallback) -> None:
-    """Set `on-fail=block` where it is missing, and wait until the cluster state shows it.
-
-    This restarts nothing. Raises `WorkflowFailed` and what `Writer.send` raises.
-    """
-    for name in vms:
-        for command in protections([require_vm(backend.cluster, name)]):
-            writer = require_writer(backend)
-            report(sending(name, Stage.PREPARING, command))
-            await writer.send(command)
-            await wait_for(
-                backend,
-                name,
-                lambda vm: vm.blocks_on_failure,
-                "on-fail=block",
-                within_s=NOTICED_WITHIN_S,
-            )

@@ -1,18 +1,19 @@
-"""Plan what the live migrations of an operation get: protection, a forecast, and tuning to fit it.
+"""Plan what the live migrations of an operation get: protection, tuning to fit their forecast, and
+holds for what depends on them.
 
-All of it is set on the VM's operations `migrate_to` and `migrate_from`. Unlike the parameters of
-the resource, these change without a restart. `rescue/supervision.py` carries the plan out.
+Protection and tuning are set on the VM's operations `migrate_to` and `migrate_from`. Unlike the
+parameters of the resource, these change without a restart. `Run.change` sets them in the write that
+begins a migration.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
-from backends.aio.threads import run_in_thread
 from backends.analysis.moves.convergence import first_pause_ms, pause_budget_ms
 from backends.analysis.moves.estimate import (
     AUTO_CONVERGE,
@@ -29,10 +30,13 @@ from backends.model.cluster import VM, Cluster
 from backends.model.errors import NotPermitted
 from backends.model.migration import DEFAULT_POLICY, Estimate, MigrationPolicy, pause_text
 from backends.model.plan import Action, ActionKind, Command
+from backends.model.record import Record
 from backends.model.replace import replace
 from backends.model.text import some_of
+from backends.operations.core.bystanders import find_dependents, is_active, plan_hold
 from backends.operations.core.measurements import Trip, estimate_migrations
 from backends.operations.core.protection import BLOCK, protections, with_on_fail_block
+from backends.operations.core.simulation import predict_side_effects
 
 _MOST_FORECASTS = 3
 _OPTION_TEXTS = {
@@ -45,7 +49,6 @@ class Safeguard(Struct, frozen=True):
     """What one VM gets for the time of the operation."""
 
     vm: str
-    target: str
     max_pause_ms: int
     protect: bool = False
     timeout_s: int | None = None
@@ -53,11 +56,13 @@ class Safeguard(Struct, frozen=True):
     """Of `virsh migrate`, besides the VM's own."""
     limits_downtime: bool = False
     """Whether its own `migration_downtime` has to be lowered to `max_pause_ms`."""
+    dependents: tuple[str, ...] = ()
+    """The resources that Pacemaker would stop while the VM is blocked."""
+    resident_bytes: int | None = None
 
 
 class Safeguards(Struct, frozen=True):
-    """`before` and `after`: the commands around those of the operation. `notes` and `warnings`:
-    sentences for its plan."""
+    """`notes` and `warnings`: sentences for the plan."""
 
     vms: tuple[Safeguard, ...] = ()
     permanent: tuple[str, ...] = ()
@@ -66,8 +71,8 @@ class Safeguards(Struct, frozen=True):
     """The VMs whose operations this login may not change."""
     may_be_denied: bool = False
     """Whether the plan has said that this is not known."""
-    before: tuple[Command, ...] = ()
-    after: tuple[Command, ...] = ()
+    may_hold: bool = True
+    """Whether this login may put the dependents into maintenance."""
     forecasts: tuple[Estimate, ...] = ()
     notes: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
@@ -75,6 +80,9 @@ class Safeguards(Struct, frozen=True):
     @property
     def protected(self) -> tuple[str, ...]:
         return tuple(each.vm for each in self.vms if each.protect)
+
+    def of(self, vm: str) -> Safeguard | None:
+        return next((each for each in self.vms if each.vm == vm), None)
 
     def apply_to(self, cluster: Cluster) -> Cluster:
         """The cluster by which the risks of the operation are judged."""
@@ -95,33 +103,40 @@ async def plan_safeguards(
     journal: Journal,
     actions: Sequence[Action],
     policy: MigrationPolicy = DEFAULT_POLICY,
-    first: Sequence[Command] = (),
+    for_good: Collection[str] = (),
 ) -> Safeguards:
-    """The safeguards for the live migrations among these actions. `first`: commands of the
-    operation that set `on-fail=block` for good."""
+    """The safeguards for the live migrations among these actions. `for_good`: the VMs that keep
+    `on-fail=block`."""
     cluster = backend.cluster
     trips = _find_trips(cluster, actions)
     if not trips:
-        return Safeguards()
+        return Safeguards(permanent=tuple(for_good))
     if any(vm.memory_bytes is None or vm.domain is None for vm, _ in trips):
         cluster = await backend.settled()  # libvirt's first answers may still be on their way
         trips = _find_trips(cluster, actions)
     vms = [vm for vm, _ in trips]
-    forecasts, (denied, doubt) = await asyncio.gather(
-        estimate_migrations(backend, journal, trips, policy), _ask_permissions(backend, vms)
+    forecasts, (denied, doubt), dependents = await asyncio.gather(
+        estimate_migrations(backend, journal, trips, policy),
+        _ask_permissions(backend, vms),
+        find_dependents(backend, [vm.id for vm in vms]),
     )
-    permanent = tuple(vm.id for vm in vms if any(each in first for each in protections([vm])))
+    permanent = tuple(for_good)
     obstacles = {vm.id: why for vm in vms if (why := denied.get(vm.id) or _obstacle(cluster, vm))}
-    planned, before = [], []
+    planned = []
     for vm, forecast in zip(vms, forecasts, strict=True):
         protect = (policy.protect or vm.id in permanent) and vm.id not in obstacles
-        safeguard = Safeguard(vm.id, forecast.target, pause_budget_ms(vm, policy), protect)
-        if vm.id not in denied and vm.settings.migrate_to is not None:
+        pause_ms = pause_budget_ms(vm, policy)
+        safeguard = Safeguard(
+            vm.id,
+            pause_ms,
+            protect,
+            dependents=dependents[vm.id],
+            resident_bytes=forecast.resident_bytes,
+        )
+        if policy.tune and vm.id not in denied and vm.settings.migrate_to is not None:
             safeguard = _fit(safeguard, vm, forecast)
         planned.append(safeguard)
-        if command := override_command(_blocking(vm) if vm.id in permanent else vm, safeguard):
-            before.append(command)
-    exposed = [vm.id for vm in vms if not vm.blocks_on_failure and vm.id not in permanent]
+    exposed = [vm.id for vm in vms if not _blocks_anyway(vm) and vm.id not in permanent]
     at_risk = {vm: obstacles[vm] for vm in exposed if vm in obstacles and policy.protect}
     doubtful = [each for each in forecasts if each.first_pass_s and each.duration_s is None]
     return Safeguards(
@@ -129,8 +144,7 @@ async def plan_safeguards(
         permanent=permanent,
         denied=tuple(denied),
         may_be_denied=doubt is not None,
-        before=tuple(before),
-        after=await _plan_restoring(backend, before, first),
+        may_hold=await _may_hold(backend, {name for each in dependents.values() for name in each}),
         forecasts=forecasts,
         notes=(
             *_summarize([each for each in forecasts if each not in doubtful]),
@@ -142,7 +156,7 @@ async def plan_safeguards(
                 f"{names} cannot be protected, so a failed migration may restart the guest: {why}"
                 for why, names in _group(at_risk)
             ),
-            *([f"{doubt}. {_IF_DENIED}"] if doubt and before else ()),
+            *([f"{doubt}. {_IF_DENIED}"] if doubt and exposed else ()),
         ),
     )
 
@@ -155,6 +169,19 @@ async def can_protect(backend: Backend, vms: Sequence[VM]) -> bool:
     if any(_obstacle(backend.cluster, vm) for vm in vms):
         return False
     return await _ask_permissions(backend, vms) == ({}, None)
+
+
+def _blocks_anyway(vm: VM) -> bool:
+    return vm.blocks_on_failure and not vm.settings.blocks_for_now
+
+
+async def _may_hold(backend: Backend, resources: Collection[str]) -> bool:
+    try:
+        if resources:
+            await backend.require_permission([*map(commands.set_maintenance, resources)])
+    except NotPermitted:
+        return False
+    return True
 
 
 def _find_trips(cluster: Cluster, actions: Iterable[Action]) -> list[Trip]:
@@ -171,11 +198,9 @@ async def _ask_permissions(
     backend: Backend, vms: Sequence[VM]
 ) -> tuple[dict[str, str], str | None]:
     """Why this login may not protect and recover a VM, by VM; and why that is not known."""
-    if backend.writer is None:
-        return {}, None
     recovery = (each(vm.id) for vm in vms for each in (commands.set_maintenance, commands.reprobe))
     try:
-        return {}, await backend.writer.require_permission((*protections(vms), *recovery))
+        return {}, await backend.require_permission((*protections(vms), *recovery))
     except NotPermitted as error:
         if len(vms) == 1:
             return {vms[0].id: error.what.partition(", which `")[0]}, None
@@ -205,24 +230,72 @@ def _fit(safeguard: Safeguard, vm: VM, forecast: Estimate) -> Safeguard:
     )
 
 
-def _blocking(vm: VM) -> VM:
-    """The VM once it has operations of its own with `on-fail=block`."""
-    own_id = tuple(pair for pair in vm.settings.migrate_to or () if pair[0] == "id")
-    settings = vm.settings
-    if vm.migrate_to_on_fail != BLOCK:
-        settings = replace(settings, migrate_to=own_id)
-    return replace(vm, migrate_to_on_fail=BLOCK, migrate_from_on_fail=BLOCK, settings=settings)
+async def choose_safeguards(
+    backend: Backend, safeguards: Safeguards, edits: Sequence[Command], actions: Sequence[Action]
+) -> tuple[Command, ...]:
+    """The edits that safeguard the migrations among these actions. Nothing is held if the scheduler
+    would then decide otherwise. Raises what `Backend.simulate` raises."""
+    migrating = [action.resource for action in actions if action.kind is ActionKind.MIGRATE]
+    acting = {action.primitive for action in actions}
+    overrides = list_overrides(backend.cluster, safeguards, migrating)
+    if holds := list_holds(backend.cluster, safeguards, migrating, acting):
+        held = await predict_side_effects(backend, (*holds, *edits), at_once=True)
+        if {action.what for action in held} != {action.what for action in actions}:
+            holds = ()
+    return (*overrides, *holds)
 
 
-def override_command(vm: VM, safeguard: Safeguard) -> Command | None:
-    """The command that gives the VM this safeguard; `None` if it needs none."""
+def list_overrides(
+    cluster: Cluster, safeguards: Safeguards, migrating: Iterable[str]
+) -> tuple[Command, ...]:
+    """Protection and tuning for these VMs, as far as they lack it."""
+    edits: list[Command] = []
+    for name in dict.fromkeys(migrating):
+        vm, safeguard = cluster.vm(name), safeguards.of(name)
+        if vm is None or safeguard is None:
+            continue
+        if name in safeguards.permanent:
+            vm = with_on_fail_block(cluster, [name]).vm(name) or vm
+            vm = replace(vm, settings=replace(vm.settings, blocks_for_now=False))
+        edits += filter(None, [_override(vm, safeguard)])
+        if safeguard.protect and vm.settings.forgets_failures:
+            edits.append(commands.for_now(commands.set_meta(name, "failure-timeout", "0")))
+    return tuple(edits)
+
+
+def list_holds(
+    cluster: Cluster, safeguards: Safeguards, migrating: Iterable[str], acting: Collection[str]
+) -> tuple[Command, ...]:
+    """`acting`: the resources that Pacemaker has to act on, which therefore cannot be held."""
+    holds: dict[str, Command] = {}
+    for safeguard in filter(None, map(safeguards.of, migrating if safeguards.may_hold else ())):
+        why = f", so that a failed copy of {safeguard.vm} does not stop it"
+        for name in safeguard.dependents if safeguard.protect else ():
+            hold = plan_hold(cluster, name)
+            if hold is not None and name not in acting and is_active(cluster, name):
+                holds.setdefault(hold.resource, commands.hold(hold.resource, safeguard.vm, why))
+    return tuple(holds.values())
+
+
+def list_releases(records: Iterable[Record]) -> list[Command]:
+    """The edits that end the holds among these records. A VM that is in maintenance for its own
+    sake has to be probed first."""
+    return [
+        commands.release(record.resource, record.maintenance.before)
+        for record in records
+        if record.maintenance is not None and record.cause != record.resource
+    ]
+
+
+def _override(vm: VM, safeguard: Safeguard) -> Command | None:
     settings, parameters = vm.settings, {}
     if safeguard.options and settings.migrate_options is not None:
         options = (settings.migrate_options, *safeguard.options)
         parameters["migrate_options"] = " ".join(options).strip()
     if safeguard.limits_downtime:
         parameters["migration_downtime"] = str(safeguard.max_pause_ms)
-    blocks_to = safeguard.protect and vm.migrate_to_on_fail != BLOCK
+    # What another operation has set, it would take back in the middle of this one.
+    blocks_to = safeguard.protect and (vm.migrate_to_on_fail != BLOCK or settings.blocks_for_now)
     blocks_from = safeguard.protect and vm.migrate_from_on_fail != BLOCK
     migrate_to = settings.migrate_to if blocks_to or safeguard.timeout_s or parameters else None
     migrate_from = settings.migrate_from if blocks_from else None
@@ -235,19 +308,6 @@ def override_command(vm: VM, safeguard: Safeguard) -> Command | None:
         block=blocks_to or blocks_from,
         timeout_s=safeguard.timeout_s,
         parameters=parameters,
-    )
-
-
-async def _plan_restoring(
-    backend: Backend, overrides: Sequence[Command], first: Sequence[Command]
-) -> tuple[Command, ...]:
-    if not overrides:
-        return ()
-    from backends.pacemaker.cib.overrides import overridden_by, restoring
-
-    cib = await backend.configuration()
-    return await run_in_thread(
-        lambda: restoring(cib, overridden_by(cib, overrides, first), (*first, *overrides))
     )
 
 

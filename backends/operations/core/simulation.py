@@ -23,10 +23,14 @@ from backends.operations.core.unmounts import add_killed_guests
 _ABORT = ("domjobabort",)
 
 
-async def predict_side_effects(backend: Backend, commands: Sequence[Command]) -> tuple[Action, ...]:
+async def predict_side_effects(
+    backend: Backend, commands: Sequence[Command], *, at_once: bool = False
+) -> tuple[Action, ...]:
     """The actions in every state that these commands lead through, in order, without those that
-    the cluster takes anyway. Raises what `Backend.simulate` raises."""
-    transitions = await backend.simulate_states(_group_steps(backend.cluster, commands))
+    the cluster takes anyway. `at_once`: they are one write. Raises what `Backend.simulate`
+    raises."""
+    steps = [[*commands]] if at_once else _group_steps(backend.cluster, commands)
+    transitions = await backend.simulate_states(steps)
     actions = await add_killed_guests(backend, transitions)
     return tuple({action.what: action for action in actions}.values())
 

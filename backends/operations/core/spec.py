@@ -5,14 +5,16 @@ from __future__ import annotations
 import shlex
 from collections.abc import Awaitable, Callable
 from enum import IntEnum, auto
+from typing import Generic, TypeVar
 
 from msgspec import Struct
 
-from backends.backend import Backend
-from backends.journal.store import Intent, JournalEntry
+from backends.journal.store import Intent
 from backends.model.change import Change
 from backends.model.cluster import Cluster
-from backends.operations.core.steps import ProgressCallback
+from backends.operations.core.run import Run
+
+T = TypeVar("T", bound=Intent)
 
 
 class Order(IntEnum):
@@ -50,19 +52,18 @@ class PastAction(Struct, frozen=True):
         return None if self.standby is None else shlex.join(("vmferry", "unstandby", self.standby))
 
 
-class OperationSpec(Struct, frozen=True):
+class OperationSpec(Struct, Generic[T], frozen=True):
     """Each one is listed in `resume.OPERATIONS`."""
 
-    kinds: tuple[str, ...]
-    """The journal's words for it."""
-    describe: Callable[[Intent], str]
+    intent: type[T]
+    describe: Callable[[T], str]
     """Such as `evacuating alpha`."""
-    finish: Callable[[Backend, JournalEntry, ProgressCallback], Awaitable[None]] | str
+    finish: Callable[[Run, T], Awaitable[None]] | str
     """Finishes an interrupted entry; or says how the operator does."""
     order: Order = Order.FIRST
     resumes_unsent: bool = True
     """Whether `finish` is called even if the VM shows no trace of a command."""
-    undo: Callable[[Cluster, Intent, PastAction], PastAction] | str = (
+    undo: Callable[[Cluster, T, PastAction], PastAction] | str = (
         "vmferry cannot undo this kind of action"
     )
     """Adds what takes it back; or says why nothing does."""

@@ -1,24 +1,20 @@
-"""Shared by all workflows: progress reports, journaled commands, waiting for a cluster state."""
+"""Shared by all workflows: progress reports, and questions about a cluster state."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection
 from contextlib import aclosing
 from enum import StrEnum
 
 from msgspec import Struct
 
-from backends.analysis.constraints import clear_command, removed_by_move
-from backends.analysis.states import standing_text
-from backends.backend import Backend, Writer, ticking
-from backends.journal.store import JournalEntry
+from backends.backend import Backend, ticking
 from backends.model.cluster import VM, Cluster, Migration, Node, VMState
-from backends.model.errors import Refused, Unknown, VmferryError, WorkflowFailed
+from backends.model.errors import Unknown, VmferryError, WorkflowFailed
 from backends.model.migration import MigrationResult
 from backends.model.plan import Command
 
-CLEARED_WITHIN_S = 15.0
 WAITING = "waiting until nothing else is being migrated"
 
 SETTLED_WITHIN_S = 3600.0
@@ -68,55 +64,6 @@ RunWorkflow = Callable[[ProgressCallback], Awaitable[None]]
 """A workflow with all its arguments but `report`."""
 
 
-async def send(backend: Backend, entry: JournalEntry, stage: Stage, command: Command) -> None:
-    """Write the command to the journal, then send it. Raises what `Writer.send` raises."""
-    await send_for(backend, [entry], stage, command)
-
-
-async def send_for(
-    backend: Backend, entries: Sequence[JournalEntry], stage: Stage, command: Command
-) -> None:
-    """Like `send`, for one command that several journal entries share."""
-    writer = require_writer(backend)
-    for entry in entries:
-        entry.note(stage, command.purpose, command=str(command), node=command.node)
-    await writer.send(command)
-
-
-async def wait_for(
-    backend: Backend,
-    vm: str,
-    condition: Callable[[VM], bool],
-    what: str,
-    *,
-    within_s: float,
-    queued: bool = False,
-) -> VM:
-    """Wait until the condition holds in a current cluster state, and return the VM.
-
-    Time in which no node answers does not count. With `queued`, time in which the cluster is busy
-    does not count either. Raises `WorkflowFailed`, which names `what` was waited for.
-    """
-    left_s = within_s = backend.limit_s(within_s)
-    last = time.monotonic()
-    async with aclosing(ticking(backend)) as states:
-        async for cluster in states:
-            now = time.monotonic()
-            if cluster.stale_pacemaker() is None:
-                known = require_vm(cluster, vm)
-                if condition(known):
-                    return known
-                if not (queued and is_busy(cluster)):
-                    left_s -= now - last
-            if left_s <= 0:
-                break
-            last = now
-    known = require_vm(backend.cluster, vm)
-    raise WorkflowFailed(
-        f"timed out after {within_s:.0f} s, waiting for {what}: {standing_text(known)}"
-    )
-
-
 def is_busy(cluster: Cluster) -> bool:
     """Whether any operation, migration or fencing is running. Pacemaker begins nothing new before
     it has ended, and a guest or a database may take minutes to stop."""
@@ -127,50 +74,6 @@ def is_busy(cluster: Cluster) -> bool:
 def has_no_migration(cluster: Cluster) -> bool:
     """Whether the cluster state is current and shows no migration."""
     return cluster.stale_pacemaker() is None and not cluster.migrations
-
-
-async def wait_until_no_migration(backend: Backend) -> None:
-    """Wait until no migration is running, since a change of the configuration would endanger it."""
-    async with aclosing(ticking(backend)) as states:
-        async for cluster in states:
-            if has_no_migration(cluster):
-                return
-
-
-async def report_until_no_migration(
-    backend: Backend, vm: str, report: ProgressCallback, stage: Stage = Stage.PREPARING
-) -> None:
-    """Like `wait_until_no_migration`, with a report if there is something to wait for."""
-    if backend.cluster.migrations:
-        report(Progress(vm, stage, WAITING))
-        await wait_until_no_migration(backend)
-
-
-async def clear_constraints(
-    backend: Backend, entry: JournalEntry, report: ProgressCallback
-) -> None:
-    """Remove the constraints that moves have left on the entry's VM. Raises `WorkflowFailed`."""
-    vm, target = entry.intent.vm, entry.intent.target
-    known = require_vm(backend.cluster, vm)
-    if not removed_by_move(known, target):
-        return
-    command = clear_command(known, target)
-    report(sending(vm, Stage.CLEARING, command))
-    await send(backend, entry, Stage.CLEARING, command)
-    await wait_for(
-        backend,
-        vm,
-        lambda vm: not removed_by_move(vm, target),
-        "its constraints to be removed",
-        within_s=CLEARED_WITHIN_S,
-    )
-
-
-def require_writer(backend: Backend) -> Writer:
-    """The backend's writer. Raises `Refused` if vmferry was started read-only."""
-    if backend.writer is None:
-        raise Refused("vmferry was started read-only", fix="start it without --read-only")
-    return backend.writer
 
 
 def require_node(cluster: Cluster, name: str) -> Node:

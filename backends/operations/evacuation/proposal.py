@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection, Iterator
 from functools import partial
 
 from backends.analysis.moves.batches import needs_own_batch
-from backends.journal.store import Intent
+from backends.journal.intents import EvacuationIntent
 from backends.model import commands
 from backends.model.audit import PlannedMoves, Shutdown
 from backends.model.cluster import Cluster
@@ -17,10 +17,10 @@ from backends.model.text import all_of, bytes_text, span_text
 from backends.operations.core.completion import advise, complete, expect_protection, with_report
 from backends.operations.core.marks import why_reserved
 from backends.operations.core.proposal import Context, Level, Proposal, Remark
+from backends.operations.core.run import Run
 from backends.operations.core.spec import OperationSpec, Order, PastAction
 from backends.operations.core.steps import (
     Progress,
-    ProgressCallback,
     Stage,
     require_node,
     require_vm,
@@ -34,7 +34,7 @@ from backends.operations.evacuation.rules import (
     Outcome,
     describe_strays,
 )
-from backends.operations.evacuation.run import KIND, Evacuation, finish_evacuation
+from backends.operations.evacuation.run import Evacuation, finish_evacuation
 from backends.operations.evacuation.steps import describe_remaining
 from backends.operations.move.queue import MoveQueue
 
@@ -189,45 +189,44 @@ async def _run(
     way: EvacuationWay,
     on_queue: Callable[[MoveQueue], None],
     proposal: Proposal[EvacuationPlan],
-    report: ProgressCallback,
+    run: Run,
 ) -> None:
     context, plan = proposal.context, proposal.plan
+    results: list[Progress] = []
+
+    def hold_result(progress: Progress) -> None:
+        is_result = progress.stage is Stage.DONE and not progress.vm
+        (results.append if is_result else run.report)(progress)
+
     evacuation = Evacuation(
-        context.backend,
+        replace(run, report=hold_result),
         plan,
         way,
-        context.journal,
         allow_reboot=bool(proposal.stopped),
         advised=partial(advise, context),
     )
     if evacuation.queue is not None and plan.moves:
         on_queue(evacuation.queue)
-    results: list[Progress] = []
-
-    def hold_result(progress: Progress) -> None:
-        is_result = progress.stage is Stage.DONE and not progress.vm
-        (results.append if is_result else report)(progress)
-
-    await evacuation.run(hold_result)
+    await evacuation.run()
     shutdown = await _judge_shutdown(context, plan.node)
     advice = _why_stay_up(plan.node, shutdown)
     if advice is None and shutdown.waits_for_all:
         advice = "while it is off, the rest must not restart: it would get no quorum (wait_for_all)"
     for result in results:
-        report(replace(result, text=f"{result.text}; {advice}") if advice else result)
+        run.report(replace(result, text=f"{result.text}; {advice}") if advice else result)
 
 
-def _undo(cluster: Cluster, intent: Intent, past: PastAction) -> PastAction:
-    node = cluster.node(intent.source or "")
+def _undo(cluster: Cluster, intent: EvacuationIntent, past: PastAction) -> PastAction:
+    node = cluster.node(intent.node)
     if node is None or not node.standby:
-        why = f"{intent.source} is not in standby; b on the board moves its VMs back"
+        why = f"{intent.node} is not in standby; b on the board moves its VMs back"
         return replace(past, why_not=why)
     return replace(past, standby=node.name)
 
 
 EVACUATION = OperationSpec(
-    (KIND,),
-    lambda intent: f"evacuating {intent.source}",
+    EvacuationIntent,
+    lambda intent: f"evacuating {intent.node}",
     finish_evacuation,
     Order.NODES,
     undo=_undo,

@@ -2,25 +2,20 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator, Sequence
 
+from backends.analysis.constraints import removed_by_move
 from backends.analysis.op_history import calls
-from backends.backend import Backend
-from backends.journal.store import Evacuee, Intent, Journal, JournalEntry
+from backends.journal.intents import EvacuationIntent, Evacuee, UnstandbyIntent
+from backends.journal.store import Journal
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused, VmferryError
 from backends.model.plan import Verdict
 from backends.model.replace import replace
-from backends.operations.core.preflight import require_permission
-from backends.operations.core.protection import set_on_fail_block
+from backends.operations.core.run import Run
 from backends.operations.core.steps import (
-    Progress,
-    ProgressCallback,
     Stage,
     require_vm,
-    require_writer,
-    wait_until_no_migration,
 )
 from backends.operations.evacuation.plan import objection
 from backends.operations.evacuation.rules import (
@@ -43,11 +38,7 @@ from backends.operations.evacuation.steps import (
     still_there,
     to_standby,
 )
-from backends.operations.move.queue import MoveQueue
-
-KIND = "evacuate"
-BACK = "bring back"
-"""`Intent.kind` of an evacuation (`KIND`), and of the end of a standby (`BACK`)."""
+from backends.operations.move.queue import MoveQueue, within
 
 
 class Evacuation:
@@ -61,35 +52,34 @@ class Evacuation:
 
     def __init__(
         self,
-        backend: Backend,
+        run: Run,
         plan: EvacuationPlan,
         way: EvacuationWay,
-        journal: Journal,
         *,
         allow_reboot: bool = False,
         advised: Callable[[Verdict], Verdict] | None = None,
         before_standby: Callable[[], None] = lambda: None,
     ) -> None:
         self._before_standby = before_standby
-        self._backend = backend
+        self._run = run
         self._plan = plan
         self._way = way
-        self._journal = journal
         self._allow_reboot = allow_reboot
         self.queue: MoveQueue | None = None
         if way is EvacuationWay.VM_BY_VM:
             consented = plan.interrupted(way) if allow_reboot else ()
             moves = [replace(move, reboots=consented) for move in plan.moves]
-            self.queue = MoveQueue(backend, journal, moves, limit=plan.at_once, advised=advised)
+            self.queue = MoveQueue(
+                run.backend, moves, within(run), limit=plan.at_once, advised=advised
+            )
 
-    async def run(self, report: ProgressCallback) -> None:
+    async def run(self) -> None:
         """Evacuate the node. Reports about the node itself have an empty `vm`.
 
         Raises `Refused` before anything was sent; `WorkflowFailed`, which says which VMs are still
         there, afterwards.
         """
-        require_writer(self._backend)
-        plan, way, cluster = self._plan, self._way, await self._backend.wait_for_answer()
+        plan, way, cluster = self._plan, self._way, await self._run.backend.wait_for_answer()
         if reason := objection(cluster, plan.node):
             raise Refused(reason, where=plan.node)
         forbidding = plan.forbidding_standby(way)
@@ -99,43 +89,48 @@ class Evacuation:
         if stopped and way is EvacuationWay.STANDBY and not self._allow_reboot:
             raise Refused(f"a standby would stop {', '.join(stopped)}", where=plan.node)
         confirmed = stopped if self._allow_reboot else ()
-        await require_permission(
-            self._backend, "", plan.commands(way, allow_reboot=self._allow_reboot), report
-        )
-        if plan.protections:
-            await wait_until_no_migration(self._backend)
-            await set_on_fail_block(self._backend, [leaving.vm for leaving in plan.vms], report)
-            cluster = self._backend.cluster
-        known = [(leaving, require_vm(cluster, leaving.vm)) for leaving in plan.vms]
-        entry = self._journal.create_entry(
-            Intent(
-                kind=KIND,
-                cluster=cluster.name,
-                vm="",
-                source=plan.node,
-                target=None,
-                reboot=bool(confirmed),
-                at=time.time(),
-                way=way.value,
-                evacuees=(
-                    *(
-                        Evacuee(vm.id, leaving.goes_to(way), vm.id in confirmed, calls(vm))
-                        for leaving, vm in known
-                    ),
-                    *_left_of_the_last(cluster, self._journal, plan),
-                ),
+        await self._run.require_permission(plan.commands(way, allow_reboot=self._allow_reboot))
+        trips = ((require_vm(cluster, each.vm), each.goes_to(way)) for each in plan.vms)
+        evacuees = (
+            *(
+                Evacuee(vm.id, to, vm.id in confirmed, calls(vm), removed_by_move(vm, to))
+                for vm, to in trips
             ),
-            cluster,
+            *_left_of_the_last(cluster, self._run.journal, plan),
         )
-        try:
-            staying = [each for each in plan.vms if each.vm in set(stopped) - set(confirmed)]
-            unmoved = [each for each in plan.vms if each.fate(way) is Outcome.STAY]
-            staying += unmoved if staying else forbidding
-            await _carry_out(
-                self._backend, entry, self.queue, staying, self._before_standby, report
-            )
-        finally:
-            entry.release()
+        staying = [each for each in plan.vms if each.vm in set(stopped) - set(confirmed)]
+        unmoved = [each for each in plan.vms if each.fate(way) is Outcome.STAY]
+        staying += unmoved if staying else forbidding
+        intent = EvacuationIntent(node=plan.node, way=way.value, evacuees=evacuees)
+        with self._run.begin(intent) as part:
+            await self._carry_out(part, intent, staying)
+
+    async def _carry_out(
+        self, run: Run, intent: EvacuationIntent, staying: Sequence[EvacuatedVM]
+    ) -> None:
+        node, queue = intent.node, self.queue
+        residents = {vm.id for vm in on_node(run.cluster, node)}
+        if queue is not None:
+            try:
+                await queue.run(run.report)
+            except VmferryError as failure:
+                await give_up(run, intent, queue.state.stopped or "", failure)
+        await run.wait_for_migrations()
+        remaining = still_there(run.cluster, node, staying)
+        arrivals = [
+            f"{vm.id} has migrated onto {node} to make room"
+            for vm in on_node(run.cluster, node)
+            if remaining and vm.id not in residents
+        ]
+        own = describe_remaining(node, [each for each in remaining if each.vm in residents])
+        stays = "; ".join(filter(None, (own, *arrivals)))
+        if queue is not None and queue.state.stopped is not None:
+            stays = describe_stopped_queue(run.cluster, node)
+        if stays:
+            await finish_partial(run, intent, stays)
+            return
+        await to_standby(run, intent, self._before_standby)
+        await _finish(run, intent)
 
 
 def last_evacuees(journal: Journal, cluster: Cluster, node: str) -> tuple[Evacuee, ...]:
@@ -143,11 +138,9 @@ def last_evacuees(journal: Journal, cluster: Cluster, node: str) -> tuple[Evacue
     The result is empty if the journal no longer has them."""
     found: list[Evacuee] = []
     for intent in journal.finished(cluster):
-        if intent.source != node:
-            continue
-        if intent.kind == KIND:
+        if isinstance(intent, EvacuationIntent) and intent.node == node:
             found.extend(intent.evacuees)
-        elif intent.kind == BACK and found:
+        elif isinstance(intent, UnstandbyIntent) and intent.node == node and found:
             break
     return tuple({evacuee.vm: evacuee for evacuee in reversed(found)}.values())
 
@@ -161,65 +154,27 @@ def _left_of_the_last(
     for evacuee in last_evacuees(journal, cluster, plan.node):
         vm = cluster.vm(evacuee.vm)
         if vm is not None and vm.id not in here and has_move_constraint(vm, evacuee.target):
-            yield Evacuee(vm.id, evacuee.target, False, calls(vm))
+            yield replace(evacuee, reboot=False, calls=calls(vm))
 
 
-async def finish_evacuation(
-    backend: Backend, entry: JournalEntry, report: ProgressCallback
-) -> None:
+async def finish_evacuation(run: Run, intent: EvacuationIntent) -> None:
     """Finish an interrupted evacuation if the node is in standby; otherwise give it up.
 
     VMs that had not begun to move are not moved, since the operator may no longer want that. Raises
     `WorkflowFailed`, which names the VMs that are still on the node.
     """
-    node = entry.intent.source or ""
-    await wait_until_no_migration(backend)
-    known = backend.cluster.node(node)
+    await run.wait_for_migrations()
+    known = run.cluster.node(intent.node)
     if known is None or known.standby:
-        await _finish(backend, entry, node, report)
-    elif not moved_by(backend.cluster, entry):
-        entry.close("nothing had moved")
-        report(Progress("", Stage.DONE, f"{node}: no VM had moved, nothing is left to do"))
+        await _finish(run, intent)
+    elif not moved_by(run.cluster, intent):
+        run.entry.close("nothing had moved")
+        run.say(Stage.DONE, f"{intent.node}: no VM had moved, nothing is left to do")
     else:
-        await give_up(backend, entry, "it was cut short", None, report)
+        await give_up(run, intent, "it was cut short", None)
 
 
-async def _carry_out(
-    backend: Backend,
-    entry: JournalEntry,
-    queue: MoveQueue | None,
-    staying: Sequence[EvacuatedVM],
-    before_standby: Callable[[], None],
-    report: ProgressCallback,
-) -> None:
-    node = entry.intent.source or ""
-    residents = {vm.id for vm in on_node(backend.cluster, node)}
-    if queue is not None:
-        try:
-            await queue.run(report)
-        except VmferryError as failure:
-            await give_up(backend, entry, queue.state.stopped or "", failure, report)
-    await wait_until_no_migration(backend)
-    remaining = still_there(backend.cluster, node, staying)
-    arrivals = [
-        f"{vm.id} has migrated onto {node} to make room"
-        for vm in on_node(backend.cluster, node)
-        if remaining and vm.id not in residents
-    ]
-    own = describe_remaining(node, [each for each in remaining if each.vm in residents])
-    stays = "; ".join(filter(None, (own, *arrivals)))
-    if queue is not None and queue.state.stopped is not None:
-        stays = describe_stopped_queue(backend.cluster, node)
-    if stays:
-        await finish_partial(backend, entry, stays, report)
-        return
-    await to_standby(backend, entry, node, before_standby, report)
-    await _finish(backend, entry, node, report)
-
-
-async def _finish(
-    backend: Backend, entry: JournalEntry, node: str, report: ProgressCallback
-) -> None:
-    await follow(backend, entry, node, report)
-    await clear(backend, entry, node, report)
-    close_and_report(backend, entry, node, report)
+async def _finish(run: Run, intent: EvacuationIntent) -> None:
+    await follow(run, intent)
+    await clear(run, intent)
+    close_and_report(run, intent)

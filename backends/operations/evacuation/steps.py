@@ -9,35 +9,30 @@ could go back to the node. Nothing is changed while a migration is running.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import aclosing
 from typing import NoReturn
 
 from backends.aio.limits import stretch
-from backends.analysis.constraints import clear_command, removed_by_move
+from backends.analysis.constraints import clearing_own
 from backends.analysis.moves.outcome import MoveOutcome, outcome_so_far
 from backends.analysis.op_history import calls
 from backends.analysis.preconditions import unprotected
 from backends.analysis.states import standing_text, state_text
-from backends.analysis.stops import stopped_guests
-from backends.backend import Backend, ticking
-from backends.journal.store import Evacuee, JournalEntry
+from backends.backend import ticking
+from backends.journal.intents import EvacuationIntent, Evacuee
 from backends.model import commands
 from backends.model.cluster import LOST, VM, Cluster, ConstraintKind, VMState
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
+from backends.model.plan import Command
+from backends.model.record import Record
 from backends.model.text import some_of
-from backends.operations.core.preflight import wait_until_safe
+from backends.operations.core.run import Run
 from backends.operations.core.steps import (
-    CLEARED_WITHIN_S,
     Progress,
-    ProgressCallback,
     Stage,
     is_busy,
     require_vm,
-    send,
-    sending,
-    wait_for,
-    wait_until_no_migration,
 )
 from backends.operations.evacuation.rules import (
     EvacuatedVM,
@@ -56,51 +51,32 @@ SETTLED_S = 5.0
 deleted."""
 
 
-async def to_standby(
-    backend: Backend,
-    entry: JournalEntry,
-    node: str,
-    check: Callable[[], None],
-    report: ProgressCallback,
-) -> None:
+async def to_standby(run: Run, intent: EvacuationIntent, check: Callable[[], None]) -> None:
     """Put the node into standby, if that stops only guests whose stop was confirmed, and `check`
     does not refuse. Otherwise give the evacuation up."""
-    command = commands.standby(node, on=True)
-    confirmed = {evacuee.vm for evacuee in entry.intent.evacuees if evacuee.reboot}
-    await wait_until_no_migration(backend)
-    if _stands_by(backend, node):
-        return
-    try:
-        await wait_until_safe(backend, entry, command, report, confirmed)
+
+    def list_commands(cluster: Cluster) -> list[Command]:
+        node = cluster.node(intent.node)
+        if node is None or node.standby:
+            return []
         check()
+        return [commands.standby(intent.node, on=True)]
+
+    try:
+        await run.allowing(intent.consented).change(list_commands, Stage.MOVING)
     except Refused as error:
-        await give_up(backend, entry, error.what, None, report)
-    if not _stands_by(backend, node):
-        report(sending("", Stage.MOVING, command))
-        await send(backend, entry, Stage.MOVING, command)
-
-
-def _stands_by(backend: Backend, node: str) -> bool:
-    known = backend.cluster.node(node)
-    return known is None or known.standby
+        await give_up(run, intent, error.what, None)
 
 
 async def give_up(
-    backend: Backend,
-    entry: JournalEntry,
-    why: str,
-    failure: VmferryError | None,
-    report: ProgressCallback,
+    run: Run, intent: EvacuationIntent, why: str, failure: VmferryError | None
 ) -> NoReturn:
     """End the evacuation early. Of the moves' constraints, only those stay that keep a VM from
     going back to the node. Raises `WorkflowFailed`."""
-    node = entry.intent.source or ""
-    await clear(backend, entry, node, report)
-    entry.close(f"given up: {why}")
-    cluster = backend.cluster
-    held = [
-        vm.id for vm in map(cluster.vm, _vms_with_move_constraint(cluster, entry)) if vm is not None
-    ]
+    await clear(run, intent)
+    run.entry.close(f"given up: {why}")
+    node, cluster = intent.node, run.cluster
+    held = _vms_with_move_constraint(cluster, intent)
     stay = [vm.id for vm in on_node(cluster, node)]
     cause = f"{why}: {failure}" if failure is not None else why
     still = f"{_names(stay)} on it" if stay else "nothing on it"
@@ -116,21 +92,20 @@ async def give_up(
     )
 
 
-async def follow(
-    backend: Backend, entry: JournalEntry, node: str, report: ProgressCallback
-) -> None:
+async def follow(run: Run, intent: EvacuationIntent) -> None:
     """Wait until every VM has left the node and all else has stopped there, or
     until Pacemaker does nothing more.
 
     A VM whose migration would end in a restart is guarded (`guard_all`).
     """
+    backend, node, report = run.backend, intent.node, run.report
     said: dict[str, Progress] = {}
     seen: object = None
     copies, arrivals = UntrackedCopies(), EndangeredCopies(backend)
     quiet_since = time.monotonic()
     async with aclosing(ticking(backend)) as states:
         async for cluster in states:
-            vms = [vm for vm in (cluster.vm(e.vm) for e in entry.intent.evacuees) if vm is not None]
+            vms = [vm for vm in (cluster.vm(e.vm) for e in intent.evacuees) if vm is not None]
             moving = [m for m in cluster.migrations if m.source == node]
             silent = cluster.stale_pacemaker() is not None
             now = [(vm.state, vm.nodes, vm.history) for vm in vms]
@@ -150,12 +125,12 @@ async def follow(
             lost = [vm for vm in here if copies.is_untracked(newest, vm) or vm.id in endangered]
             unsafe = [vm for vm in lost if unprotected(newest, vm) is None]
             if unsafe:
-                await guard_all(backend, entry, unsafe, node, report)
+                await guard_all(run, intent, unsafe)
                 continue
             quiet_s = time.monotonic() - quiet_since
             known = cluster.node(node)
             standby = known is None or known.standby
-            waiting = [e for e in entry.intent.evacuees if not _ended(cluster, e, node, quiet_s)]
+            waiting = [e for e in intent.evacuees if not _ended(cluster, e, node, quiet_s)]
             # Also one that made room for another, and came here before the standby.
             leaving = [vm for vm in on_node(cluster, node) if not _stays(vm)]
             resources = [
@@ -199,53 +174,55 @@ def _standing(cluster: Cluster, evacuee: Evacuee, vm: VM, node: str) -> MoveOutc
     return outcome_so_far(evacuee.calls, vm, place or "", in_flight=in_flight)
 
 
-async def clear(backend: Backend, entry: JournalEntry, node: str, report: ProgressCallback) -> None:
+async def clear(run: Run, intent: EvacuationIntent) -> None:
     """Remove the constraints of the moves, except where that would bring a VM back to the node or
-    stop a guest."""
-    await wait_until_no_migration(backend)
-    await backend.refresh()
-    ends = {e.vm: e.target for e in entry.intent.evacuees}
-    kept = _vms_with_move_constraint(backend.cluster, entry)
-    if kept and await _removal_does_harm(backend, kept, node, ends):
-        kept = [vm for vm in kept if not await _removal_does_harm(backend, [vm], node, ends)]
-    for vm in [*kept]:
-        command = clear_command(require_vm(backend.cluster, vm), ends[vm])
-        try:
-            await wait_until_safe(backend, entry, command, report, stage=Stage.CLEARING)
-        except Refused as error:
-            report(Progress(vm, Stage.CLEARING, f"its constraint remains: {error.what}"))
-            kept.remove(vm)
-            continue
-        report(sending(vm, Stage.CLEARING, command))
-        await send(backend, entry, Stage.CLEARING, command)
-    for vm in kept:
-        await wait_for(
-            backend,
-            vm,
-            lambda vm: not removed_by_move(vm, ends[vm.id]),
-            "its constraints to be removed",
-            within_s=CLEARED_WITHIN_S,
+    harm a guest."""
+    await run.wait_for_migrations(Stage.CLEARING)
+    vms = _vms_with_move_constraint(run.cluster, intent)
+    if vms and await _remove_constraints(run, intent, vms) and len(vms) > 1:
+        for vm in vms:
+            await _remove_constraints(run, intent, [vm])
+    await run.wait_for_migrations(Stage.CLEARING)
+
+
+async def _remove_constraints(run: Run, intent: EvacuationIntent, vms: Collection[str]) -> bool:
+    """In one write, and only those that still name the evacuation's target. Returns whether they
+    have to stay."""
+
+    def list_edits(cluster: Cluster) -> list[Command]:
+        own = {*_vms_with_move_constraint(cluster, intent)} & {*vms}
+        return [
+            edit
+            for each in intent.evacuees
+            if each.vm in own
+            for edit in clearing_own(require_vm(cluster, each.vm), each.target, each.removed)
+        ]
+
+    async def require_to_stay_away() -> None:
+        for action in await run.backend.simulate(list_edits(run.cluster)):
+            if action.target == intent.node and action.resource in vms:
+                raise Refused(f"Pacemaker would {action}")
+
+    def list_spent(_: Cluster) -> list[Record]:
+        return [record for record in run.records if record.cause in vms]
+
+    try:
+        await run.change(
+            list_edits, Stage.CLEARING, check=require_to_stay_away, taken_back=list_spent
         )
-    await wait_until_no_migration(backend)
+    except Refused as error:
+        if len(vms) == 1:
+            run.say(Stage.CLEARING, f"the constraint of {_names(vms)} remains: {error.what}")
+        return True
+    return False
 
 
-async def _removal_does_harm(
-    backend: Backend, vms: Collection[str], node: str, ends: Mapping[str, str | None]
-) -> bool:
-    """Whether their removal would stop a guest or bring a VM back to the node."""
-    known = [require_vm(backend.cluster, vm) for vm in vms]
-    predicted = await backend.simulate([clear_command(vm, ends[vm.id]) for vm in known])
-    stopped = stopped_guests(backend.cluster, predicted)
-    back = [action for action in predicted if action.target == node and action.resource in vms]
-    return bool(stopped or back)
-
-
-def _vms_with_move_constraint(cluster: Cluster, entry: JournalEntry) -> list[str]:
+def _vms_with_move_constraint(cluster: Cluster, intent: EvacuationIntent) -> list[str]:
     """The VMs that still have the constraint of their move, and are neither migrating nor
     blocked."""
     return [
         evacuee.vm
-        for evacuee in entry.intent.evacuees
+        for evacuee in intent.evacuees
         if (vm := cluster.vm(evacuee.vm)) is not None
         and vm.state is not VMState.BLOCKED
         and cluster.migration(vm.id) is None
@@ -253,12 +230,12 @@ def _vms_with_move_constraint(cluster: Cluster, entry: JournalEntry) -> list[str
     ]
 
 
-def moved_by(cluster: Cluster, entry: JournalEntry) -> bool:
+def moved_by(cluster: Cluster, intent: EvacuationIntent) -> bool:
     """Whether any VM has left the node since the evacuation began, or is kept away by a
     constraint."""
-    node = entry.intent.source
-    vms = [vm for vm in (cluster.vm(evacuee.vm) for evacuee in entry.intent.evacuees) if vm]
-    return bool(_vms_with_move_constraint(cluster, entry)) or any(
+    node = intent.node
+    vms = [vm for vm in (cluster.vm(evacuee.vm) for evacuee in intent.evacuees) if vm]
+    return bool(_vms_with_move_constraint(cluster, intent)) or any(
         node not in vm.nodes for vm in vms
     )
 
@@ -268,16 +245,14 @@ def has_move_constraint(vm: VM, target: str | None) -> bool:
     return any(c.kind is ConstraintKind.PREFER and c.node == target for c in vm.constraints)
 
 
-def close_and_report(
-    backend: Backend, entry: JournalEntry, node: str, report: ProgressCallback
-) -> None:
+def close_and_report(run: Run, intent: EvacuationIntent) -> None:
     """Close the journal entry and report the result. Raises `WorkflowFailed` if that is not what
     was confirmed."""
-    cluster = backend.cluster
+    cluster, node = run.cluster, intent.node
     moved: list[str] = []
     restarted: list[str] = []
     wrong: list[str] = []
-    for evacuee in entry.intent.evacuees:
+    for evacuee in intent.evacuees:
         vm = cluster.vm(evacuee.vm)
         if vm is None:
             continue
@@ -297,21 +272,23 @@ def close_and_report(
     wrong += [
         f"{vm.id} is on it now ({_state(vm)})"
         for vm in on_node(cluster, node)
-        if vm.id not in {evacuee.vm for evacuee in entry.intent.evacuees}
+        if vm.id not in {evacuee.vm for evacuee in intent.evacuees}
     ]
-    wrong += [f"the constraint of {vm} remains" for vm in _vms_with_move_constraint(cluster, entry)]
+    wrong += [
+        f"the constraint of {vm} remains" for vm in _vms_with_move_constraint(cluster, intent)
+    ]
     wrong += describe_leftovers(cluster, node)
     known = cluster.node(node)
     if known is not None and known.state in LOST:
         wrong.append(f"{node} was lost or fenced meanwhile")
-    entry.close("; ".join(wrong) or "empty")
+    run.entry.close("; ".join(wrong) or "empty")
     place = f"{node} is {'in standby' if known and known.standby else 'not in standby'}"
     if wrong:
         raise WorkflowFailed(f"{place}, but {'; '.join(wrong)}", where=node)
     results = [f"{len(moved)} moved live"] if moved or not restarted else []
     results += [f"{_names(restarted)} restarted, as confirmed"] if restarted else []
     text = f"{place} and empty: {'; '.join(results)}"
-    report(Progress("", Stage.DONE, text))
+    run.say(Stage.DONE, text)
 
 
 def _state(vm: VM) -> str:
@@ -341,16 +318,13 @@ def describe_stopped_queue(cluster: Cluster, node: str) -> str:
     return f"{STOPPED}, with {here or 'nothing'} on {node}"
 
 
-async def finish_partial(
-    backend: Backend, entry: JournalEntry, stays: str, report: ProgressCallback
-) -> None:
+async def finish_partial(run: Run, intent: EvacuationIntent, stays: str) -> None:
     """End an evacuation in which some VMs stay: remove the constraints of the others, and report.
     The node does not go into standby."""
-    node = entry.intent.source or ""
-    await clear(backend, entry, node, report)
-    cluster = backend.cluster
+    await clear(run, intent)
+    cluster, node = run.cluster, intent.node
     gone, held = [], []
-    for evacuee in entry.intent.evacuees:
+    for evacuee in intent.evacuees:
         vm = cluster.vm(evacuee.vm)
         if vm is not None and vm.node != node and node not in vm.nodes and evacuee.target:
             gone.append(vm.id)
@@ -363,12 +337,6 @@ async def finish_partial(
             f"so that {'they do' if many else 'it does'} not move back"
         )
     state = "NOT empty, and" if on_node(cluster, node) else "empty, but"
-    entry.close(f"left behind: {stays}")
-    report(
-        Progress(
-            "",
-            Stage.DONE,
-            (f"{node} is {state} not in standby. {len(gone)} moved live; {stays}{known}"),
-            partial=True,
-        )
-    )
+    run.entry.close(f"left behind: {stays}")
+    text = f"{node} is {state} not in standby. {len(gone)} moved live; {stays}{known}"
+    run.say(Stage.DONE, text, partial=True)

@@ -10,16 +10,18 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, Iterator
 from contextlib import aclosing, suppress
 from pathlib import Path
+from typing import TypeGuard
 
 from msgspec import Struct
 
 from backends.backend import Backend, ticking
+from backends.journal.intents import FixIntent
 from backends.journal.store import Intent, Journal, JournalEntry
 from backends.model.cluster import Cluster
 from backends.model.errors import VmferryError, WorkflowFailed
 from backends.model.plan import Command
 from backends.operations.fixes.rules import When, in_short, is_fully_stopped
-from backends.operations.fixes.run import KIND, is_stopped_for_good
+from backends.operations.fixes.run import is_stopped_for_good
 
 
 class DeferredFix(Struct, frozen=True):
@@ -43,11 +45,11 @@ def waiting(journal: Journal, cluster: Cluster) -> tuple[DeferredFix, ...]:
     )
 
 
-def waits(intent: Intent) -> bool:
-    return intent.kind == KIND and intent.way == When.AT_NEXT_STOP
+def waits(intent: Intent) -> TypeGuard[FixIntent]:
+    return isinstance(intent, FixIntent) and intent.when == When.AT_NEXT_STOP
 
 
-def is_due(cluster: Cluster, intent: Intent) -> bool:
+def is_due(cluster: Cluster, intent: FixIntent) -> bool:
     """Whether a waiting fix can be finished now: its VM is stopped or no longer exists. The
     scheduler is not asked."""
     vm = cluster.vm(intent.vm)

@@ -6,18 +6,19 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
-from backends.journal.store import Intent
+from backends.journal.intents import FixIntent
 from backends.model.errors import Refused
 from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.core.completion import complete
 from backends.operations.core.proposal import Context, Level, Proposal, Remark, describe_actions
+from backends.operations.core.run import Run
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.spec import OperationSpec
-from backends.operations.core.steps import Progress, ProgressCallback, Stage
+from backends.operations.core.steps import Stage
 from backends.operations.fixes.deferred import waits
 from backends.operations.fixes.rules import VmFix, When, guests_stopped, in_short
-from backends.operations.fixes.run import KIND, apply_fix, finish_fix
+from backends.operations.fixes.run import apply_fix, finish_fix
 
 _MOST_LISTED = 3
 _LATER = (
@@ -83,21 +84,20 @@ def _defer(draft: Proposal[Fixes], stopped: Sequence[str]) -> Proposal[Fixes]:
     )
 
 
-async def _run(proposal: Proposal[Fixes], report: ProgressCallback) -> None:
+async def _run(proposal: Proposal[Fixes], run: Run) -> None:
     """One after the other. The first failure ends it."""
-    backend, journal = proposal.context.backend, proposal.context.journal
     fixes, when, reboot = proposal.plan.fixes, proposal.plan.when, bool(proposal.stopped)
     shown = proposal.actions if len(fixes) == 1 else None
     for fix in fixes:
-        await apply_fix(backend, fix, journal, report, when, allow_reboot=reboot, shown=shown)
+        await apply_fix(run, fix, when, allow_reboot=reboot, shown=shown)
     if len(fixes) > 1:
         result = "fixed" if when is When.NOW else "will be fixed at their next stop"
-        report(Progress("", Stage.DONE, f"{len(fixes)} VMs {result}"))
+        run.say(Stage.DONE, f"{len(fixes)} VMs {result}")
 
 
-def _describe(intent: Intent) -> str:
-    when = f" {intent.way}" if waits(intent) else ""
+def _describe(intent: FixIntent) -> str:
+    when = f" {intent.when}" if waits(intent) else ""
     return f"fixing {intent.vm}{when} ({in_short(intent.commands)})"
 
 
-FIX = OperationSpec((KIND,), _describe, finish_fix)
+FIX = OperationSpec(FixIntent, _describe, finish_fix)

@@ -9,34 +9,27 @@ started with. So by default such a fix waits for the VM's next stop
 
 from __future__ import annotations
 
-import time
 from collections.abc import Collection, Mapping, Sequence
-from contextlib import aclosing, suppress
+from contextlib import suppress
 
 from backends.aio.limits import stretch
 from backends.analysis.op_history import Call, calls, was_started
 from backends.analysis.states import standing_text
-from backends.backend import Backend, ticking
-from backends.journal.store import Intent, Journal, JournalEntry
+from backends.backend import Backend
+from backends.journal.format import End
+from backends.journal.intents import FixIntent
+from backends.journal.store import JournalEntry
 from backends.model.errors import CommandFailed, NotPermitted, Refused, VmferryError, WorkflowFailed
 from backends.model.plan import Action, Command
-from backends.operations.core.preflight import require_permission, wait_until_safe
+from backends.operations.core.run import SHOWN_WITHIN_S, Run
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
-    Progress,
-    ProgressCallback,
     Stage,
     require_vm,
-    require_writer,
-    send,
-    sending,
     settled,
 )
 from backends.operations.fixes.rules import VmFix, When, guests_stopped, in_short, is_fully_stopped
 from backends.pacemaker.cib.edits import effective_commands
-
-KIND = "cure"
-SHOWN_WITHIN_S = 15.0
 
 
 async def is_stopped_for_good(backend: Backend, vm_id: str) -> bool:
@@ -49,10 +42,8 @@ async def is_stopped_for_good(backend: Backend, vm_id: str) -> bool:
 
 
 async def apply_fix(
-    backend: Backend,
+    run: Run,
     fix: VmFix,
-    journal: Journal,
-    report: ProgressCallback,
     when: When = When.NOW,
     *,
     allow_reboot: bool = False,
@@ -64,104 +55,85 @@ async def apply_fix(
     the operator confirmed. Raises `Unknown`; `Refused` before anything was sent; `WorkflowFailed`,
     with the state of the VM, afterwards.
     """
-    require_writer(backend)
+    backend, run = run.backend, run.about(fix.vm)
     vm = require_vm(await backend.wait_for_answer(), fix.vm)
     if not await _to_do(backend, fix.commands):
-        report(Progress(vm.id, Stage.DONE, f"{in_short(fix.commands)}: already done"))
+        run.say(Stage.DONE, f"{in_short(fix.commands)}: already done")
         return
     if when is When.AT_NEXT_STOP and not await is_stopped_for_good(backend, vm.id):
-        _defer(backend, fix, journal)
-        report(Progress(vm.id, Stage.DONE, f"{in_short(fix.commands)}: {when}"))
+        _defer(run, fix)
+        run.say(Stage.DONE, f"{in_short(fix.commands)}: {when}")
         return
     confirmed = await _confirmed(backend, fix, allow_reboot=allow_reboot, shown=shown)
-    await require_permission(backend, vm.id, fix.commands, report)
-    entry = journal.create_entry(
-        _intent(backend, fix, When.NOW, reboot=bool(confirmed)), backend.cluster
-    )
-    try:
-        await finish_fix(backend, entry, report, confirmed)
-    finally:
-        entry.release()
+    await run.require_permission(fix.commands)
+    intent = _intent(backend, fix, When.NOW, reboot=bool(confirmed))
+    with run.begin(intent) as part:
+        await finish_fix(part.allowing(confirmed), intent)
 
 
-async def finish_fix(
-    backend: Backend, entry: JournalEntry, report: ProgressCallback, confirmed: Collection[str] = ()
-) -> None:
+async def finish_fix(run: Run, intent: FixIntent) -> None:
     """Send the commands that are still needed, and verify the result.
 
     A fix that waits for its VM's next stop stays open in the journal while the VM is not stopped. A
     later run does not begin a restart that was confirmed, since whoever confirmed it may be gone.
     Raises `WorkflowFailed`, and what `Writer.send` raises.
     """
-    intent = entry.intent
+    backend, entry = run.backend, run.entry
     vm_id, told = intent.vm, in_short(intent.commands)
     before = {vm.id: calls(vm) for vm in backend.cluster.vms}
-    waited = intent.way == When.AT_NEXT_STOP
+    waited = intent.when == When.AT_NEXT_STOP
     if waited:
         del before[vm_id]  # its operator may stop and start it at any time
     else:
         before[vm_id] = intent.calls
     to_do = await _to_do(backend, intent.commands)
     if waited and to_do and not await is_stopped_for_good(backend, vm_id):
-        report(Progress(vm_id, Stage.DONE, f"{told}: {When.AT_NEXT_STOP}"))
+        run.say(Stage.DONE, f"{told}: {When.AT_NEXT_STOP}")
         return
     for command in to_do:
         try:
-            await wait_until_safe(backend, entry, command, report, confirmed)
+            actions = await run.change(command, Stage.FIXING)
         except Refused as error:
             entry.close("not completed")
             raise WorkflowFailed(
                 f"{told}: stopped before `{command}`: {error.what}; {_standing(backend, vm_id)}",
                 fix="check the doctor's findings again",
             ) from error
-        actions = await predict_side_effects(backend, [command])
-        report(sending(vm_id, Stage.FIXING, command))
-        try:
-            await send(backend, entry, Stage.FIXING, command)
         except (CommandFailed, NotPermitted):
-            entry.close("refused by the cluster")
+            entry.close("refused by the cluster", End.REJECTED)
             raise
-        await _wait_until_configured(backend, vm_id, command)
+        await _wait_until_configured(run, vm_id, command)
         if actions:
-            report(Progress(vm_id, Stage.FOLLOWING, " and ".join(map(str, actions))))
+            run.say(Stage.FOLLOWING, " and ".join(map(str, actions)))
             await settled(backend, {action.resource for action in actions})
     if intent.reboot:
         await settled(backend, {vm_id})
-    restarted = _prove(backend, entry, before, {*confirmed, *([vm_id] if intent.reboot else ())})
+    restarted = _prove(
+        backend, entry, before, {*run.stoppable, *([vm_id] if intent.reboot else ())}
+    )
     if waited:
         how = "while it was stopped"
     elif vm_id in restarted:
         how = "restarted, as confirmed"
     else:
         how = "not restarted yet" if intent.reboot else "nothing was restarted"
-    report(Progress(vm_id, Stage.DONE, f"{told} ({how})"))
+    run.say(Stage.DONE, f"{told} ({how})")
 
 
-def _intent(backend: Backend, fix: VmFix, when: When, *, reboot: bool) -> Intent:
-    vm = require_vm(backend.cluster, fix.vm)
-    return Intent(
-        kind=KIND,
-        cluster=backend.cluster.name,
-        vm=vm.id,
-        source=vm.node,
-        target=None,
-        reboot=reboot,
-        at=time.time(),
-        calls=calls(vm),
-        way=when.value,
-        commands=fix.commands,
+def _intent(backend: Backend, fix: VmFix, when: When, *, reboot: bool) -> FixIntent:
+    history = calls(require_vm(backend.cluster, fix.vm))
+    return FixIntent(
+        vm=fix.vm, reboot=reboot, calls=history, when=when.value, commands=fix.commands
     )
 
 
-def _defer(backend: Backend, fix: VmFix, journal: Journal) -> None:
+def _defer(run: Run, fix: VmFix) -> None:
     """Write the fix to the journal, unless the same one waits there already."""
-    intent = _intent(backend, fix, When.AT_NEXT_STOP, reboot=False)
-    if _what(intent) not in (_what(known) for _, known in journal.unfinished(backend.cluster)):
-        journal.create_entry(intent, backend.cluster).release()
-
-
-def _what(intent: Intent) -> tuple[object, ...]:
-    return (intent.kind, intent.cluster, intent.way, intent.commands)
+    intent = _intent(run.backend, fix, When.AT_NEXT_STOP, reboot=False)
+    known = (each for _, each in run.journal.unfinished(run.cluster) if isinstance(each, FixIntent))
+    if all((each.when, each.commands) != (intent.when, intent.commands) for each in known):
+        with run.begin(intent):
+            pass
 
 
 async def _confirmed(
@@ -199,22 +171,23 @@ async def _to_do(backend: Backend, commands: Sequence[Command]) -> tuple[Command
     return effective_commands(await backend.configuration(), commands)
 
 
-async def _wait_until_configured(backend: Backend, vm: str, command: Command) -> None:
+async def _wait_until_configured(run: Run, vm: str, command: Command) -> None:
     """Wait until the configuration has the change, so that sending the command again would change
     nothing. Raises `WorkflowFailed`."""
-    end = time.monotonic() + stretch(SHOWN_WITHIN_S)
+    to_do: Sequence[Command] = [command]
+
+    async def look() -> None:
+        nonlocal to_do
+        to_do = await _to_do(run.backend, [command])
+
     with suppress(VmferryError):
-        await backend.refresh()
-    async with aclosing(ticking(backend)) as states:
-        async for _ in states:
-            if not await _to_do(backend, [command]):
-                return
-            if time.monotonic() > end:
-                raise WorkflowFailed(
-                    f"timed out after {stretch(SHOWN_WITHIN_S):.0f} s: "
-                    "the configuration does not show "
-                    f"`{command}`; {_standing(backend, vm)}"
-                )
+        await run.backend.refresh()
+        await look()
+    if not await run.until(lambda _: not to_do, within_s=SHOWN_WITHIN_S, meanwhile=look):
+        raise WorkflowFailed(
+            f"timed out after {stretch(SHOWN_WITHIN_S):.0f} s: the configuration does not show "
+            f"`{command}`; {_standing(run.backend, vm)}"
+        )
 
 
 def _prove(
@@ -233,7 +206,7 @@ def _prove(
     if unconfirmed := sorted(restarted - set(confirmed)):
         raise WorkflowFailed(
             f"{', '.join(unconfirmed)} restarted unexpectedly during this change; "
-            f"{_standing(backend, entry.intent.vm)}",
+            f"{_standing(backend, entry.intent.resource)}",
             fix="the change itself has been made; check the failed actions for the reason",
         )
     return restarted

@@ -1,74 +1,153 @@
-"""Proposes to remove the constraints that moves have left on a VM."""
+"""Removes the constraints that moves have left on a VM, and what abandoned operations have left."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
-from backends.analysis.constraints import clearing_all, why_on_purpose
+from msgspec import Struct
+
+from backends.analysis.constraints import clearing_all, clearing_own, why_on_purpose
 from backends.analysis.health.assessment import confined_by_bans
 from backends.analysis.moves.batches import with_history_cleared
+from backends.analysis.moves.outcome import is_preferred_on
+from backends.analysis.op_history import calls
+from backends.backend import Backend
 from backends.doctor.advice import why_bans_protect
+from backends.journal.intents import ClearIntent
 from backends.journal.store import constraint_times
+from backends.model import commands
 from backends.model.audit import PlannedMoves
-from backends.model.cluster import VM, ConstraintKind
-from backends.model.errors import Refused
+from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind
+from backends.model.errors import Refused, WorkflowFailed
+from backends.model.plan import Action, Command
+from backends.model.record import Life, Record
 from backends.model.text import all_of, moment_text
 from backends.operations.core.completion import complete, with_report
-from backends.operations.core.proposal import Context, Level, Proposal, Remark, describe_actions
+from backends.operations.core.proposal import (
+    AnyProposal,
+    Context,
+    Level,
+    Proposal,
+    Remark,
+    describe_actions,
+)
+from backends.operations.core.run import Run
+from backends.operations.core.safeguards import list_releases
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.spec import OperationSpec
-from backends.operations.core.steps import ProgressCallback, require_vm
-from backends.operations.move.run import clear, finish_clear
+from backends.operations.core.steps import Stage, require_vm
+from backends.operations.rescue.proposal import propose_rescue
+from backends.operations.rescue.recovery import blocking_migration
+from backends.operations.rescue.run import is_left_in_maintenance
+from backends.operations.rescue.steps import RescueMode
 
 
-async def propose_clear(context: Context, name: str) -> Proposal[VM]:
-    """Raises `Unknown`, and `Refused` while a move needs the constraints."""
-    backend = context.backend
-    vm = require_vm(backend.cluster, name)
-    _require_at_rest(context, vm)
-    if any(constraint.kind is ConstraintKind.BAN for constraint in vm.constraints):
+class Leftovers(Struct, frozen=True):
+    constraints: tuple[Constraint, ...]
+    edits: tuple[Command, ...]
+
+
+def find_abandoned(cluster: Cluster, name: str) -> tuple[Record, ...]:
+    """All records of the abandoned operations that have one on this resource, or for its sake."""
+    runs = {r.run for r in cluster.records if r.is_abandoned and name in (r.resource, r.cause)}
+    return tuple(record for record in cluster.records if record.run in runs)
+
+
+async def propose_clear(context: Context, name: str) -> AnyProposal:
+    """A VM that an abandoned operation has left blocked or in maintenance is recovered instead.
+    Raises `Unknown`, and `Refused` while a move needs the constraints."""
+    backend, cluster = context.backend, context.backend.cluster
+    abandoned = find_abandoned(cluster, name)
+    vm = cluster.vm(name) if abandoned else require_vm(cluster, name)
+    _require_at_rest(context, name)
+    causes = (cluster.vm(each.cause) for each in abandoned if name in (each.resource, each.cause))
+    for cause in filter(None, causes):
+        if blocking_migration(cause) or (_is_guard(cluster, cause)):
+            return await propose_rescue(context, cause.id, RescueMode.RECOVER)
+    constraints = vm.constraints if vm else ()
+    if any(constraint.kind is ConstraintKind.BAN for constraint in constraints):
         context = await with_report(context)
-    commands = clearing_all(vm)
-    actions = await predict_side_effects(backend, commands)
-    cluster = backend.cluster
-    protective = tuple(why_bans_protect(vm, context.report.findings if context.report else ()))
+    abandoned = tuple(each for each in abandoned if not _needs_recovery(cluster, each))
+    edits, actions = await _choose_edits(backend, vm, abandoned)
+    findings = context.report.findings if context.report else ()
+    protective = tuple(why_bans_protect(vm, findings)) if vm else ()
     migrating = ", ".join(migration.vm for migration in cluster.migrations)
     refusal = f"a migration is running ({migrating}), and a change now could restart its guest"
+    what = "leftover constraints" if not abandoned else "leftovers"
     draft = Proposal(
         context=context,
-        plan=vm,
+        plan=Leftovers(constraints, edits),
         run=_run,
         name=name,
-        title=f"Remove the leftover constraints of {name}",
+        title=f"Remove the {what} of {name}",
         label="Remove anyway" if protective else "Remove",
         doing=f"removing the constraints of {name}",
-        commands=with_history_cleared(commands, cluster, actions),
+        commands=with_history_cleared(edits, cluster, actions),
         actions=actions,
-        audited=PlannedMoves({}, commands),
+        adopted=abandoned,
+        audited=PlannedMoves({}, edits),
         version=cluster.version,
         effects=(
             *describe_actions(cluster, actions),
-            *_describe_constraints(context, vm),
-            *(Remark(each.text, Level.CAUTION) for each in confined_by_bans(cluster, [vm])),
+            *(_describe_constraints(context, vm) if vm else ()),
+            *(Remark(e.text, Level.CAUTION) for e in confined_by_bans(cluster, [vm] if vm else [])),
         ),
-        warnings=(*protective, *_deliberate(vm)),
+        warnings=(*protective, *(_deliberate(vm) if vm else ())),
         refusal=refusal if migrating else None,
     )
     return await complete(draft)
 
 
-def _require_at_rest(context: Context, vm: VM) -> None:
+def _is_guard(cluster: Cluster, vm: VM) -> bool:
+    """Whether it was left in maintenance for its own sake, and not as a bystander."""
+    own = (each for each in cluster.records if each.resource == each.cause == vm.id)
+    return is_left_in_maintenance(cluster, vm) and any(each.maintenance for each in own)
+
+
+def _needs_recovery(cluster: Cluster, record: Record) -> bool:
+    vm = cluster.vm(record.cause)
+    return vm is not None and (blocking_migration(vm) is not None or _is_guard(cluster, vm))
+
+
+async def _choose_edits(
+    backend: Backend, vm: VM | None, abandoned: Sequence[Record]
+) -> tuple[tuple[Command, ...], tuple[Action, ...]]:
+    """Constraints that the same operations have left on other VMs go too, if nothing follows."""
+    restores = (
+        commands.for_good(commands.restore_meta(record.resource, each.name, each.before))
+        for record in abandoned
+        for each in record.settings
+        if each.cause == record.resource
+    )
+    edits = (*(clearing_all(vm) if vm and vm.constraints else ()), *restores)
+    releases = list_releases(abandoned)
+    actions = await predict_side_effects(backend, (*releases, *edits), at_once=True)
+    others = (
+        edit
+        for record in abandoned
+        if record.prefers and (other := backend.cluster.vm(record.resource)) and other != vm
+        for edit in clearing_own(other, record.prefers, ())
+    )
+    if (more := (*edits, *others)) != edits:
+        same = await predict_side_effects(backend, (*releases, *more), at_once=True) == actions
+        edits = more if same else edits
+    return edits, actions
+
+
+def _require_at_rest(context: Context, name: str) -> None:
     cluster = context.backend.cluster
-    if (other := context.journal.running_elsewhere(cluster, vm.id)) is not None:
+    running = (r.by for r in cluster.records if r.resource == name and r.life is Life.RUNNING)
+    other = context.journal.running_elsewhere(cluster, name)
+    if (whose := other.kind if other else next(running, None)) is not None:
         raise Refused(
-            f"a running vmferry is still working on it ({other.kind})",
-            where=vm.id,
+            f"a running vmferry is still working on it ({whose})",
+            where=name,
             fix="it removes the constraint itself; nothing was changed",
         )
-    if cluster.migration(vm.id) is not None:
+    if cluster.migration(name) is not None:
         raise Refused(
             "it is being migrated: removing the constraint now could restart its guest",
-            where=vm.id,
+            where=name,
             fix="wait until it has arrived; nothing was changed",
         )
 
@@ -92,15 +171,83 @@ def _deliberate(vm: VM) -> Iterator[str]:
         yield f"{all_of(ids)} may have been set on purpose: {why}"
 
 
-async def _run(proposal: Proposal[VM], report: ProgressCallback) -> None:
-    context = proposal.context
-    await clear(context.backend, proposal.name, context.journal, report, shown=proposal.actions)
+async def _run(proposal: Proposal[Leftovers], run: Run) -> None:
+    """Raises `Refused` if a migration is running or about to begin, or if more would happen than
+    was shown."""
+    name, plan, vm = proposal.name, proposal.plan, run.cluster.vm(proposal.name)
+    if not (run.records or (vm and vm.constraints)):
+        raise Refused(f"{name} has no leftover constraints")
+
+    async def require_as_shown() -> None:
+        now = run.cluster.vm(name)
+        if now is not None and (move := await _begins(run.backend, now)):
+            raise Refused(
+                f"somebody has just moved {name}: Pacemaker is about to {move}",
+                fix="wait until it has arrived; whoever moved it then removes the constraint",
+            )
+        edits = (*list_releases(run.records), *plan.edits)
+        predicted = await predict_side_effects(run.backend, edits, at_once=True)
+        known = {action.what for action in proposal.actions}
+        news = [f"Pacemaker would now {each}" for each in predicted if each.what not in known]
+        news += (
+            f"{c.id} is new" for c in (now.constraints if now else ()) if c not in plan.constraints
+        )
+        if news:
+            what = f"the cluster has changed since: {' and '.join(news)}"
+            raise Refused(what, fix="review the new plan")
+
+    if migrating := ", ".join(migration.vm for migration in run.cluster.migrations):
+        what = f"a migration is running ({migrating}), and a change now could restart its guest"
+        raise Refused(what, fix="wait until it has ended")
+    with run.begin(ClearIntent(vm=name, calls=calls(vm) if vm else ())) as part:
+        try:
+            await part.allowing(proposal.stopped).change(
+                lambda _: plan.edits,
+                Stage.CLEARING,
+                check=require_as_shown,
+                taken_back=lambda _: run.records,
+            )
+        except Refused:
+            part.entry.close("not cleared")
+            raise
+        _close(part, name)
+
+
+async def _begins(backend: Backend, vm: VM) -> Action | None:
+    """The move that a constraint of this VM is about to cause. Such a constraint is no leftover."""
+    planned = [a for a in await backend.simulate(()) if a.resource == vm.id and not a.is_blocked]
+    elsewhere = (a for a in planned if a.target not in (None, vm.node))
+    return next((a for a in elsewhere if is_preferred_on(vm, a.target or "")), None)
+
+
+async def _finish(run: Run, intent: ClearIntent) -> None:
+    """A later run does not begin a restart that was confirmed, since whoever confirmed it may be
+    gone."""
+
+    def list_edits(cluster: Cluster) -> Sequence[Command]:
+        vm = cluster.vm(intent.vm)
+        return clearing_all(vm) if vm and vm.constraints else ()
+
+    try:
+        await run.change(list_edits, Stage.CLEARING)
+    except Refused as error:
+        run.entry.close("not cleared")
+        raise WorkflowFailed(
+            f"the constraints of {intent.vm} remain: {error.what}",
+            fix=f"vmferry clear {intent.vm} shows what would happen without them",
+        ) from error
+    _close(run, intent.vm)
+
+
+def _close(run: Run, name: str) -> None:
+    run.entry.close("cleared")
+    run.say(Stage.DONE, f"{name} has no leftover constraints")
 
 
 CLEAR = OperationSpec(
-    ("clear",),
+    ClearIntent,
     lambda intent: f"removing the constraints of {intent.vm}",
-    finish_clear,
+    _finish,
     resumes_unsent=False,
     undo="vmferry did not record the constraints that it removed",
 )

@@ -2,21 +2,27 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from backends.analysis.moves.outcome import MoveOutcome
 from backends.analysis.op_history import runs_on_after_failure
 from backends.analysis.states import standing_text
-from backends.journal.store import Intent
+from backends.journal.intents import MoveIntent
 from backends.model.cluster import Cluster
 from backends.model.errors import WorkflowFailed
 from backends.model.text import some_of
 
 
 def failed_move(
-    before: Cluster, cluster: Cluster, intent: Intent, end: MoveOutcome
+    before: Cluster,
+    cluster: Cluster,
+    intent: MoveIntent,
+    end: MoveOutcome,
+    beside: Sequence[str] = (),
 ) -> WorkflowFailed:
     """The error that says where the VM is now, what became of its guest, and what to do next.
 
-    `before`: the cluster when the move was sent.
+    `before`: the cluster when the move was sent. `beside`: other VMs whose copies have failed.
     """
     vm = cluster.vm(intent.vm)
     now = standing_text(vm) if vm is not None else f"{intent.vm} is no longer in the configuration"
@@ -45,6 +51,9 @@ def failed_move(
         case MoveOutcome.DISTURBED:
             what = f"{end.value}: {now}, and was not restarted"
             fix = "check who else is moving it"
+        case MoveOutcome.ENDANGERED if beside:
+            what = f"the copy of {some_of(beside)} failed beside it: {now}, and was not restarted"
+            fix = f"`vmferry why {beside[0]}` shows the cause"
         case MoveOutcome.FORGOTTEN | MoveOutcome.ENDANGERED:
             what = f"{end.value}: {now}, and was not restarted"
             fix = "nothing needs cleaning up; move it again"
@@ -57,7 +66,7 @@ def failed_move(
     return WorkflowFailed(what + _fencing_text(before, cluster, intent), fix=fix)
 
 
-def _fencing_text(before: Cluster, cluster: Cluster, intent: Intent) -> str:
+def _fencing_text(before: Cluster, cluster: Cluster, intent: MoveIntent) -> str:
     """Which other guests were killed by a fencing of the source: a stop that fails leads to one."""
     fenced = [fencing for fencing in cluster.fencing if fencing not in before.fencing]
     if not any(f.node == intent.source and f.status == "success" for f in fenced):

@@ -11,7 +11,7 @@ from backends.analysis.constraints import describe
 from backends.analysis.moves.batches import move_commands
 from backends.analysis.moves.queue import ItemState, Move, confirmed
 from backends.analysis.moves.verdict import how_to_keep, make_plan
-from backends.model import commands
+from backends.journal.intents import MoveIntent
 from backends.model.audit import PlannedMoves
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Plan, Verdict, VerdictKind
@@ -20,10 +20,11 @@ from backends.model.text import all_of, some_of
 from backends.operations.core.completion import advise, complete, expect_protection
 from backends.operations.core.proposal import Context, Proposal, Remark
 from backends.operations.core.protection import protections
+from backends.operations.core.run import Run
 from backends.operations.core.simulation import add_later_stops
 from backends.operations.core.spec import OperationSpec, Order
-from backends.operations.core.steps import ProgressCallback, require_vm
-from backends.operations.move.queue import MoveQueue
+from backends.operations.core.steps import require_vm
+from backends.operations.move.queue import MoveQueue, within
 from backends.operations.move.run import complete_migration
 
 
@@ -112,7 +113,6 @@ def _draft(
     return replace(
         draft,
         commands=(*first, *sent),
-        main_commands=(commands.moves(targets),) if len(vms) == 1 else (),
         protected=protected,
         audited=PlannedMoves(targets, sent),
         warnings=(
@@ -142,16 +142,16 @@ def moves_of(proposal: MoveProposal) -> tuple[Move, ...]:
     """What a queue needs of a confirmed proposal."""
     options = proposal.plan
     return tuple(
-        replace(move, protect=options.protect, keep=options.keep, undoes=options.undoes)
+        replace(move, keep=options.keep, for_good=options.keep, undoes=options.undoes)
         for verdict in proposal.verdicts
         for move in confirmed(verdict)
     )
 
 
-async def _run(proposal: MoveProposal, report: ProgressCallback) -> None:
+async def _run(proposal: MoveProposal, run: Run) -> None:
     context, moves = proposal.context, moves_of(proposal)
-    queue = MoveQueue(context.backend, context.journal, moves, advised=partial(advise, context))
-    await queue.run(report)
+    queue = MoveQueue(run.backend, moves, within(run), advised=partial(advise, context))
+    await queue.run(run.report)
     for item in queue.state.having(ItemState.SKIPPED):
         if require_vm(context.backend.cluster, item.vm).node != item.move.node:
             error = WorkflowFailed if queue.state.having(ItemState.DONE) else Refused
@@ -159,7 +159,7 @@ async def _run(proposal: MoveProposal, report: ProgressCallback) -> None:
 
 
 MOVE = OperationSpec(
-    ("move",),
+    MoveIntent,
     lambda intent: f"moving {intent.vm} from {intent.source} to {intent.target}",
     complete_migration,
     Order.MOVES,

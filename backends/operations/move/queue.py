@@ -5,43 +5,41 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Sequence
-from contextlib import AbstractAsyncContextManager, nullcontext
+from contextlib import AbstractAsyncContextManager, ExitStack, nullcontext
 from itertools import takewhile
 
 from backends.aio.latest import Latest
 from backends.analysis.moves.batches import at_once, needs_own_batch
 from backends.analysis.moves.queue import ItemState, Move, QueueItem, QueueState, eta_s
 from backends.backend import Backend
-from backends.journal.store import Journal, JournalEntry
+from backends.journal.intents import MoveIntent
 from backends.model.cluster import VM
 from backends.model.errors import Refused, VmferryError
 from backends.model.plan import Plan, Verdict
 from backends.model.replace import replace
 from backends.operations.core.closing import ClosingCheck
-from backends.operations.core.preflight import (
-    can_run_together,
-    commands_of_move,
-    require_permission,
-)
-from backends.operations.core.protection import set_on_fail_block
+from backends.operations.core.run import Run
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
     Stage,
     require_vm,
-    require_writer,
-    wait_until_no_migration,
 )
 from backends.operations.move.run import complete_migration
-from backends.operations.move.start import open_entries, send_moves
+from backends.operations.move.start import can_run_together, make_intent, send_moves
 
 STOPPED = "stopped by the operator"
 ABORTED = "aborted by the operator"
 ABORTING = "is being aborted"
 QUIET = "waits until no other migration is running"
 
-SafePath = Callable[[ProgressCallback], AbstractAsyncContextManager[None]]
-"""What surrounds moves that were confirmed together, in a queue that takes more while it runs."""
+SafePath = Callable[[ProgressCallback], AbstractAsyncContextManager[Run]]
+"""What surrounds moves that were confirmed together."""
+
+
+def within(run: Run) -> SafePath:
+    """For moves that are part of an operation that has already begun."""
+    return lambda report: nullcontext(replace(run, report=report))
 
 
 class MoveQueue:
@@ -59,18 +57,16 @@ class MoveQueue:
     def __init__(
         self,
         backend: Backend,
-        journal: Journal,
         moves: Sequence[Move],
+        path: SafePath,
         *,
         limit: int | None = None,
         advised: Callable[[Verdict], Verdict] | None = None,
-        path: SafePath | None = None,
     ) -> None:
         self._paths = {move.vm: path for move in moves}
         self._has_ended = False
         self._backend = backend
         self._advised = advised
-        self._journal = journal
         self._report: ProgressCallback = lambda _: None
         self._changed = asyncio.Event()
         self._error: VmferryError | None = None
@@ -88,7 +84,7 @@ class MoveQueue:
     def takes_more(self) -> bool:
         return not self._has_ended and self._state.stopped is None
 
-    def add(self, moves: Sequence[Move], path: SafePath | None = None) -> None:
+    def add(self, moves: Sequence[Move], path: SafePath) -> None:
         """Append moves. Raises `Refused` if the queue has ended or already has the VM."""
         if not self.takes_more:
             raise Refused("the queue has ended")
@@ -158,13 +154,12 @@ class MoveQueue:
 
         Raises `Refused` before anything was sent, and the error of the first move that failed.
         """
-        require_writer(self._backend)
         self._report = report
         try:
             while not self._over:
                 path = self._paths[self._state.having(ItemState.QUEUED)[0].vm]
-                async with path(report) if path else nullcontext():
-                    await self._run_waves(path)
+                async with path(report) as run:
+                    await self._run_waves(replace(run, report=self._on_progress), path)
         except VmferryError as error:
             self._halt(error.what)
             raise
@@ -183,7 +178,7 @@ class MoveQueue:
         waits = self._state.having(ItemState.QUEUED)
         return not waits or self._state.stopped is not None
 
-    async def _run_waves(self, path: SafePath | None) -> None:
+    async def _run_waves(self, run: Run, path: SafePath) -> None:
         """Carry out moves until the next one was confirmed separately."""
         while not self._over:
             self._changed.clear()
@@ -191,26 +186,26 @@ class MoveQueue:
                 await self._changed.wait()
             elif wave := [*takewhile(lambda item: self._paths[item.vm] is path, due)]:
                 self._put(replace(wave[0], state=ItemState.RUNNING, text=QUIET))
-                await self._carry_out(wave)
+                await self._carry_out(run, wave)
             else:
                 break
         if self._error is not None:
             raise self._error
 
-    async def _carry_out(self, wave: Sequence[QueueItem]) -> None:
+    async def _carry_out(self, run: Run, wave: Sequence[QueueItem]) -> None:
         """Move the first of these VMs, and those of the others that can move at the same time."""
         try:
-            await wait_until_no_migration(self._backend)
+            await run.about(wave[0].vm).wait_for_migrations()
             if self._state.paused or self._state.stopped is not None:
                 self._put(wave[0])
                 if self._state.stopped is not None:
                     self._change(self._state.with_none_waiting(self._state.stopped))
                 return
-            plans = await self._plans(wave)
+            plans = await self._plans(run, wave)
             going = [plan for plan in plans if self._waits(*plan.vms)]
             if going:
-                async with self._check_guests(going):
-                    await self._move(going)
+                async with self._check_guests(run, going):
+                    await self._move(run, going)
         except VmferryError as error:
             if not (running := self._state.having(ItemState.RUNNING)):
                 self._error = self._error or error
@@ -218,42 +213,49 @@ class MoveQueue:
             for item in running:
                 self._fail(item.vm, error)
 
-    def _check_guests(self, plans: Sequence[Plan]) -> AbstractAsyncContextManager[None]:
+    def _check_guests(self, run: Run, plans: Sequence[Plan]) -> AbstractAsyncContextManager[None]:
         """The closing check between two waves. After the last, it is that of the operation."""
         if len(plans) == len(self._state.having(ItemState.RUNNING, ItemState.QUEUED)):
             return nullcontext()
         consented = [vm for item in self._state.items for vm in item.move.reboots]
         actions = [action for plan in plans for action in plan.verdict.actions]
-        return ClosingCheck(self._backend, self._journal, consented, actions).watching()
+        return ClosingCheck(self._backend, run.journal, consented, actions).watching()
 
     def _waits(self, vm: str) -> bool:
         """Whether the VM has not been removed from the queue meanwhile."""
         ahead = self._state.having(ItemState.RUNNING, ItemState.QUEUED)
         return any(item.vm == vm for item in ahead)
 
-    async def _move(self, plans: Sequence[Plan]) -> None:
-        entries = open_entries(self._backend, plans, self._journal, self._state.items)
-        try:
-            for entry in entries:
-                item, now = self._state.item(entry.intent.vm), self._backend.cluster.taken_at
-                self._put(replace(item, state=ItemState.RUNNING, began_at=now))
-            await send_moves(self._backend, entries, plans, self._on_progress)
-            await asyncio.gather(*map(self._follow, entries))
-        finally:
-            for entry in entries:
-                entry.release()
+    async def _move(self, run: Run, plans: Sequence[Plan]) -> None:
+        items = [self._state.item(*plan.vms) for plan in plans]
+        intents = [
+            make_intent(require_vm(run.cluster, item.vm), plan, item)
+            for item, plan in zip(items, plans, strict=True)
+        ]
+        with ExitStack() as entries:
+            parts = [entries.enter_context(run.begin(intent)) for intent in intents]
+            for item in items:
+                self._put(replace(item, state=ItemState.RUNNING, began_at=run.cluster.taken_at))
+            all_of_them = replace(run, entries=tuple(part.entry for part in parts))
+            try:
+                await send_moves(all_of_them, plans, for_good=items[0].move.for_good)
+            except Refused:
+                if len(due := [*filter(self._is_due, items)]) == len(items):
+                    raise
+                for item in due:  # somebody was faster with one of the others
+                    self._put(replace(item, state=ItemState.QUEUED))
+                return
+            await asyncio.gather(*map(self._follow, parts, intents))
 
-    async def _follow(self, entry: JournalEntry) -> None:
-        vm = entry.intent.vm
+    async def _follow(self, run: Run, intent: MoveIntent) -> None:
         try:
-            confirmed = entry.intent.confirmed
-            await complete_migration(self._backend, entry, self._on_progress, confirmed)
+            await complete_migration(run.allowing(intent.confirmed), intent)
         except VmferryError as error:
-            self._fail(vm, error)
+            self._fail(intent.vm, error)
         else:
-            self._end(vm, ItemState.DONE, "")
+            self._end(intent.vm, ItemState.DONE, "")
 
-    async def _plans(self, items: Sequence[QueueItem]) -> list[Plan]:
+    async def _plans(self, run: Run, items: Sequence[QueueItem]) -> list[Plan]:
         """The plans of the moves that begin now, from the first on. Raises the reason if the first
         cannot begin."""
         plans: list[Plan] = []
@@ -266,7 +268,7 @@ class MoveQueue:
                 if plans:
                     break  # it is tried again when these have arrived
                 raise
-            vm = require_vm(self._backend.cluster, item.vm)
+            vm = require_vm(run.safeguards.apply_to(run.cluster), item.vm)
             alone = plan.reboots or needs_own_batch(vm)
             if plans and alone:
                 break
@@ -278,12 +280,6 @@ class MoveQueue:
         return plans
 
     async def _plan(self, item: QueueItem) -> Plan:
-        if item.move.protect:
-            vm = require_vm(self._backend.cluster, item.vm)
-            needed = commands_of_move(vm, item.move.node, protect=True)
-            await require_permission(self._backend, item.vm, needed, self._report)
-            await set_on_fail_block(self._backend, [item.vm], self._report)
-        await self._backend.refresh()
         plan = await self._backend.plan([item.vm], item.move.node, keep=item.move.keep)
         if self._advised is not None:
             plan = replace(plan, verdict=self._advised(plan.verdict))

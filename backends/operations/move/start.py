@@ -2,154 +2,98 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Sequence
-from contextlib import suppress
 from functools import partial
 
-from backends.analysis.constraints import removed_by_move
+from backends.analysis.constraints import clear_command, removed_by_move
 from backends.analysis.moves.queue import QueueItem
-from backends.analysis.op_history import calls
+from backends.analysis.op_history import calls, ran_on_before
 from backends.backend import Backend
-from backends.journal.store import Intent, Journal, JournalEntry
+from backends.journal.format import End
+from backends.journal.intents import MoveIntent
 from backends.model import commands
+from backends.model.cluster import VM
 from backends.model.errors import Refused, VmferryError
-from backends.model.plan import Plan, VerdictKind
+from backends.model.plan import ActionKind, Command, Plan, VerdictKind
+from backends.model.replace import replace
 from backends.model.text import all_of
-from backends.operations.core.preflight import (
-    can_run_together,
-    clear_old_history,
-    commands_of_move,
-    moved_vms,
-    require_live,
-    require_permission,
-)
-from backends.operations.core.steps import (
-    Progress,
-    ProgressCallback,
-    Stage,
-    has_no_migration,
-    report_until_no_migration,
-    require_vm,
-    require_writer,
-    send_for,
-    sending,
-)
+from backends.operations.core.run import Run
+from backends.operations.core.simulation import predict_side_effects
+from backends.operations.core.steps import Stage, require_vm
 
 
-def open_entries(
-    backend: Backend, plans: Sequence[Plan], journal: Journal, queue: Sequence[QueueItem] = ()
-) -> list[JournalEntry]:
-    """Create a journal entry for each VM of these plans. Nothing is sent yet.
-
-    Raises `Refused`, and `BadConfiguration` if the journal cannot be written.
-    """
-    require_writer(backend)
-    for plan in plans:
-        if plan.verdict.kind is VerdictKind.REFUSED:
-            raise Refused("; ".join(plan.verdict.reasons))
-    moves = [(require_vm(backend.cluster, vm), plan) for plan in plans for vm in plan.vms]
-    entries: list[JournalEntry] = []
-    try:
-        for vm, plan in moves:
-            item = next((each for each in queue if each.vm == vm.id), None)
-            intent = Intent(
-                kind="move",
-                cluster=backend.cluster.name,
-                vm=vm.id,
-                source=vm.node,
-                target=plan.node,
-                reboot=plan.verdict.restarts(vm.id),
-                at=time.time(),
-                confirmed=plan.verdict.reboots,
-                calls=calls(vm),
-                keep=plan.keep,
-                removed=() if plan.keep else removed_by_move(vm, plan.node),
-                queued_at=item.queued_at if item else None,
-                undoes=item.move.undoes if item else None,
-            )
-            entries.append(journal.create_entry(intent, backend.cluster))
-    except VmferryError:
-        for entry in entries:
-            entry.release()
-        raise
-    return entries
+def make_intent(vm: VM, plan: Plan, item: QueueItem) -> MoveIntent:
+    """Raises `Refused`."""
+    if plan.verdict.kind is VerdictKind.REFUSED:
+        raise Refused("; ".join(plan.verdict.reasons))
+    return MoveIntent(
+        vm=vm.id,
+        source=vm.node,
+        target=plan.node,
+        reboot=plan.verdict.restarts(vm.id),
+        confirmed=tuple(dict.fromkeys((*plan.verdict.reboots, *item.move.reboots))),
+        calls=calls(vm),
+        keep=plan.keep,
+        removed=() if plan.keep else removed_by_move(vm, plan.node),
+        queued_at=item.queued_at,
+        undoes=item.move.undoes,
+    )
 
 
-async def send_moves(
-    backend: Backend,
-    entries: Sequence[JournalEntry],
-    plans: Sequence[Plan],
-    report: ProgressCallback,
-) -> None:
-    """Send these moves to the cluster in one write, once no other migration is running.
+async def send_moves(run: Run, plans: Sequence[Plan], *, for_good: bool) -> None:
+    """Send these moves in one write, once no other migration is running. `run`: with an entry for
+    each. `for_good`: their constraints stay after the operation.
 
     Raises `Refused` if the moves are no longer what was confirmed; then their entries are closed.
     """
-    vms = tuple(entry.intent.vm for entry in entries)
-    for entry in entries:
-        vm, target = entry.intent.vm, entry.intent.target
-        report(Progress(vm, Stage.PREPARING, f"moving {vm} to {target}"))
-    check = partial(_wait_until_as_confirmed, backend, plans, report)
-    moving = [(require_vm(backend.cluster, vm), plan.node) for plan in plans for vm in plan.vms]
-    needed = [command for vm, node in moving for command in commands_of_move(vm, node)]
+    targets = {vm: plan.node for plan in plans for vm in plan.vms}
+    verdicts = [plan.verdict for plan in plans]
+    beside = {action.resource for each in verdicts for action in each.actions} - targets.keys()
+    run = replace(
+        run,
+        stoppable=[vm for entry in run.entries for vm in entry.intent.confirmed],
+        doomed={*beside, *(vm for each in verdicts for vm in each.expected_failures)},
+        crowded=[vm for each in verdicts if each.kind is VerdictKind.NO_ROOM for vm in each.vms],
+    )
+    for vm, node in targets.items():
+        run.about(vm).say(Stage.PREPARING, f"moving {vm} to {node}")
     try:
-        await require_permission(backend, vms[0], needed, report)
-        await check()
-        cleared = [
-            await clear_old_history(
-                backend, entry, entry.intent.vm, entry.intent.target or "", report
-            )
-            for entry in entries
-        ]
-        if any(cleared):
-            await check()  # the cluster has changed, and time has passed
+        if silence := (await run.backend.wait_for_answer()).stale_pacemaker():
+            what = f"Pacemaker does not answer on any node: {silence.reason}"
+            raise Refused(what, fix="try again")
+        needed = (_list_commands(require_vm(run.cluster, vm), to) for vm, to in targets.items())
+        await run.require_permission([command for each in needed for command in each])
+        check = partial(_require_no_worse, run.backend, plans)
+        await run.change(commands.moves(targets, keep=for_good), Stage.MOVING, check=check)
     except VmferryError as error:
-        for entry in entries:
-            entry.close(f"not sent: {error.what}")
+        may_have_arrived = any(note.stage == Stage.MOVING for note in run.entry.notes)
+        if isinstance(error, Refused) or not may_have_arrived:
+            for entry in run.entries:
+                entry.close(f"not sent: {error.what}", End.NOT_MOVED)
         raise
-    command = commands.moves({entry.intent.vm: entry.intent.target or "" for entry in entries})
-    for vm in vms:
-        report(sending(vm, Stage.MOVING, command))
-    await send_for(backend, entries, Stage.MOVING, command)
-    # An older cluster state lacks the constraint, as if the move had been cancelled.
-    with suppress(VmferryError):
-        await backend.refresh()
 
 
-async def _wait_until_as_confirmed(
-    backend: Backend, plans: Sequence[Plan], report: ProgressCallback
-) -> None:
-    """Wait until no migration is running and the moves can be sent as they were confirmed. Raises
-    `Refused` if they no longer can."""
-    checked = False
-    while not (checked and has_no_migration(backend.cluster)):  # the checks may take a while
-        await report_until_no_migration(backend, plans[0].vms[0], report)
-        await _require_live(backend, plans, report)
-        await backend.refresh()
-        await _require_no_worse(backend, plans)
-        checked = True
+def _list_commands(vm: VM, node: str) -> tuple[Command, ...]:
+    history = [commands.clear_node_history(vm.id, node)] if ran_on_before(vm, node) else []
+    return (*history, commands.move(vm.id, node), clear_command(vm, node))
 
 
-async def _require_live(backend: Backend, plans: Sequence[Plan], report: ProgressCallback) -> None:
-    """Raises `Refused` if a migration would fail of which the confirmed plan does not say so."""
-    accepted = {
-        vm for plan in plans for vm in (*plan.verdict.reboots, *plan.verdict.expected_failures)
-    }
-    own = {vm: plan.node for plan in plans for vm in plan.vms}
-    beside = moved_vms(backend, [action for plan in plans for action in plan.verdict.actions])
-    accepted |= beside.keys() - own.keys()
-    full = [plan for plan in plans if plan.verdict.kind is VerdictKind.NO_ROOM]
-    does_not_fit = [vm for plan in full for vm in plan.vms]
-    await require_live(backend, beside | own, report, accepted, does_not_fit=does_not_fit)
+async def can_run_together(backend: Backend, plans: Sequence[Plan]) -> bool:
+    """Whether these moves are all live in one write, with no effect that no plan mentions.
+
+    Raises what `Backend.simulate` raises.
+    """
+    places = {vm: plan.node for plan in plans for vm in plan.vms}
+    said = {action.what for plan in plans for action in plan.verdict.actions}
+    predicted = await predict_side_effects(backend, [commands.moves(places)])
+    live = {a.resource: a.target for a in predicted if a.kind is ActionKind.MIGRATE}
+    arrive = all(live.get(vm) == node for vm, node in places.items())
+    return arrive and all(a.resource in places or a.what in said for a in predicted)
 
 
 async def _require_no_worse(backend: Backend, plans: Sequence[Plan]) -> None:
     """Plan again if the cluster has changed. Raises `Refused` if a verdict has become worse."""
-    cluster = await backend.wait_for_answer()
-    if silence := cluster.stale_pacemaker():
-        raise Refused(f"Pacemaker does not answer on any node: {silence.reason}", fix="try again")
-    if all(plan.verdict.version == cluster.version for plan in plans):
+    if all(plan.verdict.version == backend.cluster.version for plan in plans):
         return
     for plan in plans:
         new = (await backend.plan(plan.vms, plan.node, keep=plan.keep)).verdict

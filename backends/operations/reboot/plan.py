@@ -17,12 +17,11 @@ from backends.model.plan import ActionKind
 from backends.model.reboot import Pause, Problem, RollingReboot
 from backends.model.replace import replace
 from backends.operations.core.marks import new_mark
-from backends.operations.core.protection import protections, with_on_fail_block
+from backends.operations.core.protection import with_on_fail_block
 from backends.operations.core.safeguards import can_protect
-from backends.operations.core.steps import require_node, require_vm
+from backends.operations.core.steps import require_node
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationPlan
-from backends.operations.reboot.protection import unprotecting
 from backends.operations.reboot.readiness import Examination, find_problems
 from backends.operations.reboot.rejoin import has_libvirt
 from backends.operations.reboot.rules import (
@@ -59,7 +58,7 @@ async def plan_rolling_reboot(
 
     `command`: reboots a node; empty if the operator works on it by hand. `restarted`, `shut_down`:
     what becomes of the VMs that cannot migrate live; a node with any other such VM is left out.
-    `protect`: set `on-fail=block` until the end, so that no failed migration restarts its guest.
+    `protect`: each migration gets `on-fail=block`, so that no failure restarts its guest.
     The default `policy` does the same, where all VMs allow it.
     `mark`, `found`: of an earlier plan, so that another variant needs no new examination.
     Raises `BadConfiguration`, `Unknown`, and `Refused` if no node may leave service now.
@@ -119,7 +118,6 @@ async def plan_rolling_reboot(
         ),
     )
     marks = tuple(commands.mark_for_reboot(node, mark) for node in reboot.nodes)
-    sent = [command for turn in turns for command in turn.evacuation.protections]
     warnings = dict.fromkeys(_warnings(cluster, reboot, found.shutdowns, of_all=not nodes))
     return RollingRebootPlan(
         reboot,
@@ -128,7 +126,6 @@ async def plan_rolling_reboot(
         undecided,
         (*found.problems, *(Problem(text, text) for text in warnings)),
         marks,
-        last=await unprotecting(backend, None, sent),
     )
 
 
@@ -171,9 +168,8 @@ def make_turn(
     ended = tuple(vm for vm in whole.interrupted(WAY) if vm in reboot.shut_down)
     rest = without(whole, ended)
     if reboot.protect:
-        names = list_moved(cluster, rest)
-        rest = replace(rest, protections=protections([require_vm(cluster, vm) for vm in names]))
-        cluster = with_on_fail_block(cluster, names)
+        rest = replace(rest, protections=())  # each move has its own
+        cluster = with_on_fail_block(cluster, list_moved(cluster, rest))
     forgotten = earlier if reboot.command else ()
     rest = replace(
         rest,
@@ -199,4 +195,4 @@ async def plan_turn(
     rest = without(plan, [vm for vm in plan.interrupted(WAY) if vm in reboot.shut_down])
     if (why := why_left_out(rest, reboot.restarted)) is not None:
         raise Refused(f"{node} can no longer be emptied in the way that you confirmed: {why}")
-    return plan
+    return replace(plan, protections=())

@@ -6,14 +6,14 @@ from enum import StrEnum
 from pathlib import Path
 
 from backends.analysis.states import node_state_text
-from backends.journal.store import Intent, Journal, JournalEntry, Note, recognizes
+from backends.journal.intents import RebootIntent
+from backends.journal.store import Journal, JournalEntry, Note, recognizes
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused
 from backends.model.reboot import RollingReboot
 from backends.operations.evacuation.rules import on_node
 from backends.operations.reboot.rules import away_from
 
-KIND = "rolling reboot"
 GO_ON = "vmferry rolling-reboot --continue"
 GIVE_UP = "vmferry rolling-reboot --end"
 
@@ -26,31 +26,30 @@ class Mark(StrEnum):
     PROMOTED = "promoted"
     """Its `places` are the instances of clones that were promoted when the turn began."""
     REBOOTING = "rebooting"
-    """Its text is the boot id before the reboot."""
+    """It has the `boot_id` before the reboot."""
     REBOOTED = "rebooted"
     OUTDATED = "still outdated"
     """Its text says which kernel runs after the reboot, and which is installed."""
-    PROTECTED = "on-fail=block"
-    """Of no node: its `blocked` are the operations that have it until the end."""
     PAUSED = "paused"
-    """Its text is the `Pause`."""
+    """It has the `pause`."""
     DONE = "turn done"
     ACCEPTED = "accepted"
     """Of no node: what the operator has accepted since the beginning."""
 
 
-def unfinished_reboot(journal: Journal, cluster: Cluster) -> tuple[Path, Intent] | None:
+def unfinished_reboot(journal: Journal, cluster: Cluster) -> tuple[Path, RebootIntent] | None:
     """The rolling reboot that this operator has begun on this cluster, if it has not ended."""
     for path, intent in journal.unfinished(cluster):
-        if intent.kind == KIND and (recognizes(intent, cluster) or is_marked(cluster, intent)):
+        if isinstance(intent, RebootIntent) and (
+            recognizes(intent, cluster) or is_marked(cluster, intent)
+        ):
             return path, intent
     return None
 
 
-def is_marked(cluster: Cluster, intent: Intent) -> bool:
+def is_marked(cluster: Cluster, intent: RebootIntent) -> bool:
     """Whether a node still has the mark of this rolling reboot."""
-    known = intent.rolling_reboot
-    return known is not None and any(n.rolling_reboot == known.mark for n in cluster.nodes)
+    return any(node.rolling_reboot == intent.reboot.mark for node in cluster.nodes)
 
 
 def standing(cluster: Cluster, entry: JournalEntry) -> str:
@@ -87,15 +86,13 @@ def result_text(cluster: Cluster, entry: JournalEntry) -> str:
 
 
 def reboot_of(entry: JournalEntry) -> RollingReboot:
-    reboot = entry.intent.rolling_reboot
-    if reboot is None:
+    if not isinstance(intent := entry.intent, RebootIntent):
         raise Refused(f"{entry.path} does not say what is to be rebooted")
-    return reboot
+    return intent.reboot
 
 
 def notes(entry: JournalEntry, mark: Mark, node: str | None = None) -> list[Note]:
-    lines = (line for line in entry.lines if isinstance(line, Note))
-    return [note for note in lines if note.stage == mark and note.node == node]
+    return [note for note in entry.notes if note.stage == mark and note.node == node]
 
 
 def homes(entry: JournalEntry, node: str) -> dict[str, str]:

@@ -5,18 +5,19 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 
-from backends.journal.store import Intent, JournalEntry
+from backends.journal.intents import RebootIntent
+from backends.journal.store import JournalEntry
 from backends.model.errors import Refused
 from backends.model.plan import ActionKind
 from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.operations.core.completion import complete
 from backends.operations.core.proposal import Context, Level, Proposal, Remark
+from backends.operations.core.run import Run
 from backends.operations.core.spec import OperationSpec
-from backends.operations.core.steps import ProgressCallback
 from backends.operations.evacuation.proposal import describe_fate
 from backends.operations.evacuation.rules import Outcome
-from backends.operations.reboot.progress import GO_ON, KIND, reboot_of, standing, unfinished_reboot
+from backends.operations.reboot.progress import GO_ON, reboot_of, standing, unfinished_reboot
 from backends.operations.reboot.remaining import commands_to_end, plan_rest
 from backends.operations.reboot.rules import WAY, RollingRebootPlan, members
 from backends.operations.reboot.run import (
@@ -40,12 +41,10 @@ async def propose_reboot(
 ) -> RebootProposal:
     """`plan`: as the operator's choices have made it."""
 
-    async def run(_: RebootProposal, report: ProgressCallback) -> None:
-        await rolling_reboot(
-            context.backend, plan, context.journal, report, on_queue, policy=context.policy
-        )
+    async def carry_out(_: RebootProposal, run: Run) -> None:
+        await rolling_reboot(run, plan, on_queue, policy=context.policy)
 
-    draft = _draft(context, plan, run)
+    draft = _draft(context, plan, carry_out)
     live = sum(len(turn.evacuation.having(WAY, Outcome.LIVE)) for turn in plan.turns)
     nodes = f"{len(plan.turns)} of {len(members(context.backend.cluster))} nodes"
     verb, does = ("reboot", "Reboots") if plan.reboot.command else ("empty", "Empties")
@@ -70,13 +69,13 @@ async def propose_rest(
         plan, state = await plan_rest(backend, journal, entry), _describe_state(context, entry)
     accepted = tuple(problem.key for problem in plan.problems if accept_problems)
 
-    async def run(_: RebootProposal, report: ProgressCallback) -> None:
+    async def carry_out(_: RebootProposal, run: Run) -> None:
         with lock_reboot(context) as entry:
             await continue_rolling_reboot(
-                backend, entry, journal, report, on_queue, accepted=accepted, policy=context.policy
+                replace(run, entries=(entry,)), on_queue, accepted=accepted, policy=context.policy
             )
 
-    draft = _draft(context, plan, run)
+    draft = _draft(context, plan, carry_out)
     draft = replace(
         draft,
         title="Continue the rolling reboot",
@@ -104,9 +103,9 @@ async def propose_end(context: Context) -> RebootProposal:
     return await complete(draft)
 
 
-async def _end(proposal: RebootProposal, report: ProgressCallback) -> None:
+async def _end(proposal: RebootProposal, run: Run) -> None:
     with lock_reboot(proposal.context) as entry:
-        await end_rolling_reboot(proposal.context.backend, entry, report)
+        await end_rolling_reboot(replace(run, entries=(entry,)))
 
 
 @contextmanager
@@ -131,11 +130,12 @@ def _describe_state(context: Context, entry: JournalEntry) -> tuple[Remark, ...]
 def _draft(
     context: Context,
     plan: RollingRebootPlan,
-    run: Callable[[RebootProposal, ProgressCallback], Awaitable[None]],
+    run: Callable[[RebootProposal, Run], Awaitable[None]],
 ) -> RebootProposal:
     evacuations = [turn.evacuation for turn in plan.turns]
+    policy = replace(context.policy, protect=context.policy.protect or plan.reboot.protect)
     return Proposal(
-        context=context,
+        context=replace(context, policy=policy),
         plan=plan,
         run=run,
         name=NAME,
@@ -146,7 +146,6 @@ def _draft(
         commands=plan.commands,
         main_commands=tuple(command for command in plan.commands if command.node),
         actions=tuple(action for each in evacuations for action in each.actions(WAY, standby=True)),
-        protected=tuple(vm.vm for each in evacuations if each.protections for vm in each.vms),
         effects=tuple(_effects(plan)),
         forecast=(plan.duration_text,) if plan.duration_text else (),
         warnings=tuple(warning for each in evacuations for warning in each.warnings),
@@ -177,15 +176,14 @@ def _effects(plan: RollingRebootPlan) -> Iterator[Remark]:
     if plan.later:
         yield Remark(f"planned when their turn comes: {', '.join(plan.later)}")
     yield from (Remark(text) for pause, text in _PAUSES.items() if pause in plan.reboot.pauses)
-    if plan.last:
-        yield Remark("No failed migration restarts its guest. At the end, on-fail is restored.")
+    if plan.reboot.protect:
+        yield Remark("No failed migration restarts its guest.")
 
 
-def _describe(intent: Intent) -> str:
-    nodes = intent.rolling_reboot.nodes if intent.rolling_reboot else ()
-    return f"rebooting {', '.join(nodes)} one after the other"
+def _describe(intent: RebootIntent) -> str:
+    return f"rebooting {', '.join(intent.reboot.nodes)} one after the other"
 
 
 ROLLING_REBOOT = OperationSpec(
-    (KIND,), _describe, f"a rolling reboot has stopped, and `{GO_ON}` resumes it"
+    RebootIntent, _describe, f"a rolling reboot has stopped, and `{GO_ON}` resumes it"
 )

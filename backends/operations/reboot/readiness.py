@@ -16,11 +16,11 @@ from backends.model.audit import LossReport, Shutdown
 from backends.model.cluster import LOST, NodeKind
 from backends.model.errors import Refused
 from backends.model.reboot import Problem, RollingReboot
+from backends.operations.core.run import Run
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
     Stage,
-    report_until_no_migration,
 )
 from backends.operations.reboot.rules import why_not_now
 
@@ -73,20 +73,16 @@ def _of_doctor(report: doctor.Report) -> Iterator[Problem]:
 
 
 async def require_ready(
-    backend: Backend,
-    node: str,
-    reboot: RollingReboot,
-    accepted: Collection[str],
-    report: ProgressCallback,
+    run: Run, node: str, reboot: RollingReboot, accepted: Collection[str]
 ) -> doctor.Report:
     """Check that nothing speaks against taking this node out of service, and return the doctor's
     report. Waits for running migrations and for what passes by itself.
 
     `accepted`: the keys of the problems that the operator has confirmed. Raises `Refused`.
     """
-    began = backend.cluster.taken_at
+    backend, report, began = run.backend, run.report, run.cluster.taken_at
     while True:
-        await report_until_no_migration(backend, "", report)
+        await run.wait_for_migrations()
         require_in_service(backend, node, reboot)
         found = await find_problems(backend, node)
         shutdown = found.shutdowns.get(node, Shutdown())
@@ -95,6 +91,7 @@ async def require_ready(
         new = [each for each in found.problems if each.passes or each.key not in accepted]
         new += (Problem(text, text, passes=True) for text in shutdown.waits)
         if not new:
+            await backend.wait_for_answer()
             require_in_service(backend, node, reboot)  # the examination has taken a while
             return found.report
         told = "; ".join(each.text for each in new)

@@ -8,12 +8,12 @@ from contextlib import aclosing, suppress
 
 from backends.aio.limits import stretch
 from backends.backend import Backend, ticking
-from backends.journal.store import JournalEntry
 from backends.model.cluster import LOST, Cluster, HypervisorState, Node
 from backends.model.errors import TimedOut, VmferryError, WorkflowFailed
 from backends.model.plan import Command
 from backends.model.text import all_of, span_text
-from backends.operations.core.steps import Progress, ProgressCallback, Stage, send, sending
+from backends.operations.core.run import Run
+from backends.operations.core.steps import Progress, ProgressCallback, Stage
 from backends.operations.reboot.readiness import examine_after_resync
 
 JOINS_WITHIN_S = 600.0
@@ -29,19 +29,13 @@ def manages_libvirt(cluster: Cluster) -> bool:
     return any("libvirtd" in each.agent or "virtqemud" in each.agent for each in cluster.resources)
 
 
-async def rejoin(
-    backend: Backend,
-    entry: JournalEntry,
-    node: str,
-    start: Sequence[Command],
-    report: ProgressCallback,
-) -> None:
+async def rejoin(run: Run, node: str, start: Sequence[Command]) -> None:
     """Send the confirmed commands that `start` the cluster there, and wait until the node is a
     member. Raises `WorkflowFailed`, and what `Writer.send` raises."""
+    backend, report = run.backend, run.report
     for command in start:
-        report(sending("", Stage.MOVING, command))
         with suppress(TimedOut):  # systemd goes on, and SBD may delay the start
-            await send(backend, entry, Stage.MOVING, command)
+            await run.on_node(command, Stage.MOVING)
     report(Progress("", Stage.PROVING, f"waiting until {node} has joined the cluster"))
     with suppress(VmferryError):
         await backend.refresh()  # the last state may be from before the reboot

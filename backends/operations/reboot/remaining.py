@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 
 from backends.backend import Backend
+from backends.journal.intents import ChangeIntent
 from backends.journal.store import Journal, JournalEntry
 from backends.model import commands
 from backends.model.change import Change, ChangeKind, Step
@@ -31,7 +32,7 @@ def nodes_left(cluster: Cluster, entry: JournalEntry) -> tuple[str, ...]:
 def boot_id_before(entry: JournalEntry, node: str) -> str | None:
     """The boot id of the node when its reboot was sent; `None` if it was not."""
     noted = notes(entry, Mark.REBOOTING, node)
-    return noted[-1].text if noted else None
+    return noted[-1].boot_id if noted else None
 
 
 async def is_being_rebooted(backend: Backend, entry: JournalEntry, node: str) -> bool:
@@ -77,7 +78,7 @@ async def commands_to_end(backend: Backend, entry: JournalEntry) -> tuple[Comman
 def undo_of_shutdown(journal: Journal, cluster: Cluster, vm: str) -> tuple[Step, ...]:
     """What takes back the shutdown of this VM."""
     for intent in journal.finished(cluster):
-        if intent.kind == ChangeKind.STOP and intent.vm == vm:
+        if isinstance(intent, ChangeIntent) and (intent.kind, intent.vm) == (ChangeKind.STOP, vm):
             return intent.undo
     start = plan_change(cluster, ChangeKind.START, vm)
     return start.steps if isinstance(start, Change) else ()
@@ -100,6 +101,7 @@ async def plan_rest(backend: Backend, journal: Journal, entry: JournalEntry) -> 
     node, known = left[0], accepted_problems(entry)
     found = await find_problems(backend, node) if require_node(cluster, node).can_host else None
     if found is not None and not notes(entry, Mark.REBOOTED, node):
+        await backend.wait_for_answer()
         require_in_service(backend, node, reboot)
         whole = await plan_turn(backend, node, reboot, found.report)
         done = [each for each in reboot.nodes if each not in left]
@@ -107,7 +109,6 @@ async def plan_rest(backend: Backend, journal: Journal, entry: JournalEntry) -> 
     else:
         rest = [command async for command in _rest_of_turn(backend, journal, entry, node)]
         turn = Turn(EvacuationPlan(node, ()), (), tuple(rest))
-    protections = turn.evacuation.protections
     return RollingRebootPlan(
         reboot,
         (turn,),
@@ -116,7 +117,7 @@ async def plan_rest(backend: Backend, journal: Journal, entry: JournalEntry) -> 
         tuple(p for p in found.problems if not p.passes and p.key not in known) if found else (),
         marks_missing(cluster, left, reboot.mark),
         left[1:],
-        await unprotecting(backend, entry, protections) if len(left) == 1 else (),
+        await unprotecting(backend, entry) if len(left) == 1 else (),
     )
 
 

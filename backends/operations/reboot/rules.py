@@ -58,7 +58,7 @@ class RollingRebootPlan(Struct, frozen=True):
     later: tuple[str, ...] = ()
     """The nodes whose turns are planned when they come: those of a rolling reboot that goes on."""
     last: tuple[Command, ...] = ()
-    """Sent after the last turn: they take `on-fail=block` back."""
+    """Sent after the last turn: they take back what an earlier version has set."""
 
     @property
     def stopped(self) -> tuple[str, ...]:

@@ -12,16 +12,15 @@ says so: `resume.py` never continues it.
 
 from __future__ import annotations
 
-import time
 from collections.abc import AsyncIterator, Callable, Collection, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
+from typing import Any
 
 from backends.analysis.moves.queue import Move
-from backends.backend import Backend
 from backends.doctor.advice import adjust_verdict
 from backends.journal.fingerprint import fingerprint
-from backends.journal.store import Intent, Journal, JournalEntry, Note
+from backends.journal.intents import RebootIntent
 from backends.model import commands
 from backends.model.change import Change, ChangeKind
 from backends.model.errors import (
@@ -37,21 +36,16 @@ from backends.model.reboot import Pause
 from backends.operations.change.rules import plan_change
 from backends.operations.change.run import make_change
 from backends.operations.core.closing import ClosingCheck
-from backends.operations.core.preflight import require_permission
+from backends.operations.core.run import Run
 from backends.operations.core.safeguards import plan_safeguards
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
     Progress,
-    ProgressCallback,
     Stage,
     require_node,
-    require_writer,
-    send,
-    sending,
-    wait_until_no_migration,
 )
 from backends.operations.evacuation.run import Evacuation
-from backends.operations.move.queue import MoveQueue
+from backends.operations.move.queue import MoveQueue, within
 from backends.operations.reboot.boot_id import (
     boot_id,
     require_empty,
@@ -59,11 +53,10 @@ from backends.operations.reboot.boot_id import (
 )
 from backends.operations.reboot.failback import ReturnOfVMs
 from backends.operations.reboot.outdated import outdated
-from backends.operations.reboot.plan import list_moved, plan_turn
+from backends.operations.reboot.plan import plan_turn
 from backends.operations.reboot.progress import (
     GIVE_UP,
     GO_ON,
-    KIND,
     Mark,
     accepted_problems,
     homes,
@@ -73,7 +66,7 @@ from backends.operations.reboot.progress import (
     standing,
     unfinished_reboot,
 )
-from backends.operations.reboot.protection import protect, unprotect
+from backends.operations.reboot.protection import unprotect
 from backends.operations.reboot.readiness import (
     examine_after_resync,
     require_in_service,
@@ -112,10 +105,8 @@ OnQueue = Callable[[MoveQueue], None]
 
 
 async def rolling_reboot(
-    backend: Backend,
+    run: Run,
     plan: RollingRebootPlan,
-    journal: Journal,
-    report: ProgressCallback,
     on_queue: OnQueue = lambda _: None,
     *,
     policy: MigrationPolicy = DEFAULT_POLICY,
@@ -124,103 +115,68 @@ async def rolling_reboot(
 
     Raises `Refused` if no node was touched; `WorkflowFailed` afterwards, which says how it stands.
     """
-    require_writer(backend)
     if not plan.turns:
         raise Refused("no node can be rebooted")
-    cluster = backend.cluster
-    if unfinished_reboot(journal, cluster) is not None:
+    if unfinished_reboot(run.journal, run.cluster) is not None:
         raise Refused(
             "an earlier rolling reboot has not ended", fix=f"`{GO_ON}`, or `{GIVE_UP}` first"
         )
-    await require_permission(backend, "", plan.commands, report)
-    intent = Intent(
-        kind=KIND,
-        cluster=cluster.name,
-        vm="",
-        source=None,
-        target=None,
-        reboot=bool(plan.stopped),
-        at=time.time(),
-        rolling_reboot=plan.reboot,
-    )
-    entry = journal.create_entry(intent, cluster)
-    await _Run(backend, journal, entry, report, on_queue, policy).run()
+    await run.require_permission(plan.commands)
+    with run.begin(RebootIntent(reboot=plan.reboot)) as part:
+        await _Round(part, on_queue, policy).run()
 
 
 async def continue_rolling_reboot(
-    backend: Backend,
-    entry: JournalEntry,
-    journal: Journal,
-    report: ProgressCallback,
+    run: Run,
     on_queue: OnQueue = lambda _: None,
     *,
     accepted: Collection[str] = (),
     policy: MigrationPolicy = DEFAULT_POLICY,
 ) -> None:
-    """Go on with one that has stopped or paused. `accepted`: problems that the operator has
+    """Go on with the one whose entry `run` has. `accepted`: problems that the operator has
     confirmed meanwhile. Raises what `rolling_reboot` raises."""
-    require_writer(backend)
     if accepted:
-        entry.write(Note(time.time(), Mark.ACCEPTED, "accepted", accepted=tuple(accepted)))
-    await _Run(backend, journal, entry, report, on_queue, policy).run()
+        run.entry.note(Mark.ACCEPTED, "accepted", accepted=tuple(accepted))
+    await _Round(run, on_queue, policy).run()
 
 
-async def end_rolling_reboot(
-    backend: Backend, entry: JournalEntry, report: ProgressCallback
-) -> None:
-    """Give up one that has stopped. Its marks are removed, and `on-fail=block` is taken back; the
-    nodes stay as they are. Raises `Refused` if a guest needs `on-fail=block` now."""
-    try:
-        await unprotect(backend, entry, report)
-        await _remove_marks(backend, entry)
-        entry.close("given up")
-        report(
-            Progress(
-                "", Stage.DONE, f"the rolling reboot has ended; {standing(backend.cluster, entry)}"
-            )
-        )
-    finally:
-        entry.release()
+async def end_rolling_reboot(run: Run) -> None:
+    """Give up the one whose entry `run` has. Its marks are removed; the nodes stay as they are.
+    Raises what `unprotect` raises."""
+    await unprotect(run)
+    await _remove_marks(run)
+    run.entry.close("given up")
+    run.say(Stage.DONE, f"the rolling reboot has ended; {standing(run.cluster, run.entry)}")
 
 
-async def _remove_marks(backend: Backend, entry: JournalEntry) -> None:
-    await wait_until_no_migration(backend)
-    for command in unmarking(backend.cluster, entry):
-        await _unmark(backend, entry, command)
+async def _remove_marks(run: Run) -> None:
+    for command in unmarking(run.cluster, run.entry):
+        await _unmark(run, command)
 
 
-async def _unmark(backend: Backend, entry: JournalEntry, command: Command) -> None:
+async def _unmark(run: Run, command: Command) -> None:
     """Without marks, a later run recognizes the cluster only by a fresh fingerprint."""
-    await backend.refresh()
-    await wait_until_no_migration(backend)
-    known = fingerprint(backend.cluster)
-    entry.write(Note(time.time(), Stage.CLEARING, "the cluster as it is now", fingerprint=known))
-    await send(backend, entry, Stage.CLEARING, command)
-    await backend.refresh()
+    run.entry.note(Stage.CLEARING, "the cluster as it is now", fingerprint=fingerprint(run.cluster))
+    await run.change(command, Stage.CLEARING)
+    await run.backend.refresh()
 
 
-class _Run:
+class _Round:
     """Works on a rolling reboot until it ends, pauses or fails."""
 
-    def __init__(
-        self,
-        backend: Backend,
-        journal: Journal,
-        entry: JournalEntry,
-        report: ProgressCallback,
-        on_queue: OnQueue,
-        policy: MigrationPolicy,
-    ) -> None:
-        self._backend = backend
-        self._journal = journal
-        self._entry = entry
-        self._report = report
+    def __init__(self, run: Run, on_queue: OnQueue, policy: MigrationPolicy) -> None:
+        self._run = run
+        self._backend = run.backend
+        self._journal = run.journal
+        self._entry = run.entry
+        self._report = run.report
         self._on_queue = on_queue
-        self._reboot = reboot_of(entry)
+        self._reboot = reboot_of(run.entry)
         confirmed = self._reboot.policy
         self._policy = MigrationPolicy(
             self._reboot.protect or (confirmed.protect and policy.protect),
             policy.max_pause_ms or confirmed.max_pause_ms,
+            confirmed.tune and policy.tune,
         )
 
     async def run(self) -> None:
@@ -236,18 +192,16 @@ class _Run:
                     self._say_done(f"paused: {_PAUSED[pause].format(node)}. `{GO_ON}` resumes it")
                     return
             node = None
-            await unprotect(self._backend, self._entry, self._report)
+            await unprotect(self._run)
             self._entry.close("done")
             self._say_done(result_text(self._backend.cluster, self._entry))
         except VmferryError as error:
             await self._stop(node, error)
-        finally:
-            self._entry.release()
 
     async def _stop(self, node: str | None, error: VmferryError) -> None:
         """Raise what the operator has to know. If no turn has begun, nothing is left behind."""
         if not any(notes(self._entry, Mark.BEGUN, each) for each in self._reboot.nodes):
-            await _remove_marks(self._backend, self._entry)
+            await _remove_marks(self._run)
             self._entry.close(f"not begun: {error.what}")
             raise error
         cluster = self._backend.cluster
@@ -265,19 +219,17 @@ class _Run:
     def _say_done(self, text: str) -> None:
         self._report(Progress("", Stage.DONE, text))
 
-    def _note(
-        self, mark: Mark, node: str, text: str = "", places: tuple[tuple[str, str], ...] = ()
-    ) -> None:
-        self._entry.write(Note(time.time(), mark, text or mark.value, node=node, places=places))
+    def _note(self, mark: Mark, node: str, text: str = "", **fields: Any) -> None:
+        self._entry.note(mark, text or mark.value, node=node, **fields)
 
     async def _mark(self) -> None:
         """Tell everybody which nodes are going to be rebooted. Raises `Refused` if another operator
         has just done the same."""
         backend, mark = self._backend, self._reboot.mark
-        await wait_until_no_migration(backend)
+        await self._run.wait_for_migrations()
         left = nodes_left(backend.cluster, self._entry)
         for command in marks_missing(backend.cluster, left, mark):
-            await send(backend, self._entry, Stage.PREPARING, command)
+            await self._run.change(command, Stage.PREPARING)
         await backend.refresh()
         for node in backend.cluster.nodes:
             if node.rolling_reboot not in (None, mark):
@@ -298,13 +250,13 @@ class _Run:
         if self._pauses(node, Pause.AFTER):
             return Pause.AFTER
         await self._return_to_service(node)
-        await _unmark(self._backend, self._entry, commands.unmark_for_reboot(node))
+        await _unmark(self._run, commands.unmark_for_reboot(node))
         self._note(Mark.DONE, node)
         return None
 
     async def _rejoin(self, node: str) -> None:
         backend = self._backend
-        await rejoin(backend, self._entry, node, self._reboot.starts_on(node), self._report)
+        await rejoin(self._run, node, self._reboot.starts_on(node))
         if not manages_libvirt(backend.cluster):
             await self._wait_for_libvirt(node)
         with suppress(Refused):  # it does not tell its kernel
@@ -318,10 +270,10 @@ class _Run:
 
     def _pauses(self, node: str, pause: Pause) -> bool:
         """Whether to pause here; each pause is made once."""
-        made = any(note.text == pause for note in notes(self._entry, Mark.PAUSED, node))
+        made = any(note.pause == pause for note in notes(self._entry, Mark.PAUSED, node))
         if made or pause not in self._reboot.pauses:
             return False
-        self._note(Mark.PAUSED, node, pause)
+        self._note(Mark.PAUSED, node, pause, pause=pause)
         return True
 
     async def _empty(self, node: str) -> None:
@@ -330,7 +282,7 @@ class _Run:
         if is_emptied(backend.cluster, self._entry, node):
             return
         accepted = accepted_problems(self._entry)
-        found = await require_ready(backend, node, self._reboot, accepted, self._report)
+        found = await require_ready(self._run, node, self._reboot, accepted)
         plan = await plan_turn(backend, node, self._reboot, found)
         if not notes(self._entry, Mark.BEGUN, node):
             places = tuple((vm.id, vm.node) for vm in backend.cluster.vms if vm.node is not None)
@@ -341,43 +293,37 @@ class _Run:
             for vm in ended:
                 await self._change(plan_change(backend.cluster, ChangeKind.STOP, vm), (vm,))
             plan = await plan_turn(backend, node, self._reboot, found)
-        advised = partial(adjust_verdict, backend.cluster, report=found)
-        evacuation = Evacuation(
-            backend,
-            plan,
-            WAY,
-            self._journal,
-            allow_reboot=True,
-            advised=advised,
-            before_standby=partial(require_in_service, backend, node, self._reboot),
-        )
-        if evacuation.queue is not None:
-            self._on_queue(evacuation.queue)
-        if self._reboot.protect:
-            await protect(backend, self._entry, list_moved(backend.cluster, plan), self._report)
         targets = {move.vm: move.node for move in plan.moves}
         moves = [commands.moves(targets)] if targets else []
-        async with self._supervise([*moves, commands.standby(node, on=True)]):
-            await evacuation.run(self._report)
+        async with self._supervise([*moves, commands.standby(node, on=True)]) as run:
+            evacuation = Evacuation(
+                run,
+                plan,
+                WAY,
+                allow_reboot=True,
+                advised=partial(adjust_verdict, run.safeguards.apply_to(run.cluster), report=found),
+                before_standby=partial(require_in_service, backend, node, self._reboot),
+            )
+            if evacuation.queue is not None:
+                self._on_queue(evacuation.queue)
+            await evacuation.run()
         if not require_node(backend.cluster, node).standby:
             raise WorkflowFailed(f"{node} is not in standby: its evacuation was stopped")
 
     @asynccontextmanager
-    async def _supervise(self, planned: Sequence[Command]) -> AsyncIterator[None]:
+    async def _supervise(self, planned: Sequence[Command]) -> AsyncIterator[Run]:
         """Each step has safeguards of its own: a forecast does not hold for hours."""
         backend, journal = self._backend, self._journal
         actions = await predict_side_effects(backend, planned)
         safeguards = await plan_safeguards(backend, journal, actions, self._policy)
-        async with supervise(backend, journal, safeguards, self._report):
-            yield
+        async with supervise(self._run, safeguards) as run:
+            yield run
 
     async def _change(self, change: Change | str, confirmed: tuple[str, ...] = ()) -> None:
         if isinstance(change, str):
             raise Refused(change)
-        async with self._supervise(change.commands):
-            await make_change(
-                self._backend, change, self._journal, self._report, confirmed=confirmed
-            )
+        async with self._supervise(change.commands) as run:
+            await make_change(run, change, confirmed=confirmed)
 
     async def _send_reboot(self, node: str) -> None:
         """Reboot the node, if nothing runs there and no other node is out of service."""
@@ -385,8 +331,7 @@ class _Run:
             return
         backend = self._backend
         await wait_until_dispensable(backend, node, self._report)
-        await wait_until_no_migration(backend)
-        await backend.refresh()
+        await self._run.wait_for_migrations()
         require_in_service(backend, node, self._reboot)
         await require_empty(backend, node)
         before = await boot_id(backend, node)
@@ -394,20 +339,19 @@ class _Run:
             raise WorkflowFailed(
                 f"the boot id of {node} cannot be read, so a reboot could not be proven"
             )
-        self._note(Mark.REBOOTING, node, before)
+        self._note(Mark.REBOOTING, node, before, boot_id=before)
         command = commands.reboot(node, self._reboot.command)
-        self._report(sending("", Stage.MOVING, command))
         # The connection ends with the node. The boot id will say whether it was rebooted.
         with suppress(Unreachable, TimedOut):
-            await send(backend, self._entry, Stage.MOVING, command)
+            await self._run.on_node(command, Stage.MOVING)
 
     async def _return_to_service(self, node: str) -> None:
         """End the standby, and bring everybody home who was there."""
         backend, restarted = self._backend, self._reboot.restarted
-        await wait_until_no_migration(backend)
+        await self._run.wait_for_migrations()
         if require_node(backend.cluster, node).standby:
-            async with self._supervise([commands.delete_standby(node)]):
-                await end_standby(backend, node, self._journal, self._report, confirmed=restarted)
+            async with self._supervise([commands.delete_standby(node)]) as run:
+                await end_standby(run, node, confirmed=restarted)
         await self._wait_for_libvirt(node)
         for note in notes(self._entry, Mark.PROMOTED, node):
             await wait_for_promotions(backend, note.places, self._report)
@@ -420,9 +364,10 @@ class _Run:
             await ReturnOfVMs(backend, places, restarted, found, self._move).run(self._report)
 
     async def _move(self, moves: Sequence[Move]) -> None:
-        queue = MoveQueue(self._backend, self._journal, moves)
-        self._on_queue(queue)
-        async with self._supervise([commands.moves({move.vm: move.node for move in moves})]):
+        targets = {move.vm: move.node for move in moves}
+        async with self._supervise([commands.moves(targets)]) as run:
+            queue = MoveQueue(self._backend, moves, within(run))
+            self._on_queue(queue)
             await queue.run(self._report)
 
 

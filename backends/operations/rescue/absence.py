@@ -12,7 +12,7 @@ import asyncio
 from collections.abc import Collection
 
 from backends.backend import Backend
-from backends.journal.format import Intent
+from backends.journal.intents import RescueIntent
 from backends.model.cluster import LOST, Cluster, Fencing, Node
 from backends.model.findings import Facts
 from backends.operations.core.guests import PROCESSES, list_guests
@@ -24,7 +24,7 @@ def can_be_probed(node: Node) -> bool:
 
 
 async def nodes_in_doubt(
-    backend: Backend, intent: Intent, fenced_before: Collection[Fencing]
+    backend: Backend, intent: RescueIntent, fenced_before: Collection[Fencing]
 ) -> tuple[str, ...]:
     """The nodes on which the guest may run unseen, because nothing proves that it does not."""
     cluster = backend.cluster
@@ -41,7 +41,7 @@ async def nodes_in_doubt(
     return tuple(facts.node for facts in answers if not is_absent(facts, domain))
 
 
-def _possible_nodes(intent: Intent) -> frozenset[str]:
+def _possible_nodes(intent: RescueIntent) -> frozenset[str]:
     """The nodes where the guest may be: source, target, and those whose last recorded operation is
     not a stop."""
     last = {node: task for node, task, *_ in intent.calls if task != "monitor"}
@@ -49,7 +49,9 @@ def _possible_nodes(intent: Intent) -> frozenset[str]:
     return frozenset(name for name in named if name)
 
 
-def _was_fenced(cluster: Cluster, node: str, intent: Intent, before: Collection[Fencing]) -> bool:
+def _was_fenced(
+    cluster: Cluster, node: str, intent: RescueIntent, before: Collection[Fencing]
+) -> bool:
     """Whether the node was fenced after the workflow began.
 
     Up to Pacemaker 2.1.5 a fencing event has no time that can be compared. Then it must be missing

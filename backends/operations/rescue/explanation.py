@@ -6,7 +6,8 @@ journal of this user has it.
 
 from __future__ import annotations
 
-from backends.journal.store import Intent, Journal, Note
+from backends.journal.intents import RescueIntent
+from backends.journal.store import Journal, Note
 from backends.model.cluster import Cluster, VMState
 from backends.model.explanation import Explanation
 from backends.model.replace import replace
@@ -32,10 +33,12 @@ def with_own_abort(found: Explanation, journal: Journal, cluster: Cluster) -> Ex
         return found
     for intent, lines in journal.finished_entries(cluster):
         changed = any(isinstance(line, Note) and line.command for line in lines)
-        if changed and intent.vm == found.subject and intent.kind in _ABORTS:
+        if not (changed and isinstance(intent, RescueIntent) and intent.vm == found.subject):
+            continue
+        if intent.kind in _ABORTS:
             near = event is None or abs(event.at - intent.at) <= _LASTS_S
             return _of_abort(found, intent, cluster) if near else found
-        if changed and intent.vm == found.subject and intent.kind in _RESCUED:
+        if intent.kind in _RESCUED:
             if event is None or not event.kind.startswith(_FAILED) or not _runs(cluster, intent.vm):
                 return found
             earliest = event.at - (_LASTS_S if intent.kind == RescueMode.GUARD else 0.0)
@@ -53,7 +56,7 @@ def _is_trace(event: Entry, vm: str) -> bool:
     return event.vm == vm and (event.kind in _TRACES or event.kind.startswith(_FAILED))
 
 
-def _of_abort(found: Explanation, intent: Intent, cluster: Cluster) -> Explanation:
+def _of_abort(found: Explanation, intent: RescueIntent, cluster: Cluster) -> Explanation:
     vm, what = cluster.vm(intent.vm), f"the migration of {intent.vm} to {intent.target}"
     text = f"you aborted {what}: its guest was not restarted"
     if vm is not None and vm.node == intent.target:

@@ -8,24 +8,24 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Awaitable, Callable
 
 from msgspec import Struct
 
 from backends.analysis.op_history import last_operation
 from backends.backend import Backend
+from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.cluster import VM
 from backends.model.errors import CommandFailed, Refused
 from backends.model.findings import Probe
 from backends.model.plan import Command
+from backends.model.replace import replace
+from backends.operations.core.run import Run, start_run
 from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
     Stage,
     require_vm,
-    require_writer,
-    sending,
 )
 
 MIGRATION_OUT = "Outgoing migration"
@@ -77,44 +77,35 @@ async def require_job_control(backend: Backend, vm: VM, source: str) -> None:
         )
 
 
-Send = Callable[[Command], Awaitable[object]]
-
-
-async def end_copy(
-    backend: Backend, vm: VM, source: str, send: Send, report: ProgressCallback
-) -> None:
+async def end_copy(run: Run, vm: VM, source: str) -> None:
     """End the migration out of `source` as soon as libvirt has begun it."""
     said = ""
 
     def report_news(progress: Progress) -> None:
         nonlocal said
         if progress.text != said:
-            report(progress)
+            run.report(progress)
         said = progress.text
 
-    while is_copying(require_vm(backend.cluster, vm.id), source):
-        if await end_job(backend, vm, source, send, report_news):
+    while is_copying(require_vm(run.cluster, vm.id), source):
+        if await end_job(replace(run, report=report_news), vm, source):
             return
         await asyncio.sleep(ASK_AGAIN_S)
-        await backend.refresh()
+        await run.backend.refresh()
 
 
-async def end_job(
-    backend: Backend, vm: VM, source: str, send: Send, report: ProgressCallback
-) -> bool:
+async def end_job(run: Run, vm: VM, source: str) -> bool:
     """End the domain's job if it is an outgoing migration, and return whether it is one."""
-    job = await ask_job(backend, source, vm.domain or vm.id)
+    run, job = run.about(vm.id), await ask_job(run.backend, source, vm.domain or vm.id)
     if job.kind != MIGRATION_OUT:
-        report(Progress(vm.id, Stage.ABORTING, _waiting(vm, source, job)))
+        run.say(Stage.ABORTING, _waiting(vm, source, job))
         return False
-    command = commands.abort_job(vm.domain or vm.id, source)
-    report(sending(vm.id, Stage.ABORTING, command))
     try:
-        await send(command)
+        await run.on_node(commands.abort_job(vm.domain or vm.id, source), Stage.ABORTING)
     except CommandFailed as error:
         # The job may have ended by itself just before. How it ended is seen next.
-        report(Progress(vm.id, Stage.ABORTING, f"there was no job to stop: {error.what}"))
-    report(Progress(vm.id, Stage.FOLLOWING, "waiting until the migration has ended"))
+        run.say(Stage.ABORTING, f"there was no job to stop: {error.what}")
+    run.say(Stage.FOLLOWING, "waiting until the migration has ended")
     return True
 
 
@@ -135,10 +126,9 @@ def is_copying(vm: VM, source: str) -> bool:
 
 
 async def tune_migration(
-    backend: Backend, vm: str, command: Command, report: ProgressCallback
+    backend: Backend, journal: Journal, vm: str, command: Command, report: ProgressCallback
 ) -> None:
     """Change a limit of this VM's migration. Raises `Refused` and what `Writer.send` raises."""
-    writer = require_writer(backend)
-    report(sending(vm, Stage.PREPARING, command))
-    await writer.send(command)
-    report(Progress(vm, Stage.DONE, f"done: {command.purpose}"))
+    async with start_run(backend, journal, report) as run:
+        await run.about(vm).on_node(command, Stage.PREPARING)
+        run.about(vm).say(Stage.DONE, f"done: {command.purpose}")

@@ -5,25 +5,20 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Collection
-from functools import partial
 
 from backends.analysis.op_history import calls, operation_key
 from backends.analysis.preconditions import unprotected
 from backends.backend import Backend
-from backends.journal.store import Intent, JournalEntry
+from backends.journal.intents import RescueIntent
 from backends.model import commands
 from backends.model.cluster import LOST, VM, Cluster, Fencing, NodeState
 from backends.model.errors import WorkflowFailed
 from backends.model.plan import Command
 from backends.model.text import all_of
+from backends.operations.core.run import Run
 from backends.operations.core.steps import (
-    Progress,
-    ProgressCallback,
     Stage,
     require_vm,
-    send,
-    sending,
-    wait_for,
 )
 from backends.operations.rescue.absence import can_be_probed, nodes_in_doubt
 from backends.operations.rescue.jobs import end_job
@@ -49,13 +44,7 @@ async def require_maintenance(backend: Backend, vm: str) -> None:
 
 
 async def locate_guest(
-    backend: Backend,
-    entry: JournalEntry,
-    intent: Intent,
-    fenced_before: Collection[Fencing],
-    report: ProgressCallback,
-    *,
-    ends: bool,
+    run: Run, intent: RescueIntent, fenced_before: Collection[Fencing], *, ends: bool
 ) -> None:
     """Have Pacemaker probe where the guest of `intent` runs, because its record may be wrong.
 
@@ -68,14 +57,13 @@ async def locate_guest(
     A guest that is found nowhere may be started only if no node is in doubt. `fenced_before`: the
     fencing events before the rescue began. Raises `WorkflowFailed` and `MaintenanceEnded`.
     """
-    vm = intent.vm
+    vm, backend, run = intent.vm, run.backend, run.about(intent.vm)
     began = time.monotonic()
     places: tuple[str, ...] | None = None
     while time.monotonic() < began + ENDED_WITHIN_S:
         if leaving := _leaving(backend):
-            report(Progress(vm, Stage.PROBING, f"waiting until {leaving} has left the cluster"))
-            await wait_for(
-                backend,
+            run.say(Stage.PROBING, f"waiting until {leaving} has left the cluster")
+            await run.until_vm(
                 vm,
                 lambda _: not _leaving(backend),
                 f"{leaving} to leave the cluster",
@@ -84,14 +72,14 @@ async def locate_guest(
         await require_maintenance(backend, vm)
         if reason := unprotected(backend.cluster, require_vm(backend.cluster, vm)):
             raise WorkflowFailed(f"{vm} stays in maintenance mode: {reason.reason}", fix=reason.fix)
-        report(sending(vm, Stage.PROBING, commands.reprobe(vm)))
-        found = await _look_anew(backend, entry, intent)
+        if (found := await _look_anew(run, intent)) is None:
+            continue
         # For a node where Pacemaker does not probe, the history shows the past, not the present.
         seen = {node.name for node in backend.cluster.nodes if can_be_probed(node)}
         if any(op.node in seen and op.task in MIGRATION_TASKS for op in found.history):
             # It ended only after the history had been deleted. With that in its history, Pacemaker
             # would restart the guest instead of migrating it live.
-            report(Progress(vm, Stage.PROBING, "the migration has only just ended: looking again"))
+            run.say(Stage.PROBING, "the migration has only just ended: looking again")
             continue
         before, places = places, tuple(node for node in found.nodes if node in seen)
         if len(places) == 1 and places == found.nodes:
@@ -105,10 +93,9 @@ async def locate_guest(
             raise _in_doubt(vm, doubt)
         if doubt:
             text = f"it may still run on {all_of(doubt)}: waiting until that is clear"
-            report(Progress(vm, Stage.PROBING, text))
+            run.say(Stage.PROBING, text)
         if len(places) > 1 and ends:
-            abort = partial(send, backend, entry, Stage.ABORTING)
-            await end_job(backend, found, intent.source or "", abort, report)
+            await end_job(run, found, intent.source or places[0])
         await asyncio.sleep(LOOK_AGAIN_S)
     where = f"still active on {all_of(places)}" if places else "Pacemaker cannot find it anywhere"
     raise WorkflowFailed(
@@ -151,27 +138,35 @@ def probe_commands(cluster: Cluster, vm: VM, nodes: Collection[str] = ()) -> tup
     return tuple(commands.reprobe(vm.id, node) for node in asked)
 
 
-async def _look_anew(backend: Backend, entry: JournalEntry, intent: Intent) -> VM:
-    """Probe the VM on every node that knows it, and return it when all have answered.
+async def _look_anew(run: Run, intent: RescueIntent) -> VM | None:
+    """Probe the VM on every node that knows it, and return it when all have answered; `None`
+    if one of them was lost meanwhile.
 
     The nodes are also taken from the intent, since the history may be empty when a rescue is
     resumed.
     """
+    backend = run.backend
     known = require_vm(backend.cluster, intent.vm)
     old = set(calls(known))
     nodes = {node for node, *_ in (*old, *intent.calls)}
     for look in probe_commands(backend.cluster, known, nodes):
-        await send(backend, entry, Stage.PROBING, look)
+        await run.during_copy(look, Stage.PROBING)
+
+    def list_alive() -> set[str]:
+        return {node.name for node in backend.cluster.nodes if can_be_probed(node)}
 
     def probed(vm: VM) -> bool:
-        alive = {node.name for node in backend.cluster.nodes if can_be_probed(node)}
+        if not asked <= (alive := list_alive()):
+            return True
         answered = {op.node for op in vm.history if operation_key(op) not in old}
         forgotten = not any(operation_key(op) in old for op in vm.history if op.node in alive)
         expected = (nodes & alive) - {*vm.settings.unprobed_nodes}
         return forgotten and bool(answered) and expected <= answered and not is_pending(vm)
 
     what = "Pacemaker to find out where it runs"
-    return await wait_for(backend, known.id, probed, what, within_s=PROBED_WITHIN_S, queued=True)
+    asked = list_alive()
+    found = await run.until_vm(known.id, probed, what, within_s=PROBED_WITHIN_S, idle=True)
+    return found if asked <= list_alive() else None
 
 
 def _leaving(backend: Backend) -> str:

@@ -5,18 +5,19 @@ from __future__ import annotations
 from msgspec import Struct
 
 from backends.analysis.moves.outcome import endangered
-from backends.analysis.op_history import runs_on_after_failure
-from backends.backend import Backend
-from backends.journal.store import Intent, JournalEntry
+from backends.analysis.op_history import failed_migration, runs_on_after_failure
+from backends.journal.intents import RescueIntent
 from backends.model.cluster import VM, VMState
 from backends.model.errors import Refused
 from backends.model.replace import replace
 from backends.operations.core.completion import complete
 from backends.operations.core.proposal import Context, Level, Proposal, Remark
+from backends.operations.core.run import Run
 from backends.operations.core.spec import OperationSpec
-from backends.operations.core.steps import Progress, ProgressCallback, Stage, require_vm
+from backends.operations.core.steps import Stage, require_vm
+from backends.operations.rescue.recovery import has_died
 from backends.operations.rescue.run import effective_mode, objection, plan_rescue, rescue
-from backends.operations.rescue.steps import RescueMode, finish_rescue, rests
+from backends.operations.rescue.steps import RescueMode, finish_rescue, is_own_maintenance, rests
 
 
 class RescueTexts(Struct, frozen=True):
@@ -54,6 +55,13 @@ RESCUE_TEXTS = {
 }
 
 
+_DEAD = "The guest of {vm} has ended. This hands the VM back to Pacemaker, which starts it."
+_LEFT = (
+    "An abandoned operation has left {vm} in maintenance mode. This finds out where its guest "
+    "runs, and hands the VM back to Pacemaker without restarting it."
+)
+
+
 class Rescue(Struct, frozen=True):
     mode: RescueMode
     source: str | None
@@ -87,6 +95,11 @@ async def propose_rescue(context: Context, name: str, mode: RescueMode) -> Propo
     texts, others = RESCUE_TEXTS[mode], endangered(cluster, name)
     source, target = (migration.source, migration.target) if migration else (vm.node, None)
     meaning = texts.meaning.format(vm=name, source=runs_on_after_failure(vm) or source)
+    is_dead = mode is RescueMode.RECOVER and bool(vm.nodes) and await has_died(context.backend, vm)
+    if is_dead:
+        meaning = _DEAD.format(vm=name)
+    elif mode is RescueMode.RECOVER and failed_migration(vm) is None:
+        meaning = _LEFT.format(vm=name)
     on_source = tuple(command for command in plan.commands if command.node)
     draft = Proposal(
         context=context,
@@ -99,7 +112,7 @@ async def propose_rescue(context: Context, name: str, mode: RescueMode) -> Propo
         commands=plan.commands,
         main_commands=on_source or plan.commands[:1],
         effects=(
-            Remark(meaning, Level.GOOD),
+            Remark(meaning, Level.CAUTION if is_dead else Level.GOOD),
             *(
                 Remark(f"{other} is stopped as well: its placement depends on {name}", Level.HARM)
                 for other in plan.stopped
@@ -113,29 +126,30 @@ async def propose_rescue(context: Context, name: str, mode: RescueMode) -> Propo
         steps=tuple(command.purpose for command in plan.commands),
         refusal=plan.objection,
         stopped=(*others, *plan.stopped),
+        dead=(name,) if is_dead else (),
     )
     return await complete(draft)
 
 
-async def _run(proposal: Proposal[Rescue], report: ProgressCallback) -> None:
-    backend, journal = proposal.context.backend, proposal.context.journal
-    await rescue(backend, proposal.name, proposal.plan.mode, journal, report, proposal.stopped)
+async def _run(proposal: Proposal[Rescue], run: Run) -> None:
+    await rescue(run, proposal.name, proposal.plan.mode, (*proposal.stopped, *proposal.dead))
 
 
-def _describe(intent: Intent) -> str:
+def _describe(intent: RescueIntent) -> str:
     where = f"on {intent.source}" if intent.kind == RescueMode.RECOVER else f"to {intent.target}"
     return f"{RESCUE_TEXTS[RescueMode(intent.kind)].doing.format(vm=intent.vm)} {where}"
 
 
-async def _finish(backend: Backend, entry: JournalEntry, report: ProgressCallback) -> None:
-    """Nothing is left to do for a VM that is at rest and managed again, for whatever reason.
-    Whoever moved it removes its constraints."""
-    vm = require_vm(backend.cluster, entry.intent.vm)
-    if vm.maintenance or not rests(vm) or backend.cluster.migration(vm.id):
-        await finish_rescue(backend, entry, report)
+async def _finish(run: Run, intent: RescueIntent) -> None:
+    """Nothing is left to do for a VM that is at rest and managed again, for whatever reason, or
+    that somebody else has put into maintenance since. Whoever moved it removes its constraints."""
+    vm = require_vm(run.cluster, intent.vm)
+    is_held = vm.maintenance and is_own_maintenance(run, vm.id)
+    if is_held or not rests(vm) or run.cluster.migration(vm.id):
+        await finish_rescue(run, intent)
     else:
-        entry.close("nothing left to do")
-        report(Progress(vm.id, Stage.DONE, f"{vm.id} is on {vm.node}, and nothing is left to do"))
+        run.entry.close("nothing left to do")
+        run.say(Stage.DONE, f"{vm.id} is on {vm.node}, and nothing is left to do")
 
 
-RESCUE = OperationSpec(tuple(RescueMode), _describe, _finish, resumes_unsent=False)
+RESCUE = OperationSpec(RescueIntent, _describe, _finish, resumes_unsent=False)

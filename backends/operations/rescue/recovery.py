@@ -9,42 +9,36 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backends.analysis.op_history import failed_migration
+from backends.analysis.op_history import failed_migration, runs_on_after_failure
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
-from backends.journal.store import Journal, JournalEntry
+from backends.journal.intents import SupervisionIntent
+from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, Operation, VMState
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.operations.core.guests import PROCESSES
-from backends.operations.core.preflight import wait_until_safe
+from backends.operations.core.run import Run
 from backends.operations.core.steps import (
     Progress,
-    ProgressCallback,
     Stage,
     is_busy,
     require_node,
     require_vm,
-    send,
-    sending,
     settled,
-    wait_for,
 )
 from backends.operations.rescue.absence import is_absent
 from backends.operations.rescue.location import FENCED_WITHIN_S
 from backends.operations.rescue.run import rescue, steps
 from backends.operations.rescue.steps import RescueMode
 
-SUPERVISION = "supervise"
-"""`Intent.kind` of a supervision. Its `evacuees` are the VMs that it protects."""
-
 
 def is_protected(journal: Journal, cluster: Cluster, vm: str) -> bool:
     """Whether the operator has confirmed that this VM is recovered if its migration fails."""
     return any(
-        intent.kind == SUPERVISION and any(each.vm == vm for each in intent.evacuees)
+        isinstance(intent, SupervisionIntent) and any(each.vm == vm for each in intent.protected)
         for _, intent in journal.unfinished(cluster)
     )
 
@@ -61,36 +55,32 @@ async def has_died(backend: Backend, vm: VM) -> bool:
     return all(is_absent(each, vm.domain or vm.id) for each in facts.values())
 
 
-async def recover(
-    backend: Backend, entry: JournalEntry, vm: VM, failed: Operation, report: ProgressCallback
-) -> WorkflowFailed:
+async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
     """Hand the blocked VM back to Pacemaker. Returns the error that tells the operator of the
-    failure, and of what has become of the guest. `entry`: of the operation that has moved it."""
-    journal = Journal(entry.path.parent)
+    failure, and of what has become of the guest. `run`: with the entry that has moved it."""
+    backend, run = run.backend, run.about(vm.id).allowing(())
     reason = f" ({failed.exit_reason})" if failed.exit_reason else ""
     what = f"the migration of {vm.id} to {failed.target} failed{reason}"
     why = f"`vmferry why {vm.id}` shows the cause"
-    report(Progress(vm.id, Stage.GUARDING, f"{what}: recovering it"))
+    run.say(Stage.GUARDING, f"{what}: recovering it")
 
     def report_step(progress: Progress) -> None:
         is_last = progress.stage is Stage.DONE
-        report(replace(progress, stage=Stage.RELEASING) if is_last else progress)
+        run.report(replace(progress, stage=Stage.RELEASING) if is_last else progress)
 
-    died, anchor = await has_died(backend, vm), None
+    died, anchor, part = await has_died(backend, vm), None, replace(run, report=report_step)
     try:
-        if not died and not failed.succeeded:
-            anchor = await _choose_anchor(backend, journal, entry, vm, failed.node)
+        if not died and runs_on_after_failure(vm) == failed.node:
+            anchor = await _choose_anchor(run, vm, failed.node)
         if anchor is not None:
-            await wait_until_safe(backend, entry, anchor, report, stage=Stage.CLEARING)
-            report(sending(vm.id, Stage.CLEARING, anchor))
-            await send(backend, entry, Stage.CLEARING, anchor)
+            await run.change(anchor, Stage.CLEARING)
             await settled(backend, [each.id for each in backend.cluster.vms])
         try:
-            await rescue(backend, vm.id, RescueMode.RECOVER, journal, report_step)
+            await rescue(part, vm.id, RescueMode.RECOVER)
         except Refused:
             # While Pacemaker deals with a lost node, its stops may look like the recovery's.
-            await _wait_for_failover(backend, vm.id)
-            await rescue(backend, vm.id, RescueMode.RECOVER, journal, report_step)
+            await _wait_for_failover(run, vm.id)
+            await rescue(part, vm.id, RescueMode.RECOVER)
     except VmferryError as error:
         if blocking_migration(require_vm(backend.cluster, vm.id)) is not None:
             return WorkflowFailed(
@@ -106,24 +96,21 @@ async def recover(
     )
 
 
-async def _wait_for_failover(backend: Backend, vm: str) -> None:
+async def _wait_for_failover(run: Run, vm: str) -> None:
     def has_ended(_: VM) -> bool:
-        cluster = backend.cluster
-        return not is_busy(cluster) and not any(node.unclean for node in cluster.nodes)
+        return not is_busy(run.cluster) and not any(node.unclean for node in run.cluster.nodes)
 
-    await backend.refresh()
-    await wait_for(backend, vm, has_ended, "the cluster to settle", within_s=FENCED_WITHIN_S)
+    await run.backend.refresh()
+    await run.until_vm(vm, has_ended, "the cluster to settle", within_s=FENCED_WITHIN_S)
 
 
-async def _choose_anchor(
-    backend: Backend, journal: Journal, entry: JournalEntry, vm: VM, source: str
-) -> Command | None:
+async def _choose_anchor(run: Run, vm: VM, source: str) -> Command | None:
     """The command after which the recovered VM stays on its source; `None` if it does anyway.
     Raises `Refused` if there is none."""
-    cluster = backend.cluster
+    backend, cluster = run.backend, run.cluster
     recovery = steps(cluster, vm, RescueMode.RECOVER)
     planned = [action for action in await backend.simulate(recovery) if action.resource == vm.id]
-    retractions = list(_list_retractions(journal, cluster, entry, vm.id, source))
+    retractions = list(_list_retractions(run, vm.id, source))
     if not planned:
         return next(iter(retractions), None)
     pin = Constraint(f"cli-prefer-{vm.id}", vm.id, source, ConstraintKind.PREFER)
@@ -134,11 +121,11 @@ async def _choose_anchor(
     raise Refused(f"its guest keeps running on {source}, but Pacemaker would at once {planned[0]}")
 
 
-def _list_retractions(
-    journal: Journal, cluster: Cluster, entry: JournalEntry, vm: str, source: str
-) -> Iterator[Command]:
+def _list_retractions(run: Run, vm: str, source: str) -> Iterator[Command]:
     """A standby or a ban is only taken back if this operation has set it."""
-    sent = [f"{note.command} " for note in journal.notes(cluster) if note.at >= entry.intent.at]
+    cluster, began = run.cluster, run.entry.intent.at
+    notes = (note for note in run.journal.notes(cluster) if note.at >= began)
+    sent = [f"{command} " for note in notes for command in (note.command, *note.edits)]
     node, bans = require_node(cluster, source), require_vm(cluster, vm).constraints
     lift_ban = replace(commands.clear_move(vm, source), purpose=f"lift its ban from {source}")
     for is_in_force, cause, anchor in (

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Collection, Sequence
+from contextlib import ExitStack
 from functools import partial
 
 from msgspec import Struct
@@ -22,28 +23,31 @@ from backends.analysis.preconditions import NEEDED, Need, Workflow, unmet, why_u
 from backends.analysis.states import state_text
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
-from backends.journal.store import Intent, Journal, JournalEntry
+from backends.journal.intents import EvacuationIntent, MoveIntent, RescueIntent
+from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.change import Hold
-from backends.model.cluster import VM, Cluster, Migration, NodeState, Phase, VMState
+from backends.model.cluster import VM, Cluster, NodeState, Phase, VMState
 from backends.model.errors import Refused, VmferryError
 from backends.model.plan import Action, Command
+from backends.model.record import Life
+from backends.model.replace import replace
 from backends.operations.core.bystanders import find_bystanders
-from backends.operations.core.preflight import require_permission
+from backends.operations.core.run import Run
 from backends.operations.core.steps import (
-    Progress,
-    ProgressCallback,
     Stage,
     require_vm,
-    require_writer,
-    send,
-    sending,
-    wait_for,
 )
-from backends.operations.rescue.holds import record_holds, with_holds
+from backends.operations.rescue.holds import find_holds, record_holds, with_holds
 from backends.operations.rescue.jobs import end_copy, require_job_control
 from backends.operations.rescue.location import PROBED_WITHIN_S, probe_commands
-from backends.operations.rescue.steps import RELEASED_WITHIN_S, RescueMode, finish_rescue, rests
+from backends.operations.rescue.steps import (
+    RELEASED_WITHIN_S,
+    RescueMode,
+    find_guard,
+    finish_rescue,
+    rests,
+)
 
 
 def objection(backend: Backend, vm: VM, way: RescueMode) -> str | None:
@@ -56,7 +60,8 @@ def objection(backend: Backend, vm: VM, way: RescueMode) -> str | None:
         return "Pacemaker does not answer on any node"
     if way is RescueMode.RECOVER:
         failed = vm.state in (VMState.BLOCKED, VMState.FAILED) and failed_migration(vm)
-        return _unmet(cluster, vm, way) if failed else f"{vm.id} {state_text(vm)}"
+        is_due = failed or is_left_in_maintenance(cluster, vm)
+        return _unmet(cluster, vm, way) if is_due else f"{vm.id} {state_text(vm)}"
     if migration is None:
         return f"{vm.id} is not being migrated"
     if migration.phase in (Phase.REQUESTED, Phase.WAITING):
@@ -77,11 +82,19 @@ def _unmet(cluster: Cluster, vm: VM, way: RescueMode) -> str | None:
     return next(map(str, unmet(cluster, vm, Workflow(way.value))), None)
 
 
+def is_left_in_maintenance(cluster: Cluster, vm: VM) -> bool:
+    """Whether an abandoned operation has put it there, and no migration is left to abort."""
+    guard = find_guard(cluster, vm.id)
+    return guard is not None and guard.is_abandoned and cluster.migration(vm.id) is None
+
+
 def is_guarded(journal: Journal, cluster: Cluster, vm: VM) -> bool:
-    """Whether an unfinished workflow has put the VM into maintenance, and will end that."""
+    """Whether a running operation has put the VM into maintenance, and will end that."""
+    if (guard := find_guard(cluster, vm.id)) is not None:
+        return guard.cause == vm.id and guard.life is not Life.ABANDONED
     return vm.own_maintenance is not None and any(
-        intent.vm == vm.id
-        and intent.kind in (*RescueMode, "move")
+        isinstance(intent, RescueIntent | MoveIntent)
+        and intent.vm == vm.id
         and intent.maintenance != vm.own_maintenance
         for _, intent in journal.unfinished(cluster)
     )
@@ -90,27 +103,52 @@ def is_guarded(journal: Journal, cluster: Cluster, vm: VM) -> bool:
 def effective_mode(journal: Journal, cluster: Cluster, vm: VM, way: RescueMode) -> RescueMode:
     """For a guarded VM an abort only ends the memory copy (`CUT`). Its guard ends the maintenance,
     and two workflows that restore it would conflict."""
+    if way is RescueMode.ABORT and is_left_in_maintenance(cluster, vm):
+        return RescueMode.RECOVER
     return RescueMode.CUT if way is RescueMode.ABORT and is_guarded(journal, cluster, vm) else way
+
+
+def make_intent(cluster: Cluster, vm: VM, way: RescueMode) -> RescueIntent:
+    """Without a migration or the record of a move, the constraints of the VM are not its matter."""
+    migration, failed = cluster.migration(vm.id), failed_migration(vm)
+    moves = (each.prefers for each in cluster.records if each.resource == vm.id and each.prefers)
+    source, target = (failed.node, failed.target) if failed else (vm.node, next(moves, None))
+    if migration is not None:
+        source, target = migration.source, migration.target
+    guard = find_guard(cluster, vm.id)
+    return RescueIntent(
+        kind=way.value,
+        vm=vm.id,
+        source=source,
+        target=target,
+        keep=not (migration or failed or target),
+        calls=calls(vm),
+        maintenance=guard.maintenance.before if guard and guard.maintenance else vm.own_maintenance,
+    )
 
 
 def steps(
     cluster: Cluster, vm: VM, way: RescueMode, holds: Sequence[Hold] = ()
 ) -> tuple[Command, ...]:
     """The commands that will be sent, in order, to be shown to the operator."""
-    migration = cluster.migration(vm.id)
-    source, target = _source_and_target(vm, migration)
+    intent = make_intent(cluster, vm, way)
+    abort = commands.abort_job(vm.domain or vm.id, intent.source or "")
     if way is RescueMode.CUT:
-        return (commands.abort_job(vm.domain or vm.id, source or ""),)
-    abort = (
-        (commands.abort_job(vm.domain or vm.id, source or ""),) if way is RescueMode.ABORT else ()
+        return (abort,)
+    inner = (
+        *([abort] if way is RescueMode.ABORT else ()),
+        *(() if intent.keep else [clear_command(vm, intent.target)]),
+        *probe_commands(cluster, vm),
     )
     return (
-        commands.set_maintenance(vm.id),
-        *with_holds(
-            cluster, (*abort, clear_command(vm, target), *probe_commands(cluster, vm)), holds
+        commands.hold(vm.id, vm.id),
+        *with_holds(cluster, vm.id, inner, (*find_holds(cluster, vm.id), *holds)),
+        *(
+            [commands.for_good(commands.clear(vm.group))]
+            if vm.group and vm.group_constraints
+            else ()
         ),
-        *((commands.clear(vm.group),) if vm.group and vm.group_constraints else ()),
-        commands.restore_maintenance(vm.id, vm.own_maintenance),
+        commands.release(vm.id, intent.maintenance),
     )
 
 
@@ -139,38 +177,32 @@ async def plan_rescue(backend: Backend, vm: VM, way: RescueMode) -> RescuePlan:
     stopped = tuple(name for name in stopped_guests(cluster, others) if name != vm.id)
     own = [action for action in bystanders.actions if action.resource == vm.id]
     reason = _begins_again(vm, own) if own and way is RescueMode.ABORT else None
-    return RescuePlan(sent, others, stopped, bystanders.holds, reason)
+    return RescuePlan(
+        sent, others, stopped, (*find_holds(cluster, vm.id), *bystanders.holds), reason
+    )
 
 
 async def rescue(
-    backend: Backend,
-    vm_id: str,
-    way: RescueMode,
-    journal: Journal,
-    report: ProgressCallback,
-    confirmed: Collection[str] = (),
-    *,
-    keep: bool = False,
+    run: Run, vm_id: str, way: RescueMode, confirmed: Collection[str] = (), *, keep: bool = False
 ) -> None:
     """Abort, guard or recover one VM. It ends on its source or its target, without a restart.
 
-    `confirmed`: the other VMs whose guests may be stopped by that. `keep`: a guard leaves the
-    constraints of the VM. Raises `Refused` before anything was sent; `WorkflowFailed`, with the
+    `confirmed`: the VMs whose guests may be stopped by that, or have ended. `keep`: a guard leaves
+    the constraints of the VM. Raises `Refused` before anything was sent; `WorkflowFailed`, with the
     state of the VM, afterwards.
     """
-    require_writer(backend)
+    backend, run = run.backend, run.about(vm_id)
     vm = require_vm(await backend.wait_for_answer(), vm_id)
-    way = effective_mode(journal, backend.cluster, vm, way)
+    way = effective_mode(run.journal, run.cluster, vm, way)
     if reason := objection(backend, vm, way):
         raise Refused(reason)
-    migration = backend.cluster.migration(vm_id)
-    source, target = _source_and_target(vm, migration)
+    intent = make_intent(run.cluster, vm, way)
     if Need.JOB in NEEDED[Workflow(way.value)]:
-        await require_job_control(backend, vm, source or "")
-    if way is RescueMode.CUT and migration is not None:
-        await _cut(backend, vm, migration.source, report)
+        await require_job_control(backend, vm, intent.source or "")
+    if way is RescueMode.CUT:
+        await _cut(run, vm, intent.source or "")
         return
-    if is_guarded(journal, backend.cluster, vm):
+    if is_guarded(run.journal, run.cluster, vm):
         raise Refused(
             f"{vm_id} is already guarded: it stays in maintenance mode until its copy has ended"
         )
@@ -182,28 +214,12 @@ async def rescue(
             f"Pacemaker would stop {', '.join(unconfirmed)} because of it, which was not confirmed",
             fix="review the new plan; nothing was changed",
         )
-    await require_permission(backend, vm_id, plan.commands, report)
-    entry = journal.create_entry(
-        Intent(
-            kind=way.value,
-            cluster=backend.cluster.name,
-            vm=vm_id,
-            source=source,
-            target=target,
-            reboot=False,
-            at=time.time(),
-            confirmed=plan.stopped,
-            keep=keep,
-            calls=calls(vm),
-            maintenance=vm.own_maintenance,
-        ),
-        backend.cluster,
-    )
-    try:
-        record_holds(entry, plan.held)
-        await finish_rescue(backend, entry, report)
-    finally:
-        entry.release()
+    await run.require_permission(plan.commands)
+    accepted = (*plan.stopped, *([vm_id] if vm_id in confirmed else ()))
+    intent = replace(intent, confirmed=accepted, keep=keep or intent.keep)
+    with run.begin(intent) as part:
+        record_holds(part.entry, plan.held)
+        await finish_rescue(part, replace(intent, at=part.entry.intent.at))
 
 
 def _begins_again(vm: VM, planned: Sequence[Action]) -> str:
@@ -216,69 +232,45 @@ def _begins_again(vm: VM, planned: Sequence[Action]) -> str:
     )
 
 
-async def _cut(backend: Backend, vm: VM, source: str, report: ProgressCallback) -> None:
+async def _cut(run: Run, vm: VM, source: str) -> None:
     """End the memory copy of a guarded VM, and wait until its guard has ended the maintenance. This
     is a single command, so it has no journal entry; the guard has one."""
-    writer = require_writer(backend)
-    await end_copy(backend, vm, source, writer.send, report)
-    report(Progress(vm.id, Stage.FOLLOWING, f"waiting until {vm.id} is out of maintenance mode"))
-    now = await wait_for(
-        backend,
+    await end_copy(run, vm, source)
+    run.say(Stage.FOLLOWING, f"waiting until {vm.id} is out of maintenance mode")
+    now = await run.until_vm(
         vm.id,
         lambda now: now.own_maintenance != vm.own_maintenance and rests(now),
         "its guard to end maintenance mode",
         within_s=PROBED_WITHIN_S + RELEASED_WITHIN_S,
-        queued=True,
+        idle=True,
     )
-    report(Progress(vm.id, Stage.DONE, f"{vm.id} is on {now.node}; its guest was not restarted"))
+    run.say(Stage.DONE, f"{vm.id} is on {now.node}; its guest was not restarted")
 
 
-def _source_and_target(vm: VM, migration: Migration | None) -> tuple[str | None, str | None]:
-    """Source and target of the VM's migration, or of the one that failed."""
-    if migration is not None:
-        return migration.source, migration.target
-    failed = failed_migration(vm)
-    return (failed.node, failed.target) if failed is not None else (None, None)
-
-
-async def guard_all(
-    backend: Backend, entry: JournalEntry, vms: Sequence[VM], source: str, report: ProgressCallback
-) -> None:
+async def guard_all(run: Run, evacuation: EvacuationIntent, vms: Sequence[VM]) -> None:
     """Put all these VMs into maintenance first, then finish the rescue of one after the other.
 
-    Each rescue has an entry of its own in the same journal. If one fails, the error is reported,
-    and its entry stays open.
+    Each rescue has an entry of its own. If one fails, the error is reported, and its entry stays
+    open.
     """
-    journal, targets = Journal(entry.path.parent), {e.vm: e.target for e in entry.intent.evacuees}
-    guards = [
-        journal.create_entry(
-            Intent(
-                kind=RescueMode.GUARD.value,
-                cluster=entry.intent.cluster,
-                vm=vm.id,
-                source=source,
-                target=targets.get(vm.id),
-                reboot=False,
-                at=time.time(),
-                calls=calls(vm),
-                maintenance=vm.own_maintenance,
-                confirmed=tuple(each.vm for each in entry.intent.evacuees if each.reboot),
-                way=entry.intent.way,
-            ),
-            backend.cluster,
+    targets = {each.vm: each.target for each in evacuation.evacuees}
+    intents = [
+        replace(
+            make_intent(run.cluster, vm, RescueMode.GUARD),
+            at=time.time(),
+            source=evacuation.node,
+            target=targets.get(vm.id),
+            keep=False,
+            confirmed=tuple(name for name in evacuation.consented if name != vm.id),
         )
         for vm in vms
     ]
-    try:
-        for each in guards:
-            command = commands.set_maintenance(each.intent.vm)
-            report(sending(each.intent.vm, Stage.GUARDING, command))
-            await send(backend, each, Stage.GUARDING, command)
-        for each in guards:
+    with ExitStack() as entries:
+        guards = [(entries.enter_context(run.begin(intent)), intent) for intent in intents]
+        for part, intent in guards:
+            await part.during_copy(commands.hold(intent.vm, intent.vm), Stage.GUARDING)
+        for part, intent in guards:
             try:
-                await finish_rescue(backend, each, report)
+                await finish_rescue(part, intent)
             except VmferryError as error:
-                report(Progress(each.intent.vm, Stage.FOLLOWING, str(error)))
-    finally:
-        for each in guards:
-            each.release()
+                part.say(Stage.FOLLOWING, str(error))

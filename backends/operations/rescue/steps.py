@@ -10,33 +10,30 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Collection
-from contextlib import suppress
 from enum import StrEnum
 from functools import partial
 from weakref import WeakKeyDictionary
 
 from backends.aio.limits import stretch
+from backends.analysis.constraints import clear_command
 from backends.analysis.op_history import calls, was_started
 from backends.analysis.preconditions import unprotected
+from backends.analysis.states import standing_text
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
-from backends.journal.store import JournalEntry, Note
+from backends.journal.intents import RescueIntent
 from backends.model import commands
 from backends.model.cluster import VM, Cluster, ConstraintKind, Fencing, VMState
-from backends.model.errors import ClusterStopped, TimedOut, Unreachable, WorkflowFailed
-from backends.model.plan import ActionKind, Command
+from backends.model.errors import ClusterStopped, Refused, TimedOut, Unreachable, WorkflowFailed
+from backends.model.plan import Action, ActionKind, Command
+from backends.model.record import Record
+from backends.model.replace import replace
+from backends.operations.core.run import SHOWN_WITHIN_S, Run
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
-    CLEARED_WITHIN_S,
-    Progress,
-    ProgressCallback,
     Stage,
-    clear_constraints,
     require_vm,
-    send,
-    sending,
     settled,
-    wait_for,
 )
 from backends.operations.rescue.absence import fenced_nodes
 from backends.operations.rescue.holds import (
@@ -56,34 +53,6 @@ from backends.operations.rescue.location import (
     require_maintenance,
 )
 
-
-async def is_moved_by_group_constraint(backend: Backend, vm: VM, release: Command) -> bool:
-    """Whether only a constraint of its group would move the VM again. `release`: the command that
-    ends its maintenance."""
-    if vm.group is None or not vm.group_constraints:
-        return False
-    predicted = await backend.simulate([commands.clear(vm.group), release])
-    calm = all(action.resource != vm.id for action in predicted)
-    return calm and not stopped_guests(backend.cluster, predicted)
-
-
-async def clear_group(
-    backend: Backend, entry: JournalEntry, group: str, report: ProgressCallback
-) -> None:
-    """Remove the constraints that moves of the whole group have left. Raises `WorkflowFailed`."""
-    vm, command = entry.intent.vm, commands.clear(group)
-    report(sending(vm, Stage.CLEARING, command))
-    await send(backend, entry, Stage.CLEARING, command)
-    await wait_for(
-        backend,
-        vm,
-        lambda vm: not vm.group_constraints,
-        f"the constraints of {group} to be removed",
-        within_s=CLEARED_WITHIN_S,
-    )
-
-
-NOTICED_WITHIN_S = 15.0
 LOOK_AGAIN_S = 1.0
 RELEASED_WITHIN_S = 60.0
 SILENT_FOR_S = 60.0
@@ -106,18 +75,18 @@ class RescueMode(StrEnum):
     """End the memory copy of a guarded VM. Its guard does the rest."""
 
 
-async def finish_rescue(backend: Backend, entry: JournalEntry, report: ProgressCallback) -> None:
+async def finish_rescue(run: Run, intent: RescueIntent) -> None:
     """Carry out the steps that are still to do. If the queried node stops answering, start again
     from the first step.
 
     Raises `WorkflowFailed`; `Unreachable`, `TimedOut` or `ClusterStopped` if no other node takes
     over.
     """
-    end, fenced_before = 0.0, fenced_nodes(backend.cluster)
+    end, fenced_before = 0.0, fenced_nodes(run.cluster)
     while True:
         began = time.monotonic()
         try:
-            await _carry_out(backend, entry, fenced_before, report)
+            await _carry_out(run, intent, fenced_before)
             return
         except (Unreachable, TimedOut, ClusterStopped) as error:
             now = time.monotonic()
@@ -125,182 +94,192 @@ async def finish_rescue(backend: Backend, entry: JournalEntry, report: ProgressC
                 end = now + stretch(SILENT_FOR_S)  # it had worked for a while: count from now
             elif now > end:
                 raise
-            report(Progress(entry.intent.vm, Stage.FOLLOWING, f"trying again: {error}"))
+            run.say(Stage.FOLLOWING, f"trying again: {error}")
         await asyncio.sleep(LOOK_AGAIN_S)
-        await backend.wait_for_answer()
+        await run.backend.wait_for_answer()
 
 
-async def _carry_out(
-    backend: Backend,
-    entry: JournalEntry,
-    fenced_before: Collection[Fencing],
-    report: ProgressCallback,
-) -> None:
-    intent = entry.intent
-    vm_id, source = intent.vm, intent.source or ""
-    vm = require_vm(backend.cluster, vm_id)
-    somebody_elses = vm.maintenance and not _has_set_maintenance(entry)
-    if not vm.maintenance:
-        if reason := unprotected(backend.cluster, vm):
-            entry.close("an option stands in the way")
-            raise WorkflowFailed(f"{vm_id} was left unchanged: {reason.reason}", fix=reason.fix)
-        command = commands.set_maintenance(vm_id)
-        report(sending(vm_id, Stage.GUARDING, command))
-        await send(backend, entry, Stage.GUARDING, command)
-        vm = await wait_for(
-            backend, vm_id, lambda vm: vm.maintenance, "maintenance", within_s=NOTICED_WITHIN_S
-        )
-    if recorded_holds(entry):
-        await begin_holds(backend, entry, report)
+def find_guard(cluster: Cluster, vm: str) -> Record | None:
+    """The record by which the VM is in maintenance for a while."""
+    known = cluster.vm(vm)
+    records = cluster.records if known is not None and known.maintenance else ()
+    return next((each for each in records if each.resource == vm and each.maintenance), None)
+
+
+def is_own_maintenance(run: Run, vm: str) -> bool:
+    """Whether this operation has set it, or may take it over. An earlier version, or a login that
+    may write no record, leaves only a note in the journal."""
+    if (guard := find_guard(run.cluster, vm)) is not None:
+        return guard.run == run.life.run or guard.is_abandoned
+    notes = [note for note in run.entry.notes if note.stage == Stage.GUARDING]
+    return bool(notes) and not notes[-1].edits
+
+
+async def _carry_out(run: Run, intent: RescueIntent, fenced_before: Collection[Fencing]) -> None:
+    name, vm = intent.vm, require_vm(run.cluster, intent.vm)
+    is_own = not vm.maintenance or is_own_maintenance(run, name)
+    if not vm.maintenance and (reason := unprotected(run.cluster, vm)):
+        run.entry.close("an option stands in the way")
+        raise WorkflowFailed(f"{name} was left unchanged: {reason.reason}", fix=reason.fix)
+    if is_own:
+        await run.during_copy(commands.hold(name, name), Stage.GUARDING)
+        await run.until_vm(name, lambda vm: vm.maintenance, "maintenance", within_s=SHOWN_WITHIN_S)
+    if recorded_holds(run.entry):
+        await begin_holds(run, name)
     elif intent.kind != RescueMode.ABORT:  # an abort has just found that it needs none
-        await hold_bystanders(backend, entry, report)
-    ends = intent.kind == RescueMode.ABORT or _target_leaves(backend.cluster, vm_id)
-    if ends:
-        abort = partial(send, backend, entry, Stage.ABORTING)
-        await end_copy(backend, vm, source, abort, report)
-    report(Progress(vm_id, Stage.FOLLOWING, "waiting until the migration has ended"))
-    ended = await wait_for(
-        backend,
-        vm_id,
-        lambda vm: not is_pending(vm),
-        "the end of the migration",
-        within_s=ENDED_WITHIN_S,
+        await hold_bystanders(run, intent)
+    if intent.kind == RescueMode.ABORT or _target_leaves(run.cluster, name):
+        await end_copy(run, vm, intent.source or "")
+    run.say(Stage.FOLLOWING, "waiting until the migration has ended")
+    ended = await run.until_vm(
+        name, lambda vm: not is_pending(vm), "the end of the migration", within_s=ENDED_WITHIN_S
     )
     if was_started(intent.calls, ended):
-        entry.note(Stage.FOLLOWING, RESTARTED)
-    if somebody_elses:
-        report(
-            Progress(vm_id, Stage.FOLLOWING, f"waiting until {vm_id} is out of maintenance mode")
+        text = "it had been restarted before it was guarded"
+        run.entry.note(Stage.FOLLOWING, text, was_restarted=True)
+    if not is_own:
+        run.say(Stage.FOLLOWING, f"waiting until {name} is out of maintenance mode")
+        await run.until(
+            lambda now: not require_vm(now, name).maintenance, within_s=GIVEN_BACK_WITHIN_S
         )
-        with suppress(WorkflowFailed):  # if nobody does, this rescue ends it
-            await wait_for(
-                backend,
-                vm_id,
-                lambda vm: not vm.maintenance,
-                "its maintenance mode to end",
-                within_s=GIVEN_BACK_WITHIN_S,
-            )
     try:
-        await require_maintenance(backend, vm_id)
-        keeps = intent.kind == RescueMode.GUARD and intent.keep
-        if not keeps and not _wanted_elsewhere(require_vm(backend.cluster, vm_id), intent.target):
-            await clear_constraints(backend, entry, report)
-        async with _PROBING.setdefault(backend, asyncio.Lock()):
-            await hold_bystanders(backend, entry, report)
+        is_guarded = partial(require_maintenance, run.backend, name)
+        await run.during_copy(partial(_clearing, intent), Stage.CLEARING, check=is_guarded)
+        async with _PROBING.setdefault(run.backend, asyncio.Lock()):
+            await hold_bystanders(run, intent)
             ends = intent.kind in (RescueMode.ABORT, RescueMode.RECOVER)
-            await locate_guest(backend, entry, intent, fenced_before, report, ends=ends)
-            await locate_bystanders(backend, entry, fenced_before, report)
+            await locate_guest(run, intent, fenced_before, ends=ends)
+            await locate_bystanders(run, intent, fenced_before)
             # What must run with the VM follows it first: while held, it would attract the VM.
-            await end_holds(backend, entry, report)
-            await _release(backend, entry, report)
+            await end_holds(run, intent)
+            await _release(run, intent)
     except MaintenanceEnded:
-        await _report_ended_maintenance(backend, entry, report)
+        await _report_ended_maintenance(run, intent)
 
 
-RESTARTED = "it had been restarted before it was guarded"
+def _clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
+    vm = require_vm(cluster, intent.vm)
+    stays = intent.keep or _wanted_elsewhere(vm, intent.target)
+    return [] if stays else [clear_command(vm, intent.target)]
 
 
-async def _report_ended_maintenance(
-    backend: Backend, entry: JournalEntry, report: ProgressCallback
-) -> None:
+async def _report_ended_maintenance(run: Run, intent: RescueIntent) -> None:
     """Report the VM's state after somebody else has ended its maintenance. Raises `WorkflowFailed`
     if its guest was restarted."""
-    vm = entry.intent.vm
-    now = await wait_for(
-        backend, vm, rests, "it to settle", within_s=RELEASED_WITHIN_S, queued=True
-    )
-    await end_holds(backend, entry, report)
-    require_no_holds(backend.cluster, entry)
-    entry.close("taken out of maintenance by somebody else")
+    vm = intent.vm
+    now = await run.until_vm(vm, rests, "it to settle", within_s=RELEASED_WITHIN_S, idle=True)
+    await end_holds(run, intent)
+    require_no_holds(run, intent)
+    run.entry.close("taken out of maintenance by somebody else")
     text = f"somebody else took {vm} out of maintenance mode: it is {now.state.value} on {now.node}"
-    if was_started(entry.intent.calls, now):
+    if was_started(intent.calls, now):
         raise WorkflowFailed(f"{text}, and was restarted")
-    report(Progress(vm, Stage.DONE, f"{text}, and was not restarted"))
+    run.say(Stage.DONE, f"{text}, and was not restarted")
 
 
-def _has_set_maintenance(entry: JournalEntry) -> bool:
-    return any(isinstance(line, Note) and line.stage == Stage.GUARDING for line in entry.lines)
-
-
-async def _release(backend: Backend, entry: JournalEntry, report: ProgressCallback) -> None:
+async def _release(run: Run, intent: RescueIntent) -> None:
     """End the maintenance, unless Pacemaker would then at once stop the guest. Raises
     `WorkflowFailed`."""
-    intent = entry.intent
     vm, before = intent.vm, intent.maintenance
-    await require_maintenance(backend, vm)
-    found = require_vm(backend.cluster, vm)
-    place = found.node
-    command = commands.restore_maintenance(vm, before)
-    predicted = await backend.simulate([command])
-    planned = [action for action in predicted if action.resource == vm]
-    if planned and await is_moved_by_group_constraint(backend, found, command):
-        await clear_group(backend, entry, found.group or "", report)
-        planned = []
-    live = all(action.kind is ActionKind.MIGRATE for action in planned)
-    # Only an abort that came in time must keep the VM from moving. All others may migrate live.
-    too_late = intent.kind == RescueMode.ABORT and place not in (None, intent.source)
-    goes_on = intent.kind != RescueMode.ABORT or too_late
-    wished = live and (goes_on or _wanted_elsewhere(found, intent.target))
-    # If the guest runs nowhere, a start is just what is wanted.
-    if planned and place is not None and not wished:
-        entry.note(Stage.RELEASING, "; ".join(map(str, planned)))
-        require_no_holds(backend.cluster, entry, f"{vm} stays in maintenance mode")
-        entry.close("left in maintenance")
-        raise WorkflowFailed(
-            (
-                f"{vm} runs on {place} and stays in maintenance mode, because Pacemaker would "
-                f"immediately {' and '.join(map(str, planned))}"
-            ),
-            fix=f"fix the cause, then run: {command}",
-        )
-    effects = await predict_side_effects(backend, [command]) if predicted else ()
-    if others := {*stopped_guests(backend.cluster, effects)} - {vm, *intent.confirmed}:
-        names = ", ".join(sorted(others))
-        require_no_holds(backend.cluster, entry, f"{vm} stays in maintenance mode")
-        entry.close("left in maintenance")
-        raise WorkflowFailed(
-            f"{vm} runs on {place or 'no node'} and stays in maintenance mode, because Pacemaker "
-            f"would immediately stop {names}, which was not confirmed",
-            fix=f"once it is safe to stop {names}, run: {command}",
-        )
-    report(sending(vm, Stage.RELEASING, command))
-    known = calls(require_vm(backend.cluster, vm))
-    await send(backend, entry, Stage.RELEASING, command)
+    command, planned = commands.release(vm, before), list[Action]()
+    await require_maintenance(run.backend, vm)
+    found = require_vm(run.cluster, vm)
+    if await _is_moved_by_group(run.backend, found, command):
+        await run.during_copy(commands.for_good(commands.clear(found.group or "")), Stage.CLEARING)
+
+    async def simulate() -> None:
+        planned[:] = await _require_harmless(run, intent, command)
+
+    await run.during_copy(command, Stage.RELEASING, check=simulate)
+    too_late = _came_too_late(intent, found)
     if too_late and planned:
-        await wait_for(
-            backend,
-            vm,
-            lambda vm: vm.own_maintenance == before,
-            "maintenance to end",
-            within_s=RELEASED_WITHIN_S,
-        )
-        await settled(backend, [vm])
-    now = await wait_for(
-        backend,
+        await settled(run.backend, [vm])
+    now = await run.until_vm(
         vm,
         lambda vm: vm.own_maintenance == before and rests(vm),
         "it to settle outside maintenance mode",
         within_s=ENDED_WITHIN_S if planned else RELEASED_WITHIN_S,
-        queued=True,
+        idle=True,
     )
-    await end_holds(backend, entry, report)
-    require_no_holds(backend.cluster, entry)
-    restarted = any(isinstance(line, Note) and line.text == RESTARTED for line in entry.lines)
-    if restarted or was_started(known, now) or now.node is None:
-        entry.close("restarted")
+    await end_holds(run, intent)
+    require_no_holds(run, intent)
+    was_restarted = any(note.was_restarted for note in run.entry.notes)
+    if vm in intent.confirmed and found.node is None:
+        text = f"the guest of {vm} had ended; Pacemaker manages it again: {standing_text(now)}"
+    elif was_restarted or was_started(calls(found), now) or (now.node is None and _ran(intent)):
+        run.entry.close("restarted")
         if now.node:
-            what = f"{vm} was restarted; it is {now.state.value} on {now.node}"
-        else:
-            what = f"the guest of {vm} was stopped; Pacemaker manages it again"
-        raise WorkflowFailed(what)
-    entry.close(f"on {now.node}")
-    if intent.kind == RescueMode.ABORT and now.node != intent.source:
+            raise WorkflowFailed(f"{vm} was restarted; it is {now.state.value} on {now.node}")
+        raise WorkflowFailed(f"the guest of {vm} was stopped; Pacemaker manages it again")
+    elif now.node is None:
+        text = f"{vm} is stopped, and Pacemaker manages it again"
+    elif intent.kind == RescueMode.ABORT and now.node != intent.source:
         text = f"too late to abort: {vm} has moved live to {now.node}, and was not restarted"
     elif too_late:
-        text = f"too late to abort: {vm} has moved live to {place} and back, and was not restarted"
+        text = f"too late to abort: {vm} moved live to {found.node} and back, without a restart"
     else:
         text = f"{vm} is on {now.node}; its guest was not restarted"
-    report(Progress(vm, Stage.DONE, text))
+    if now.maintenance:
+        text += f". It was in maintenance mode before, and stays: `vmferry maintenance {vm} --end`"
+    run.entry.close(f"on {now.node}")
+    run.say(Stage.DONE, text)
+
+
+def _ran(intent: RescueIntent) -> bool:
+    return intent.source is not None
+
+
+async def _is_moved_by_group(backend: Backend, vm: VM, release: Command) -> bool:
+    """Whether only a constraint of its group would move the VM again. `release`: the command that
+    ends its maintenance."""
+    if vm.group is None or not vm.group_constraints:
+        return False
+    if all(action.resource != vm.id for action in await backend.simulate([release])):
+        return False
+    predicted = await backend.simulate([commands.clear(vm.group), release])
+    calm = all(action.resource != vm.id for action in predicted)
+    return calm and not stopped_guests(backend.cluster, predicted)
+
+
+async def _require_harmless(run: Run, intent: RescueIntent, release: Command) -> list[Action]:
+    """What Pacemaker does to the VM after its release. Raises `WorkflowFailed`, and closes the
+    entry, if the VM has to stay in maintenance."""
+    vm = require_vm(run.cluster, intent.vm)
+    predicted = await run.backend.simulate([release])
+    planned = [action for action in predicted if action.resource == vm.id]
+    # If the guest runs nowhere, a start is just what is wanted.
+    if planned and vm.node is not None and not _may_go_on(intent, vm, planned):
+        why, when = " and ".join(map(str, planned)), "fix the cause, then"
+    else:
+        effects = await predict_side_effects(run.backend, [release]) if predicted else ()
+        others = {*stopped_guests(run.cluster, effects)} - {vm.id, *intent.confirmed}
+        names = ", ".join(sorted(others))
+        why, when = f"stop {names}, which was not confirmed", f"once it is safe to stop {names},"
+        try:
+            if not names:
+                moved = [action.resource for action in effects]
+                await replace(run, doomed=moved, unchecked=moved).require_live(effects)
+                return planned
+        except Refused as error:
+            why, when = f"move it, and {error.what}", "fix the cause, then"
+    require_no_holds(run, intent, f"{vm.id} stays in maintenance mode")
+    run.entry.close(f"left in maintenance: {why}")
+    raise WorkflowFailed(
+        f"{vm.id} runs on {vm.node or 'no node'} and stays in maintenance mode, because Pacemaker "
+        f"would immediately {why}",
+        fix=f"{when} run: {release}",
+    )
+
+
+def _came_too_late(intent: RescueIntent, vm: VM) -> bool:
+    return intent.kind == RescueMode.ABORT and vm.node not in (None, intent.source)
+
+
+def _may_go_on(intent: RescueIntent, vm: VM, planned: Collection[Action]) -> bool:
+    """Only an abort that came in time must keep the VM from moving. All others may migrate live."""
+    has_to_stay = intent.kind == RescueMode.ABORT and not _came_too_late(intent, vm)
+    is_live = all(action.kind is ActionKind.MIGRATE for action in planned)
+    return is_live and (not has_to_stay or _wanted_elsewhere(vm, intent.target))
 
 
 def _wanted_elsewhere(vm: VM, target: str | None) -> bool:

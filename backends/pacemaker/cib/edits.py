@@ -14,6 +14,7 @@ from backends.model.commands import SET_CONSTRAINTS, SET_OPERATION
 from backends.model.errors import BadAnswer
 from backends.model.plan import Command
 from backends.pacemaker.cib.locations import is_cli_constraint, node_of
+from backends.pacemaker.cib.patches import apply_patch
 from backends.pacemaker.config.node_attributes import names_of_nodes
 from backends.pacemaker.xml import number, parse
 
@@ -37,14 +38,12 @@ def apply_commands(cib: etree._Element, commands: Iterable[Command]) -> None:
                 _set_meta(cib, vm, name, value)
             case ("crm_resource", "--resource", vm, "--meta", "--delete-parameter", name):
                 _delete_meta(cib, vm, name)
+            case ("cibadmin", "--patch", "--xml-text", text):
+                apply_patch(cib, text)
             case ("cibadmin", "--modify", "--xml-text", element):
                 _modify(cib, element)
             case ("cibadmin", "--delete", "--xml-text", element):
                 _delete(cib, element)
-            case ("cibadmin", "--delete", "--xpath", path):
-                _delete_first(cib, path)
-            case ("cibadmin", "--replace", "--scope", "resources", "--xml-text", element):
-                _replace(cib, element)
             case ("crm_resource", "--resource", vm, "--set-parameter", name, _, value):
                 _set(_primitive(cib, vm), "instance_attributes", vm, name, value)
             case (*words, text) if tuple(words) == SET_OPERATION:
@@ -319,25 +318,6 @@ def _delete(cib: etree._Element, text: str) -> None:
         parent = element.getparent()
         if element.get("id") == gone.get("id") and parent is not None:
             parent.remove(element)
-
-
-def _delete_first(cib: etree._Element, path: str) -> None:
-    """Removes the first element that this XPath finds."""
-    found = cib.xpath(path)
-    element = found[0] if isinstance(found, list) and found else None
-    if isinstance(element, etree._Element) and (parent := element.getparent()) is not None:
-        parent.remove(element)
-
-
-def _replace(cib: etree._Element, text: str) -> None:
-    """Puts this element in the place of the one with the same tag and id."""
-    new = parse(text.encode(), "replace")
-    for element in cib.iterfind(f"configuration/resources//{new.tag}"):
-        parent = element.getparent()
-        if element.get("id") == new.get("id") and parent is not None:
-            parent.replace(element, new)
-            return
-    raise ValueError(f"the CIB has no {new.tag} {new.get('id')}")
 
 
 def _set_option(cib: etree._Element, name: str, value: str) -> None:

@@ -16,6 +16,7 @@ from msgspec import Struct
 
 from backends.model.cluster import CibVersion, Constraint, ConstraintKind, Operation
 from backends.model.errors import BadAnswer, NotPermitted
+from backends.model.record import Record
 from backends.model.replace import replace
 from backends.model.resources import Resource
 from backends.model.vm_settings import VMSettings
@@ -23,6 +24,7 @@ from backends.pacemaker.agents import KNOWN, Agents
 from backends.pacemaker.cib import op_history
 from backends.pacemaker.cib.locations import is_cli_constraint, members_of, node_of, unprobed
 from backends.pacemaker.cib.obstacles import Obstacles, obstacles
+from backends.pacemaker.cib.records import RUN, read_records
 from backends.pacemaker.cib.resources import configured_resources
 from backends.pacemaker.cib.vm_settings import settings
 from backends.pacemaker.config.node_attributes import (
@@ -113,6 +115,7 @@ class Cib:
     """By node: the ids of the values because of which no command can change its standby."""
     rolling_reboots: Mapping[str, str] = field(default_factory=dict)
     """By node: the mark of the rolling reboot that is still going to reboot it."""
+    records: tuple[Record, ...] = ()
     read: VMCache | None = field(default=None, compare=False, repr=False)
     """`None` if a VM's configuration may depend on other parts of the CIB."""
     told: op_history.HistoryCache = field(default=(), compare=False, repr=False)
@@ -182,6 +185,7 @@ def parse_cib(
         standby_until_reboot=standby_until_reboot(root),
         standby_in_the_way=dict(standby_in_the_way(root)),
         rolling_reboots=rolling_reboots(root),
+        records=read_records(root) if RUN.encode() in data else (),
         read=read,
         told=told,
         frame=_frame(taken),

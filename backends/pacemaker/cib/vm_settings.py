@@ -7,8 +7,10 @@ from itertools import count
 from lxml import etree
 
 from backends.model.vm_settings import Options, VMSettings
+from backends.pacemaker.cib.records import records_of
 from backends.pacemaker.config.nvpairs import Values
 from backends.pacemaker.config.resolver import Primitive
+from backends.pacemaker.dates import parse_interval
 from backends.pacemaker.xml import number
 
 MAINTENANCE = "maintenance"
@@ -32,6 +34,13 @@ def settings(primitive: Primitive, parameters: Values) -> VMSettings:
         migrate_from=own_operation(primitive, "migrate_from"),
         migration_downtime_ms=max(0, number(parameters.get("migration_downtime")) or 0) or None,
         migrate_options=parameters.get("migrate_options", "") if is_tunable else None,
+        migrateuri=parameters.get("migrateuri"),
+        forgets_failures=bool(parse_interval(primitive.meta().get("failure-timeout"))),
+        blocks_for_now=any(
+            setting.name == "on-fail"
+            for record in records_of(primitive.own)
+            for setting in record.settings
+        ),
     )
 
 

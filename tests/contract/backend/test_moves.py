@@ -13,7 +13,8 @@ from backends.model.errors import CommandFailed, Unknown
 from backends.model.plan import Command, Verdict, VerdictKind
 from backends.operations.core import steps
 from support.stages.stage import Build, Stage
-from support.workflow_helpers import carry_out, migrate
+from support.workflow_helpers import carry_out
+from support.operations import acts
 
 
 async def test_a_migratable_vm_would_go_live(stage: Stage) -> None:
@@ -86,8 +87,7 @@ async def test_what_is_not_there_is_unknown(stage: Stage) -> None:
 
 
 async def move(stage: Stage, vm: str, node: str, journal: Path) -> list[steps.Progress]:
-    plan = await stage.backend.plan([vm], node)
-    return await carry_out(migrate, stage.backend, plan, Journal(journal))
+    return await carry_out(acts.move, stage.backend, vm, node, Journal(journal))
 
 
 async def test_a_move_is_carried_to_its_proven_end_and_leaves_nothing_behind(

@@ -12,7 +12,7 @@ from backends.model import commands as build_commands
 from support.cli.fixtures import Vmferry
 from support.cli.scene import calm, end_of
 from support.cli.schema import ActionSchema, ProgressLine, ProposalSchema, Strict
-from support.workflow_helpers import without_safeguards, written
+from support.workflow_helpers import written, written_as_planned
 from tui.cli.group import SECTIONS
 from tui.cli.group import vmferry as group
 
@@ -60,7 +60,7 @@ def test_a_restart_with_yes_reboots_what_it_names_and_its_json_is_the_contract(
     first, *_, last = lines(ended.out)
     assert isinstance(first, ChangePlan) and isinstance(last, ChangeEnd)
     assert (first.change, first.vm, first.stopped) == ("restart", "web1", ["web1"])
-    assert [command.command for command in first.commands] == written(backend)
+    assert [command.command for command in first.commands] == written_as_planned(backend)
     assert (last.vm, last.state) == ("web1", "running")
     assert "THIS REBOOTS THE GUEST OF web1" in ended.err
     assert backend.world.guest("web1").boots == 2
@@ -105,8 +105,8 @@ def test_each_command_does_what_it_shows(
     backend = calm()
     ended = vmferry(*args, "--yes", on=backend)
     assert ended.code == 0, ended.err
-    assert sent in without_safeguards(written(backend))[-1]
-    assert f"$ {written(backend)[-1]}" in ended.err
+    last = [each for each in written(backend) if "--patch" not in each][-1]
+    assert sent in last and f"$ {last}" in ended.err
 
 
 @pytest.mark.parametrize(

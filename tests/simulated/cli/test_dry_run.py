@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.journal.store import Intent, Journal
+from backends.journal.intents import UnstandbyIntent
+from backends.journal.store import Journal
 from backends.model import commands
 from support.cli.fixtures import Vmferry
 from support.cli.scene import calm, copying
@@ -57,7 +58,7 @@ def test_it_prints_the_plan_and_writes_nothing(
     backend = scene()
     ended = vmferry(*act.split(), "--dry-run", *options, on=backend)
     assert ended.code == 0, ended.err
-    assert "  $ crm_" in ended.out
+    assert "  $ crm_" in ended.out or "  $ cibadmin --patch" in ended.out
     assert written(backend) == [] and list(home.iterdir()) == []
 
 
@@ -93,9 +94,7 @@ def test_its_exit_code_says_whether_it_could_be_done(vmferry: Vmferry, act: str,
 def test_what_an_earlier_run_left_open_is_told_and_left(vmferry: Vmferry, home: Path) -> None:
     backend = in_standby()
     journal = Journal(home / ".local/state/vmferry/acts")
-    journal.create_entry(
-        Intent("bring back", "demo", "", "charlie", None, False, time.time())
-    ).release()
+    journal.create_entry(UnstandbyIntent(cluster="demo", node="charlie", at=time.time())).release()
     ended = vmferry("migrate", "web1", "bravo", "--dry-run", "--yes", on=backend)
     assert ended.code == 0 and "ending the standby of charlie" in ended.err
     assert written(backend) == []

@@ -19,7 +19,7 @@ from support.cli.schema import (
     VMStateSchema,
 )
 from support.cli.terminal import on_terminal
-from support.workflow_helpers import without_safeguards, written
+from support.workflow_helpers import outline, written
 
 
 class Leaving(Strict):
@@ -131,7 +131,7 @@ def test_by_standby_nothing_is_rebooted_unless_allowed(vmferry: Vmferry) -> None
     again = calm()
     ended = vmferry("evacuate", "bravo", "--standby", "--yes", "--allow-reboot", on=again)
     assert ended.code == 0, ended.err
-    assert without_safeguards(written(again)) == ["crm_standby --node bravo --update on"]
+    assert outline(written(again)) == ["crm_standby --node bravo --update on"]
 
 
 def test_a_node_that_is_empty_in_standby_is_just_what_was_wanted(vmferry: Vmferry) -> None:

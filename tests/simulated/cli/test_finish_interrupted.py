@@ -13,11 +13,13 @@ import pytest
 from backends.analysis.op_history import calls
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.format import Entry
-from backends.journal.store import Intent, Journal, JournalEntry
+from backends.journal.intents import MoveIntent, UnstandbyIntent
+from backends.journal.store import Journal, JournalEntry
 from backends.model import commands
 from support.cli.fixtures import Vmferry
 from support.cli.scene import calm, end_of, on
 from support.cli.terminal import on_terminal
+from support.workflow_helpers import is_clearing
 from support.workflow_helpers import written
 
 
@@ -25,7 +27,9 @@ def leave_open(backend: SimulatedBackend, journal: Journal, vm_id: str, target: 
     """As if vmferry had been killed right after it told a VM to move."""
     vm = end_of(backend).vm(vm_id)
     assert vm is not None
-    intent = Intent("move", "demo", vm_id, vm.node, target, False, time.time(), calls(vm))
+    intent = MoveIntent(
+        cluster="demo", vm=vm_id, source=vm.node, target=target, at=time.time(), calls=calls(vm)
+    )
     act = journal.create_entry(intent)
     command = commands.move(vm_id, target)
     act.note("moving", command.purpose, command=str(command))
@@ -67,7 +71,7 @@ def test_with_yes_what_was_left_open_is_finished_first(
     said = ended.err.splitlines()
     assert said[0] == "an earlier run was moving web1 from alpha to bravo: finishing that first"
     assert "web1 is on bravo: " in ended.err
-    assert written(backend)[0] == "crm_resource --clear --resource web1"
+    assert is_clearing(written(backend)[0], "web1")
     assert opened(home) == 0
 
 
@@ -135,7 +139,7 @@ def test_what_cannot_be_finished_is_told_and_does_not_stand_in_the_way(
 
 def test_asked_on_a_terminal_enter_finishes_it_and_no_leaves_it(home: Path) -> None:
     acts = Journal(home / ".local/state/vmferry/acts")
-    intent = Intent("bring back", "demo", "", "alpha", None, False, time.time())
+    intent = UnstandbyIntent(cluster="demo", node="alpha", at=time.time())
     acts.create_entry(intent).release()
     for typed, left in (("n\n", 1), ("\n", 0)):
         with on_terminal(home, "clear", "web1") as terminal:

@@ -11,7 +11,8 @@ import msgspec
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.journal.store import Intent, Journal
+from backends.journal.intents import MoveIntent
+from backends.journal.store import Journal
 from support.cli.fixtures import Vmferry
 from support.cli.scene import calm, end_of
 from support.cli.schema import (
@@ -28,7 +29,7 @@ from support.cli.schema import (
 from support.cli.terminal import on_terminal
 from support.paths import ROOT, TESTS
 from support.waiting import PATIENCE_S
-from support.workflow_helpers import without_safeguards, written
+from support.workflow_helpers import outline, written, written_as_planned
 
 MOVE = ("crm_resource", "--move", "--resource")
 
@@ -48,9 +49,9 @@ def test_preview_json_is_the_contract_and_writes_nothing(vmferry: Vmferry) -> No
     ended = vmferry("preview", "web1", "bravo", "--json", on=backend)
     plan = msgspec.json.decode(ended.out, type=PreviewSchema)
     assert (ended.code, plan.verdict, plan.reboots) == (0, "LIVE", [])
-    assert without_safeguards(command.command for command in plan.commands) == [
-        "crm_resource --move --resource web1 --node bravo",
-        "crm_resource --clear --resource web1",
+    assert outline(command.command for command in plan.commands) == [
+        "move web1 bravo",
+        "clear web1",
     ]
     assert written(backend) == []
 
@@ -110,7 +111,7 @@ def test_protected_a_failure_leaves_the_guest_where_it_is(vmferry: Vmferry) -> N
     plan = lines(ended.out)[0]
     assert isinstance(plan, PlanLine)
     told = [command.command for command in plan.commands]
-    assert written(backend)[:2] == told[:2] and "on-fail" in told[0]
+    assert written_as_planned(backend)[:2] == told[:2] and "on-fail" in told[0]
     assert backend.world.guest("web1").boots == 1
     assert place(backend, "web1") == "alpha"
     assert "alpha" in ended.err.splitlines()[-2] and not end_of(backend).failures
@@ -173,7 +174,7 @@ def test_clear_shows_what_is_left_and_removes_it(vmferry: Vmferry) -> None:
     refused = vmferry("clear", "web1", on=backend)
     assert refused.code == 4
     assert "cli-prefer-web1: prefer bravo" in refused.err
-    assert "crm_resource --clear --resource web1" in refused.err
+    assert "cli-prefer-web1" in refused.err
     assert written(backend) == []
 
 
@@ -202,7 +203,9 @@ def test_clear_leaves_alone_what_another_vmferry_is_moving(vmferry: Vmferry) -> 
     backend = calm()
     backend.world.execute((*MOVE, "web1", "--node", "bravo"))
     cluster = end_of(backend)
-    move = Intent("move", cluster.name, "web1", "alpha", "bravo", False, cluster.taken_at)
+    move = MoveIntent(
+        cluster=cluster.name, vm="web1", source="alpha", target="bravo", at=cluster.taken_at
+    )
     running = Journal.default().create_entry(move, cluster)
     ended = vmferry("clear", "web1", "--yes", on=backend)
     assert (ended.code, written(backend)) == (4, [])

@@ -14,7 +14,8 @@ from markdown_it import MarkdownIt
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.cib import FENCE_PASSWORD
-from backends.journal.store import Intent, Journal
+from backends.journal.intents import MoveIntent
+from backends.journal.store import Journal
 from backends.model.errors import Unreachable
 from support.cli.fixtures import Ended
 from support.cli.still_backend import failing
@@ -29,7 +30,7 @@ def test_it_holds_the_state_what_happened_and_why_the_doctor_and_what_was_sent(
     backend = SimulatedBackend(4, 24, 1, 100, "night")
     sent_at = backend.world.state.now - 60
     act = Journal.default().create_entry(
-        Intent("move", "demo", "web2", "delta", "alpha", False, sent_at)
+        MoveIntent(cluster="demo", vm="web2", source="delta", target="alpha", at=sent_at)
     )
     act.note("moving", "moving", command="crm_resource --move -r web2 -N alpha", node="alpha")
     act.close("done")
@@ -68,7 +69,9 @@ def test_a_password_in_a_command_is_struck_out_though_the_configuration_has_it_n
 ) -> None:
     backend = SimulatedBackend(3, 6, 1, 100, "calm")
     entry = Journal.default().create_entry(
-        Intent("move", "demo", "web1", "alpha", "bravo", False, backend.world.state.now)
+        MoveIntent(
+            cluster="demo", vm="web1", source="alpha", target="bravo", at=backend.world.state.now
+        )
     )
     sent = "crm_resource --resource f --set-parameter passwd --parameter-value hunter2"
     entry.note("sent", "sent", command=sent, node="alpha")

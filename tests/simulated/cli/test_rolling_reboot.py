@@ -109,7 +109,7 @@ def on_fail(backend: SimulatedBackend) -> list[str | None]:
     return [guest.on_fail for guest in backend.world.state.guests.values()]
 
 
-def test_what_protect_sets_is_taken_back_by_commands_that_are_shown_before(
+def test_what_protect_sets_is_taken_back_before_a_pause(
     vmferry: Vmferry,
 ) -> None:
     backend = small()
@@ -118,10 +118,9 @@ def test_what_protect_sets_is_taken_back_by_commands_that_are_shown_before(
     words = ("rolling-reboot", "charlie", "--protect", "--pause", "after")
     ended = vmferry(*words, "--dry-run", on=backend)
     assert ended.code == 0 and written(backend) == []
-    _, last = ended.out.split("At the end, on-fail is restored")
-    assert "cibadmin --replace" in last
-    assert vmferry(*words, "--yes", on=again(backend)).code == 0
-    assert on_fail(backend) != before
+    assert "on-fail=block" in ended.out
+    assert vmferry(*words, "--yes", on=(second := again(backend))).code == 0
+    assert 'on-fail="block"' in "".join(written(second)) and on_fail(backend) == before
     rest = again(backend)
     ended = vmferry("rolling-reboot", "--end", "--yes", on=rest)
     assert ended.code == 0, ended.err

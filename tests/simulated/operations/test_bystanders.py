@@ -18,6 +18,7 @@ from backends.operations.rescue.steps import RescueMode
 from support.operations.acts import confirm, next_start, rescue
 from support.operations.scene import boots, calm, left_behind, rebooted, typed
 from support.waiting import until
+from support.workflow_helpers import written_as_planned
 from support.workflow_helpers import at, cut_short, found, written
 
 
@@ -37,7 +38,7 @@ async def test_a_refresh_holds_it_as_its_plan_says(
     proposal = await propose_change(Context(backend, journal), change)
     held = []
     await confirm(proposal, lambda _: held.append(found(backend, "cache").maintenance))
-    assert written(backend) == [*map(str, proposal.commands)]
+    assert written_as_planned(backend) == [*map(str, proposal.commands)]
     assert any(held)
 
 

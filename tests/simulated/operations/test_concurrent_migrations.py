@@ -59,7 +59,7 @@ async def disturbed(backend: SimulatedBackend, workflow: Workflow, *args: Any) -
             await until(lambda: backend.cluster.migration("db-primary"), "the colleague's")
 
     def check(progress: Progress) -> None:
-        if progress.stage is Stage.MOVING:
+        if progress.is_command:
             assert backend.cluster.migrations == ()
 
     backend.writer = HookedWriter(backend.writer, colleague_moves)

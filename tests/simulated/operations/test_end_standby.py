@@ -70,7 +70,7 @@ async def test_a_later_run_does_not_take_it_back_while_something_is_in_flight(
     await until(lambda: backend.cluster.migration("web1"), "web1 in flight")
 
     def check(progress: Progress) -> None:
-        if progress.stage is Stage.MOVING:
+        if progress.is_command:
             assert backend.cluster.migrations == ()
 
     await resume(backend, act, check)

@@ -325,7 +325,7 @@ async def test_cut_short_in_standby_it_is_followed_to_its_end(
     backend: SimulatedBackend, journal: Journal, way: EvacuationWay
 ) -> None:
     patient(backend)
-    point = (Stage.FOLLOWING, "files") if way is STANDBY else (Stage.CLEARING, "db-primary")
+    point = (Stage.FOLLOWING, "files") if way is STANDBY else (Stage.CLEARING, "")
     await cut_short_when(backend, journal, way, *point)
     said = await next_start(backend, journal)
     assert "charlie is in standby and empty: 4 moved live" in said

@@ -10,7 +10,8 @@ from typing import Any
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.journal.store import Intent, Journal, Note, recognizes
+from backends.journal.intents import FixIntent, MoveIntent
+from backends.journal.store import Journal, Note, recognizes
 from backends.model import commands
 from backends.model.replace import replace
 from backends.operations.resume import find_interrupted
@@ -31,7 +32,9 @@ def leave_a_move_open(backend: SimulatedBackend, journal: Journal) -> Path:
     vm = cluster.vm("web1")
     assert vm is not None
     calls = tuple((op.node, op.task, op.call_id, op.at) for op in vm.history)
-    intent = Intent("move", cluster.name, "web1", vm.node, "bravo", False, 1.8e9, calls)
+    intent = MoveIntent(
+        cluster=cluster.name, vm="web1", source=vm.node, target="bravo", at=1.8e9, calls=calls
+    )
     entry = journal.create_entry(intent, cluster)
     command = commands.move("web1", "bravo")
     entry.write(Note(cluster.taken_at, "moving", command.purpose, str(command)))
@@ -90,7 +93,7 @@ async def test_a_fix_that_waits_is_not_closed_by_a_namesake_without_its_vm(
 ) -> None:
     cluster = cluster_of(3).world.cluster()
     way = "at its next stop"
-    fix = Intent("cure", cluster.name, "web1", "alpha", None, False, 1.8e9, way=way)
+    fix = FixIntent(cluster=cluster.name, vm="web1", at=1.8e9, when=way, commands=())
     entry = journal.create_entry(fix, cluster)
     entry.release()
     async with cluster_of(1, vms=0) as other:

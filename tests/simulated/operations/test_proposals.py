@@ -44,6 +44,7 @@ from support.faulty_cluster import Faulty
 from support.operations.scene import HookedWriter, boots, living, place, typed
 from support.recording_ui import Table, text
 from support.waiting import until
+from support.workflow_helpers import written_as_planned
 from support.workflow_helpers import carry_out, confirm_and_run, failure_of, written
 from tui.actions.unstandby import EndStandbyAction
 from tui.cli.formats.proposal import proposal_document, show_proposal
@@ -168,7 +169,7 @@ async def test_the_board_moves_by_the_same_commands_as_the_command_line(context)
     (await table.proposal()).switches[0].turn()
     await table.confirm()
     await table.ui.close()
-    assert written(context.backend) == [*map(str, proposal.commands)]
+    assert written_as_planned(context.backend) == [*map(str, proposal.commands)]
 
 
 async def test_nothing_is_sent_without_consent_for_each_guest(context):
@@ -232,7 +233,7 @@ async def test_a_stop_that_was_confirmed_at_the_same_time_is_no_surprise(context
 async def test_a_surprise_ends_a_queue(context):
     one_by_one = replace(context, policy=MigrationPolicy(False))
     proposal = await propose_move(one_by_one, ["web1", "vpn"], "bravo")
-    meanwhile(context.backend, "--clear", partial(restart_cache, context.backend))
+    meanwhile(context.backend, '"delete"', partial(restart_cache, context.backend))
     error = await failure_of(confirm_and_run(proposal))
     assert error.what.count("cache was restarted") == 1
     assert [place(context.backend, vm) for vm in ("web1", "vpn")] == ["bravo", "alpha"]

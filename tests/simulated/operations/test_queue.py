@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 
+from contextlib import nullcontext
+
 import pytest
 
 from backends.analysis.moves.queue import ItemState, Move, QueueState
@@ -307,7 +309,7 @@ async def test_two_that_were_left_in_flight_are_both_finished_by_the_next_start(
 
 async def test_read_only_and_twice_the_same(backend: SimulatedBackend, journal: Journal) -> None:
     with pytest.raises(Refused, match="two nodes"):
-        MoveQueue(backend, journal, [Move("web1", "bravo"), Move("web1", "charlie")])
+        MoveQueue(backend, [Move("web1", "bravo"), Move("web1", "charlie")], nullcontext)
     async with SimulatedBackend(3, 16, 1, speed=60, scenario="calm", read_only=True) as looking:
         error = await failure_of(carry_out((await to_bravo(looking, journal, "web1")).run))
         assert isinstance(error, Refused) and "read-only" in str(error)

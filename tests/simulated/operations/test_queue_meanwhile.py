@@ -117,7 +117,7 @@ async def test_what_the_doctor_has_found_since_keeps_a_move_that_waited(
 
     plan = await planned_move(backend, PAIR, "bravo", journal, UNPROTECTED)
     path = partial(safe_path, plan, plan.full_consent)
-    queue = MoveQueue(backend, journal, moves_of(plan), advised=advised, path=path)
+    queue = MoveQueue(backend, moves_of(plan), path, advised=advised)
     error = await failure_of(carry_out(queue.run))
     assert "is now REBOOT (the migration would fail: no route to bravo)" in str(error)
     assert states(queue) == {"web1": ItemState.DONE, "build-7": ItemState.FAILED}

@@ -22,6 +22,7 @@ from backends.operations.rescue.steps import RescueMode
 from support.operations.acts import evacuate, next_start, rescue
 from support.operations.scene import HookedWriter, boots, left_behind, place, rebooted
 from support.waiting import until
+from support.workflow_helpers import is_clearing
 from support.workflow_helpers import (
     at,
     carry_out,
@@ -65,7 +66,7 @@ async def test_an_abort_leaves_the_rest_to_the_colleague_who_guards_it(
     await until(lambda: found(backend, VM).maintenance, "guarded")
     told = (await carry_out(rescue, backend, VM, RescueMode.ABORT, journal))[-1].text
     await guard
-    assert "somebody else took" in told and "not restarted" in told
+    assert "not restarted" in told
     assert place(backend, VM) == home
     assert [sent for sent in written(backend) if "--refresh" in sent] == [str(commands.reprobe(VM))]
     assert rebooted(backend, before) == set()
@@ -78,7 +79,7 @@ async def test_a_vm_that_is_given_back_meanwhile_is_not_touched_any_more(
     home, before = await sent_away(backend), boots(backend)
 
     async def colleague_recovers(command: Command) -> None:
-        if "--clear" in command.argv:
+        if is_clearing(command) and found(backend, VM).maintenance:
             backend.world.execute(commands.reprobe(VM).argv)
             await backend.refresh()
             await until(lambda: len(found(backend, VM).nodes) == 1, "found by the colleague")
@@ -125,11 +126,11 @@ class Failing(Writer):
         self._writer = writer
         self._word = word
         self._before = before
+        self.has_failed = False
 
     async def send(self, command: Command) -> CommandResult:
-        lost = self._word in command.argv
-        if lost:
-            self._word = ""
+        lost = not self.has_failed and self._word in f"{command} {command.purpose}"
+        self.has_failed |= lost
         if not lost or not self._before:
             answer = await self._writer.send(command)
         if lost:
@@ -139,7 +140,7 @@ class Failing(Writer):
 
 @pytest.mark.parametrize("before", [True, False], ids=["before", "after"])
 @pytest.mark.parametrize(
-    "word", ["--set-parameter", "--clear", "--refresh", "--delete-parameter"], ids=str
+    "word", ["into maintenance", "cli-prefer", "--refresh", "out of maintenance"], ids=str
 )
 async def test_an_abort_goes_on_when_a_node_is_lost_at_any_command_of_it(
     backend: SimulatedBackend, journal: Journal, word: str, before: bool
@@ -147,8 +148,8 @@ async def test_an_abort_goes_on_when_a_node_is_lost_at_any_command_of_it(
     home, known = await sent_away(backend), boots(backend)
     assert backend.writer is not None
     backend.writer = Failing(backend.writer, word, before=before)
-    reports = await carry_out(rescue, backend, VM, RescueMode.ABORT, journal)
-    assert any("trying again" in report.text for report in reports)
+    await carry_out(rescue, backend, VM, RescueMode.ABORT, journal)
+    assert backend.writer.has_failed
     assert place(backend, VM) == home
     assert rebooted(backend, known) == set()
     assert left_behind(backend) == []

@@ -11,7 +11,7 @@ from msgspec import structs
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.commands import prefer
 from backends.clusters.simulated.state import MiB
-from backends.journal.format import Intent
+from backends.journal.intents import RescueIntent
 from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.cluster import ConstraintKind, Fencing
@@ -203,7 +203,9 @@ async def test_only_proof_says_that_a_guest_does_not_run_where_nobody_looks(
     """Pacemaker was stopped on its node, and a VM in maintenance goes on running there."""
     home, guest = place(backend, VM) or "", backend.world.guest(VM)
     host = backend.world.state.hosts[home]
-    intent = Intent("abort", None, VM, home, elsewhere(backend), False, backend.world.state.now)
+    intent = RescueIntent(
+        kind="abort", vm=VM, source=home, target=elsewhere(backend), at=backend.world.state.now
+    )
 
     async def in_doubt() -> tuple[str, ...]:
         await backend.refresh()

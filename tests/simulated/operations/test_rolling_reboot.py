@@ -21,6 +21,7 @@ from backends.operations.core.steps import Progress, Stage
 from backends.operations.reboot.plan import plan_rolling_reboot
 from backends.operations.reboot.progress import unfinished_reboot
 from backends.operations.rescue.steps import RescueMode
+from support.operations.acts import next_start
 from support.operations.acts import continue_reboot, end_reboot, go_on, rescue, rolling_reboot
 from support.operations.scene import (
     HookedWriter,
@@ -31,6 +32,7 @@ from support.operations.scene import (
     rebooted,
     typed,
 )
+from support.workflow_helpers import outline
 from support.workflow_helpers import (
     carry_out,
     cut_short,
@@ -96,7 +98,7 @@ async def test_all_nodes_are_rebooted_by_the_commands_of_the_plan_and_all_vms_re
     assert written(backend) == []
     reports = await carry_out(rolling_reboot, backend, plan, journal)
     assert reports[-1].text == "3 nodes done, and all VMs are back"
-    assert written_as_planned(backend) == [str(command) for command in plan.commands]
+    assert outline(written(backend)) == outline(plan.commands)
     assert (rebooted(backend, guests), max(out)) == (set(RESTARTED), 1)
     assert_all_is_done(backend, journal, homes)
 
@@ -122,7 +124,7 @@ async def test_a_vm_that_cannot_migrate_live_is_decided_about_beforehand(
     homes, before = places(backend), boots(backend)["mail"]
     plan = await plan_rolling_reboot(backend, ["bravo"], shut_down=["mail"])
     await carry_out(rolling_reboot, backend, plan, journal)
-    assert written_as_planned(backend) == [str(command) for command in plan.commands]
+    assert outline(written(backend)) == outline(plan.commands)
     assert (places(backend), boots(backend)["mail"]) == (homes, before + 1)
     assert found(backend, "mail").own_target_role is None and left_behind(backend) == []
 
@@ -188,21 +190,20 @@ async def test_a_copy_that_fails_ends_it_there(backend: SimulatedBackend, journa
     assert (rebooted(backend, guests), boots_of_nodes(backend)) == (set(), [1, 1, 2])
 
 
-async def test_on_fail_block_is_taken_back_at_the_end(
+async def test_on_fail_block_is_taken_back_after_each_move(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    """Also after a pause. `mail` is shut down, and needs none; `db-primary` has always had it on
-    its migrate_from."""
+    """`db-primary` has always had it on its migrate_from."""
     before = await configured(backend)
     plan = await plan_rolling_reboot(
         backend, shut_down=RESTARTED, protect=True, pauses=[Pause.AFTER]
     )
     assert written(backend) == []
     await carry_out(rolling_reboot, backend, plan, journal)
-    assert await configured(backend) != before
     while unfinished_reboot(journal, backend.cluster) is not None:
+        assert backend.cluster.records == ()
         await go_on(backend, journal)
-    assert written_as_planned(backend) == [str(command) for command in plan.commands]
+    assert outline(written(backend)) == outline(plan.commands)
     assert await configured(backend) == before
 
 
@@ -215,11 +216,9 @@ async def test_on_fail_block_is_taken_back_when_the_operator_ends_it(
     backend.world.fail_next_migration("db-primary")
     plan = await plan_rolling_reboot(backend, ["charlie"])
     await cut_short(lambda step: "recovering" in step.text, rolling_reboot, backend, plan, journal)
-    end = carry_out(end_reboot, backend, journal)
-    error = await failure_of(end)
-    assert isinstance(error, Refused) and "vmferry abort db-primary" in str(error)
-    await carry_out(rescue, backend, "db-primary", RescueMode.RECOVER, journal)
     await carry_out(end_reboot, backend, journal)
+    assert found(backend, "db-primary").blocks_on_failure
+    await next_start(backend, journal)
     assert (await configured(backend), rebooted(backend, guests)) == (before, set())
     assert unfinished_reboot(journal, backend.cluster) is None
 
@@ -277,7 +276,7 @@ async def test_it_pauses_where_the_operator_wants_to_work_by_hand(
     reports = await carry_out(continue_reboot, backend, journal)
     assert "paused: charlie is back, still in standby" in reports[-1].text
     await go_on(backend, journal)
-    assert written_as_planned(backend) == [str(command) for command in plan.commands]
+    assert outline(written(backend)) == outline(plan.commands)
     assert (places(backend), boots_of_nodes(backend)) == (homes, [1, 1, 1])
 
 
@@ -321,8 +320,7 @@ async def test_it_is_found_again_when_all_marks_and_the_old_operation_history_ar
 ) -> None:
     before = await configured(backend)
     plan = await plan_rolling_reboot(backend, restarted=RESTARTED, protect=True)
-    last = plan.last[0].purpose
-    await cut_short(lambda p: p.text == last, rolling_reboot, backend, plan, journal)
+    await cut_short(lambda _: boots_of_nodes(backend) == [2, 2, 2] and not marks(backend), rolling_reboot, backend, plan, journal)
     assert marks(backend) == []
     await go_on(backend, journal)
     assert (await configured(backend), unfinished(journal)) == (before, [])

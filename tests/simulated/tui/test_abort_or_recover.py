@@ -61,7 +61,7 @@ async def test_our_own_aborted_move_ends_without_a_second_alarm(
     async with at_the_app(backend, journal) as operator:
         home = vm_of(operator, "web1").node
         await operator.drag("web1", "bravo")
-        await operator.until_sees("crm_resource --move")
+        await operator.until_sees("d Details")
         await confirm(operator)
         await until_copying(operator, "web1")
         operator.board.select("web1")
@@ -84,7 +84,7 @@ async def test_what_is_moved_right_after_an_abort_does_not_stop_with_it(
     async with at_the_app(backend, journal) as operator:
         home = vm_of(operator, "web1").node
         await operator.drag("web1", "bravo")
-        await operator.until_sees("crm_resource --move")
+        await operator.until_sees("d Details")
         await confirm(operator)
         await until_copying(operator, "web1")
         operator.board.select("web1")
@@ -92,7 +92,7 @@ async def test_what_is_moved_right_after_an_abort_does_not_stop_with_it(
         await operator.until_sees("virsh -c qemu:///system domjobabort")
         await confirm(operator)
         await operator.drag("db-replica", "bravo")
-        await operator.until_sees("crm_resource --move")
+        await operator.until_sees("d Details")
         await confirm(operator)
         await operator.until(lambda: arrived(operator, "db-replica", "bravo"), "moved")
         assert arrived(operator, "web1", str(home))
@@ -138,7 +138,7 @@ async def test_a_failed_blocked_vm_is_recovered_with_the_same_key(journal: Journ
         await operator.press("a")
         await operator.until_sees(f"Recover {vm.id}")
         await open_details(operator)
-        await operator.until_sees(f"crm_resource --clear --resource {vm.id}")
+        await operator.until_sees(f"crm_resource --refresh --resource {vm.id}")
         await confirm(operator)
         await operator.until(
             lambda: (
@@ -305,7 +305,7 @@ async def test_the_plan_sets_on_fail_block_in_the_same_confirmation(
         await operator.until_sees("the move has failed")
         assert vm_of(operator, "web1").blocks_on_failure
         assert boots(operator) == before
-        assert writes(operator)[0].startswith("cibadmin --modify")
+        assert 'on-fail="block"' in writes(operator)[0]
 
 
 @pytest.mark.parametrize("key", ["a", "g"])

@@ -56,7 +56,7 @@ async def test_a_vm_that_is_picked_up_and_dropped_arrives(
     await until(lambda: table.board.verdicts.keys() == nodes, "a verdict of each node")
     assert table.board.best in nodes
     table.moving.dropped(("web1",), target)
-    assert "crm_resource --move" in text(await table.confirm())
+    assert "cli-prefer-web1" in text(await table.confirm())
     assert place(backend, "web1") == target and not found(backend, "web1").constraints
     assert boots(backend) == before
     assert not table.ui.alarms

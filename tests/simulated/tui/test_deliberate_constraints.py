@@ -7,10 +7,10 @@ from backends.journal.store import Journal
 from backends.model.cluster import ConstraintKind, Operation
 from support.app_operator import Operator, at_the_app
 from support.app_scene import vm_of, writes
-from support.workflow_helpers import without_safeguards
+from support.workflow_helpers import outline
 
 KEPT_FROM = ("delta", "echo")
-MOVE = "crm_resource --move --resource web1 --node charlie"
+MOVE = "move web1 charlie"
 
 
 async def placed(backend: SimulatedBackend) -> None:
@@ -59,11 +59,10 @@ async def test_what_is_to_be_kept_names_the_new_node_and_stays(journal: Journal)
         await operator.press("k", "d")
         await operator.until_sees("[x] k  keep")
         await operator.until_sees("cli-prefer-web1 will point to charlie")
-        await operator.until(lambda: not operator.sees("--clear"), "no command to clear it")
         assert not writes(operator)
         await operator.press("enter")
         await there(operator)
-        assert without_safeguards(writes(operator)) == [MOVE]
+        assert outline(writes(operator)) == [MOVE]
         assert (preferred(operator), banned(operator)) == (["charlie"], set(KEPT_FROM))
 
 
@@ -74,9 +73,9 @@ async def test_by_default_the_preference_goes_and_the_bans_stay(journal: Journal
         await proposed(operator)
         await operator.press("enter")
         await there(operator)
-        assert without_safeguards(writes(operator)) == [
+        assert outline(writes(operator)) == [
             MOVE,
-            "crm_resource --clear --resource web1 --node charlie",
+            "clear web1",
         ]
         assert (preferred(operator), banned(operator)) == ([], set(KEPT_FROM))
 

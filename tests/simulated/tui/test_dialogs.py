@@ -152,7 +152,6 @@ async def test_an_enter_before_the_plan_is_answered_and_confirms_nothing(
 async def test_a_routine_move_has_seventy_words_at_most_and_needs_no_scrolling(backend, journal):
     async with at_the_app(backend, journal, (80, 24)) as operator:
         await operator.drag("web1", "bravo")
-        await operator.until_sees("crm_resource --move --resource web1 --node bravo")
         await operator.until_sees("d Details")
         dialog = operator.app.screen
         area = dialog.query_one("#dialog").region

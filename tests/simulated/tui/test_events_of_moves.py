@@ -21,7 +21,7 @@ async def test_on_the_board_a_move_is_one_event_and_a_failure_has_its_error(back
 async def test_our_own_move_is_one_event_of_ours(backend, journal):
     async with at_the_app(backend, journal, size=(160, 40)) as operator:
         await operator.drag("web1", "bravo")
-        await operator.until_sees("crm_resource --move")
+        await operator.until_sees("d Details")
         await operator.press("enter")
         await operator.open("timeline")
         await operator.until_sees("(by vmferry)")

@@ -8,13 +8,16 @@ from pathlib import Path
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.journal.store import Intent, Journal
+from backends.journal.intents import MoveIntent
+from backends.journal.store import Journal
 from support.app_operator import at_the_app
 
 
 def left_open(journal: Journal, backend: SimulatedBackend) -> Path:
     cluster = backend.world.cluster()
-    entry = journal.create_entry(Intent("move", cluster.name, "web1", "alpha", "bravo", False, 1e9))
+    entry = journal.create_entry(
+        MoveIntent(cluster=cluster.name, vm="web1", source="alpha", target="bravo", at=1e9)
+    )
     entry.release()
     return entry.path
 

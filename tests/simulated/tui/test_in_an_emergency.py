@@ -270,7 +270,7 @@ async def test_marks_stay_until_their_move_is_confirmed(journal):
 async def move(operator, vm):
     await operator.pick_up(vm)
     await operator.press("right", "enter")
-    await operator.until_sees("crm_resource", step_s=0)
+    await operator.until_sees("d Details", step_s=0)
     await operator.press("enter")
 
 

@@ -57,7 +57,7 @@ async def test_no_dialog_is_confirmed_by_what_was_typed_before_it_could_be_read(
     async with at_the_app(backend, journal) as operator:
         await all_at_once(operator, *"jmcha", *["enter"] * 20)
         await operator.until_sees("Move cache to charlie")
-        await operator.until_sees("crm_resource --move --resource cache --node charlie")
+        await operator.until_sees("d Details")
         await operator.pilot.pause()
         assert not writes(operator)
         assert operator.sees("Move cache to charlie")

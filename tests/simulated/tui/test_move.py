@@ -14,7 +14,7 @@ from backends.journal.store import Journal
 from backends.model.plan import Prediction
 from support.app_operator import BARS, at_the_app
 from support.app_scene import arrived, confirm, vm_of, writes
-from support.workflow_helpers import without_safeguards
+from support.workflow_helpers import outline
 
 
 async def test_a_vm_dragged_with_the_mouse_arrives_and_leaves_no_constraint(
@@ -22,15 +22,15 @@ async def test_a_vm_dragged_with_the_mouse_arrives_and_leaves_no_constraint(
 ) -> None:
     async with at_the_app(backend, journal) as operator:
         await operator.drag("web1", "bravo")
-        await operator.until_sees("crm_resource --move --resource web1 --node bravo")
+        await operator.until_sees("d Details")
         assert operator.sees("LIVE")
         assert not writes(operator)
         await operator.press("enter")
         await operator.until(lambda: bool(backend.cluster.migrations), "migrating")
         await operator.until(lambda: arrived(operator, "web1", "bravo"), "arrived")
-        assert without_safeguards(writes(operator)) == [
-            "crm_resource --move --resource web1 --node bravo",
-            "crm_resource --clear --resource web1",
+        assert outline(writes(operator)) == [
+            "move web1 bravo",
+            "clear web1",
         ]
         await operator.until_sees("web1 is on bravo: ")
 
@@ -43,7 +43,7 @@ async def test_a_vm_moved_with_the_keyboard_arrives(
         await operator.until_sees("nothing else moves")
         await operator.type("char")
         await operator.press("enter")
-        await operator.until_sees("crm_resource --move --resource web1 --node charlie")
+        await operator.until_sees("d Details")
         await operator.press("enter")
         await operator.until(lambda: arrived(operator, "web1", "charlie"), "arrived")
 
@@ -61,7 +61,7 @@ async def test_a_second_drop_waits_until_the_first_has_arrived(
 
         for vm, node in (("web1", "bravo"), ("db-replica", "bravo")):
             await operator.drag(vm, node)
-            await operator.until_sees(f"crm_resource --move --resource {vm} --node {node}")
+            await operator.until_sees("d Details")
             operator.step_s = 0.0
             await confirm(operator)
         await operator.until(lambda: len(operator.controller.runner.under_way) == 2, "queued")
@@ -152,7 +152,7 @@ async def test_escape_leaves_everything_as_it_is(
 ) -> None:
     async with at_the_app(backend, journal) as operator:
         await operator.drag("web1", "bravo")
-        await operator.until_sees("crm_resource --move")
+        await operator.until_sees("d Details")
         await operator.press("escape")
         await operator.until(lambda: operator.app.screen is operator.main, "closed")
         assert not writes(operator)
@@ -212,7 +212,7 @@ async def test_read_only_shows_the_plan_and_offers_nothing(journal: Journal) -> 
     async with at_the_app(backend, journal) as operator:
         assert operator.sees("read-only")
         await operator.drag("web1", "bravo")
-        await operator.until_sees("crm_resource --move --resource web1 --node bravo")
+        await operator.until_sees("d Details")
         assert operator.sees("read-only: vmferry was started with")
         assert not operator.app.screen.query_one("#confirm").display
         await operator.press("enter")
@@ -225,7 +225,7 @@ async def test_a_plan_that_has_become_another_is_shown_again(
 ) -> None:
     async with at_the_app(backend, journal) as operator:
         await operator.drag("web1", "bravo")
-        await operator.until_sees("crm_resource --move")
+        await operator.until_sees("d Details")
         backend.world.execute(("crm_standby", "--node", "bravo", "--update", "on"))
         await backend.advance(0.25)
         await operator.press("enter")
@@ -240,7 +240,7 @@ async def test_a_failed_move_says_how_the_vm_stands(
     backend.world.fail_next_migration("web1")
     async with at_the_app(backend, journal) as operator:
         await operator.drag("web1", "bravo")
-        await operator.until_sees("crm_resource --move")
+        await operator.until_sees("d Details")
         await operator.press("enter")
         await operator.until_sees("the move has failed")
         assert operator.sees("Current state")
@@ -259,11 +259,11 @@ async def test_leftover_constraints_are_removed_when_confirmed(
         )
         operator.board.select("web1")
         await operator.press("c")
-        await operator.until_sees("crm_resource --clear --resource web1")
+        await operator.until_sees("leftover constraints of web1")
         assert not writes(operator)
         await operator.press("enter")
         await operator.until(lambda: arrived(operator, "web1", "bravo"), "cleared")
-        assert without_safeguards(writes(operator)) == ["crm_resource --clear --resource web1"]
+        assert outline(writes(operator)) == ["clear web1"]
 
 
 async def test_quitting_disturbs_no_migration_and_the_next_start_finishes_it(
@@ -272,7 +272,7 @@ async def test_quitting_disturbs_no_migration_and_the_next_start_finishes_it(
     first = SimulatedBackend(nodes=3, vms=12, seed=1, speed=0, scenario="calm")
     async with at_the_app(first, Journal(tmp_path)) as operator:
         await operator.drag("web1", "bravo")
-        await operator.until_sees("crm_resource --move")
+        await operator.until_sees("d Details")
         await operator.press("enter")
         await operator.until(lambda: bool(first.cluster.migrations), "migrating")
         operator.step_s = 0.01  # it still migrates when the dialog is there
@@ -284,8 +284,8 @@ async def test_quitting_disturbs_no_migration_and_the_next_start_finishes_it(
         await operator.until_sees("Quit vmferry?")
         await operator.press("q")
         await operator.until(lambda: not operator.app.is_running, "left")
-        assert without_safeguards(writes(operator)) == [
-            "crm_resource --move --resource web1 --node bravo"
+        assert outline(writes(operator)) == [
+            "move web1 bravo"
         ]
     first.world.advance(60)
 
@@ -293,7 +293,7 @@ async def test_quitting_disturbs_no_migration_and_the_next_start_finishes_it(
     again.world = first.world
     async with at_the_app(again, Journal(tmp_path)) as operator:
         await operator.until(lambda: arrived(operator, "web1", "bravo"), "finished")
-        assert without_safeguards(writes(operator)) == ["crm_resource --clear --resource web1"]
+        assert outline(writes(operator)) == ["clear web1"]
 
 
 class Slowly(SimulatedBackend):

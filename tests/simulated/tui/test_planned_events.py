@@ -15,7 +15,8 @@ from backends.model import commands
 from backends.operations.fence_test import plan_fence_test, prove_fencing
 from support.operations.scene import calm, running_on
 from support.waiting import until
-from support.workflow_helpers import carry_out, migrate
+from support.workflow_helpers import carry_out
+from support.operations.acts import move
 from tui.session.events import SessionEvents
 
 
@@ -53,7 +54,7 @@ async def empty(backend: Backend, node: str) -> None:
 async def test_the_reboot_of_a_guest(journal: Journal, planned: bool) -> None:
     async with calm() as backend, notified(backend, journal) as told:
         if planned:
-            await carry_out(migrate, backend, await backend.plan(["legacy-erp"], "alpha"), journal)
+            await carry_out(move, backend, "legacy-erp", "alpha", journal)
         else:
             backend.world.execute(commands.move("legacy-erp", "alpha").argv)
     assert len(told) == (not planned)

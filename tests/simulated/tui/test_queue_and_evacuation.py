@@ -18,7 +18,7 @@ from support.app_scene import (
     vm_of,
     writes,
 )
-from support.workflow_helpers import without_safeguards
+from support.workflow_helpers import outline
 
 FOUR = ("build-7", "gitlab", "db-replica", "web1")
 """Each goes to bravo by itself."""
@@ -239,7 +239,7 @@ async def test_who_would_be_rebooted_by_an_evacuation_needs_the_word(
             lambda: not operator.controller.runner.under_way, "emptied", step_s=STRIDE_S
         )
         assert not any(vm.node == home for vm in backend.cluster.vms)
-        assert without_safeguards(writes(operator))[0] == f"crm_standby --node {home} --update on"
+        assert outline(writes(operator))[0] == f"crm_standby --node {home} --update on"
         await operator.press("b")
         await operator.until_sees(f"crm_standby --node {home} --delete")
         await confirm(operator)

@@ -269,7 +269,7 @@ async def test_strange_names_can_be_moved(journal: Journal) -> None:
         await operator.pick_up(vm.id)
         await operator.type(target)
         await operator.press("enter")
-        await operator.until_sees(f"crm_resource --move --resource '[red]x[/]' --node {target}")
+        await operator.until_sees("d Details")
         await operator.press("enter")
         await operator.until(
             lambda: (

@@ -78,10 +78,9 @@ def queue_of(first: MoveProposal, *more: MoveProposal) -> MoveQueue:
     context = first.context
     queue = MoveQueue(
         context.backend,
-        context.journal,
         moves_of(first),
+        partial(safe_path, first, first.full_consent),
         advised=partial(advise, context),
-        path=partial(safe_path, first, first.full_consent),
     )
     for proposal in more:
         enqueue(queue, proposal)

@@ -96,7 +96,7 @@ async def test_a_move_is_finished_and_sigterm_heard_while_the_terminal_takes_not
     with on_terminal(home, "some-host", speed=1) as terminal:
         terminal.until_sees("web1")
         terminal.type("/web1\rmbr\r")
-        terminal.until_sees("crm_resource --move")
+        terminal.until_sees("d Details")
         terminal.until_sees("Cancel")
         terminal.type("\r")
         await until(lambda: list(journal.glob("*.jsonl")), "the move is in the journal")

@@ -55,8 +55,7 @@ def test_both_halves_of_a_migration_must_block() -> None:
 
 
 def test_a_block_that_runs_out_is_told() -> None:
-    """Only an attribute of the operation outlasts the failure-timeout."""
-    assert judged(BLOCK, meta={"failure-timeout": "60s"}).state is State.OK
+    assert judged(BLOCK, meta={"failure-timeout": "60s"}).state is State.WARNING
     finding = only(on_fail.judge, context(cib(TEMPLATE, op_defaults=DEFAULT)), "on-fail")
     assert finding.state is State.WARNING and "failure-timeout is 60 s" in finding.seen
     assert len(finding.fixes) == 1

@@ -49,12 +49,12 @@ def test_a_drag_with_a_real_mouse_moves_a_vm_in_the_demo(start: Start) -> None:
     terminal.type(f"\x1b[<0;{to};{head + 1}m")
 
     terminal.until_sees("Move web1 to bravo")
-    terminal.until_sees("crm_resource --move --resource web1 --node bravo")
+    terminal.until_sees("d Details")
     assert "LIVE" in terminal.text
     terminal.type("\r")
 
     terminal.until_sees("web1 is on bravo: ")
-    terminal.until(lambda text: "crm_resource --move" not in text, "closed")
+    terminal.until(lambda text: "d Details" not in text, "closed")
     terminal.type("M")
     terminal.until_sees("mouse released")
     assert not terminal.screen.mode & {1000 << 5, 1003 << 5, 1006 << 5}, "the terminal has it"

@@ -19,7 +19,8 @@ import pytest
 from backends.journal import store as module
 from backends.journal.fingerprint import Fingerprint
 from backends.journal.format import Header
-from backends.journal.store import Closed, Evacuee, Intent, Journal, JournalEntry, Note
+from backends.journal.intents import KINDS, Evacuee, MoveIntent
+from backends.journal.store import Closed, Intent, Journal, JournalEntry, Note
 from backends.model.cluster import Cluster
 from backends.model.errors import BadConfiguration
 from backends.model.reboot import RollingReboot
@@ -27,8 +28,7 @@ from backends.model.vm_settings import BlockedOperation
 from backends.operations.fixes.rules import When
 from backends.operations.resume import OPERATIONS
 
-INTENT = Intent(
-    kind="move",
+INTENT = MoveIntent(
     cluster="lab",
     vm="[red]web1[/]",
     source="alpha",
@@ -94,7 +94,7 @@ def test_a_closed_act_is_not_found_again_but_kept(journal: Journal) -> None:
     act.close("moved live")
     assert interrupted(journal) == []
     (kept,) = (act.path.parent / "closed").glob("*.jsonl")
-    last = msgspec.json.decode(kept.read_bytes().splitlines()[-1], type=Closed | Note | Intent)
+    last = msgspec.json.decode(kept.read_bytes().splitlines()[-1], type=Closed | Note)
     assert isinstance(last, Closed) and last.outcome == "moved live"
 
 
@@ -111,9 +111,10 @@ def test_an_act_under_way_is_not_abandoned(journal: Journal) -> None:
 CHILD = """
 import os, sys, time
 from pathlib import Path
-from backends.journal.store import Intent, Journal
+from backends.journal.intents import MoveIntent
+from backends.journal.store import Journal
 act = Journal(Path(sys.argv[1])).create_entry(
-    Intent("move", "lab", "web1", "alpha", "bravo", False, time.time())
+    MoveIntent(cluster="lab", vm="web1", source="alpha", target="bravo", at=time.time())
 )
 act.note("moving", "sent")
 print("noted", flush=True)
@@ -325,30 +326,19 @@ def test_names_on_disk_stay() -> None:
     def fields(kind: type[msgspec.Struct]) -> list[str]:
         return [field.encode_name for field in msgspec.structs.fields(kind)]
 
-    tags = [each.__struct_config__.tag for each in (Header, Intent, Note, Closed)]
-    assert tags == ["journal", "intent", "note", "closed"]
+    tags = [each.__struct_config__.tag for each in (Header, Note, Closed)]
+    assert tags == ["journal", "note", "closed"]
     assert fields(Header) == ["format", "vmferry"]
-    assert fields(Intent) == [
+    assert {name for kind in KINDS.values() for name in fields(kind)} == {
         *("kind", "cluster", "vm", "source", "target", "reboot", "at", "calls", "maintenance"),
         *("confirmed", "keep", "way", "evacuees", "commands"),
         *("steps", "undo", "undoes", "undo_until", "removed", "queued_at"),
-        *("fingerprint", "rolling_reboot"),
-    ]
-    assert fields(Evacuee) == ["vm", "target", "reboot", "calls"]
+        *("fingerprint", "rolling_reboot", "run", "pauses_ms"),
+    }
+    assert fields(Evacuee) == ["vm", "target", "reboot", "calls", "removed"]
     assert fields(Note) == [
-        *(
-            "at",
-            "stage",
-            "text",
-            "command",
-            "node",
-            "places",
-            "accepted",
-            "blocked",
-            "trips",
-            "fingerprint",
-            "holds",
-        ),
+        *("at", "stage", "text", "command", "node", "edits", "boot_id", "pause", "was_restarted"),
+        *("places", "accepted", "blocked", "trips", "fingerprint", "holds"),
     ]
     assert fields(RollingReboot) == [
         *("nodes", "mark", "command", "pauses", "restarted", "shut_down", "accepted"),
@@ -357,9 +347,10 @@ def test_names_on_disk_stay() -> None:
     assert fields(BlockedOperation) == [
         *("vm", "id", "on_fail", "created", "timeouts", "parameters"),
     ]
-    assert fields(Closed) == ["at", "outcome"]
+    assert fields(Closed) == ["at", "outcome", "end"]
     assert fields(Fingerprint) == ["nodes", "operations"]
-    assert {kind for spec in OPERATIONS if callable(spec.finish) for kind in spec.kinds} == {
+    assert {*KINDS} == {
+        "rolling reboot",
         *("move", "clear", "cure", "evacuate", "bring back"),
         *("abort", "guard", "recover", "cut"),
         *("start", "stop", "restart", "power off", "cleanup", "ban", "lift ban"),

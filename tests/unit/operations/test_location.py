@@ -9,6 +9,7 @@ import pytest
 from backends.model import commands
 from backends.model.cluster import NodeState, Operation
 from backends.model.replace import replace
+from backends.operations.core.run import Run
 from backends.operations.rescue import location
 from backends.operations.rescue.location import probe_commands
 from support.core.clusters import NODES, make_cluster, vm
@@ -53,7 +54,6 @@ async def test_a_migration_that_ends_after_its_history_was_deleted_is_looked_at_
 
     monkeypatch.setattr(location, "_look_anew", look_anew)
     monkeypatch.setattr(location, "require_maintenance", in_maintenance)
-    backend = SimpleNamespace(cluster=make_cluster(running))
-    entry = SimpleNamespace(intent=SimpleNamespace(vm="web1", source="alpha"))
-    await location.locate_guest(backend, entry, entry.intent, (), lambda _: None, ends=False)
+    run = Run(SimpleNamespace(cluster=make_cluster(running)), None, lambda _: None, None, None)
+    await location.locate_guest(run, SimpleNamespace(vm="web1", source="alpha"), (), ends=False)
     assert not answers

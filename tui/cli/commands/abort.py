@@ -7,10 +7,17 @@ from functools import partial
 import click
 
 from backends.guest import identify_vm
+from backends.journal.intents import SupervisionIntent
 from backends.model.replace import replace
 from backends.operations.core.steps import require_vm
-from backends.operations.rescue.proposal import abort_or_recover, propose_rescue
-from backends.operations.rescue.recovery import SUPERVISION
+from backends.operations.move.clear import find_abandoned, propose_clear
+from backends.operations.rescue.proposal import (
+    Rescue,
+    abort_or_recover,
+    propose_rescue,
+    why_no_rescue,
+)
+from backends.operations.rescue.steps import RescueMode
 from tui.cli.completion import names_of
 from tui.cli.options import Command
 from tui.cli.runner.options import ChangeOptions, takes_change_options
@@ -36,8 +43,8 @@ def abort(session: Session, given: ChangeOptions, vm: str) -> int:
     """End the migration of VM. Its guest keeps running where it is, and is not restarted.
 
     Works no matter who started the migration. Also recovers a VM that is blocked after a failed
-    migration. Shows the steps and asks first. If the guest of another migrating VM might be
-    restarted, you confirm that separately.
+    migration, and takes back what an abandoned operation has left on it. Shows the steps and asks
+    first. If the guest of another migrating VM might be restarted, you confirm that separately.
     """
     return invoke(session, given, "abort", partial(_abort, vm))
 
@@ -46,10 +53,16 @@ async def _abort(typed: str, cli: Invocation) -> None:
     vm = await identify_vm(cli.backend, typed)
     spared = await cli.prepare(aborted=vm)
     try:
-        mode = abort_or_recover(require_vm(cli.backend.cluster, vm))
-        proposal = await propose_rescue(cli.context, vm, mode)
-        plan = proposal.plan
-        if migration := cli.backend.cluster.migration(vm):
+        known = require_vm(cli.backend.cluster, vm)
+        mode, migration = abort_or_recover(known), cli.backend.cluster.migration(vm)
+        is_over = migration is None and why_no_rescue(cli.context, known, mode) is not None
+        if is_over and find_abandoned(cli.backend.cluster, vm):
+            proposal = await propose_clear(cli.context, vm)
+            plan = Rescue(RescueMode.RECOVER, known.node, None, ())
+        else:
+            proposal = await propose_rescue(cli.context, vm, mode)
+            plan = proposal.plan
+        if migration is not None:
             progress = f"{vm} {plan.source} → {plan.target or '?'}: {progress_words(migration)}"
             proposal = replace(proposal, forecast=(progress,))
         document = {
@@ -64,7 +77,7 @@ async def _abort(typed: str, cli: Invocation) -> None:
             proposal, document, vm_subject(cli.backend, vm), left_behind=lambda _: message
         )
         for entry in spared:
-            if entry.intent.kind == SUPERVISION:
+            if isinstance(entry.intent, SupervisionIntent):
                 await finish_entry(cli.backend, entry, cli.printer)
             else:
                 entry.close("aborted")

@@ -7,8 +7,7 @@ from functools import partial
 import click
 
 from backends.guest import identify_vm
-from backends.operations.core.steps import require_vm
-from backends.operations.move.clear import propose_clear
+from backends.operations.move.clear import find_abandoned, propose_clear
 from tui.cli.completion import names_of
 from tui.cli.formats.cluster import constraint_document
 from tui.cli.formats.proposal import actions_document
@@ -29,7 +28,8 @@ from tui.cli.session import Session
 @click.argument("vm", shell_complete=names_of("vms"))
 @takes_change_options()
 def clear(session: Session, given: ChangeOptions, vm: str) -> int:
-    """Remove the constraints that moves have left on VM.
+    """Remove the constraints that moves have left on VM, and take back what an abandoned operation
+    has set for it: on-fail=block, tuning, maintenance mode.
 
     Shows the constraints and what Pacemaker would do without them, and asks first.
     """
@@ -37,12 +37,14 @@ def clear(session: Session, given: ChangeOptions, vm: str) -> int:
 
 
 async def _clear(typed: str, cli: Invocation) -> None:
-    name = await identify_vm(cli.backend, typed)
+    is_left = find_abandoned(cli.backend.cluster, typed)  # it may be no VM
+    name = typed if is_left else await identify_vm(cli.backend, typed)
     await cli.prepare()
-    vm, subject = require_vm(cli.backend.cluster, name), vm_subject(cli.backend, name)
-    if not vm.constraints:
+    vm, subject = cli.backend.cluster.vm(name), vm_subject(cli.backend, name)
+    constraints = vm.constraints if vm is not None else ()
+    if not constraints and not find_abandoned(cli.backend.cluster, name):
         cli.report_needless(subject, f"no move has left a constraint on {name}")
         return
     proposal = await propose_clear(cli.context, name)
-    document = {"vm": name, "constraints": list(map(constraint_document, vm.constraints))}
+    document = {"vm": name, "constraints": list(map(constraint_document, constraints))}
     await cli.offer(proposal, document | actions_document(proposal), subject)

@@ -80,19 +80,15 @@ def _left_behind(vm: str, node: str, last: Progress) -> str:
     stage = last.stage
     if stage is Stage.PREPARING:
         return f"detached before the move of {vm} was sent; `vmferry status` shows its state"
+    rest = f"`vmferry clear {vm}` takes back the constraint and the protection of the move"
     if stage in (Stage.CLEARING, Stage.DONE):
-        return (
-            f"detached: {vm} has arrived; `vmferry clear {vm}` removes the constraint of the move "
-            "if it is still there"
-        )
+        return f"detached: {vm} has arrived; {rest}, if they are still there"
     if stage is Stage.MOVING:
         return (
             f"detached while the move of {vm} was being sent: `vmferry status` shows whether it "
-            f"moves. When it has ended, `vmferry clear {vm}` removes the constraint of the move; "
-            "do not run it earlier"
+            f"moves. When it has ended, {rest}"
         )
     return (
-        f"detached: Pacemaker continues to move {vm} to {node}, and the constraint of the "
-        f"move remains. When {vm} has arrived, the board removes it as soon as it is opened, or "
-        f"`vmferry clear {vm}` does; do not run it earlier"
+        f"detached: Pacemaker continues to move {vm} to {node}, but nobody steers the copy. If it "
+        f"fails, a protected VM stays blocked. When it has ended, open the board, or {rest}"
     )

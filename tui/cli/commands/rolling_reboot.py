@@ -108,8 +108,7 @@ class _RebootOptions(Struct, frozen=True):
 @click.option(
     "--protect",
     is_flag=True,
-    help="Set on-fail=block until the rolling reboot ends: if a migration fails, its guest keeps "
-    "running.",
+    help="Set on-fail=block during each migration: if one fails, its guest keeps running.",
 )
 @click.option(
     "--allow-reboot", is_flag=True, help="The same as --restart for each VM that needs it."

@@ -9,6 +9,7 @@ import click
 
 from backends.analysis.health.assessment import judge_health
 from backends.analysis.health.causes import Errors
+from backends.analysis.health.leftovers import clear_command, describe_record
 from backends.analysis.health.problems import Assessment, HealthInputs
 from backends.analysis.health.sightings import sighting_text
 from backends.analysis.moves.mobility import Mobility, MobilityKind
@@ -112,6 +113,7 @@ def _show(cluster: Cluster, assessment: Assessment, errors: Errors) -> None:
     for title, lines in (
         ("Domains that Pacemaker does not manage", list(_unmanaged_domains(cluster))),
         ("Migrations", list(_migrations(cluster))),
+        ("Operations of vmferry", list(_operations(cluster))),
         ("Failures", list(_failures(cluster, errors))),
         ("Fencing", list(_fencing(cluster))),
     ):
@@ -213,6 +215,12 @@ def _migrations(cluster: Cluster) -> Iterator[str]:
     for migration in cluster.migrations:
         way = f"{migration.source} → {migration.target or UNKNOWN}"
         yield f"{migration.vm}  {way}  {progress_words(migration)}"
+
+
+def _operations(cluster: Cluster) -> Iterator[str]:
+    for record in cluster.records:
+        step = f"; `{clear_command(record)}` takes it back" if record.is_abandoned else ""
+        yield f"{describe_record(record)}{step}"
 
 
 def _failures(cluster: Cluster, errors: Errors) -> Iterator[str]:

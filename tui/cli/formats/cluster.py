@@ -26,6 +26,7 @@ from backends.model.cluster import (
 )
 from backends.model.migration import Estimate, MigrationResult
 from backends.model.plan import Action, Command, Plan, VerdictKind
+from backends.model.record import Life, Record
 
 if TYPE_CHECKING:
     from backends.analysis.health.events import Event
@@ -47,7 +48,23 @@ def status_document(cluster: Cluster, assessment: Assessment) -> Document:
         "migrations": [migration_document(migration) for migration in cluster.migrations],
         "failures": [_failure(failure) for failure in cluster.failures],
         "fencing": [_fencing(fencing) for fencing in cluster.fencing],
+        "records": [_record(record) for record in cluster.records],
         "problems": [problem_document(health, cause) for cause in health.urgent],
+    }
+
+
+def _record(record: Record) -> Document:
+    return {
+        "resource": record.resource,
+        "run": record.run,
+        "by": record.by,
+        "since": record.since,
+        "state": (Life.UNKNOWN if record.life is Life.NOT_ASKED else record.life).value,
+        "prefers": record.prefers,
+        "settings": [
+            {"name": s.name, "value": s.value, "before": s.before, "operation": s.operation}
+            for s in record.settings
+        ],
     }
 
 

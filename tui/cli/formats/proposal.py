@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from backends.model.commands import is_patch
 from backends.model.plan import VerdictKind
 from backends.operations.core.proposal import AnyProposal, Level
 from backends.operations.move.proposal import MoveProposal, plan_of
@@ -24,6 +25,7 @@ _TONES = {
 
 
 def show_proposal(proposal: AnyProposal, *, err: bool = False) -> None:
+    """Only as the result of a command, not on standard error, does it have the XML of writes."""
     if len(proposal.verdicts) != 1:
         say(proposal.title, Tone.STRONG, err=err)
     for verdict in proposal.verdicts:
@@ -33,11 +35,11 @@ def show_proposal(proposal: AnyProposal, *, err: bool = False) -> None:
         because = "because: " if verdict.kind is VerdictKind.REFUSED else ""
         for reason in verdict.reasons:
             say(f"  {because}{reason}", err=err)
-    for text, line_tone in _lines(proposal):
+    for text, line_tone in _lines(proposal, with_xml=not err):
         say(f"  {text}", line_tone, err=err)
 
 
-def _lines(proposal: AnyProposal) -> Iterator[tuple[str, Tone | None]]:
+def _lines(proposal: AnyProposal, *, with_xml: bool) -> Iterator[tuple[str, Tone | None]]:
     yield from ((f"NOT CHECKED: {text}", Tone.WARNING) for text in proposal.not_checked)
     yield from ((remark.text, _TONES[remark.level]) for remark in proposal.effects)
     if proposal.stopped:
@@ -48,7 +50,10 @@ def _lines(proposal: AnyProposal) -> Iterator[tuple[str, Tone | None]]:
     yield from ((f"{n}. {step}", Tone.QUIET) for n, step in enumerate(proposal.steps, start=1))
     yield from ((f"note: {text}", Tone.QUIET) for text in proposal.risks)
     for command in proposal.commands:
-        yield f"$ {command}{f' (on {command.node})' if command.node else ''}", Tone.QUIET
+        if is_patch(command):
+            yield f"in one write: {command.purpose}", Tone.QUIET
+        if with_xml or not is_patch(command):
+            yield f"$ {command}{f' (on {command.node})' if command.node else ''}", Tone.QUIET
 
 
 def proposal_document(proposal: AnyProposal) -> dict[str, object]:

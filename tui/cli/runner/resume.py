@@ -6,10 +6,10 @@ import asyncio
 from functools import partial
 
 from backends.backend import Backend
+from backends.journal.intents import MoveIntent, SupervisionIntent
 from backends.journal.store import Journal, JournalEntry
 from backends.model.errors import VmferryError
 from backends.operations.fixes.deferred import waiting
-from backends.operations.rescue.recovery import SUPERVISION
 from backends.operations.resume import describe, find_interrupted, resume
 from tui.cli.runner.consent import ask, can_ask
 from tui.cli.runner.progress import ProgressPrinter
@@ -46,10 +46,7 @@ async def finish_interrupted(
             )
         elif entry in found.unproven and not await _is_of_this_cluster(what):
             entry.release()
-        elif except_moves_of and (entry.intent.kind, entry.intent.vm) in (
-            ("move", except_moves_of),
-            (SUPERVISION, ""),
-        ):
+        elif except_moves_of and _is_aborted(entry, except_moves_of):
             printer.print_text(f"an earlier run was {what}")
             spared.append(entry)
         elif await _granted(what, printer, yes=yes):
@@ -60,6 +57,13 @@ async def finish_interrupted(
     for fix in waiting(journal, backend.cluster):
         printer.print_text(str(fix))
     return tuple(spared)
+
+
+def _is_aborted(entry: JournalEntry, vm: str) -> bool:
+    intent = entry.intent
+    return isinstance(intent, SupervisionIntent) or (
+        isinstance(intent, MoveIntent) and intent.vm == vm
+    )
 
 
 async def _is_of_this_cluster(what: str) -> bool:

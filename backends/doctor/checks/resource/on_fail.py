@@ -3,14 +3,20 @@ another operation harms the other guests of its node.
 
 A migration consists of two operations, each with an `on-fail`: migrate_to copies the guest,
 migrate_from waits for it on the target. Pacemaker's reactions were observed with crm_simulate
-2.1.5. A blocked failure expires after `failure-timeout`, unless `on-fail` is an attribute of the
-operation itself (`block_failure` in its `failcounts.c`).
+2.1.5. A blocked failure expires after `failure-timeout`, counted from the start of the operation:
+a failed migration has no fail count, which alone would keep it (`check_operation_expiry`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 
+from backends.analysis.health.leftovers import (
+    clear_command,
+    describe_cost,
+    describe_record,
+    list_leftovers,
+)
 from backends.doctor.check import Check
 from backends.doctor.checks.resource.fixes import set_operation
 from backends.doctor.context import CheckContext
@@ -60,8 +66,30 @@ _HARMS_OTHERS = {
 def judge(context: CheckContext) -> Iterator[Finding]:
     for vm, resource in context.vms:
         yield from _judge_others(vm.id, resource, fencing=context.configuration.fences)
-        if resource.allow_migrate is not False:
+        if vm.settings.blocks_for_now:
+            seen = "on-fail is block for the time of one operation only"
+            yield Finding(
+                Topic.RESOURCE,
+                _CHECK,
+                State.WARNING,
+                seen,
+                _REBOOTS[1],
+                vm=vm.id,
+                effect=Effect.NONE,
+            )
+        elif resource.allow_migrate is not False:
             yield _judge_vm(vm.id, resource, fencing=context.configuration.fences)
+    for record in list_leftovers(context.cluster):
+        yield Finding(
+            Topic.RESOURCE,
+            "abandoned operation",
+            State.WARNING,
+            describe_record(record),
+            describe_cost(record),
+            vm=record.resource if context.cluster.vm(record.resource) else None,
+            fixes=(Fix((clear_command(record),)),),
+            effect=Effect.NONE,
+        )
 
 
 def _judge_others(vm: str, resource: Resource, *, fencing: bool | None) -> Iterator[Finding]:
@@ -119,22 +147,18 @@ def _block(resource: Resource, names: Iterable[str]) -> tuple[Fix, ...]:
 def _judge_duration(vm: str, resource: Resource, seen: str) -> Finding:
     """Whether failures of both operations stay blocked until somebody has looked at them."""
     expires_s = parse_interval(resource.meta.get("failure-timeout"))
-    forgotten = [
-        name
-        for name in _CONSEQUENCES
-        if resource.written_operations.get(name, ConfiguredOperation()).attributes.get("on-fail")
-        != _BLOCK
-    ]
-    if not expires_s or not forgotten:
+    if not expires_s:
         return Finding(Topic.RESOURCE, _CHECK, State.OK, seen, vm=vm)
     return Finding(
         Topic.RESOURCE,
         _CHECK,
         State.WARNING,
-        f"{seen}, but not as an attribute of the operation; failure-timeout is {expires_s:.0f} s",
-        "after that time Pacemaker forgets the failure and migrates the guest again, over and over",
+        f"{seen}, but failure-timeout is {expires_s:.0f} s",
+        "that long after a failed migration began, Pacemaker migrates or restarts the guest; "
+        "vmferry switches it off for its own moves",
         vm=vm,
-        fixes=_block(resource, forgotten),
+        fixes=Fix.of(commands.set_meta(resource.id, "failure-timeout", "0")),
+        effect=Effect.NONE,
     )
 
 

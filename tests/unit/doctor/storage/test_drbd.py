@@ -29,7 +29,10 @@ from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay, Outcome
 from support.storage.cases import Outputs, answer, bad, context, disk, places
 from support.storage.replicas import BELOW, DISK, on_drbd, split
-from support.workflow_helpers import evacuate, migrate, written
+from support.workflow_helpers import confirm_and_run, written
+from support.operations.acts import confirm, planned_move, sparing
+from backends.operations.core.proposal import Context
+from backends.operations.evacuation.proposal import propose_evacuation
 
 
 def test_the_json_of_9_is_understood() -> None:
@@ -310,9 +313,11 @@ def test_a_peer_of_9_may_have_a_full_host_name() -> None:
 async def test_a_move_is_refused_if_the_link_broke_after_the_examination(vm, tmp_path) -> None:
     async with SimulatedBackend(speed=500, scenario="calm") as backend:
         plan = await backend.plan([vm], "bravo")
+        on_drbd(backend, vm, answer("proc-drbd-8.4"))
+        proposal = await planned_move(backend, vm, "bravo", Journal(tmp_path))
         on_drbd(backend, vm, split("alpha"))
         with pytest.raises(Refused, match="lose data"):
-            await migrate(backend, plan, Journal(tmp_path), lambda _: None)
+            await confirm_and_run(proposal)
         assert written(backend) == []
         old = await examine(backend)
         assert adjust_verdict(backend.cluster, plan.verdict, old).kind is VerdictKind.REFUSED
@@ -334,12 +339,12 @@ async def test_only_an_answer_of_drbd_lifts_the_refusal() -> None:
 @pytest.mark.parametrize("way", list(EvacuationWay))
 async def test_no_evacuation_restarts_a_guest_on_a_stale_replica(way, examined, tmp_path) -> None:
     async with SimulatedBackend(speed=500, scenario="calm") as backend:
+        on_drbd(backend, "mail", split("alpha") if examined else answer("proc-drbd-8.4"))
+        proposal = await propose_evacuation(Context(backend, Journal(tmp_path)), "alpha", way)
         on_drbd(backend, "mail", split("alpha"))
-        plan = await plan_evacuation(backend, "alpha", await examine(backend) if examined else None)
-        assert ("mail" in plan.having(way, Outcome.STAY)) is examined
         said = []
         try:
-            await evacuate(backend, plan, way, Journal(tmp_path), said.append, allow_reboot=True)
+            await confirm(proposal, said.append)
         except (Refused, WorkflowFailed) as error:
             said.append(error)
         assert "lose data" in str(said[-1])

@@ -1,0 +1,56 @@
+"""What operations have left in the cluster, as problems. Pure."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator
+
+from backends.analysis.health.problems import Grade, Problem, ProblemKind, Step
+from backends.model.cluster import Cluster
+from backends.model.record import Life, Record, describe_settings
+
+_LIVES = {
+    Life.RUNNING: "is running",
+    Life.ABANDONED: "was abandoned",
+    Life.UNKNOWN: "may have been abandoned",
+    Life.NOT_ASKED: "may still be running",
+}
+
+
+def describe_record(record: Record) -> str:
+    """Such as `web1 has on-fail=block: the operation of root@jump1 at … was abandoned`."""
+    whose = f"the operation of {record.by} at {record.since}"
+    return f"{record.resource} has {describe_settings(record)}: {whose} {_LIVES[record.life]}"
+
+
+def describe_cost(record: Record) -> str:
+    """What follows if nobody takes it back."""
+    if record.maintenance is not None:
+        return f"Pacemaker neither monitors nor restarts {record.resource}"
+    if any(each.name == "on-fail" for each in record.settings):
+        return f"after a failed migration, Pacemaker does not restart {record.resource}"
+    return "it was meant for that operation alone"
+
+
+def clear_command(record: Record) -> str:
+    return shlex.join(("vmferry", "clear", record.cause))
+
+
+def list_leftovers(cluster: Cluster) -> list[Record]:
+    """The records whose operation is not known to run."""
+    return [each for each in cluster.records if each.life in (Life.ABANDONED, Life.UNKNOWN)]
+
+
+def judge_leftovers(cluster: Cluster) -> Iterator[Problem]:
+    for record in list_leftovers(cluster):
+        vm = cluster.vm(record.resource) or cluster.vm(record.cause)
+        when = " when its migration has ended" if cluster.migration(record.cause) else ""
+        yield Problem(
+            Grade.WARNING,
+            ProblemKind.ABANDONED,
+            describe_record(record),
+            vm.id if vm else None,
+            fault=f"operation {record.run}",
+            meaning=describe_cost(record),
+            steps=(Step(f"take it back{when}", clear_command(record), "c"),),
+        )

@@ -1,0 +1,103 @@
+"""Signs of life of running operations: private node attributes, which never reach the CIB.
+
+The value is the time by the clock of the node that took it, or 0 once the operation has ended.
+Nothing waits for such a sign, so a vmferry that has died blocks nobody.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Awaitable, Callable, Collection, Mapping
+from contextlib import suppress
+
+from backends.clusters.ssh import Host
+from backends.model.cluster import Cluster
+from backends.model.errors import VmferryError
+from backends.model.record import ABANDONED_AFTER_S, SIGN_EVERY_S, Life, sign_name
+from backends.model.replace import replace
+
+_GIVE = 'exec attrd_updater --private --name "$1" --update "${2:-$(date +%s)}"'
+_ASK = r"""
+command -v attrd_updater >/dev/null || PATH=$PATH:/usr/sbin
+command -v attrd_updater >/dev/null || exit
+date +%s
+for name; do attrd_updater --query --all --name "$name" 2>/dev/null; done
+exit 0
+"""
+_SIGN = re.compile(r'^name="([^"]*)" host="([^"]*)" value="(\d{1,20})"', re.MULTILINE)
+
+
+class Signs:
+    """Gives this vmferry's signs, and follows those of the operations that have records.
+    `queried`: the node that is asked for Pacemaker. `host_of`: any node by its name."""
+
+    def __init__(
+        self,
+        queried: Callable[[], Awaitable[Host]],
+        host_of: Callable[[str], Host],
+        on_change: Callable[[], None],
+    ) -> None:
+        self._queried = queried
+        self._host_of = host_of
+        self._on_change = on_change
+        self._own: dict[str, Life] = {}
+        self._others: Mapping[str, Life] = {}
+        self._wanted: Collection[str] = ()
+        self._is_due = asyncio.Event()
+
+    async def give(self, run: str, *, is_running: bool) -> None:
+        self._own[run] = Life.RUNNING
+        if not is_running:
+            del self._own[run]
+            self._others = {**self._others, run: Life.ABANDONED}
+            self._on_change()
+        argv = ("sh", "-c", _GIVE, "vmferry", sign_name(run), "" if is_running else "0")
+        await (await self._queried()).run(argv)
+
+    def add_to(self, cluster: Cluster) -> Cluster:
+        """The cluster with the life of each record."""
+        self._wanted = sorted({each.run for each in cluster.records} - self._own.keys())
+        if not cluster.records:
+            return cluster
+        if self._wanted and not self._others.keys() >= {*self._wanted}:
+            self._is_due.set()
+        lives = {**self._others, **self._own}
+        records = (replace(r, life=lives.get(r.run, Life.NOT_ASKED)) for r in cluster.records)
+        return replace(cluster, records=tuple(records))
+
+    async def follow(self) -> None:
+        """Until it is cancelled."""
+        while True:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(SIGN_EVERY_S):
+                    await self._is_due.wait()
+            if runs := self._wanted:
+                try:
+                    self._others = await self._ask(await self._queried(), runs)
+                except VmferryError:
+                    self._others = dict.fromkeys(runs, Life.UNKNOWN)
+                self._is_due.clear()
+                self._on_change()
+            else:
+                self._is_due.clear()
+
+    async def _ask(
+        self, host: Host, runs: Collection[str], *, again: bool = True
+    ) -> dict[str, Life]:
+        answer = await host.run(("sh", "-c", _ASK, "vmferry", *map(sign_name, runs)))
+        now, _, text = answer.stdout.decode(errors="replace").partition("\n")
+        if answer.exit_status != 0 or not now.isdecimal():
+            return dict.fromkeys(runs, Life.UNKNOWN)
+        lives = dict.fromkeys(runs, Life.ABANDONED)
+        for run in runs:
+            signs = [
+                (int(at), by) for name, by, at in _SIGN.findall(text) if name == sign_name(run)
+            ]
+            at, by = max(signs, default=(0, ""))
+            if abs(int(now) - at) <= ABANDONED_AFTER_S:
+                lives[run] = Life.RUNNING
+            elif at and again and self._host_of(by) is not host:  # its clock may differ
+                with suppress(VmferryError):
+                    lives |= await self._ask(self._host_of(by), [run], again=False)
+        return lives

@@ -1,0 +1,206 @@
+"""The first record of a journal entry, for each kind of operation. Pure.
+
+Each has enough to finish the operation without the process that began it. Fields keep their names
+on disk, because files of every earlier version are read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from msgspec import Struct, field
+
+from backends.journal.fingerprint import Fingerprint, Recorded
+from backends.model.change import ChangeKind, Step
+from backends.model.cluster import Constraint
+from backends.model.plan import Command
+from backends.model.reboot import RollingReboot
+
+Calls = tuple[tuple[str, str, int, float | None], ...]
+"""A VM's operation history: node, task, call id, and time in epoch seconds."""
+
+
+class Evacuee(Struct, frozen=True):
+    """One of several VMs that an operation moves."""
+
+    vm: str
+    target: str | None
+    """Where it was to go; `None` if it was not to be moved."""
+    reboot: bool
+    """Whether the operator confirmed that its guest is stopped."""
+    calls: Calls = ()
+    removed: tuple[Constraint, ...] = ()
+    """Its earlier bans and preferences, which are removed with the constraint of its move."""
+
+
+class Intent(Struct, frozen=True, kw_only=True):
+    """What all kinds have. `Run.begin` fills in cluster, time and run."""
+
+    kind: str
+    cluster: str | None = None
+    at: float = 0.0
+    run: str | None = None
+    """The operation that it is part of, as its records in the CIB name it."""
+    fingerprint: Fingerprint | None = None
+    """Of the cluster when it began; `None` in format 1."""
+    confirmed: tuple[str, ...] = ()
+    """The VMs whose guests may be stopped, as the operator confirmed."""
+
+    @property
+    def resource(self) -> str:
+        """The one VM or other resource that it is about; empty if there is none."""
+        return ""
+
+    @property
+    def parts(self) -> tuple[Evacuee, ...]:
+        """All VMs that it is about, as they were when it began."""
+        return ()
+
+    @property
+    def consented(self) -> tuple[str, ...]:
+        """All guests whose stop the operator has confirmed."""
+        return (*self.confirmed, *(each.vm for each in self.parts if each.reboot))
+
+    @property
+    def recorded(self) -> tuple[Recorded, ...]:
+        return tuple((each.vm, *call) for each in self.parts for call in each.calls)
+
+
+class VMIntent(Intent, frozen=True, kw_only=True):
+    vm: str
+    calls: Calls = ()
+    """Its operation history when the operation began."""
+    reboot: bool = False
+    """Whether the operator confirmed the stop of a guest: its own, unless `confirmed` names any."""
+    maintenance: str | None = None
+    """Its own maintenance attribute when the operation began."""
+
+    @property
+    def resource(self) -> str:
+        return self.vm
+
+    @property
+    def destination(self) -> str | None:
+        """The node to which it moves, if it does."""
+        return None
+
+    @property
+    def parts(self) -> tuple[Evacuee, ...]:
+        own = Evacuee(self.vm, self.destination, self.reboot and not self.confirmed, self.calls)
+        return (own,) if self.vm else ()
+
+
+class MoveIntent(VMIntent, frozen=True, kw_only=True):
+    kind: str = "move"
+    source: str | None
+    """`None` if the VM was stopped."""
+    target: str
+    keep: bool = False
+    """Whether it leaves its constraint. An evacuation that it is part of removes it."""
+    removed: tuple[Constraint, ...] = ()
+    """The earlier bans and preferences of its VM, which are removed with its own."""
+    queued_at: float | None = None
+    """The same for all moves that were confirmed together."""
+    undoes: float | None = None
+    """Of the action that it takes back: the `queued_at`, or the `at`."""
+
+    @property
+    def destination(self) -> str:
+        return self.target
+
+
+class ClearIntent(VMIntent, frozen=True, kw_only=True):
+    kind: str = "clear"
+
+
+class RescueIntent(VMIntent, frozen=True, kw_only=True):
+    """`kind` is a `RescueMode`. Source and target are those of the migration, if one is known."""
+
+    source: str | None
+    target: str | None
+    keep: bool = False
+    """Whether the constraints of the VM stay."""
+
+    @property
+    def destination(self) -> str | None:
+        return self.target
+
+
+class ChangeIntent(VMIntent, frozen=True, kw_only=True):
+    """`kind` is a `ChangeKind`. Without a VM it is about a node, or the cluster."""
+
+    node: str | None = field(default=None, name="source")
+    steps: tuple[Step, ...] = ()
+    undo: tuple[Step, ...] = ()
+    undoes: float | None = None
+    """As for a move."""
+    undo_until: float | None = None
+    """When the constraint that `undo` sets again expires."""
+
+
+class FixIntent(VMIntent, frozen=True, kw_only=True):
+    kind: str = "cure"
+    when: str = field(name="way")
+    """A `When`."""
+    commands: tuple[Command, ...]
+
+
+class NodeIntent(Intent, frozen=True, kw_only=True):
+    node: str = field(name="source")
+
+
+class EvacuationIntent(NodeIntent, frozen=True, kw_only=True):
+    kind: str = "evacuate"
+    way: str
+    """An `EvacuationWay`."""
+    evacuees: tuple[Evacuee, ...] = ()
+
+    @property
+    def parts(self) -> tuple[Evacuee, ...]:
+        return self.evacuees
+
+
+class UnstandbyIntent(NodeIntent, frozen=True, kw_only=True):
+    kind: str = "bring back"
+
+
+class FenceTestIntent(NodeIntent, frozen=True, kw_only=True):
+    kind: str = "fence test"
+
+
+class RebootIntent(Intent, frozen=True, kw_only=True):
+    kind: str = "rolling reboot"
+    reboot: RollingReboot = field(name="rolling_reboot")
+
+
+class SupervisionIntent(Intent, frozen=True, kw_only=True):
+    kind: str = "supervise"
+    protected: tuple[Evacuee, ...] = field(default=(), name="evacuees")
+    """The VMs that are recovered if their migration fails."""
+    pauses_ms: Mapping[str, int] = field(default_factory=dict)
+    """For each VM whose copy is steered, the longest pause that it is allowed."""
+
+    @property
+    def parts(self) -> tuple[Evacuee, ...]:
+        return self.protected
+
+
+class UnknownIntent(Intent, frozen=True, kw_only=True):
+    """Of a later version."""
+
+    vm: str = ""
+    source: str | None = None
+
+
+KINDS: Mapping[str, type[Intent]] = {
+    "move": MoveIntent,
+    "clear": ClearIntent,
+    "cure": FixIntent,
+    "evacuate": EvacuationIntent,
+    "bring back": UnstandbyIntent,
+    "fence test": FenceTestIntent,
+    "rolling reboot": RebootIntent,
+    "supervise": SupervisionIntent,
+    **dict.fromkeys(("abort", "guard", "recover", "cut"), RescueIntent),
+    **dict.fromkeys(ChangeKind, ChangeIntent),
+}

@@ -1,0 +1,93 @@
+"""What an operation has set on a resource for a while, as the cluster itself records it.
+
+The record is written and removed together with what it describes. So any vmferry can show it and
+take it back, without the journal of the operator who wrote it.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from msgspec import Struct
+
+MAINTENANCE = "maintenance"
+SIGN_EVERY_S = 5.0
+"""How often a running operation gives a sign of life."""
+ABANDONED_AFTER_S = 20.0
+"""An operation without a sign of life for this long counts as abandoned."""
+
+
+class Life(StrEnum):
+    """Whether the operation that wrote a record is still running."""
+
+    NOT_ASKED = "not asked"
+    RUNNING = "running"
+    ABANDONED = "abandoned"
+    UNKNOWN = "unknown"
+
+
+class Setting(Struct, frozen=True):
+    """A meta attribute of the resource, or an option of one of its operations."""
+
+    name: str
+    value: str
+    before: str | None = None
+    """`None` if it was not set."""
+    operation: str | None = None
+    """The id of the operation; `None` for a meta attribute."""
+    cause: str | None = None
+    """Of a meta attribute: the resource for whose sake it is set."""
+
+
+class Record(Struct, frozen=True):
+    resource: str
+    run: str
+    """Identifies the operation."""
+    by: str
+    """Such as `root@jump1`."""
+    since: str
+    """In ISO 8601, by the operator's clock."""
+    settings: tuple[Setting, ...] = ()
+    prefers: str | None = None
+    """The node that the constraint of its move names."""
+    life: Life = Life.NOT_ASKED
+
+    @property
+    def key(self) -> tuple[str, str]:
+        return self.resource, self.run
+
+    @property
+    def is_abandoned(self) -> bool:
+        return self.life is Life.ABANDONED
+
+    @property
+    def maintenance(self) -> Setting | None:
+        return next((each for each in self.settings if each.name == MAINTENANCE), None)
+
+    @property
+    def cause(self) -> str:
+        """The resource for whose sake this one is in maintenance mode; otherwise itself."""
+        return (self.maintenance and self.maintenance.cause) or self.resource
+
+
+def sign_name(run: str) -> str:
+    """The private node attribute in which an operation gives its signs of life."""
+    return f"vmferry-{run}"
+
+
+CREATED = "operation"
+"""The name of a setting that stands for a whole operation, which the resource did not have. Its
+value has the other options of that."""
+PARAMETERS = "parameters"
+"""The name of a setting that stands for a set of parameters. Its value is the id of that."""
+
+
+def describe_settings(record: Record) -> str:
+    """Such as `on-fail=block, timeout=240s, the constraint for bravo`."""
+    words = (
+        "tuning" if each.name == PARAMETERS else f"{each.name}={each.value}"
+        for each in record.settings
+        if each.name != CREATED
+    )
+    constraint = [f"the constraint for {record.prefers}"] if record.prefers else []
+    return ", ".join(dict.fromkeys((*words, *constraint))) or "its record"

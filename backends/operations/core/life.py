@@ -1,0 +1,57 @@
+"""Tells colleagues that an operation is still running, from its first record to its end."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import secrets
+from contextlib import suppress
+from typing import Self
+
+from backends.aio.race import cancel
+from backends.backend import Backend
+from backends.model.errors import VmferryError
+from backends.model.record import SIGN_EVERY_S
+from backends.operations.core.marks import new_owner
+
+_FAREWELL_S = 2.0
+
+
+class SignOfLife:
+    """`run`: the id of an earlier operation that goes on. A sign that cannot be given stops
+    nothing: colleagues may then take its records for abandoned."""
+
+    def __init__(self, backend: Backend, run: str | None = None) -> None:
+        self.run = run or secrets.token_hex(4)
+        self.owner = new_owner(self.run)
+        self._backend = backend
+        self._repeating: asyncio.Task[None] | None = None
+
+    async def __aenter__(self) -> Self:
+        if any(record.run == self.run for record in self._backend.cluster.records):
+            await self.show()
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        if self._repeating is not None:
+            await cancel(self._repeating)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(_FAREWELL_S):
+                    await self._give(is_running=False)
+
+    async def show(self) -> None:
+        """Give a sign now, and from now on."""
+        if self._repeating is None:
+            self._repeating = asyncio.create_task(self._repeat())
+            await self._give(is_running=True)
+
+    async def _repeat(self) -> None:
+        while True:
+            await asyncio.sleep(SIGN_EVERY_S)
+            await self._give(is_running=True)
+
+    async def _give(self, *, is_running: bool) -> None:
+        try:
+            await self._backend.show_life(self.run, is_running=is_running)
+        except VmferryError as error:
+            logging.warning("no sign of life for %s: %s", self.run, error)

@@ -1,0 +1,439 @@
+"""The one way by which operations change a cluster, and wait for it."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import (
+    AsyncIterator,
+    Awaitable,
+    Callable,
+    Collection,
+    Iterable,
+    Iterator,
+    Sequence,
+)
+from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
+from functools import partial
+from typing import Any
+
+from msgspec import Struct
+
+from backends.aio.threads import run_in_thread
+from backends.analysis.moves.batches import earlier_stays
+from backends.analysis.op_history import was_only_probed
+from backends.analysis.states import standing_text
+from backends.analysis.stops import stopped_guests
+from backends.backend import Backend, ticking
+from backends.journal.store import Intent, Journal, JournalEntry
+from backends.model import commands as build
+from backends.model.cluster import VM, Cluster, VMState
+from backends.model.errors import (
+    NotPermitted,
+    Outdated,
+    Refused,
+    TimedOut,
+    Unreachable,
+    VmferryError,
+    WorkflowFailed,
+)
+from backends.model.plan import Action, ActionKind, Command
+from backends.model.record import Record
+from backends.model.replace import replace
+from backends.operations.core.facts import require_live
+from backends.operations.core.life import SignOfLife
+from backends.operations.core.safeguards import Safeguards, choose_safeguards, list_releases
+from backends.operations.core.simulation import predict_side_effects
+from backends.operations.core.steps import (
+    WAITING,
+    Progress,
+    ProgressCallback,
+    Stage,
+    has_no_migration,
+    is_busy,
+    require_vm,
+    sending,
+)
+from backends.pacemaker.cib.editor import Editor
+from backends.writer import Writer
+
+SHOWN_WITHIN_S = 15.0
+PROBED_WITHIN_S = 30.0
+_ATTEMPTS = 40
+"""Agents and cleanups change the configuration too, so a write often comes too late."""
+
+Commands = Command | Callable[[Cluster], Iterable[Command]]
+"""A function is asked again whenever the cluster has changed. Of several commands, all but the
+last have to be edits."""
+Check = Callable[[], Awaitable[None]]
+"""Raises if the write may not be made in the present state."""
+TakenBack = Callable[[Cluster], Iterable[Record]]
+_NO_SAFEGUARDS = Safeguards()
+
+
+class Run(Struct, frozen=True):
+    """One confirmed operation. Its parts get copies, with their own journal entries and consent."""
+
+    backend: Backend
+    journal: Journal
+    report: ProgressCallback
+    life: SignOfLife
+    turn: asyncio.Lock
+    """Lets its parts make their changes one by one, so that they do not outdate each other."""
+    safeguards: Safeguards = _NO_SAFEGUARDS
+    adopted: frozenset[tuple[str, str]] = frozenset()
+    """The keys of the abandoned records that it takes back."""
+    unchecked: Collection[str] = ()
+    """The VMs that may move without an answer about their data."""
+    stoppable: Collection[str] = ()
+    """The guests that may stop."""
+    doomed: Collection[str] = ()
+    """Further VMs whose migration is tried even if it is expected to fail."""
+    crowded: Collection[str] = ()
+    """The VMs whose plan says that the target has too little memory."""
+    entries: tuple[JournalEntry, ...] = ()
+    subject: str = ""
+    """The VM that its reports are about, if not that of its entry."""
+
+    @property
+    def cluster(self) -> Cluster:
+        return self.backend.cluster
+
+    @property
+    def entry(self) -> JournalEntry:
+        return self.entries[0]
+
+    @property
+    def records(self) -> list[Record]:
+        """Those that it has to take back."""
+        return [
+            each
+            for each in self.cluster.records
+            if each.run == self.life.run or (each.is_abandoned and each.key in self.adopted)
+        ]
+
+    def allowing(self, stoppable: Collection[str]) -> Run:
+        return replace(self, stoppable=stoppable)
+
+    def about(self, vm: str) -> Run:
+        return replace(self, subject=vm)
+
+    @contextmanager
+    def begin(self, intent: Intent) -> Iterator[Run]:
+        """A part with a new journal entry. Raises `BadConfiguration` if that cannot be written."""
+        intent = replace(intent, cluster=self.cluster.name, at=time.time(), run=self.life.run)
+        entry = self.journal.create_entry(intent, self.cluster)
+        try:
+            yield replace(self, entries=(entry,), subject="")
+        finally:
+            entry.release()
+
+    def say(self, stage: Stage, text: str, **more: Any) -> None:
+        self.report(Progress(self._subject, stage, text, **more))
+
+    async def require_permission(self, commands: Sequence[Command]) -> None:
+        """Raises `NotPermitted` with what is missing. Reports it if that cannot be found out."""
+        if (unknown := await self.backend.require_permission(commands)) is not None:
+            self.say(Stage.PREPARING, unknown)
+
+    # Changing
+
+    async def change(
+        self,
+        commands: Commands,
+        stage: Stage,
+        *,
+        check: Check | None = None,
+        taken_back: TakenBack = lambda _: (),
+    ) -> tuple[Action, ...]:
+        """Wait until nothing migrates, simulate, check guests and data, journal, and send. The
+        migrations that follow get their safeguards. If somebody was faster, all is done again.
+
+        `taken_back`: the records that end in the same write, unless their VM migrates again.
+        Returns what Pacemaker will do. Raises `Refused` if that harms a guest without consent, and
+        what `Writer.send` raises.
+        """
+        async with self.turn:
+            return await self._change(commands, stage, check, taken_back)
+
+    async def _change(
+        self, commands: Commands, stage: Stage, check: Check | None, taken_back: TakenBack
+    ) -> tuple[Action, ...]:
+        for _ in range(_ATTEMPTS):
+            await self.wait_for_migrations(stage)
+            editor, wanted = await self._open_editor(), _list(commands, self.cluster)
+            if check is not None:
+                await check()
+            actions = await self._simulate(wanted)
+            migrating = {each.resource for each in actions if each.kind is ActionKind.MIGRATE}
+            spent = [each for each in taken_back(self.cluster) if each.cause not in migrating]
+            if releases := list_releases(spent):
+                with suppress(Refused):  # then the holds stay, with their records
+                    actions = await self._simulate([*releases, *wanted])
+                    wanted = [*releases, *wanted]
+            if stays := [*earlier_stays(self.cluster, actions)]:
+                for vm, node in stays:
+                    await self._clear_history(vm, node)
+                continue
+            guards = await choose_safeguards(self.backend, self.safeguards, wanted, actions)
+            if wanted:
+                await self.backend.refresh()  # a migration begins without a new epoch
+            if not has_no_migration(self.cluster) or self._epoch != editor.epoch:
+                continue
+            with suppress(Outdated):
+                await self._write(editor, wanted, guards, spent, stage)
+                return actions
+        raise _restless()
+
+    async def during_copy(
+        self, commands: Commands, stage: Stage, *, check: Check | None = None
+    ) -> None:
+        """Journal and send at once. Only for what cannot wait: the steps of a rescue, which
+        simulates them itself, and the end of a hold. Raises what `Writer.send` raises."""
+        for _ in range(_ATTEMPTS):
+            editor, wanted = await self._open_editor(), _list(commands, self.cluster)
+            if check is not None:
+                await check()
+            with suppress(Outdated):
+                return await self._write(editor, wanted, (), (), stage)
+            await self.backend.refresh()
+        raise _restless()
+
+    async def on_node(self, command: Command, stage: Stage) -> None:
+        """Journal and send a command for one node, which changes no configuration: to libvirt, for
+        instance. Raises what `Writer.send` raises."""
+        if command.node is None:
+            raise ValueError(f"`{command}` is for Pacemaker")
+        await self._send(command, stage)
+
+    async def _open_editor(self) -> Editor:
+        cib = await self.backend.configuration()
+        return await run_in_thread(Editor, cib, self.life.owner)
+
+    @property
+    def _epoch(self) -> int | None:
+        return None if self.cluster.version is None else self.cluster.version.epoch
+
+    async def _simulate(self, commands: Sequence[Command]) -> tuple[Action, ...]:
+        if not commands:
+            return ()
+        actions = await predict_side_effects(self.backend, commands, at_once=True)
+        stopped = stopped_guests(self.cluster, actions)
+        if names := ", ".join(vm for vm in stopped if vm not in self.stoppable):
+            raise Refused(f"Pacemaker would immediately stop {names}, which you did not confirm")
+        await self.require_live(actions)
+        return actions
+
+    async def require_live(self, actions: Sequence[Action]) -> None:
+        """Raises `Refused` if a move among these would lose data, or fail without consent."""
+        targets = {
+            action.resource: action.target
+            for action in actions
+            if action.target and action.source not in (None, action.target)
+        }
+        await require_live(
+            self.backend,
+            targets,
+            self.report,
+            {*self.stoppable, *self.doomed},
+            does_not_fit=self.crowded,
+            unchecked=self.unchecked,
+        )
+
+    async def _clear_history(self, vm: str, node: str) -> None:
+        """See `commands.clear_node_history`."""
+        command = build.clear_node_history(vm, node)
+
+        while True:
+            await self.wait_for_migrations()
+            if predicted := await predict_side_effects(self.backend, [command]):
+                effects = " and ".join(map(str, predicted))
+                raise Refused(f"clearing the old history of {vm} on {node} would also {effects}")
+            if has_no_migration(self.cluster):
+                break
+        await self.about(vm)._send(command, Stage.PREPARING)
+        what = f"Pacemaker to clear the history of {vm} on {node}"
+        is_cleared = partial(_is_forgotten, self.backend, node)
+        await self.until_vm(vm, is_cleared, what, within_s=PROBED_WITHIN_S, idle=True)
+
+    async def _write(
+        self,
+        editor: Editor,
+        wanted: Sequence[Command],
+        guards: Sequence[Command],
+        taken_back: Iterable[Record],
+        stage: Stage,
+    ) -> None:
+        """All edits in one conditional write, then a command that is none. Raises `Outdated`."""
+        edits = [each for each in wanted if each.edit is not None]
+        rest = [each for each in wanted if each.edit is None]
+        all_edits = (*edits, *guards)
+        write = partial(
+            Editor.write,
+            edits=all_edits,
+            taken_back=[*taken_back],
+            unrecorded=self.safeguards.denied,
+        )
+        patch = await run_in_thread(write, editor)
+        if patch is not None:
+            if any(each.edit and not each.edit.lasts for each in all_edits):
+                await self.life.show()
+            try:
+                own_stage = Stage.PREPARING if rest and not edits else stage
+                await self._patch(patch, editor.epoch, edits, own_stage)
+            except (Unreachable, TimedOut) as error:
+                # Only the answer may have been lost. A patch cannot take effect twice.
+                await self.backend.wait_for_answer()
+                await self.backend.refresh()
+                if self.cluster.stale_pacemaker() is not None:
+                    raise
+                if await run_in_thread(write, await self._open_editor()) is not None:
+                    raise Outdated(error.what) from error
+            except NotPermitted as error:
+                if (guards and not self.safeguards.may_be_denied) or not wanted:
+                    raise
+                if guards:
+                    self.say(Stage.PREPARING, f"the migration is not protected: {error.what}")
+                rest = [*wanted]  # Pacemaker's tools may be allowed, and they write no record
+        for command in rest:
+            await self._send(command, stage)
+
+    async def _patch(
+        self, patch: Command, epoch: int, edits: Sequence[Command], stage: Stage
+    ) -> None:
+        """Returns when the cluster state shows it."""
+        await self._send(patch, stage, edits)
+        with suppress(VmferryError):
+            await self.backend.refresh()
+        # A node that lags behind the patch's epoch reports success, and changes nothing.
+        if not await self.until(lambda _: self._epoch != epoch, within_s=SHOWN_WITHIN_S):
+            raise Outdated(f"{patch.name} has had no effect")
+
+    async def _send(self, command: Command, stage: Stage, edits: Sequence[Command] = ()) -> None:
+        writer = self.backend.writer
+        if not isinstance(writer, Writer):
+            raise _read_only()
+        self.report(sending(self._subject, stage, command))
+        for entry in self.entries:
+            parts = tuple(map(str, edits))
+            entry.note(stage, command.purpose, command=str(command), node=command.node, edits=parts)
+        await writer.send(command)
+
+    @property
+    def _subject(self) -> str:
+        return self.subject or (self.entry.intent.resource if self.entries else "")
+
+    # Waiting
+
+    async def wait_for_migrations(self, stage: Stage = Stage.PREPARING) -> None:
+        """Until a fresh state shows none, since a change of the configuration would endanger it.
+        Raises `Unreachable` if Pacemaker does not answer."""
+        while True:
+            if self.cluster.migrations:
+                self.say(stage, WAITING)
+                await self.until(has_no_migration)
+            if silence := (await self.backend.wait_for_answer()).stale_pacemaker():
+                raise Unreachable(f"Pacemaker does not answer on any node: {silence.reason}")
+            await self.backend.refresh()
+            if self._expects_migration(self.cluster):
+                await self.until(
+                    lambda now: not self._expects_migration(now), within_s=SHOWN_WITHIN_S, idle=True
+                )
+            if has_no_migration(self.cluster):
+                return
+
+    def _expects_migration(self, cluster: Cluster) -> bool:
+        """Whether a colleague has sent a move that Pacemaker has not begun yet."""
+        return not cluster.migrations and any(
+            record.run != self.life.run
+            and not record.is_abandoned
+            and (vm := cluster.vm(record.resource)) is not None
+            and vm.state is VMState.RUNNING
+            and not vm.maintenance
+            and record.prefers not in (None, vm.node)
+            for record in cluster.records
+        )
+
+    async def until(
+        self,
+        condition: Callable[[Cluster], bool],
+        *,
+        within_s: float = float("inf"),
+        idle: bool = False,
+        meanwhile: Check | None = None,
+    ) -> bool:
+        """Wait until the condition holds in a current cluster state. `False` if time runs out.
+
+        Slow nodes get more time. Time in which no node answers does not count, nor, with `idle`,
+        time in which the cluster is busy. `meanwhile` is called with each other current state.
+        """
+        left_s, last = self.backend.limit_s(within_s), time.monotonic()
+        async with aclosing(ticking(self.backend)) as states:
+            async for cluster in states:
+                if cluster.stale_pacemaker() is None:
+                    if condition(cluster):
+                        return True
+                    if not (idle and is_busy(cluster)):
+                        left_s -= time.monotonic() - last
+                    if meanwhile is not None:
+                        await meanwhile()
+                if left_s <= 0:
+                    break
+                last = time.monotonic()
+        return False
+
+    async def until_vm(
+        self,
+        vm: str,
+        condition: Callable[[VM], bool],
+        what: str,
+        *,
+        within_s: float,
+        idle: bool = False,
+    ) -> VM:
+        """Like `until`, and returns the VM. Raises `WorkflowFailed`, which names `what`."""
+        seen: list[VM] = []
+
+        def holds(cluster: Cluster) -> bool:
+            seen[:] = [require_vm(cluster, vm)]
+            return condition(seen[0])
+
+        if await self.until(holds, within_s=within_s, idle=idle):
+            return seen[0]
+        raise WorkflowFailed(
+            f"timed out after {self.backend.limit_s(within_s):.0f} s, waiting for {what}: "
+            f"{standing_text(require_vm(self.cluster, vm))}"
+        )
+
+
+@asynccontextmanager
+async def start_run(
+    backend: Backend, journal: Journal, report: ProgressCallback, earlier: str | None = None
+) -> AsyncIterator[Run]:
+    """`earlier`: the id of an operation that goes on. Raises `Refused` if vmferry is read-only."""
+    if backend.writer is None:
+        raise _read_only()
+    async with SignOfLife(backend, earlier) as life:
+        yield Run(backend, journal, report, life, asyncio.Lock())
+
+
+def _list(commands: Commands, cluster: Cluster) -> list[Command]:
+    return [commands] if isinstance(commands, Command) else [*commands(cluster)]
+
+
+def _is_forgotten(backend: Backend, node: str, vm: VM) -> bool:
+    """Whether the old history on the node is gone and the VM was probed there again. On a node
+    where Pacemaker never probes, an empty history is enough."""
+    probes = backend.cluster.startup_probes is True and node not in vm.settings.unprobed_nodes
+    return was_only_probed(vm, node) if probes else not any(op.node == node for op in vm.history)
+
+
+def _restless() -> Refused:
+    return Refused(
+        f"the configuration has changed {_ATTEMPTS} times before it could be written",
+        fix="find out what keeps changing it: `vmferry watch`",
+    )
+
+
+def _read_only() -> Refused:
+    return Refused("vmferry was started read-only", fix="start it without --read-only")

@@ -1,0 +1,96 @@
+"""The exact commands of a plan: its edits as the writes that `Run` will make of them. Pure.
+
+Three words in them are only known when they are sent: EPOCH, RUN and TIME.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Collection, Iterator, Sequence
+from itertools import groupby
+
+from backends.model import commands
+from backends.model.cluster import Cluster
+from backends.model.plan import Action, ActionKind, Command
+from backends.model.record import Record
+from backends.operations.core.marks import new_owner
+from backends.operations.core.safeguards import (
+    Safeguards,
+    list_holds,
+    list_overrides,
+    list_releases,
+)
+from backends.pacemaker.cib.editor import Editor
+
+_RUN = "RUN"
+
+
+def list_writes(
+    cib: bytes,
+    cluster: Cluster,
+    drafted: Sequence[Command],
+    actions: Sequence[Action],
+    safeguards: Safeguards,
+    adopted: Collection[tuple[str, str]],
+    *,
+    clears_at_once: bool,
+) -> tuple[Command, ...]:
+    """`drafted`: the commands of the operation itself. `clears_at_once`: whether it removes the
+    constraints of several moves in one write. Raises `BadAnswer`."""
+    editor = Editor(cib, new_owner(_RUN, "TIME"), is_sent=False)
+    moved = {vm for command in drafted for vm in _name_moved(command)}
+    beside = [each for each in actions if each.resource not in moved]
+    by_itself = [each.resource for each in beside if each.kind is ActionKind.MIGRATE]
+    acting = {each.primitive for each in beside}
+    trips = Counter(each.resource for each in actions if each.kind is ActionKind.MIGRATE)
+
+    def own(*resources: str) -> list[Record]:
+        found = (r for r in editor.list_records() if r.run == _RUN or r.key in adopted)
+        return [record for record in found if not resources or record.cause in resources]
+
+    def write(edits: Sequence[Command], taken_back: Sequence[Record] = ()) -> Iterator[Command]:
+        edits = (*list_releases(taken_back), *edits)
+        yield from filter(None, [editor.write(edits, taken_back, safeguards.denied)])
+
+    def guard(migrating: Sequence[str]) -> tuple[Command, ...]:
+        holds = list_holds(cluster, safeguards, migrating, {*acting, *migrating})
+        return (*list_overrides(cluster, safeguards, migrating), *holds)
+
+    exact: list[Command] = []
+    for step in _group(drafted, clears_at_once=clears_at_once):
+        first = step[0]
+        if moving := _name_moved(first):
+            exact += write((), [r for r in own() if r.cause != r.resource])
+            exact += write((first, *guard((*moving, *by_itself))))
+            by_itself = []
+        elif cleared := [vm for each in step if (vm := _name_cleared(each))]:
+            spent = [each for each in own(*cleared) if trips[each.cause] < 2]
+            exact += write((*step, *guard(by_itself)), spent)
+            by_itself = []
+        elif first.edit is not None:
+            exact += write(step)
+        else:
+            if first.node is None and not commands.probed_by(step):
+                exact += write(guard(by_itself))
+                by_itself = []
+            exact.append(first)
+    return (*exact, *write((), own()))
+
+
+def _group(drafted: Sequence[Command], *, clears_at_once: bool) -> Iterator[list[Command]]:
+    def step_of(numbered: tuple[int, Command]) -> int | None:
+        return None if clears_at_once and _name_cleared(numbered[1]) else numbered[0]
+
+    return ([command for _, command in step] for _, step in groupby(enumerate(drafted), step_of))
+
+
+def _name_moved(command: Command) -> list[str]:
+    if command.edit is not None and command.argv[1] == "--move":
+        return [command.argv[3]]
+    is_several = command.edit is not None and command.argv[:-1] == commands.SET_CONSTRAINTS
+    return re.findall(r' rsc="([^"]*)"', command.argv[-1]) if is_several else []
+
+
+def _name_cleared(command: Command) -> str | None:
+    return command.argv[3] if command.edit is not None and command.argv[1] == "--clear" else None

@@ -1,0 +1,268 @@
+"""Turns edits of constraints and resources into one conditional write. Pure.
+
+What is set for a while goes into a `Record` in the same write. Whoever sets something takes it over
+from the record of any other operation, together with the value from before.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable, Iterable, Sequence
+from copy import deepcopy
+
+from lxml import etree
+
+from backends.model import commands
+from backends.model.errors import BadAnswer
+from backends.model.plan import Command
+from backends.model.record import CREATED, PARAMETERS, Record, Setting
+from backends.model.replace import replace
+from backends.pacemaker.cib import patches, records
+from backends.pacemaker.cib.edits import apply_commands
+from backends.pacemaker.xml import parse
+
+_RESOURCES = ("primitive", "group", "clone", "master", "bundle")
+_OVERRIDDEN = ("on-fail", "timeout")
+EXPIRY = "failure-timeout"
+
+
+class Editor:
+    """A copy of the CIB, which each write changes. `owner`: an empty record of the operation.
+    Without `is_sent`, the epochs are left open. Raises `BadAnswer`."""
+
+    def __init__(self, cib: bytes, owner: Record, *, is_sent: bool = True) -> None:
+        self._root = parse(cib, "cibadmin")
+        self.epoch = int(self._root.get("epoch", "0"))
+        self._owner = owner
+        self._epochs = (str(self.epoch), str(self.epoch + 1)) if is_sent else ("EPOCH", "EPOCH+1")
+        section = self._root.find("configuration/resources")
+        found = () if section is None else section.iter(*_RESOURCES)
+        self._resources = {each.get("id", ""): each for each in found}
+        self._before: dict[str, etree._Element] = {}
+
+    def list_records(self) -> tuple[Record, ...]:
+        return records.read_records(self._root)
+
+    def write(
+        self,
+        edits: Sequence[Command],
+        taken_back: Iterable[Record] = (),
+        unrecorded: Iterable[str] = (),
+    ) -> Command | None:
+        """The command that makes these edits, and takes these records back; `None` if it would
+        change nothing. `unrecorded`: the VMs on which this login may write no record."""
+        constraints = self._root.find("configuration/constraints")
+        if constraints is None:
+            raise BadAnswer("the CIB has no constraints section")
+        old, self._before = [*constraints.iterchildren("*")], {}
+        try:
+            for edit in edits:
+                self._apply(edit, constraints, {*unrecorded})
+        except ValueError as error:
+            raise BadAnswer(str(error)) from error
+        purposes = [edit.purpose for edit in edits]
+        for record in taken_back:
+            if self._take_back(record):
+                purposes.append(f"restore the migration settings of {record.resource}")
+        changes = [*patches.compare_children(old, constraints, patches.path_of(constraints))]
+        for name, before in sorted(self._before.items()):
+            after = self._resources[name]
+            changes += patches.find_changes(before, after, patches.path_of(after))
+        if not changes:
+            return None
+        purpose = "; ".join(dict.fromkeys(purposes)) or "remove the record of an operation"
+        return commands.patch(patches.format_patch(changes, *self._epochs), purpose)
+
+    def _open(self, name: str) -> etree._Element:
+        """The resource, to be changed."""
+        if name not in self._resources:
+            raise ValueError(f"the CIB has no resource {name}")
+        if name not in self._before:
+            self._before[name] = deepcopy(self._resources[name])
+        return self._resources[name]
+
+    def _apply(self, edit: Command, constraints: etree._Element, unrecorded: set[str]) -> None:
+        lasts, cause = (edit.edit.lasts, edit.edit.cause) if edit.edit else (True, None)
+        match edit.argv:
+            case (_, "--resource", name, "--meta", "--set-parameter", key, _, value):
+                self._set(self._open(name), Setting(key, value, cause=cause), lasts=lasts)
+            case (_, "--resource", name, "--meta", "--delete-parameter", key):
+                self._set(self._open(name), Setting(key, ""), lasts=True, unset=True)
+            case (*words, text) if tuple(words) == commands.SET_OPERATION:
+                wanted = parse(text.encode(), "set_operation")
+                for operation in wanted.iter("op"):
+                    self._override(self._open(wanted.get("id", "")), operation, lasts=lasts)
+            case _:
+                old = {*constraints}
+                apply_commands(self._root, [edit])
+                for each in sorted(old ^ {*constraints}, key=lambda each: each not in old):
+                    vm = each.get("rsc", "")
+                    is_move = each.get("id") == f"cli-prefer-{vm}" and vm in self._resources
+                    if is_move and vm not in unrecorded:
+                        self._note_move(vm, None if lasts or each in old else each.get("node"))
+
+    def _note_move(self, vm: str, target: str | None) -> None:
+        """A move also takes over the protection that the VM has from another operation."""
+        resource = self._open(vm)
+        for record in records.records_of(resource):
+            records.store(resource, replace(record, prefers=None))
+        if target is not None:
+            self._take_over(resource)
+            self._update(resource, lambda own: replace(own, prefers=target))
+
+    def _take_over(self, resource: etree._Element) -> None:
+        for record in records.records_of(resource):
+            for setting in filter(_is_safeguard, record.settings):
+                if record.run != self._owner.run and _read(resource, setting) == setting.value:
+                    self._set(resource, setting, lasts=False)
+
+    def _override(self, resource: etree._Element, wanted: etree._Element, *, lasts: bool) -> None:
+        name = wanted.get("id", "")
+        if not lasts:
+            self._take_over(resource)
+        if _find_operation(resource, name) is None:
+            operations = resource.find("operations")
+            if operations is None:
+                operations = etree.SubElement(resource, "operations")
+            inherited = {str(k): str(v) for k, v in wanted.attrib.items() if k not in _OVERRIDDEN}
+            created = etree.SubElement(operations, "op", inherited)
+            if not lasts:
+                self._note(resource, Setting(CREATED, _options(created), operation=name))
+        elif lasts and self._forget(resource, Setting(CREATED, "", operation=name)):
+            self._forget(resource, Setting("timeout", "", operation=name))
+        for option in _OVERRIDDEN:
+            if (value := wanted.get(option)) is not None:
+                self._set(resource, Setting(option, value, operation=name), lasts=lasts)
+        for parameters in [*wanted]:
+            setting = Setting(PARAMETERS, parameters.get("id", ""), operation=name)
+            self._forget(resource, setting)
+            _restore(resource, setting)
+            _require_operation(resource, name).append(parameters)
+            self._note(resource, setting)
+
+    def _set(
+        self, resource: etree._Element, setting: Setting, *, lasts: bool, unset: bool = False
+    ) -> None:
+        now, earlier = _read(resource, setting), self._forget(resource, setting)
+        before = earlier.before if earlier is not None and earlier.value == now else now
+        if setting.name not in (CREATED, PARAMETERS):
+            _write(resource, setting, None if unset else setting.value, self._owner.run)
+        if not lasts and before != setting.value:
+            self._note(resource, replace(setting, before=before))
+
+    def _note(self, resource: etree._Element, setting: Setting) -> None:
+        self._update(resource, lambda own: replace(own, settings=(*own.settings, setting)))
+
+    def _update(self, resource: etree._Element, change: Callable[[Record], Record]) -> None:
+        own = (each for each in records.records_of(resource) if each.run == self._owner.run)
+        records.store(resource, change(next(own, self._owner)))
+
+    def _forget(self, resource: etree._Element, setting: Setting) -> Setting | None:
+        """Remove it from the record that has it, and return it as it stood there."""
+        for record in records.records_of(resource):
+            for each in record.settings:
+                if (each.name, each.operation) == (setting.name, setting.operation):
+                    rest = tuple(other for other in record.settings if other is not each)
+                    records.store(resource, replace(record, settings=rest))
+                    return each
+        return None
+
+    def _take_back(self, record: Record) -> bool:
+        """Restore its protection and tuning where they are as it has set them, and return whether
+        it had any. Its constraint, and meta attributes that make Pacemaker act, need edits."""
+        if record.resource not in self._resources:
+            return False
+        resource = self._open(record.resource)
+        stored = [each for each in records.records_of(resource) if each.run == record.run]
+        # An old journal has a record that the CIB has not.
+        settings = stored[0].settings if stored else () if record.run else record.settings
+        in_force = [each for each in settings if _read(resource, each) == each.value]
+        # An operation that somebody has made their own needs the timeout of its template.
+        adopted = {each.operation for each in settings if each not in in_force}
+        adopted &= {each.operation for each in settings if each.name == CREATED}
+        for setting in sorted(filter(_is_safeguard, in_force), key=lambda s: s.name == CREATED):
+            if setting.operation not in adopted or setting.name not in ("timeout", CREATED):
+                _restore(resource, setting)
+        rest = tuple(each for each in in_force if not _is_safeguard(each))
+        for each in stored:
+            records.store(resource, replace(each, settings=rest, prefers=None))
+        return any(map(_is_safeguard, in_force))
+
+
+def _is_safeguard(setting: Setting) -> bool:
+    return setting.operation is not None or setting.name == EXPIRY
+
+
+def _find_operation(resource: etree._Element, name: str | None) -> etree._Element | None:
+    return next((op for op in resource.iterfind("operations/op") if op.get("id") == name), None)
+
+
+def _require_operation(resource: etree._Element, name: str | None) -> etree._Element:
+    if (operation := _find_operation(resource, name)) is None:
+        raise ValueError(f"the CIB has no operation {name}")
+    return operation
+
+
+def _find_pair(resource: etree._Element, name: str) -> etree._Element | None:
+    sets = (each for each in resource.iterfind("meta_attributes") if each.find("rule") is None)
+    pairs = (pair for each in sets for pair in each.iterfind("nvpair"))
+    return next((pair for pair in pairs if pair.get("name") == name), None)
+
+
+def _options(operation: etree._Element) -> str:
+    """Those that a move does not override."""
+    kept = (each for each in operation.attrib.items() if each[0] not in ("id", *_OVERRIDDEN))
+    return format_options((str(key), str(value)) for key, value in kept)
+
+
+def format_options(options: Iterable[tuple[str, str]]) -> str:
+    return shlex.join(f"{key}={value}" for key, value in sorted(options))
+
+
+def _read(resource: etree._Element, setting: Setting) -> str | None:
+    """Its present value."""
+    if setting.operation is None:
+        pair = _find_pair(resource, setting.name)
+        return None if pair is None else pair.get("value")
+    if (operation := _find_operation(resource, setting.operation)) is None:
+        return None
+    if setting.name == PARAMETERS:
+        return setting.value if any(each.get("id") == setting.value for each in operation) else None
+    return _options(operation) if setting.name == CREATED else operation.get(setting.name)
+
+
+def _write(resource: etree._Element, setting: Setting, value: str | None, run: str = "") -> None:
+    if setting.operation is not None:
+        options = _require_operation(resource, setting.operation).attrib
+        if value is None:
+            options.pop(setting.name, "")
+        else:
+            options[setting.name] = value
+    elif (pair := _find_pair(resource, setting.name)) is None:
+        if value is not None:
+            records.add_pair(records.find_set(resource, run), setting.name, value)
+    elif value is None:
+        _remove(pair)
+    else:
+        pair.set("value", value)
+
+
+def _restore(resource: etree._Element, setting: Setting) -> None:
+    if setting.name == PARAMETERS:
+        operation = _require_operation(resource, setting.operation)
+        operation[:] = [each for each in operation if each.get("id") != setting.value]
+    elif setting.name == CREATED:
+        operation = _require_operation(resource, setting.operation)
+        if len(operation) == 0 and not any(map(operation.get, _OVERRIDDEN)):
+            _remove(operation)
+    else:
+        _write(resource, setting, setting.before)
+
+
+def _remove(element: etree._Element) -> None:
+    """An empty `operations`, or an empty set of vmferry's, goes with it."""
+    if (parent := element.getparent()) is not None:
+        parent.remove(element)
+        is_own = parent.tag == "operations" or parent.get("id", "").startswith(records.PREFIX)
+        if is_own and len(parent) == 0:
+            _remove(parent)
