@@ -7,10 +7,23 @@ import sys
 import pytest
 
 from lab.node import Node
+from lab.pace import held, hurried
+from support.engine.acting import foreign_move, modify
+from support.engine.copies import is_copying, without_trace
+from support.engine.fixtures import aftermath
 from support.install.main_job import migrate_with_progress
+from support.waiting import PATIENCE_S
 
+__all__ = ["aftermath"]
 pytestmark = pytest.mark.long
 SOCKET = "/run/libvirt/libvirt-sock"
+MAY_MOVE = """<configuration><acls>
+<acl_role id="mover">
+<acl_permission id="reads" kind="read" xpath="/cib"/>
+<acl_permission id="places" kind="write" xpath="/cib/configuration/constraints"/>
+</acl_role>
+<acl_target id="member"><role id="mover"/></acl_target>
+</acls></configuration>"""
 
 
 @pytest.fixture
@@ -41,3 +54,21 @@ def test_a_member_of_haclient_and_libvirt_moves_a_vm(settled_lab, vmferry):
         text=True,
     )
     assert "has to run on charlie, which is out of reach" in reboot.stdout + reboot.stderr
+
+
+def test_a_member_of_haclient_and_libvirt_aborts_a_copy(settled_lab, vmferry, aftermath):
+    lab = settled_lab
+    with without_trace(lab, aftermath), held(lab, "web1"):
+        foreign_move(lab, "web1", "charlie")
+        lab.wait(lambda: is_copying(lab, "web1"), PATIENCE_S, "the copy")
+        lab.run("alpha", *vmferry, "abort", "web1", "--yes")
+    assert lab.where("web1") == "alpha"
+
+
+def test_a_login_that_may_only_write_constraints_moves_a_vm(settled_lab, vmferry, aftermath):
+    lab = settled_lab
+    modify(lab, MAY_MOVE)
+    lab.cluster.ask("crm_attribute", "--name", "enable-acl", "--update", "true")
+    with without_trace(lab, aftermath), hurried(lab):
+        lab.run("alpha", *vmferry, "migrate", "web2", "charlie", "--yes")
+    assert lab.where("web2") == "charlie"

@@ -1,5 +1,5 @@
 """The fixtures of this folder."""
 
-from support.engine.fixtures import aftermath, connect, journal
+from support.engine.fixtures import aftermath, colleague, connect, journal, operator, vmferry
 
-__all__ = ["aftermath", "connect", "journal"]
+__all__ = ["aftermath", "colleague", "connect", "journal", "operator", "vmferry"]

@@ -13,6 +13,8 @@ from backends.clusters.ssh import Login
 from backends.journal.store import Journal
 from lab import Lab
 from support.engine.aftermath import Aftermath
+from support.engine.interrupted_command import CommandLine
+from support.engine.operator import Operator
 from support.engine.tally import Tally
 
 Connect = Callable[..., LiveBackend]
@@ -37,3 +39,19 @@ def new_backend(lab: Lab, host: str = "charlie") -> LiveBackend:
 @pytest.fixture
 def journal(tmp_path: Path) -> Journal:
     return Journal(tmp_path / "acts")
+
+
+@pytest.fixture
+def vmferry(settled_lab: Lab, tmp_path: Path) -> CommandLine:
+    return CommandLine(settled_lab, tmp_path)
+
+
+@pytest.fixture
+def operator(settled_lab: Lab, tmp_path: Path) -> Operator:
+    return Operator(settled_lab, tmp_path / "operator")
+
+
+@pytest.fixture
+def colleague(settled_lab: Lab, tmp_path: Path) -> Operator:
+    """Knows of the operator only through the cluster."""
+    return Operator(settled_lab, tmp_path / "colleague")

@@ -20,6 +20,7 @@ from typing import Any
 
 from backends.backend import CommandResult
 from backends.clusters.live.writer import LiveWriter
+from backends.journal.store import Journal
 from backends.model.plan import Command
 from backends.operations import fence_test
 from backends.operations.reboot import boot_id
@@ -28,6 +29,21 @@ from support.paths import ROOT
 from tui import cli
 
 SHORT_S = 10.0
+
+
+def moves(vm: str = r"\w+", node: str = r"\w+") -> str:
+    """Matches the command that sets the constraint of a move."""
+    constraint = rf'<rsc_location id="cli-prefer-{vm}"[^>]* node="{node}"'
+    return f"--move --resource {vm} --node {node}|{constraint}"
+
+
+def clears(vm: str) -> str:
+    """Matches the command that removes it."""
+    return rf'--clear --resource {vm}|"delete" path="[^"]*cli-prefer-{vm}'
+
+
+def journal_in(home: Path) -> Journal:
+    return Journal(home / ".local/state/vmferry/acts")
 
 
 @dataclass

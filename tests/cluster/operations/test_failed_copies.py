@@ -1,0 +1,122 @@
+"""A copy that fails or is given up stops no bystander, and keeps no guest down."""
+
+import pytest
+
+from lab.pace import held, hurried
+from search.oracle import observe
+from support.engine.acting import foreign_move, modify
+from support.engine.copies import Log, fail_copy, is_copying, order_after, rest, without_trace
+from support.engine.operator import DONE, FAILED
+from support.engine.tally import Cause
+from support.waiting import PATIENCE_S
+
+MIGRATE = ("migrate", "web2", "bravo", "--yes")
+SHORTEST_TIMEOUT = '<op id="web2-migrate_to" timeout="45s"/>'
+"""As short as vmferry leaves it for this guest."""
+TIMED_OUT = r"Result of migrate_to operation for web2 .*Timed Out"
+
+
+def test_a_failed_copy_stops_no_dependent(operator, aftermath, lab):
+    modify(lab, order_after("web2", "app1"))
+    with without_trace(lab, aftermath), operator.running(*MIGRATE) as move, held(lab, "web2"):
+        move.until(lambda: is_copying(lab, "web2"), "the copy")
+        fail_copy(lab, "web2")
+        move.end().expect(FAILED)
+    assert lab.where("web2") == "alpha"
+
+
+@pytest.mark.variant
+def test_a_copy_that_is_given_up_stops_no_dependent(operator, aftermath, lab):
+    modify(lab, order_after("web2", "app1"))
+    modify(lab, SHORTEST_TIMEOUT)
+    log = Log(lab)
+    with without_trace(lab, aftermath), held(lab, "web2"):
+        operator.run(*MIGRATE).expect(FAILED)
+    assert lab.where("web2") == "alpha" and not log.find(TIMED_OUT)
+
+
+@pytest.mark.variant
+def test_a_resumed_move_gives_up_its_copy_before_the_timeout(operator, aftermath, lab):
+    modify(lab, SHORTEST_TIMEOUT)
+    log = Log(lab)
+    with without_trace(lab, aftermath), held(lab, "web2"):
+        with operator.running(*MIGRATE) as move:
+            move.until(lambda: is_copying(lab, "web2"), "the copy")
+        operator.run("clear", "web2", "--yes")
+        assert not log.find(TIMED_OUT)
+    assert lab.where("web2") == "alpha"
+
+
+@pytest.mark.long
+def test_protection_outlasts_a_failure_timeout(operator, aftermath, lab):
+    """A failure's age counts from the start of the copy, so this one has expired when it comes."""
+    lab.cluster.ask("crm_resource", "-r", "web2", "--meta", "-p", "failure-timeout", "-v", "1s")
+    log = Log(lab)
+    with without_trace(lab, aftermath), operator.running(*MIGRATE) as move:
+        with held(lab, "web2"):
+            move.until(lambda: is_copying(lab, "web2"), "the copy")
+            lab.wait_guest("web2", after_ticks=lab.guest("web2").ticks + 2)
+            fail_copy(lab, "web2")
+        ended = move.end()
+        assert len(log.find(r"Requesting local execution of migrate_to operation for web2")) == 1
+        ended.expect(FAILED)
+    assert lab.where("web2") == "alpha"
+
+
+@pytest.mark.variant
+def test_the_failed_copy_of_a_companion_is_not_blamed_on_a_change(operator, aftermath, lab):
+    tie = '<rsc_colocation id="tie" rsc="web2" with-rsc="web1" score="INFINITY"/>'
+    modify(lab, f"<constraints>{tie}</constraints>")
+    with (
+        without_trace(lab, aftermath),
+        operator.running("migrate", "web1", "bravo", "--yes") as move,
+    ):
+        with held(lab, "web1", "web2"):
+            move.until(lambda: is_copying(lab, "web1") and is_copying(lab, "web2"), "both copies")
+            fail_copy(lab, "web2")
+        with hurried(lab):
+            ended = move.end().expect(FAILED)
+        assert "the cluster changed" not in ended.said
+        assert "web2" in ended.said.splitlines()[-1]
+
+
+@pytest.mark.variant
+def test_the_recovery_of_a_dead_guest_is_no_surprise(operator, aftermath, lab):
+    modify(lab, '<op id="web2-migrate_to" on-fail="block"/>')
+    aftermath.begin()
+    with held(lab, "web2"):
+        foreign_move(lab, "web2", "bravo")
+        lab.wait(lambda: is_copying(lab, "web2"), PATIENCE_S, "the copy")
+        lab.run("alpha", "virsh", "destroy", "web2")
+    lab.wait(lab.cluster.failures, PATIENCE_S, "the failure")
+    assert "web2" not in observe(lab).processes
+    ended = operator.run("abort", "web2", "--yes")
+    assert "still runs" not in ended.said and "without your consent" not in ended.said
+    ended.expect(DONE)
+    aftermath.expect_reboot("web2", Cause.POWER)
+    aftermath.check()
+
+
+@pytest.mark.parametrize(
+    ("victim", "at_risk"),
+    [
+        pytest.param("bravo", {"db1", "mail1"}, marks=pytest.mark.long, id="target"),
+        pytest.param(
+            "alpha", {"web1", "web2", "db1", "app1"}, marks=pytest.mark.variant, id="source"
+        ),
+    ],
+)
+def test_no_hold_keeps_a_guest_down_when_a_node_dies(operator, aftermath, lab, victim, at_risk):
+    """web2 has a dependent on each node. If its guest is lost, Pacemaker may restart them all."""
+    modify(lab, order_after("web2", "web1", "db1", "app1"))
+    aftermath.begin()
+    with operator.running(*MIGRATE) as move, held(lab, "web2"):
+        move.until(lambda: is_copying(lab, "web2"), "the copy")
+        lab.kill(victim)
+        move.end().expect(FAILED)
+    rest(lab)
+    lab.wait_guests()
+    lab.start(victim)
+    lab.wait_online()
+    aftermath.check_harm(at_risk, Cause.POWER)
+    assert lab.cib().find(".//op[@on-fail]") is None

@@ -1,0 +1,118 @@
+"""A change is one write, and takes back only what is still its own."""
+
+import signal
+from contextlib import ExitStack, contextmanager
+
+import pytest
+
+from lab.pace import held, hurried
+from lab.system import write
+from support.engine.acting import foreign_move
+from support.engine.copies import Log, epoch, is_copying, preferred, rest, without_trace
+from support.engine.operator import DONE
+from support.waiting import PATIENCE_S
+
+EVACUATE = ("evacuate", "alpha", "--at-once=1", "--yes")
+ON_ALPHA = ("web1", "web2")
+TOOLS = ("cibadmin", "crm_resource")
+OVERTAKEN = """#!/bin/sh
+case "$CIB_file $*" in
+" "*--clear*|" "*--delete*|" "*--patch*|" "*--replace*)
+    rm /srv/lab/overtake 2>/dev/null && /usr/sbin/{command} </dev/null >/dev/null ;;
+esac
+exec /usr/sbin/"${{0##*/}}" "$@"
+"""
+
+
+@contextmanager
+def overtaken(lab, command):
+    """This command reaches the cluster just before the next one that may remove something."""
+    roots = [node.root for node in lab.members.values()]
+    tools = [root / "usr/local/sbin" / tool for root in roots for tool in TOOLS]
+    once = lab.base / "shared/overtake"
+    once.touch()
+    try:
+        for tool in tools:
+            write(tool.with_suffix(".new"), OVERTAKEN.format(command=command), 0o755)
+            tool.with_suffix(".new").rename(tool)
+        yield
+        assert not once.exists(), "nothing was overtaken"
+    finally:
+        for path in (*tools, once):
+            path.unlink(missing_ok=True)
+
+
+def first_and_second(evacuation, lab):
+    evacuation.until(lambda: any(is_copying(lab, vm) for vm in ON_ALPHA), "the first copy")
+    return ON_ALPHA if is_copying(lab, ON_ALPHA[0]) else ON_ALPHA[::-1]
+
+
+def is_in_standby(lab, node):
+    return lab.crm_mon().find(f"nodes/node[@name='{node}']").get("standby") == "true"
+
+
+def test_a_routine_move_changes_the_configuration_twice(operator, aftermath, lab):
+    with without_trace(lab, aftermath), hurried(lab):
+        before = epoch(lab)
+        operator.run("migrate", "web2", "bravo", "--yes").expect(DONE)
+        assert (lab.where("web2"), epoch(lab) - before) == ("bravo", 2)
+
+
+@pytest.mark.variant
+def test_a_kept_preference_is_replaced_in_one_write(operator, aftermath, lab):
+    """Without stickiness, the scheduler would send the VM home between two."""
+    lab.cluster.ask("crm_resource", "-r", "web2", "--meta", "-p", "resource-stickiness", "-v", "0")
+    with hurried(lab):
+        operator.run("migrate", "web2", "charlie", "--keep", "--yes").expect(DONE)
+        log = Log(lab)
+        operator.run("migrate", "web2", "bravo", "--keep", "--yes").expect(DONE)
+    assert set(log.find(r"Actions: Migrate +web2 +\( *(.*?) *\)")) == {"charlie -> bravo"}
+    name = "cli-prefer-web2"
+    for change in log.find(r"(?s)Diff: \+\+\+.*?Completed cib_"):
+        removed = f"-- /cib/configuration/constraints/rsc_location[@id='{name}']" in change
+        assert not removed or f'id="{name}"' in change, change
+    assert preferred(lab, "web2") == lab.where("web2") == "bravo"
+    lab.cluster.ask("crm_resource", "-r", "web2", "--meta", "-d", "resource-stickiness")
+    lab.cluster.ask("crm_resource", "-r", "web2", "--clear")
+    aftermath.check()
+
+
+@pytest.mark.long
+def test_an_evacuation_leaves_the_constraint_of_a_colleague_who_was_faster(
+    operator, aftermath, lab
+):
+    with operator.running(*EVACUATE) as evacuation, ExitStack() as stack:
+        with held(lab, *ON_ALPHA):
+            first, second = first_and_second(evacuation, lab)
+        with held(lab, second):
+            evacuation.until(lambda: is_copying(lab, second), "the second copy")
+            [elsewhere] = {"bravo", "charlie"} - {lab.where(first)}
+            stack.enter_context(overtaken(lab, f"crm_resource --move -r {first} -N {elsewhere}"))
+        with hurried(lab):
+            ended = evacuation.end()
+            rest(lab)
+    assert preferred(lab, first) == lab.where(first) == elsewhere
+    ended.expect(DONE)
+    assert is_in_standby(lab, "alpha")
+    lab.cluster.ask("crm_resource", "-r", first, "--clear")
+    lab.cluster.ask("crm_standby", "--node", "alpha", "--delete")
+    aftermath.check()
+
+
+@pytest.mark.variant
+def test_an_evacuation_skips_a_vm_that_a_colleague_moves(operator, aftermath, lab):
+    with operator.running(*EVACUATE) as evacuation:
+        with held(lab, *ON_ALPHA):
+            first, second = first_and_second(evacuation, lab)
+            evacuation.process.send_signal(signal.SIGSTOP)
+        with held(lab, second):
+            rest(lab)
+            foreign_move(lab, second, "bravo")
+            lab.wait(lambda: is_copying(lab, second), PATIENCE_S, "the colleague's copy")
+            evacuation.process.send_signal(signal.SIGCONT)
+        evacuation.end().expect(DONE)
+    assert is_in_standby(lab, "alpha") and lab.where(first) != "alpha"
+    assert preferred(lab, second) == lab.where(second) == "bravo"
+    lab.cluster.ask("crm_resource", "-r", second, "--clear")
+    lab.cluster.ask("crm_standby", "--node", "alpha", "--delete")
+    aftermath.check()

@@ -1,0 +1,100 @@
+"""Operators of the installed `vmferry` on the lab, each with a state directory of their own."""
+
+from __future__ import annotations
+
+import shutil
+import signal
+import subprocess
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from tempfile import NamedTemporaryFile
+
+from lab import Lab
+from support.paths import PROGRAM
+from support.waiting import PATIENCE_S
+
+DONE, FAILED, REFUSED = 0, 1, 4
+OK, WARNING, CRITICAL = 0, 1, 2
+"""The exit codes of `check`."""
+
+
+@dataclass(frozen=True)
+class Running:
+    """A command, and all that it prints."""
+
+    lab: Lab
+    process: subprocess.Popen[bytes]
+    output: Path
+
+    @property
+    def said(self) -> str:
+        return self.output.read_text()
+
+    def until(self, condition: Callable[[], object], what: str) -> None:
+        """Wait for a state of the cluster, which has to come before the command ends."""
+        self.lab.wait(lambda: self.process.poll() is not None or condition(), PATIENCE_S, what)
+        assert self.process.poll() is None, f"it has ended before {what}:\n{self.said}"
+
+    def end(self) -> Ended:
+        code = self.process.wait(2 * PATIENCE_S)
+        return Ended(code, self.said)
+
+    def interrupt(self, by: signal.Signals = signal.SIGKILL) -> Ended:
+        self.process.send_signal(by)
+        return self.end()
+
+
+@dataclass(frozen=True)
+class Ended:
+    code: int
+    said: str
+
+    def expect(self, *codes: int) -> Ended:
+        assert self.code in codes, f"exit code {self.code}:\n{self.said}"
+        return self
+
+
+@dataclass(frozen=True)
+class Operator:
+    lab: Lab
+    home: Path
+
+    @contextmanager
+    def running(self, *words: str) -> Iterator[Running]:
+        """The command is killed if it outlives the block. A failed test shows what it printed."""
+        self.home.mkdir(exist_ok=True)
+        login = (f"--ssh-config={self.lab.ssh_config}", *(f"--host={n}" for n in self.lab.nodes))
+        with (
+            NamedTemporaryFile() as output,
+            subprocess.Popen(
+                [PROGRAM, *words, *login],
+                env={"PATH": "/usr/bin:/bin", "HOME": str(self.home), "PYTHONUNBUFFERED": "1"},
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+            ) as process,
+        ):
+            running = Running(self.lab, process, Path(output.name))
+            try:
+                yield running
+            finally:
+                process.kill()
+                print(f"{self.home.name}$ vmferry", *words, f"\n{running.said}")  # noqa: T201
+
+    def run(self, *words: str) -> Ended:
+        with self.running(*words) as running:
+            return running.end()
+
+    def lose_state(self) -> None:
+        shutil.rmtree(self.home)
+
+    def wait_for_alarm(self) -> Ended:
+        """An operation counts as abandoned only some time after its last sign of life."""
+
+        def alarm() -> Ended | None:
+            check = self.run("check")
+            return check if check.code in (WARNING, CRITICAL) else None
+
+        return self.lab.wait(alarm, PATIENCE_S, "`check` is not OK")
