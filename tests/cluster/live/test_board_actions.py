@@ -103,9 +103,7 @@ async def test_a_copy_is_aborted_another_guarded_and_a_leftover_cleared(
             await operator.copying("web2")
             await operator.sees(r"web2 → bravo +(\d+%|⚠)")
             await operator.press("a")
-            await operator.confirm(
-                "virsh -c qemu:///system domjobabort web2", "The guest keeps running on alpha"
-            )
+            await operator.confirm("domjobabort web2", "The guest keeps running on alpha")
             await operator.sees("web2 is on alpha; its guest was not restarted")
 
         await operator.select("web1")

@@ -10,17 +10,18 @@ from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.cluster import VMState
 from backends.model.errors import Refused, WorkflowFailed
+from backends.operations.core.proposal import Context
 from backends.operations.core.steps import Progress, Stage
-from backends.operations.move.run import clear
-from backends.operations.rescue.run import rescue
+from backends.operations.rescue.proposal import propose_rescue
 from backends.operations.rescue.steps import RescueMode
+from backends.operations.runner import run_proposal
 from lab import Lab
 from lab.pace import ENDLESS_MIB_PER_S, held, set_speed, slowed
-from support.engine.acting import copied, foreign_move, modify, moving, to_and_fro
+from support.engine.acting import clear, copied, foreign_move, modify, moving, rescue, to_and_fro
 from support.engine.aftermath import Aftermath
 from support.engine.fixtures import Connect
 from support.waiting import until
-from support.workflow_helpers import carry_out, failure_of, found
+from support.workflow_helpers import failure_of, found
 
 EARLY, MIDDLE, LATE = 0.0, 45.0, 93.0
 
@@ -56,12 +57,12 @@ async def abort(
         set_speed(lab, ENDLESS_MIB_PER_S, [vm])
     told = ""
     try:
-        told = (await carry_out(rescue, backend, vm, RescueMode.ABORT, journal))[-1].text
+        told = (await rescue(backend, vm, RescueMode.ABORT, journal))[-1].text
     except Refused as error:
         assert percent == LATE and "already switched over" in str(error)
         await until(lambda: backend.cluster.migration(vm) is None, "it to arrive")
         if foreign:
-            await carry_out(clear, backend, vm, journal)
+            await clear(backend, vm, journal)
     else:
         assert percent == LATE or "too late" not in told
     after = found(backend, vm)
@@ -113,7 +114,7 @@ async def test_a_vm_in_a_group_is_aborted(
     async with connect() as backend, moving(backend, "mail1", "charlie", journal) as task:
         with held(lab, "mail1"):
             await copied(backend, "mail1")
-            await carry_out(rescue, backend, "mail1", RescueMode.ABORT, journal)
+            await rescue(backend, "mail1", RescueMode.ABORT, journal)
         await failure_of(task)
         assert found(backend, "mail1").node == "bravo"
     aftermath.check()
@@ -130,7 +131,7 @@ async def test_a_vm_whose_whole_group_is_moved_is_aborted(
         with held(lab, "mail1"):
             foreign_move(lab, "mail", "charlie")
             await copied(backend, "mail1")
-            await carry_out(rescue, backend, "mail1", RescueMode.ABORT, journal)
+            await rescue(backend, "mail1", RescueMode.ABORT, journal)
         assert found(backend, "mail1").node == "bravo"
     assert not list(journal.interrupted())
     aftermath.check()
@@ -154,7 +155,8 @@ async def test_a_job_that_ends_just_before_it_would_be_aborted(
                 lab.run("alpha", "virsh", "migrate-setspeed", "web2", "2000")
                 lab.wait(lambda: "web2" not in domains(lab, "alpha"), 30, "the job ends")
 
-        await rescue(backend, "web2", RescueMode.ABORT, journal, end_job_first)
+        proposal = await propose_rescue(Context(backend, journal), "web2", RescueMode.ABORT)
+        await run_proposal(proposal, proposal.full_consent, end_job_first)
         assert "too late" in told[-1]
         assert found(backend, "web2").node == "bravo"
     aftermath.check()

@@ -10,9 +10,9 @@ from backends.journal.store import Journal
 from backends.model.audit import PlannedMoves
 from cluster.operations.test_losses import is_measured
 from lab import Lab
+from support.engine.acting import move
 from support.engine.fixtures import Connect
 from support.waiting import until
-from support.workflow_helpers import migrate
 
 
 @pytest.mark.loss
@@ -34,7 +34,7 @@ async def test_a_move_breaks_it_and_the_move_back_mends_it(
             plan = await backend.plan(["web2"], node)
             said.append(await audit_moves(backend, PlannedMoves({"web2": node}, plan.commands)))
             predicted = await audit(backend, planned=PlannedMoves({"web2": node}, plan.commands))
-            await migrate(backend, plan, journal, lambda _: None)
+            await move(backend, "web2", node, journal)
             await backend.refresh()
             assert (await audit(backend)).reports == predicted.reports
     there, back = said

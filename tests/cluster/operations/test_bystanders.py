@@ -6,17 +6,16 @@ import asyncio
 import pytest
 
 from backends.journal.store import Journal
-from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
 from lab import Lab
 from lab.pace import ENDLESS_MIB_PER_S, UNLIMITED_MIB_PER_S, set_speed
 from search.oracle import find_faults, observe
 from search.trial import Script, replay
-from support.engine.acting import copied, foreign_move, modify
+from support.engine.acting import copied, foreign_move, modify, rescue
 from support.engine.aftermath import Aftermath
 from support.engine.fixtures import Connect
 from support.waiting import until
-from support.workflow_helpers import carry_out, found
+from support.workflow_helpers import found
 
 pytestmark = pytest.mark.lab
 TIED = "colocation db1 web2 INFINITY, order db1 web2, colocation web1 app1 INFINITY"
@@ -85,7 +84,7 @@ async def test_a_rescue_spares_the_vm_that_migrates_along(
         if mode is RescueMode.RECOVER:
             lab.run("alpha", "virsh", "domjobabort", found(backend, "web2").domain)
             await until(lambda: found(backend, "web2").failed, "the failure")
-        task = asyncio.create_task(carry_out(rescue, backend, "web2", mode, journal))
+        task = asyncio.create_task(rescue(backend, "web2", mode, journal))
         await until(lambda: task.done() or found(backend, "web1").maintenance, "the hold")
         set_speed(lab, UNLIMITED_MIB_PER_S, ["web1", *["web2"] * (mode is RescueMode.GUARD)])
         await task

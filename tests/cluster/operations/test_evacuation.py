@@ -9,36 +9,42 @@ import pytest
 from backends.clusters.live.backend import LiveBackend
 from backends.clusters.ssh import Login
 from backends.journal.store import Journal
-from backends.model import commands
 from backends.model.cluster import HypervisorState
-from backends.operations.core.proposal import Context
+from backends.operations.core.proposal import AnyProposal, Context
 from backends.operations.core.steps import Stage
-from backends.operations.evacuation.plan import plan_evacuation
-from backends.operations.evacuation.rules import EvacuationPlan, EvacuationWay
-from backends.operations.unstandby import end_standby, find_returns
+from backends.operations.evacuation.proposal import propose_evacuation
+from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.unstandby import propose_return, propose_unstandby
 from lab import Lab
 from support.waiting import until
-from support.workflow_helpers import carry_out, evacuate
+from support.workflow_helpers import confirm_and_run
 
 LIVE, COLD, NODE = ("web1", "web2"), "db1", "alpha"
 
 
 def bring_third(lab: Lab) -> None:
     """Have the VM that cannot be migrated on the node as well."""
-    lab.run("bravo", *commands.move(COLD, NODE).argv)
+    lab.run("bravo", "crm_resource", "--move", "--resource", COLD, "--node", NODE)
     lab.wait_for_vm(COLD, NODE)
-    lab.run("bravo", *commands.clear(COLD).argv)
+    lab.run("bravo", "crm_resource", "--clear", "--resource", COLD)
     lab.wait_guest(COLD)
 
 
-async def planned(backend: LiveBackend) -> EvacuationPlan:
+async def proposed(context: Context, way: EvacuationWay) -> AnyProposal:
     """While libvirt answers on all nodes: no VM migrates live to one where it is late."""
+    backend = context.backend
 
     def all_answer() -> bool:
         return {n.hypervisor.state for n in backend.cluster.nodes} == {HypervisorState.UP}
 
     await until(all_answer, "libvirt up on all nodes")
-    return await plan_evacuation(backend, NODE)
+    return await propose_evacuation(context, NODE, way)
+
+
+async def offered_after_standby(context: Context) -> dict[str, str]:
+    await confirm_and_run(await propose_unstandby(context, NODE))
+    offer = await propose_return(context, NODE)
+    return {vm: verdict.node for verdict in offer.verdicts for vm in verdict.vms}
 
 
 def assert_nothing_left(lab: Lab, journal: Path) -> None:
@@ -61,10 +67,10 @@ async def test_the_live_ones_go_the_other_stays_until_that_is_confirmed_and_all_
     before = {vm: lab.guest(vm) for vm in (*LIVE, COLD)}
     login = Login(ssh_config=lab.ssh_config)
     async with LiveBackend(["bravo"], login) as backend:
-        plan = await planned(backend)
-        assert {leaving.vm for leaving in plan.vms} == {*LIVE, COLD}
-        assert plan.interrupted(EvacuationWay.VM_BY_VM) == (COLD,)
-        reports = await carry_out(evacuate, backend, plan, EvacuationWay.VM_BY_VM, journal)
+        context = Context(backend, journal)
+        whole = await proposed(context, EvacuationWay.VM_BY_VM)
+        assert whole.stopped == (COLD,) and whole.fallback is not None
+        reports = await confirm_and_run(whole.fallback)
         assert reports[-1].stage is Stage.DONE and f"{COLD} stays on {NODE}" in reports[-1].text
         assert lab.where(COLD) == NODE
         assert all(lab.where(vm) not in (None, NODE) for vm in LIVE)
@@ -72,10 +78,7 @@ async def test_the_live_ones_go_the_other_stays_until_that_is_confirmed_and_all_
             assert_untouched(lab, vm, before[vm].boot_id, before[vm].ticks)
         assert_nothing_left(lab, tmp_path)
 
-        again = await planned(backend)
-        reports = await carry_out(
-            evacuate, backend, again, EvacuationWay.VM_BY_VM, journal, allow_reboot=True
-        )
+        reports = await confirm_and_run(await proposed(context, EvacuationWay.VM_BY_VM))
         assert reports[-1].stage is Stage.DONE
         known = backend.cluster.node(NODE)
         assert known is not None and known.standby
@@ -85,9 +88,7 @@ async def test_the_live_ones_go_the_other_stays_until_that_is_confirmed_and_all_
         assert lab.wait_guest(COLD, boots=before[COLD].boots + 1).boot_id != before[COLD].boot_id
         assert_nothing_left(lab, tmp_path)
 
-        await carry_out(end_standby, backend, NODE, journal)
-        offered = await find_returns(Context(backend, journal), NODE)
-        assert set(offered) == set(LIVE), "who moves live"
+        assert await offered_after_standby(context) == dict.fromkeys(LIVE, NODE), "who moves live"
         assert_nothing_left(lab, tmp_path)
 
 
@@ -98,15 +99,12 @@ async def test_by_standby_all_go_at_once_and_the_offer_is_to_bring_them_home(
     lab, journal = settled_lab, Journal(tmp_path)
     before = {vm: lab.guest(vm) for vm in LIVE}
     async with LiveBackend(["bravo"], Login(ssh_config=lab.ssh_config)) as backend:
-        plan = await planned(backend)
-        assert plan.interrupted(EvacuationWay.STANDBY) == ()
-        await carry_out(evacuate, backend, plan, EvacuationWay.STANDBY, journal)
+        context = Context(backend, journal)
+        proposal = await proposed(context, EvacuationWay.STANDBY)
+        assert proposal.stopped == ()
+        await confirm_and_run(proposal)
         assert all(lab.where(vm) not in (None, NODE) for vm in LIVE)
-        await carry_out(end_standby, backend, NODE, journal)
-        offered = await find_returns(Context(backend, journal), NODE)
-        assert {(vm, verdict.node) for vm, verdict in offered.items()} == {
-            (vm, NODE) for vm in LIVE
-        }
+        assert await offered_after_standby(context) == dict.fromkeys(LIVE, NODE)
     for vm in LIVE:
         assert_untouched(lab, vm, before[vm].boot_id, before[vm].ticks)
     assert_nothing_left(lab, tmp_path)

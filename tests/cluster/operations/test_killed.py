@@ -6,66 +6,85 @@ from pathlib import Path
 
 import pytest
 
-from backends.journal.store import Journal
 from backends.model.errors import WorkflowFailed
 from backends.operations.resume import resume
 from lab import Lab
-from lab.pace import hurried, slowed
-from support.engine.acting import foreign_move, killed
+from lab.pace import held, hurried
+from support.engine.acting import foreign_move
 from support.engine.aftermath import Aftermath
+from support.engine.copies import is_copying
 from support.engine.fixtures import Connect
+from support.engine.interrupted_command import CommandLine, clears, journal_in, moves
+from support.engine.operator import Operator
+from support.waiting import PATIENCE_S
 from support.workflow_helpers import carry_out, found, interrupted
 
+MIGRATE, ABORT = ("migrate", "web2", "bravo", "--yes"), ("abort", "web2", "--yes")
 
+
+async def test_a_copy_is_finished_by_the_next_start(
+    connect: Connect, aftermath: Aftermath, lab: Lab, operator: Operator
+) -> None:
+    with held(lab, "web2"), operator.running(*MIGRATE) as move:
+        move.until(lambda: is_copying(lab, "web2"), "the copy")
+    await finish(connect, operator.home, "bravo")
+    aftermath.check()
+
+
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("point", "node"),
-    [
-        pytest.param("before --move", "alpha", marks=pytest.mark.long),
-        ("copying", "bravo"),
-        pytest.param("before --clear", "bravo", marks=pytest.mark.long),
-    ],
-    ids=["before it was sent", "while it copies", "after it arrived"],
+    [(f"before {moves('web2')}", "alpha"), (f"before {clears('web2')}", "bravo")],
+    ids=["before it was sent", "after it arrived"],
 )
 async def test_a_move_is_finished_by_the_next_start(
-    connect: Connect, aftermath: Aftermath, lab: Lab, tmp_path: Path, point: str, node: str
+    connect: Connect, aftermath: Aftermath, lab: Lab, vmferry: CommandLine, point: str, node: str
 ) -> None:
-    with slowed(lab, "web2") if point == "copying" else hurried(lab):
-        await killed(lab, tmp_path, "move", point)
     with hurried(lab):
-        await finish(connect, tmp_path, node)
+        vmferry.kill(*MIGRATE, at=point)
+        await finish(connect, vmferry.home, node)
     aftermath.check()
 
 
 @pytest.mark.long
 async def test_an_abort_is_finished_by_the_next_start(
-    connect: Connect, aftermath: Aftermath, lab: Lab, tmp_path: Path
+    connect: Connect, aftermath: Aftermath, lab: Lab, vmferry: CommandLine
 ) -> None:
     """Killed when Pacemaker had just forgotten the VM: the most delicate moment."""
-    with slowed(lab, "web2"):
+    with held(lab, "web2"):
         foreign_move(lab, "web2", "bravo")
-        await killed(lab, tmp_path, "abort", "after --refresh")
-    await finish(connect, tmp_path, "alpha")
+        lab.wait(lambda: is_copying(lab, "web2"), PATIENCE_S, "the copy")
+        vmferry.kill(*ABORT, at="after --refresh")
+    await finish(connect, vmferry.home, "alpha")
     aftermath.check()
 
 
 @pytest.mark.variant
 async def test_a_move_and_its_abort_are_both_finished_by_the_next_start(
-    connect: Connect, aftermath: Aftermath, lab: Lab, tmp_path: Path
+    connect: Connect, aftermath: Aftermath, lab: Lab, vmferry: CommandLine
 ) -> None:
     """Killed as soon as the move was sent; then in mid-abort, the VM in maintenance."""
-    with slowed(lab, "web2"):
-        await killed(lab, tmp_path, "move", "after --move")
-        await killed(lab, tmp_path, "abort", "before domjobabort")
-    with pytest.raises(WorkflowFailed, match="called off"):
-        await finish(connect, tmp_path, "alpha")
+    with held(lab, "web2"):
+        vmferry.kill(*MIGRATE, at=f"after {moves('web2')}")
+        lab.wait(lambda: is_copying(lab, "web2"), PATIENCE_S, "the copy")
+        vmferry.kill(*ABORT, at="before domjobabort")
+        told = await finish(connect, vmferry.home, "alpha")
+    assert "called off" in told
     aftermath.check()
 
 
-async def finish(connect: Connect, directory: Path, node: str) -> None:
-    """What the next start does with what it finds."""
-    journal = Journal(directory)
+async def finish(connect: Connect, home: Path, node: str) -> str:
+    """What the next start does with what it finds. Only a move that does not arrive may fail."""
+    journal, failures = journal_in(home), []
     async with connect() as backend:
-        for act in interrupted(backend, journal):
-            await carry_out(resume, backend, act)
+        acts = interrupted(backend, journal)
+        assert acts, "nothing is left to finish"
+        for act in acts:
+            try:
+                await carry_out(resume, backend, act)
+            except WorkflowFailed as error:
+                assert "called off" in str(error) and node == "alpha", error
+                failures.append(str(error))
         assert found(backend, "web2").node == node
         assert not list(interrupted(backend, journal))
+    return "\n".join(failures)

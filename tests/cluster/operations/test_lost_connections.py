@@ -14,14 +14,12 @@ from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.cluster import NodeState
 from backends.model.errors import VmferryError
-from backends.operations.core.protection import set_on_fail_block
 from backends.operations.core.steps import Progress, Stage
-from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
 from backends.operations.resume import resume
 from lab import VMS, Lab
 from lab.pace import held
-from support.engine.acting import copied, is_warned, moving, recover
+from support.engine.acting import copied, is_warned, modify, moving, recover, rescue
 from support.engine.aftermath import Aftermath
 from support.engine.fixtures import Connect
 from support.engine.tally import Cause
@@ -63,12 +61,16 @@ class Care(StrEnum):
     GUARD = "guarded"
 
 
-async def take_care(backend: Backend, care: Care, aftermath: Aftermath) -> None:
+async def take_care(
+    backend: Backend, journal: Journal, lab: Lab, care: Care, aftermath: Aftermath
+) -> None:
     """The plan of the move of web2 to bravo must say what a failure would do."""
-    assert await is_warned(backend, "web2", "bravo")
+    assert await is_warned(backend, "web2", "bravo", journal)
     if care is Care.BLOCK:
-        await carry_out(set_on_fail_block, backend, ["web2"])
-        assert not await is_warned(backend, "web2", "bravo")
+        for operation in ("migrate_to", "migrate_from"):
+            modify(lab, f'<op id="web2-{operation}" on-fail="block"/>')
+        await backend.refresh()
+        assert not await is_warned(backend, "web2", "bravo", journal)
         aftermath.begin()
 
 
@@ -87,14 +89,12 @@ async def test_libvirtd_is_restarted_on_the_source(
 ) -> None:
     """virsh loses its job with it, and the migration fails."""
     async with connect() as backend:
-        await take_care(backend, care, aftermath)
+        await take_care(backend, journal, lab, care, aftermath)
         async with moving(backend, "web2", "bravo", journal) as task, TaskGroup() as beside:
             with held(lab, "web2"):
                 await copied(backend, "web2")
                 if care is Care.GUARD:
-                    beside.create_task(
-                        carry_out(rescue, backend, "web2", RescueMode.GUARD, journal)
-                    )
+                    beside.create_task(rescue(backend, "web2", RescueMode.GUARD, journal))
                     await until(lambda: found(backend, "web2").maintenance, "the guard")
                 lab.stop_libvirtd("alpha")
             lab.start_libvirtd("alpha")
@@ -123,7 +123,7 @@ async def test_a_node_dies(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal, lost: str, care: Care
 ) -> None:
     async with connect() as backend:
-        await take_care(backend, care, aftermath)
+        await take_care(backend, journal, lab, care, aftermath)
         for vm in VMS:
             if vm.node == lost:
                 aftermath.expect_reboot(vm.name, Cause.POWER)

@@ -6,40 +6,37 @@ import os
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from pathlib import Path
 
 import pytest
 from _pytest.mark import ParameterSet
 
-from backends.analysis.moves.verdict import make_plan
 from backends.analysis.preconditions import unprotected
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.errors import Refused, WorkflowFailed
-from backends.operations.core import safeguards
-from backends.operations.core.protection import with_on_fail_block
-from backends.operations.move.run import clear
-from backends.operations.rescue.run import rescue
+from backends.model.migration import DEFAULT_POLICY
 from backends.operations.rescue.steps import RescueMode
 from backends.operations.resume import resume
-from cluster.operations.test_killed import killed
 from cluster.operations.test_lost_connections import fenced, how_it_ended, kill_controller
 from lab import VMS, Lab
 from lab.cib import preferred_node
 from lab.fixture import settle
-from lab.pace import held, slowed
+from lab.pace import held
 from lab.profiles import PROFILES, Profile
-from support.engine.acting import move, moving
+from support.engine.acting import clear, move, moving, propose, rescue
 from support.engine.aftermath import Aftermath
+from support.engine.copies import is_copying
 from support.engine.fixtures import Connect
+from support.engine.interrupted_command import journal_in
+from support.engine.operator import Operator
 from support.engine.tally import Cause
 from support.waiting import until
-from support.workflow_helpers import carry_out, found, interrupted, migrate_supervised
+from support.workflow_helpers import carry_out, found, interrupted
 
 SOURCE, TARGET = "alpha", "bravo"
 """The nodes that every lab has; web2 is at home on the first."""
-TOO_SHORT_S, LONG_ENOUGH_S = 10, 180
-"""The first is over while the copy is held, and long enough for it to be seen on a busy machine."""
+TOO_SHORT_S, LONG_ENOUGH_S = 45, 180
+"""The first is too short for a copy that is held, and as short as vmferry leaves it."""
 BAN = f'<rsc_location id="kept-away" rsc="web2" node="{TARGET}" score="-INFINITY"/>'
 
 
@@ -95,7 +92,7 @@ async def times_out(copy: Copy) -> None:
 
 async def is_aborted(copy: Copy) -> None:
     try:
-        await carry_out(rescue, copy.backend, "web2", RescueMode.ABORT, copy.journal)
+        await rescue(copy.backend, "web2", RescueMode.ABORT, copy.journal)
     except Refused as error:
         assert "probe" in str(error)  # then it goes on
 
@@ -169,16 +166,14 @@ async def test_a_copy(
     aftermath: Aftermath,
     settled_lab: Lab,
     journal: Journal,
-    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     lab, lost = settled_lab, LOST.get(mishap)
     if mishap is times_out:
         set_timeout(lab, TOO_SHORT_S)
-        monkeypatch.setattr(safeguards, "fit_timeout_s", lambda *_: None)  # or it takes minutes
         aftermath.begin()
     async with connect(TARGET) as backend:
         warned = await is_warned(backend, "web2", TARGET, mishap, journal)
-        async with moving(backend, "web2", TARGET, journal, migrate_supervised) as task:
+        async with moving(backend, "web2", TARGET, journal, DEFAULT_POLICY) as task:
             with held(lab, "web2"):
                 await until(lambda: task.done() or being_copied(backend), "web2 being copied")
                 assert not task.done(), await how_it_ended(task)
@@ -195,7 +190,7 @@ async def test_a_copy(
         if "its constraint remains" in told:
             # It would go home by another migration: the operator mends the cause first.
             set_timeout(lab, LONG_ENOUGH_S)
-            await carry_out(clear, backend, "web2", journal)
+            await clear(backend, "web2", journal)
         if mishap is is_unwanted:
             lab.cluster.ask("cibadmin", "--delete", "--xml-text", BAN)
     at_risk = {vm.name for vm in VMS if preferred_node(vm, lab.nodes) == lost}
@@ -206,16 +201,18 @@ async def test_a_copy(
 
 @pytest.mark.parametrize(("profile", "_mishap"), scenarios([None]), indirect=["profile"])
 async def test_vmferry_dies_during_the_copy(
-    _mishap: None, connect: Connect, aftermath: Aftermath, settled_lab: Lab, tmp_path: Path
+    _mishap: None, connect: Connect, aftermath: Aftermath, settled_lab: Lab, operator: Operator
 ) -> None:
     async with connect(TARGET) as backend:
         await backend.settled()
         returns_to = (await backend.plan(["web2"], TARGET)).verdict.returns_to
-    with slowed(settled_lab, "web2"):
-        await killed(settled_lab, tmp_path, "supervised move", "copying")
+    words = ("migrate", "web2", TARGET, "--yes")
+    with held(settled_lab, "web2"), operator.running(*words) as running:
+        running.until(lambda: is_copying(settled_lab, "web2"), "the copy")
+    journal = journal_in(operator.home)
     async with connect(TARGET) as backend:
-        await finish(backend, Journal(tmp_path))
-        assert [each.target for each in Journal(tmp_path).results.read(backend.cluster)] == [TARGET]
+        await finish(backend, journal)
+        assert [each.target for each in journal.results.read(backend.cluster)] == [TARGET]
         # With little stickiness it goes home again, and stays protected until it is there.
         assert found(backend, "web2").node == (returns_to or TARGET)
     aftermath.check_harm(set(), Cause.WARNED)
@@ -234,11 +231,9 @@ async def test_a_vm_that_no_preference_moves_is_left_alone(
 
 async def is_warned(backend: Backend, vm: str, node: str, mishap: Mishap, journal: Journal) -> bool:
     """Whether the plan of this move says that such a thing may restart the guest."""
-    plan = await backend.plan([vm], node)
-    planned = await safeguards.plan_safeguards(backend, journal, plan.verdict.actions)
-    plan = make_plan(with_on_fail_block(backend.cluster, planned.protected), plan.verdict)
+    plan = await propose(backend, vm, node, journal, DEFAULT_POLICY)
     said = [text for text, causes in WARNINGS.items() if mishap in causes]
-    return any(text in warning for text in said for warning in plan.warnings)
+    return any(text in warning for text in said for warning in (*plan.warnings, *plan.risks))
 
 
 def being_copied(backend: Backend) -> bool:

@@ -12,18 +12,17 @@ from functools import partial
 
 import pytest
 
-from backends.analysis.moves.queue import confirmed
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import VMState
 from backends.model.plan import Plan, VerdictKind
 from backends.operations.change.kinds import SPECS
+from backends.operations.change.proposal import propose_change
 from backends.operations.change.rules import plan_change
-from backends.operations.change.run import make_change, predict_change
 from backends.operations.core.proposal import Context
 from backends.operations.core.spec import PastAction
-from backends.operations.move.queue import MoveQueue
+from backends.operations.move.proposal import propose_move
 from backends.operations.undo import past_actions, propose_undo
 from lab import VMS, Lab
 from support.engine.acting import to_and_fro
@@ -32,7 +31,7 @@ from support.engine.fixtures import Connect
 from support.engine.running_guests import ended, running_guests
 from support.engine.tally import Cause
 from support.waiting import until
-from support.workflow_helpers import carry_out, confirm_and_run, found
+from support.workflow_helpers import confirm_and_run, found
 
 LOG = logging.getLogger(__name__)
 LOG.setLevel(logging.INFO)
@@ -66,7 +65,8 @@ class Operators:
         if kind is None:
             if (plan := await self._live_move(self.chance.randint(1, 2))) is None:
                 return None
-            await carry_out(MoveQueue(self.backend, self.journal, confirmed(plan.verdict)).run)
+            context = Context(self.backend, self.journal)
+            await confirm_and_run(await propose_move(context, plan.vms, plan.node))
         else:
             name = node if SPECS[kind].of_nodes else self.chance.choice(LIVE)
             if kind in (ChangeKind.MAINTENANCE, ChangeKind.UNMANAGE):
@@ -85,17 +85,11 @@ class Operators:
         return plan if plan.verdict.kind is VerdictKind.LIVE else None
 
     async def _make(self, change: Change) -> bool:
-        predicted = await predict_change(self.backend, change)
-        if predicted.objection is None:
-            self.named.update(predicted.stopped)
-            await carry_out(
-                make_change,
-                self.backend,
-                predicted.change,
-                self.journal,
-                confirmed=predicted.stopped,
-            )
-        return predicted.objection is None
+        proposal = await propose_change(Context(self.backend, self.journal), change)
+        if proposal.refusal is None:
+            self.named.update(proposal.stopped)
+            await confirm_and_run(proposal)
+        return proposal.refusal is None
 
     def _past(self, at: float) -> PastAction | None:
         return next(

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from pathlib import Path
 
 import pytest
 
@@ -13,7 +12,7 @@ from lab import Lab
 from lab.pace import slowed
 from support.engine.acting import modify
 from support.engine.aftermath import Aftermath, configuration
-from support.engine.interrupted_command import CommandLine, Result
+from support.engine.interrupted_command import CommandLine, Result, moves
 from support.engine.node_witness import boot_ids, dc, rebooted_since, watched
 from support.engine.tally import Cause
 from support.waiting import PATIENCE_S
@@ -26,11 +25,6 @@ NOT_LIVE = ("db1", "mail1")
 RESTART = tuple(f"--restart={vm}" for vm in NOT_LIVE)
 MIXED = ("--shut-down=db1", "--restart=mail1")
 FAILED, REFUSED = 1, 4
-
-
-@pytest.fixture
-def vmferry(settled_lab: Lab, tmp_path: Path) -> CommandLine:
-    return CommandLine(settled_lab, tmp_path)
 
 
 @contextmanager
@@ -81,10 +75,10 @@ def test_a_round_that_is_killed_at_every_kind_of_step_comes_to_its_end(
     points = {
         "alpha": [
             "after on-fail",
-            "after cli-prefer-web|--move",
+            f"after {moves('web.')}",
             "after crm_standby.*--update",
             "before ^reboot",
-            "after (cli-prefer-web|--move).*alpha",
+            f"after {moves('web.', 'alpha')}",
         ],
         "bravo": ["after target-role", "after ^reboot", "after cli-prefer-db1"],
         "charlie": [
@@ -162,7 +156,7 @@ def test_a_copy_that_fails_stops_the_round_and_its_guest_keeps_running(
             lab.run("alpha", "virsh", "domjobabort", "web1")
 
     with nothing_left(vmferry, aftermath, "alpha"):
-        at = "after cli-prefer-web1|--move.*web1"
+        at = f"after {moves('web1')}"
         stopped = vmferry.run(*BEGIN, "alpha", at=at, then=fail_copy, code=FAILED)
         assert "keeps running on alpha" in stopped.said and "reboot" not in stopped.sent
         vmferry.run(*CONTINUE)
@@ -180,7 +174,7 @@ def test_no_second_node_goes_into_standby_after_a_colleagues(
     modify(lab, f"<constraints>{wish}</constraints>")
     aftermath.begin()
     with nothing_left(vmferry, aftermath, "charlie"):
-        stopped = vmferry.run(*BEGIN, "charlie", at="after --move", then=standby, code=FAILED)
+        stopped = vmferry.run(*BEGIN, "charlie", at=f"after {moves()}", then=standby, code=FAILED)
         assert "alpha is in standby, and only one node may be out of service" in stopped.said
         lab.wait(lab.cluster.is_idle, PATIENCE_S, "rest")
         lab.run("bravo", *commands.delete_standby("alpha").argv)
@@ -205,7 +199,7 @@ def test_a_round_is_continued_after_the_line_was_lost(
 def test_giving_up_takes_on_fail_block_back(
     vmferry: CommandLine, aftermath: Aftermath, lab: Lab
 ) -> None:
-    vmferry.kill(*BEGIN, "alpha", "--protect", at="before cli-prefer|--move")
+    vmferry.kill(*BEGIN, "alpha", "--protect", at=f"before {moves()}")
     assert any("on-fail" in line for line in configuration(lab))
     vmferry.run(*BEGIN, "--end")
     aftermath.check()

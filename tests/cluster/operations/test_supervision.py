@@ -11,13 +11,13 @@ import pytest
 
 from lab.pace import dirtying, held, slowed
 from support.engine.acting import modify
-from support.engine.interrupted_command import CommandLine
+from support.engine.interrupted_command import CommandLine, moves
 from support.engine.tally import Cause
 from support.waiting import PATIENCE_S
 
 VM, SOURCE, TARGET = "web2", "alpha", "bravo"
 MIGRATE, EVACUATE = ("migrate", VM, TARGET, "--yes"), ("evacuate", SOURCE, "--yes")
-BEFORE_THE_MOVE = f"before --move --resource {VM}|cli-prefer-{VM}"
+BEFORE_THE_MOVE = f"before {moves(VM)}"
 BUDGET_MS = 500
 NAMESAKE = (
     f"<domain type='qemu'><name>{VM}</name><memory>65536</memory><os><type>hvm</type></os></domain>"
@@ -120,7 +120,7 @@ def test_a_line_that_slows_down(vmferry, aftermath, words):
     aftermath.begin()
     with held(vmferry.lab, VM):
         result = vmferry.run(*words, code=1)
-    assert f"virsh -c qemu:///system domjobabort {VM}" in result.sent
+    assert any(f"domjobabort {VM}" in each for each in result.sent)
     check_stayed(vmferry, aftermath)
 
 

@@ -9,15 +9,14 @@ import pytest
 from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.errors import Refused
-from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
 from lab import Lab
 from lab.pace import held
-from support.engine.acting import copied, move, moving
+from support.engine.acting import copied, move, moving, rescue
 from support.engine.aftermath import Aftermath
 from support.engine.fixtures import Connect
 from support.waiting import until
-from support.workflow_helpers import carry_out, found
+from support.workflow_helpers import found
 
 
 @pytest.fixture
@@ -41,7 +40,7 @@ async def test_a_move_arrives_and_an_abort_is_refused_before_anything_is_touched
             with held(lab, "web1"):
                 await copied(backend, "web1")
                 with pytest.raises(Refused, match="enable-startup-probes is false"):
-                    await carry_out(rescue, backend, "web1", RescueMode.ABORT, journal)
+                    await rescue(backend, "web1", RescueMode.ABORT, journal)
             await task
         assert not any("maintenance" in sent.command for sent in backend.commands.sent)
         await until(lambda: found(backend, "web1").node == "alpha", "it back")

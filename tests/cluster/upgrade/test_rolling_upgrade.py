@@ -12,17 +12,16 @@ from backends.doctor.examine import examine
 from backends.journal.store import Journal
 from backends.model.findings import State
 from backends.model.plan import VerdictKind
+from backends.operations.core.proposal import Context
 from backends.operations.core.steps import Stage
-from backends.operations.evacuation.plan import plan_evacuation
-from backends.operations.evacuation.rules import EvacuationWay
-from backends.operations.rescue.run import rescue
+from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.rescue.steps import RescueMode
 from lab import Lab
 from lab.pace import held
-from support.engine.acting import copied, move, moving
+from support.engine.acting import copied, move, moving, propose, rescue
 from support.engine.aftermath import Aftermath
 from support.upgrade.fixtures import Connect
-from support.workflow_helpers import carry_out, evacuate, failure_of, preview_plan
+from support.workflow_helpers import confirm_and_run, failure_of
 
 pytestmark = [pytest.mark.lab, pytest.mark.upgrade]
 OLD, NEW = "alpha", "charlie"
@@ -51,7 +50,7 @@ async def test_a_copy_to_the_new_release_and_one_back_are_aborted(
             async with moving(backend, FROM_OLD, target, journal) as task:
                 with held(upgrading, FROM_OLD):
                     await copied(backend, FROM_OLD)
-                    await carry_out(rescue, backend, FROM_OLD, RescueMode.ABORT, journal)
+                    await rescue(backend, FROM_OLD, RescueMode.ABORT, journal)
                 assert "called off" in str(await failure_of(task))
             assert upgrading.where(FROM_OLD) == source
             if source == OLD:
@@ -60,23 +59,23 @@ async def test_a_copy_to_the_new_release_and_one_back_are_aborted(
 
 
 async def test_what_the_old_release_cannot_take_is_said_beforehand(
-    upgrading: Lab, connect: Connect, aftermath: Aftermath
+    upgrading: Lab, connect: Connect, journal: Journal, aftermath: Aftermath
 ) -> None:
     described = upgrading.run(NEW, "virsh", "dumpxml", "app1-guest")
     machine = described.partition("machine='")[2].partition("'")[0]
     async with connect(NEW) as backend:
         report = await examine(backend)
         plan = await backend.plan([FROM_NEW], OLD)
-        advised = await preview_plan(backend, FROM_NEW, OLD)
+        [advised] = (await propose(backend, FROM_NEW, OLD, journal)).verdicts
     told = [
         each
         for each in report.of_vm(FROM_NEW)
         if each.state is State.WRONG and each.node == OLD and machine in each.seen
     ]
     assert told and all(each.why for each in told)
-    assert advised.verdict.kind is VerdictKind.REBOOT
-    assert advised.verdict.reboots == (FROM_NEW,)
-    assert any(machine in reason for reason in advised.verdict.reasons), plan
+    assert advised.kind is VerdictKind.REBOOT
+    assert advised.reboots == (FROM_NEW,)
+    assert any(machine in reason for reason in advised.reasons), plan
     aftermath.check()
 
 
@@ -85,9 +84,9 @@ async def test_the_old_node_is_emptied_live(
 ) -> None:
     async with connect(NEW) as backend:
         await backend.settled()
-        plan = await plan_evacuation(backend, OLD)
-        assert not plan.interrupted(EvacuationWay.VM_BY_VM)
-        reports = await carry_out(evacuate, backend, plan, EvacuationWay.VM_BY_VM, journal)
+        proposal = await propose_evacuation(Context(backend, journal), OLD)
+        assert not proposal.stopped
+        reports = await confirm_and_run(proposal)
     assert reports[-1].stage is Stage.DONE
     assert OLD not in upgrading.cluster.placement().values()
     upgrading.run(NEW, "crm_attribute", "-t", "nodes", "-N", OLD, "-n", "standby", "--delete")

@@ -1,61 +1,52 @@
-"""Runs workflows on the lab, and waits for the moments that the tests need."""
+"""Runs operations on the lab as the front ends do, and waits for the moments that tests need."""
 
 from __future__ import annotations
 
 import asyncio
-import os
-import signal
-import sys
-from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Coroutine, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import partial
-from pathlib import Path
+from typing import Any, TypeVar
 
 from backends.backend import Backend
 from backends.journal.store import Journal
-from backends.model import commands
 from backends.model.cluster import Migration, VMState
 from backends.model.errors import WorkflowFailed
+from backends.model.migration import MigrationPolicy
+from backends.operations.core.proposal import AnyProposal, Context
 from backends.operations.core.steps import Progress
-from backends.operations.rescue.run import rescue
+from backends.operations.move.clear import propose_clear
+from backends.operations.move.proposal import propose_move
+from backends.operations.rescue.proposal import propose_rescue
 from backends.operations.rescue.steps import RescueMode
 from backends.operations.resume import resume
 from lab import Lab
-from support.paths import ROOT
+from lab.reset import ADD
 from support.waiting import PATIENCE_S, until
-from support.workflow_helpers import Workflow, carry_out, found, interrupted, migrate
+from support.workflow_helpers import carry_out, confirm_and_run, found, interrupted
+
+T = TypeVar("T")
+UNPROTECTED = MigrationPolicy(protect=False)
 
 
-async def killed(lab: Lab, directory: Path, act: str, point: str, what: str = "web2") -> None:
-    """Run a vmferry until it dies at that point."""
-    words = (lab.ssh_config, directory, act, what, "bravo", point)
-    process = await asyncio.create_subprocess_exec(
-        sys.executable,
-        "-m",
-        "support.engine.killed_vmferry",
-        *map(str, words),
-        env={**os.environ, "PYTHONPATH": f"{ROOT}:{ROOT / 'tests'}"},
-        stderr=asyncio.subprocess.PIPE,
-    )
-    _, said = await process.communicate()
-    assert process.returncode == -signal.SIGKILL, said.decode()
+async def propose(
+    backend: Backend, vm: str, node: str, journal: Journal, policy: MigrationPolicy = UNPROTECTED
+) -> AnyProposal:
+    """Where a node's libvirt is late, because the machine is busy, vmferry would refuse."""
+    await until(lambda: not backend.cluster.stale, "all answer")
+    return await propose_move(Context(backend, journal, policy=policy), [vm], node)
 
 
 async def move(
-    backend: Backend, vm: str, node: str, journal: Journal, workflow: Workflow = migrate
+    backend: Backend, vm: str, node: str, journal: Journal, policy: MigrationPolicy = UNPROTECTED
 ) -> list[Progress]:
-    """As an operator does it: preview, confirm, carry out. Where a node's libvirt is late, because
-    the machine is busy, vmferry would refuse. `migrate` alone has no safeguards."""
-    await until(lambda: not backend.cluster.stale, "all answer")
-    return await carry_out(workflow, backend, await backend.plan([vm], node), journal)
+    return await confirm_and_run(await propose(backend, vm, node, journal, policy))
 
 
 @asynccontextmanager
-async def moving(
-    backend: Backend, vm: str, node: str, journal: Journal, workflow: Workflow = migrate
-) -> AsyncIterator[asyncio.Task[list[Progress]]]:
-    """A move that is carried out beside; it is awaited in the body, or ended with it."""
-    task = asyncio.create_task(move(backend, vm, node, journal, workflow))
+async def beside(run: Coroutine[Any, Any, T]) -> AsyncIterator[asyncio.Task[T]]:
+    """It is awaited in the body, or ended with it."""
+    task = asyncio.create_task(run)
     try:
         yield task
     finally:
@@ -63,16 +54,30 @@ async def moving(
         await asyncio.gather(task, return_exceptions=True)
 
 
-async def is_warned(backend: Backend, vm: str, node: str) -> bool:
-    """Whether the plan of this move says that a failure would restart the guest."""
-    plan = await backend.plan([vm], node)
-    return any("restarts the guest" in warning for warning in plan.warnings)
+def moving(
+    backend: Backend, vm: str, node: str, journal: Journal, policy: MigrationPolicy = UNPROTECTED
+) -> AbstractAsyncContextManager[asyncio.Task[list[Progress]]]:
+    return beside(move(backend, vm, node, journal, policy))
+
+
+async def rescue(backend: Backend, vm: str, mode: RescueMode, journal: Journal) -> list[Progress]:
+    return await confirm_and_run(await propose_rescue(Context(backend, journal), vm, mode))
+
+
+async def clear(backend: Backend, vm: str, journal: Journal) -> list[Progress]:
+    return await confirm_and_run(await propose_clear(Context(backend, journal), vm))
+
+
+async def is_warned(backend: Backend, vm: str, node: str, journal: Journal) -> bool:
+    """Whether the plan of this move, unprotected, says that a failure would restart the guest."""
+    proposal = await propose(backend, vm, node, journal)
+    return any("restarts the guest" in each for each in (*proposal.warnings, *proposal.risks))
 
 
 async def recover(backend: Backend, vm: str, journal: Journal) -> None:
     """As an operator does it whose VM is blocked after a failed migration; then finish its move."""
     await until(lambda: found(backend, vm).state is VMState.BLOCKED, f"{vm} blocked")
-    await carry_out(rescue, backend, vm, RescueMode.RECOVER, journal)
+    await rescue(backend, vm, RescueMode.RECOVER, journal)
     for act in interrupted(backend, journal):
         try:
             await carry_out(resume, backend, act)
@@ -106,7 +111,9 @@ def to_and_fro(lab: Lab, vms: Sequence[str], *nodes: str) -> None:
         return all(placement.get(vm) == node for vm in vms) and lab.cluster.is_idle()
 
     for node in nodes:
-        lab.run("bravo", *commands.moves(dict.fromkeys(vms, node)).argv)
+        wish = '<rsc_location id="cli-prefer-{0}" rsc="{0}" node="{1}" score="INFINITY"/>'
+        wishes = "".join(wish.format(vm, node) for vm in vms)
+        lab.run("bravo", *ADD, f"<constraints>{wishes}</constraints>")
         lab.wait(partial(arrived, node), PATIENCE_S, f"{' and '.join(vms)} on {node}")
     for vm in vms:
         lab.run("bravo", "crm_resource", "--clear", "--resource", vm)
@@ -115,5 +122,5 @@ def to_and_fro(lab: Lab, vms: Sequence[str], *nodes: str) -> None:
 
 def modify(lab: Lab, xml: str) -> None:
     """Put an element into the CIB, or change the one of that id."""
-    lab.cluster.ask("cibadmin", "--modify", "--allow-create", "--xml-text", xml)
+    lab.cluster.ask(*ADD, xml)
     lab.wait(lab.cluster.is_idle, 60, "rest")
