@@ -1,5 +1,6 @@
 """A change is one write, and takes back only what is still its own."""
 
+import json
 import signal
 from contextlib import ExitStack, contextmanager
 
@@ -101,18 +102,21 @@ def test_an_evacuation_leaves_the_constraint_of_a_colleague_who_was_faster(
 
 @pytest.mark.variant
 def test_an_evacuation_skips_a_vm_that_a_colleague_moves(operator, aftermath, lab):
+    plan = json.loads(operator.run(*EVACUATE, "--dry-run", "--json").said.splitlines()[0])
+    planned = {each["vm"]: each["target"] for each in plan["vms"]}
     with operator.running(*EVACUATE) as evacuation:
         with held(lab, *ON_ALPHA):
             first, second = first_and_second(evacuation, lab)
             evacuation.process.send_signal(signal.SIGSTOP)
         with held(lab, second):
             rest(lab)
-            foreign_move(lab, second, "bravo")
+            [elsewhere] = {"bravo", "charlie"} - {planned[second]}
+            foreign_move(lab, second, elsewhere)
             lab.wait(lambda: is_copying(lab, second), PATIENCE_S, "the colleague's copy")
             evacuation.process.send_signal(signal.SIGCONT)
         evacuation.end().expect(DONE)
     assert is_in_standby(lab, "alpha") and lab.where(first) != "alpha"
-    assert preferred(lab, second) == lab.where(second) == "bravo"
+    assert preferred(lab, second) == lab.where(second) == elsewhere
     lab.cluster.ask("crm_resource", "-r", second, "--clear")
     lab.cluster.ask("crm_standby", "--node", "alpha", "--delete")
     aftermath.check()
