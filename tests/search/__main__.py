@@ -20,15 +20,22 @@ from support.paths import PROGRAM
 @click.option("--jobs", default=3, help="Labs side by side.")
 @click.option("--program", default=PROGRAM, type=Path, help="Another vmferry to try.")
 @click.option("--replay", "scripts", type=Script.parse, multiple=True, help="A printed sequence.")
+@click.option("--mishaps", is_flag=True, help="Also kills, failed copies and a second operator.")
 @click.option("--shorten/--no-shorten", "short", default=True, help="Shorten failing sequences.")
 def main(
-    seeds: str, operations: int, jobs: int, program: Path, scripts: tuple[Script, ...], short: bool
+    seeds: str,
+    operations: int,
+    jobs: int,
+    program: Path,
+    scripts: tuple[Script, ...],
+    mishaps: bool,
+    short: bool,
 ) -> None:
     first, _, last = seeds.partition("-")
     results = []
     with ProcessPoolExecutor(jobs) as pool:
         trials = {pool.submit(replay, script, program): "replay" for script in scripts} or {
-            pool.submit(search, seed, operations, program): f"seed {seed}"
+            pool.submit(search, seed, operations, program, mishaps): f"seed {seed}"
             for seed in range(int(first), int(last or first) + 1)
         }
         for trial in as_completed(trials):

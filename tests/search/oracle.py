@@ -70,9 +70,16 @@ def read_log(lab: Lab, node: str) -> str:
 
 
 def find_faults(
-    before: Observation, after: Observation, command: str, consent: Collection[str]
+    before: Observation,
+    after: Observation,
+    command: str,
+    consent: Collection[str],
+    *,
+    failed: bool = False,
 ) -> Iterator[str]:
-    """`consent`: the guests that the operator has allowed to be stopped."""
+    """`consent`: the guests that the operator has allowed to be stopped. `failed`: a copy has
+    failed, after which a constraint may have to keep its VM where it is."""
+    purposes = {*_PURPOSES.get(command, ()), *["constraint"] * failed}
     spared = before.boot_ids.keys() - set(consent)
     for vm in sorted(spared):
         if after.boot_ids.get(vm) != before.boot_ids[vm]:
@@ -87,7 +94,7 @@ def find_faults(
     for setting in sorted(before.settings ^ after.settings):
         _, name, value = setting
         is_new = setting in after.settings
-        if name not in _PURPOSES.get(command, ()) and (is_new or not value.startswith("cli-")):
+        if name not in purposes and (is_new or not value.startswith("cli-")):
             yield f"{'left behind' if is_new else 'removed'}: {' '.join(setting)}"
 
 

@@ -3,29 +3,47 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from random import Random
 
-from lab import Lab
+from lab import VMS, Lab
 from lab.pace import DOMAINS, ENDLESS_MIB_PER_S, UNLIMITED_MIB_PER_S
 from search.oracle import Observation
 from support.waiting import PATIENCE_S
 
 HAND = "hand"
 CONSENT = "--allow-reboot"
+COLLEAGUE = "colleague"
+"""Before a command: a second operator runs it, who has a journal of their own."""
+FAILING, KILLED, ABANDONED, RACED = MISHAPS = ("failing", "killed", "abandoned", "raced")
+"""`MISHAP VM COMMAND`: in the middle of the copy of that VM, the copy fails; or vmferry is killed,
+and the operator goes on; or a colleague does, without the journal. `raced VM COMMAND & OTHER`: a
+colleague begins another command then."""
 _CONSENT_CHANCE = 0.8
+_COLLEAGUE_CHANCE = 0.3
+_LIVE = {vm.name for vm in VMS if vm.live and not vm.group}
 
 
 def draw_steps(
-    random: Random, nodes: Sequence[str], others: Sequence[str], look: Callable[[], Observation]
+    random: Random,
+    nodes: Sequence[str],
+    others: Sequence[str],
+    look: Callable[[], Observation],
+    *,
+    mishaps: bool = False,
 ) -> Iterator[str]:
     """Endless steps. Each makes sense in the state that the one before has left."""
     while True:
         episodes = list(_list_episodes(random, nodes, others, look()))
+        if mishaps:
+            episodes += _list_mishaps(random, nodes, look())
         weights, texts = zip(*episodes, strict=True)
         for step in random.choices(texts, weights)[0].split(", "):
             if step.startswith(HAND):
                 yield step
             elif not _is_pointless(step, look()):
+                if mishaps and not step.startswith(MISHAPS) and random.random() < _COLLEAGUE_CHANCE:
+                    step = f"{COLLEAGUE} {step}"
                 yield f"{step} {CONSENT}" if random.random() < _CONSENT_CHANCE else step
 
 
@@ -73,6 +91,26 @@ def _list_episodes(
     yield 1, f"maintenance {scope}, {there}, {end}, {back}, {end}"
 
 
+def _list_mishaps(
+    random: Random, nodes: Sequence[str], state: Observation
+) -> Iterator[tuple[float, str]]:
+    standby = state.owners("standby", "on", "true")
+    moves = [
+        (vm, places[0], target)
+        for vm, places in sorted(state.processes.items())
+        for target in nodes
+        if vm in _LIVE and target not in (*places, *standby)
+    ]
+    if not moves:
+        return
+    (vm, source, target), (other, _, elsewhere) = random.choices(moves, k=2)
+    for weight, command in ((4, f"migrate {vm} {target}"), (1.5, f"evacuate {source}")):
+        for mishap in (FAILING, KILLED, ABANDONED):
+            yield weight, f"{mishap} {vm} {command}"
+        second = random.choice((f"migrate {other} {elsewhere}", f"abort {vm}", f"clear {vm}"))
+        yield weight, f"{RACED} {vm} {command} & {second}"
+
+
 def _is_pointless(step: str, state: Observation) -> bool:
     """Whether the step before it did not bring about what this one is for."""
     match step.split():
@@ -103,15 +141,9 @@ def do_by_hand(lab: Lab, step: str, state: Observation, is_idle: Callable[[], bo
         case ["slow-move", vm, node]:
             set_speed(lab, vm, ENDLESS_MIB_PER_S)
             do_by_hand(lab, f"{HAND} move {vm} {node}", state, is_idle)
-
-            def is_copying() -> bool:
-                return any(
-                    "Data remaining" in lab.run(at, "virsh", "domjobinfo", DOMAINS[vm], check=False)
-                    for at in state.processes.get(vm, ())
-                )
-
-            lab.wait(lambda: is_copying() or is_idle(), PATIENCE_S, f"the move of {vm}")
-            if is_copying():
+            copies = partial(is_copying, lab, vm, state)
+            lab.wait(lambda: copies() or is_idle(), PATIENCE_S, f"the move of {vm}")
+            if copies():
                 return True
             set_speed(lab, vm, UNLIMITED_MIB_PER_S)
         case ["virsh-migrate", vm, node]:
@@ -123,6 +155,13 @@ def do_by_hand(lab: Lab, step: str, state: Observation, is_idle: Callable[[], bo
         case _:
             raise ValueError(f"no such step: {step}")
     return False
+
+
+def is_copying(lab: Lab, vm: str, state: Observation) -> bool:
+    return any(
+        "Data remaining" in lab.run(at, "virsh", "domjobinfo", DOMAINS[vm], check=False)
+        for at in state.processes.get(vm, ())
+    )
 
 
 def set_speed(lab: Lab, vm: str, mib_per_s: int) -> None:
