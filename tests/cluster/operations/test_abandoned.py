@@ -90,7 +90,7 @@ def test_a_recovery(operator, colleague, aftermath, lab):
         operator.lose_state()
         assert in_maintenance(lab), "the recovery was over too soon"
         colleague.wait_for_alarm()
-        colleague.run("abort", "web2", "--yes").expect(DONE)
+        colleague.insist("abort", "web2", "--yes").expect(DONE)
     assert lab.where("web2") == "alpha"
     colleague.run("check").expect(OK)
 
@@ -99,13 +99,9 @@ def test_a_recovery(operator, colleague, aftermath, lab):
 def test_an_old_journal_leaves_the_protection_that_a_colleague_has_asked_for(
     operator, colleague, aftermath, lab
 ):
-    def move_protected():
-        ended = colleague.run("migrate", "web2", "charlie", "--protect", "--yes")
-        return ended.expect(DONE, REFUSED).code == DONE
-
     abandon_move(operator)
     with hurried(lab):
-        lab.wait(move_protected, PATIENCE_S, "the first move counts as abandoned")
+        colleague.insist("migrate", "web2", "charlie", "--protect", "--yes").expect(DONE)
     ended = operator.run("cleanup", "app1", "--yes")
     blocking = lab.cib().iterfind(".//primitive[@id='web2']//op[@on-fail='block']")
     assert {each.get("name") for each in blocking} == {"migrate_to", "migrate_from"}

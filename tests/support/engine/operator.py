@@ -87,6 +87,15 @@ class Operator:
         with self.running(*words) as running:
             return running.end()
 
+    def insist(self, *words: str) -> Ended:
+        """Run it again while it is refused: a killed vmferry counts as running for a while."""
+
+        def accepted() -> Ended | None:
+            ended = self.run(*words)
+            return None if ended.code == REFUSED else ended
+
+        return self.lab.wait(accepted, PATIENCE_S, f"`{' '.join(words)}` is not refused")
+
     def lose_state(self) -> None:
         shutil.rmtree(self.home)
 
