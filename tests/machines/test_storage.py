@@ -32,7 +32,7 @@ def drag(rack):
         board.type(f"\x1b[<0;{x};{y}M\x1b[<32;{x + 5};{y}M\x1b[<32;{target};{y}M")
         wait_for("LIVE")
         board.type(f"\x1b[<0;{target};{y}m")
-        wait_for("crm_resource --move --resource web --node bravo")
+        wait_for("Move web to bravo")
         print(board.text, flush=True)
         board.type("\r")
         wait_for("web is on bravo: ")

@@ -99,7 +99,7 @@ async def test_a_copy_is_aborted_another_guarded_and_a_leftover_cleared(
         await operator.select("web2")
         await operator.drop("web2", "bravo")
         with held(lab, "web2"):
-            await operator.confirm("crm_resource --move --resource web2 --node bravo")
+            await operator.confirm("Move web2 to bravo")
             await operator.copying("web2")
             await operator.sees(r"web2 → bravo +(\d+%|⚠)")
             await operator.press("a")

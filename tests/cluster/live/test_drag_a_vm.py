@@ -100,9 +100,7 @@ async def test_a_vm_is_dragged_to_another_node_with_the_mouse(
         await pilot.hover(offset=target)
         await screen_text.shows(app, r"LIVE", "the verdict, while it is carried")
         await pilot.mouse_up(offset=target)
-        await screen_text.shows(
-            app, r"crm_resource --move --resource web1 --node bravo", "the plan with its command"
-        )
+        await screen_text.shows(app, "Move web1 to bravo", "the plan")
         assert all(not sent.writes for sent in backend.commands.sent), (
             "sent before it was confirmed"
         )

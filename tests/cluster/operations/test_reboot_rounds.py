@@ -168,7 +168,7 @@ def test_no_second_node_goes_into_standby_after_a_colleagues(
 ) -> None:
     def standby() -> None:
         lab.wait_for_vm("app1", "bravo")
-        lab.run("bravo", *commands.standby("alpha", on=True).argv)
+        lab.run("bravo", "crm_standby", "--node", "alpha", "--update", "on")
 
     wish = '<rsc_location id="then-bravo" rsc="app1" node="bravo" score="10"/>'
     modify(lab, f"<constraints>{wish}</constraints>")
@@ -177,7 +177,7 @@ def test_no_second_node_goes_into_standby_after_a_colleagues(
         stopped = vmferry.run(*BEGIN, "charlie", at=f"after {moves()}", then=standby, code=FAILED)
         assert "alpha is in standby, and only one node may be out of service" in stopped.said
         lab.wait(lab.cluster.is_idle, PATIENCE_S, "rest")
-        lab.run("bravo", *commands.delete_standby("alpha").argv)
+        lab.run("bravo", "crm_standby", "--node", "alpha", "--delete")
         vmferry.run(*CONTINUE)
 
 

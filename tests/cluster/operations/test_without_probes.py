@@ -7,7 +7,6 @@ from collections.abc import Iterator
 import pytest
 
 from backends.journal.store import Journal
-from backends.model import commands
 from backends.model.errors import Refused
 from backends.operations.rescue.steps import RescueMode
 from lab import Lab
@@ -21,9 +20,9 @@ from support.workflow_helpers import found
 
 @pytest.fixture
 def without_probes(settled_lab: Lab) -> Iterator[None]:
-    settled_lab.run("alpha", *commands.set_option("enable-startup-probes", "false").argv)
+    settled_lab.run("alpha", "crm_attribute", "-n", "enable-startup-probes", "-v", "false")
     yield
-    settled_lab.run("alpha", *commands.set_option("enable-startup-probes", "true").argv)
+    settled_lab.run("alpha", "crm_attribute", "-n", "enable-startup-probes", "-v", "true")
 
 
 @pytest.mark.usefixtures("without_probes")
