@@ -102,7 +102,8 @@ def test_an_evacuation_leaves_the_constraint_of_a_colleague_who_was_faster(
 
 @pytest.mark.variant
 def test_an_evacuation_skips_a_vm_that_a_colleague_moves(operator, aftermath, lab):
-    plan = json.loads(operator.run(*EVACUATE, "--dry-run", "--json").said.splitlines()[0])
+    lines = operator.run(*EVACUATE, "--dry-run", "--json").said.splitlines()
+    plan = next(json.loads(line) for line in lines if line.startswith("{"))
     planned = {each["vm"]: each["target"] for each in plan["vms"]}
     with operator.running(*EVACUATE) as evacuation:
         with held(lab, *ON_ALPHA):
