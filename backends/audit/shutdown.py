@@ -22,8 +22,8 @@ from backends.doctor.probes import PROCESSES
 from backends.model.audit import Loss, Shutdown
 from backends.model.cluster import Cluster
 from backends.model.findings import NO_ANSWER, ProbeResult, Report, State
-from backends.model.reboot import Problem
 from backends.model.replace import replace
+from backends.model.replicas import Shortage
 from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.xml import parse
 
@@ -95,11 +95,13 @@ def _judge(
             *boot.find_second_copies(cluster, node, own.outputs),
         ),
         waits=(
-            *(each.text for each in (*stale, *served) if each.passes),
+            *(each.text for each in stale if each.passes),
+            *(each.text for each in served if each.passes),
             *(describe_fault(each) for each in find_silent_replicas(report) if each.node != node),
             *survey.late,
             *own.late,
         ),
+        against_standby=tuple(each.text for each in stale if each.by_standby),
         warnings=tuple(warnings),
         doubts=tuple(doubts),
         start=boot.start_commands(node, own.outputs),
@@ -108,7 +110,7 @@ def _judge(
     )
 
 
-def _find_last_replicas(cluster: Cluster, node: str, report: Report) -> Iterator[Problem]:
+def _find_last_replicas(cluster: Cluster, node: str, report: Report) -> Iterator[Shortage]:
     """The guests that have no good disk without this node."""
     disks = Disks(report)
     others = [each.name for each in cluster.nodes if each.can_host and each.name != node]
@@ -118,7 +120,8 @@ def _find_last_replicas(cluster: Cluster, node: str, report: Report) -> Iterator
         reasons = list(filter(None, found.values()))
         if reasons and all(why or not disks.may_be_on(vm, place) for place, why in found.items()):
             text = f"without {node}, {vm.id} has no good disk ({reasons[0].text})"
-            yield Problem(vm.id, text, any(each.passes for each in reasons))
+            passes = any(each.passes for each in reasons)
+            yield Shortage(text, passes, any(each.by_standby for each in reasons))
 
 
 def _find_boot_faults(node: str, report: Report) -> Iterator[str]:

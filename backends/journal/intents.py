@@ -120,6 +120,8 @@ class RescueIntent(VMIntent, frozen=True, kw_only=True):
     target: str | None
     keep: bool = False
     """Whether the constraints of the VM stay."""
+    earlier: tuple[Constraint, ...] | None = None
+    """If it guards a move of vmferry's own: the `removed` of that. Newer constraints stay."""
 
     @property
     def destination(self) -> str | None:

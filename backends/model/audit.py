@@ -186,6 +186,8 @@ class Shutdown(Struct, frozen=True):
     """Why guests would be harmed. No confirmation covers these."""
     waits: tuple[str, ...] = ()
     """Objections that end by themselves, such as a resync, or an answer that is late."""
+    against_standby: tuple[str, ...] = ()
+    """Those of both kinds that already hold for its standby."""
     warnings: tuple[str, ...] = ()
     """What it will lack after its boot, and the storage that it serves and vmferry cannot judge."""
     doubts: tuple[str, ...] = ()

@@ -245,6 +245,8 @@ class Verdict(Struct, frozen=True):
     expected_failures: tuple[str, ...] = ()
     """The VMs whose live migration the doctor expects to fail. `reasons` say why."""
     not_checked: tuple[Unchecked, ...] = ()
+    lifted: tuple[str, ...] = ()
+    """The ids of the bans from `node`, which the move removes."""
 
     @property
     def title(self) -> str:

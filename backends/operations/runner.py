@@ -23,15 +23,16 @@ async def run_proposal(proposal: AnyProposal, consent: Consent, report: Progress
     """Raises `Refused` if nothing was sent; `WorkflowFailed` if the operation did not complete, or
     if a guest came to harm."""
     backend = proposal.context.backend
-    result: list[tuple[Progress, Cluster]] = []
+    result: list[Progress] = []
     has_ended = False
 
     def hold_result(progress: Progress) -> None:
         """Success is reported only after the closing check."""
         if result and not has_ended:
-            report(result.pop()[0])
+            report(result.pop())
         if not result and progress.stage is Stage.DONE and progress.vm in ("", proposal.name):
-            result.append((progress, backend.cluster))
+            vm = backend.cluster.vm(progress.vm)
+            result.append(replace(progress, node=progress.node or (vm.node if vm else None)))
         else:
             report(progress)
 
@@ -39,16 +40,17 @@ async def run_proposal(proposal: AnyProposal, consent: Consent, report: Progress
         await proposal.run(proposal, run)
         has_ended = True
     if result:
-        report(_bring_up_to_date(*result.pop(), backend.cluster))
+        report(_bring_up_to_date(result.pop(), backend.cluster))
 
 
-def _bring_up_to_date(result: Progress, then: Cluster, now: Cluster) -> Progress:
+def _bring_up_to_date(result: Progress, cluster: Cluster) -> Progress:
     """The VM may have moved again while the operation was wound up."""
-    before, after = then.vm(result.vm), now.vm(result.vm)
-    if before is None or after is None or before.node in (None, after.node):
+    vm = cluster.vm(result.vm)
+    if vm is None or result.node in (None, vm.node):
         return result
-    place = f"{after.id} is on {after.node}" if after.node else standing_text(after)
-    return replace(result, text=f"{result.text}; since then it has left: {place}")
+    place = f"{vm.id} is on {vm.node}" if vm.node else standing_text(vm)
+    past = result.text.replace(f"{vm.id} is ", f"{vm.id} was ", 1)
+    return replace(result, text=f"{past}; now {place}")
 
 
 @asynccontextmanager

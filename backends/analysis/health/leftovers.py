@@ -15,12 +15,17 @@ _LIVES = {
     Life.UNKNOWN: "may have been abandoned",
     Life.NOT_ASKED: "may still be running",
 }
+_MOST_NAMED = 3
 
 
-def describe_record(record: Record) -> str:
-    """Such as `web1 has on-fail=block: the operation of root@jump1 at … was abandoned`."""
+def describe_record(record: Record, *others: Record) -> str:
+    """Such as `web1 has on-fail=block: the operation of root@jump1 at … was abandoned`. `others`:
+    further records of that operation."""
+    named = (record, *others)[:_MOST_NAMED]
+    what = "; ".join(f"{each.resource} has {describe_settings(each)}" for each in named)
+    more = f"; and {len(others) + 1 - len(named)} more" if others[_MOST_NAMED - 1 :] else ""
     whose = f"the operation of {record.by} at {record.since}"
-    return f"{record.resource} has {describe_settings(record)}: {whose} {_LIVES[record.life]}"
+    return f"{what}{more}: {whose} {_LIVES[record.life]}"
 
 
 def describe_cost(record: Record) -> str:
@@ -42,13 +47,15 @@ def list_leftovers(cluster: Cluster) -> list[Record]:
 
 
 def judge_leftovers(cluster: Cluster) -> Iterator[Problem]:
-    for record in list_leftovers(cluster):
+    leftovers = list_leftovers(cluster)
+    for record in leftovers:
+        others = (each for each in leftovers if each.run == record.run and each is not record)
         vm = cluster.vm(record.resource) or cluster.vm(record.cause)
         when = " when its migration has ended" if cluster.migration(record.cause) else ""
         yield Problem(
             Grade.WARNING,
             ProblemKind.ABANDONED,
-            describe_record(record),
+            describe_record(record, *others),
             vm.id if vm else None,
             fault=f"operation {record.run}",
             meaning=describe_cost(record),

@@ -153,6 +153,12 @@ def assess_move(
         reboots=tuple(dict.fromkeys((*reboots, *also_rebooted))),
         version=prediction.version,
         returns_to=next((action.target for action in returning), None),
+        lifted=tuple(
+            each.id
+            for vm in filter(None, map(cluster.vm, vms))
+            for each in vm.constraints
+            if (each.kind, each.node) == (ConstraintKind.BAN, node)
+        ),
     )
 
 

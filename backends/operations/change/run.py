@@ -24,6 +24,7 @@ from backends.operations.core.steps import (
     is_busy,
     settled,
 )
+from backends.operations.rescue.absence import fenced_nodes
 from backends.operations.rescue.guard import MigrationGuard
 
 __all__ = ["PredictedChange", "finish_change", "make_change", "predict_change"]
@@ -174,7 +175,14 @@ async def _prove(
     run: Run, intent: ChangeIntent, step: Step, guard: Callable[[], Awaitable[None]]
 ) -> None:
     """Wait until the cluster state proves the effect. Raises `WorkflowFailed`."""
-    is_proven = partial(_is_reached, intent=intent, step=step)
+    fenced_before = fenced_nodes(run.cluster)
+
+    def is_proven(cluster: Cluster) -> bool:
+        """A node that has been fenced answers no probe, and runs nothing."""
+        fenced = {each.node for each in fenced_nodes(cluster) - fenced_before}
+        is_gone = step.until == Outcome.PROBED and step.node in fenced
+        return is_gone or _is_reached(cluster, intent, step)
+
     if not await run.until(is_proven, within_s=IDLE_S, idle=True, meanwhile=guard):
         run.entry.close("not proven")
         why = f"Pacemaker did nothing for {stretch(IDLE_S):.0f} s after `{step.command}`"

@@ -160,7 +160,7 @@ class Run(Struct, frozen=True):
         self, commands: Commands, stage: Stage, check: Check | None, taken_back: TakenBack
     ) -> tuple[Action, ...]:
         for _ in range(_ATTEMPTS):
-            await self.wait_for_migrations(stage)
+            await self.wait_for_migrations(Stage.PREPARING if stage is Stage.MOVING else stage)
             editor, wanted = await self._open_editor(), _list(commands, self.cluster)
             if check is not None:
                 await check()
@@ -172,8 +172,9 @@ class Run(Struct, frozen=True):
                     actions = await self._simulate([*releases, *wanted])
                     wanted = [*releases, *wanted]
             if stays := [*earlier_stays(self.cluster, actions)]:
-                for vm, node in stays:
-                    await self._clear_history(vm, node)
+                with suppress(Outdated):
+                    for vm, node in stays:
+                        await self._clear_history(vm, node)
                 continue
             guards = await choose_safeguards(self.backend, self.safeguards, wanted, actions)
             if wanted:
@@ -251,7 +252,7 @@ class Run(Struct, frozen=True):
                 raise Refused(f"clearing the old history of {vm} on {node} would also {effects}")
             if has_no_migration(self.cluster):
                 break
-        await self.about(vm)._send(command, Stage.PREPARING)
+        await self.about(vm)._use_tool(command, Stage.PREPARING)
         what = f"Pacemaker to clear the history of {vm} on {node}"
         is_cleared = partial(_is_forgotten, self.backend, node)
         await self.until_vm(vm, is_cleared, what, within_s=PROBED_WITHIN_S, idle=True)
@@ -265,6 +266,7 @@ class Run(Struct, frozen=True):
         stage: Stage,
     ) -> None:
         """All edits in one conditional write, then a command that is none. Raises `Outdated`."""
+        was_migrating = bool(self.cluster.migrations)
         edits = [each for each in wanted if each.edit is not None]
         rest = [each for each in wanted if each.edit is None]
         all_edits = (*edits, *guards)
@@ -295,8 +297,22 @@ class Run(Struct, frozen=True):
                 if guards:
                     self.say(Stage.PREPARING, f"the migration is not protected: {error.what}")
                 rest = [*wanted]  # Pacemaker's tools may be allowed, and they write no record
+        if rest and patch is not None and self.cluster.migrations and not was_migrating:
+            raise Outdated("a migration has begun meanwhile")
         for command in rest:
+            await self._use_tool(command, stage)
+
+    async def _use_tool(self, command: Command, stage: Stage) -> None:
+        """Raises `Outdated` if the answer was lost, and the command can be sent twice."""
+        try:
             await self._send(command, stage)
+        except Unreachable as error:
+            if not command.argv[0].startswith("crm_"):
+                raise
+            if (await self.backend.wait_for_answer()).stale_pacemaker() is not None:
+                raise
+            self.say(stage, f"trying again: {error}")
+            raise Outdated(error.what) from error
 
     async def _patch(
         self, patch: Command, epoch: int, edits: Sequence[Command], stage: Stage

@@ -51,6 +51,8 @@ class Progress(Struct, frozen=True):
     """Whether the text is the purpose of a command, which is in the imperative."""
     result: MigrationResult | None = None
     """What the migration of the VM took, once it has arrived."""
+    node: str | None = None
+    """Where a result says that the VM is."""
 
 
 def sending(vm: str, stage: Stage, command: Command) -> Progress:

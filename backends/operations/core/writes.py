@@ -79,8 +79,11 @@ def list_writes(
 
 
 def _group(drafted: Sequence[Command], *, clears_at_once: bool) -> Iterator[list[Command]]:
-    def step_of(numbered: tuple[int, Command]) -> int | None:
-        return None if clears_at_once and _name_cleared(numbered[1]) else numbered[0]
+    def step_of(numbered: tuple[int, Command]) -> int | str:
+        number, command = numbered
+        if command.edit is not None and command.argv[:-1] == commands.SET_OPERATION:
+            return "protect"
+        return "clear" if clears_at_once and _name_cleared(command) else number
 
     return ([command for _, command in step] for _, step in groupby(enumerate(drafted), step_of))
 

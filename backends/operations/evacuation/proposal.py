@@ -62,7 +62,7 @@ async def propose_evacuation(
     shutdown = await _judge_shutdown(context, node)
     reserved = why_reserved(require_node(context.backend.cluster, node))
     warnings = filter(None, (reserved, _why_stay_up(node, shutdown), *shutdown.warnings))
-    plan = replace(plan, warnings=(*plan.warnings, *warnings))
+    plan = replace(plan, warnings=(*plan.warnings, *warnings), objections=shutdown.against_standby)
     cluster = expect_protection(context, (each.vm for each in plan.vms), for_good=protect)
     vms = (replace(each, alone=needs_own_batch(require_vm(cluster, each.vm))) for each in plan.vms)
     plan = replace(plan, vms=tuple(vms), at_once=at_once or plan.at_once)
@@ -106,7 +106,7 @@ def _draft(
     targets = {move.vm: move.node for move in plan.moves if way is EvacuationWay.VM_BY_VM}
     forbidding = plan.forbidding_standby(way) if way is EvacuationWay.STANDBY else ()
     label = "Evacuate and stop guests" if stopped else "Evacuate"
-    loads = plan.loads(way)
+    loads, objections = plan.loads(way), plan.objections if is_whole else ()
     return Proposal(
         context=context,
         plan=plan,
@@ -130,7 +130,7 @@ def _draft(
             *_fixable(context.report, plan.interrupted(way)),
         ),
         steps=(*(_describe_load(load) for load in loads if load.fits), *(c.purpose for c in sent)),
-        refusal=describe_remaining(node, forbidding) or None,
+        refusal=describe_remaining(node, forbidding) or "; ".join(objections) or None,
         stopped=stopped,
     )
 

@@ -26,7 +26,12 @@ from backends.operations.core.steps import (
     require_vm,
 )
 from backends.operations.move.run import complete_migration
-from backends.operations.move.start import can_run_together, make_intent, send_moves
+from backends.operations.move.start import (
+    can_run_together,
+    make_intent,
+    require_no_new_ban,
+    send_moves,
+)
 
 STOPPED = "stopped by the operator"
 ABORTED = "aborted by the operator"
@@ -283,6 +288,7 @@ class MoveQueue:
         plan = await self._backend.plan([item.vm], item.move.node, keep=item.move.keep)
         if self._advised is not None:
             plan = replace(plan, verdict=self._advised(plan.verdict))
+        require_no_new_ban(plan.verdict, item.move.lifted)
         if not item.move.allows(plan.verdict):
             reason = f" ({plan.verdict.reasons[0]})" if plan.verdict.reasons else ""
             raise Refused(

@@ -91,7 +91,8 @@ async def complete_migration(run: Run, intent: MoveIntent) -> None:
     if outcome is not expected or vm.node != target:
         raise failed_move(before, run.cluster, intent, outcome)
     how = "restarted, as confirmed" if intent.reboot else "live, nothing was restarted"
-    run.say(Stage.DONE, str(result) if result else f"{vm.id} is on {target} ({how})", result=result)
+    text = str(result) if result else f"{vm.id} is on {target} ({how})"
+    run.say(Stage.DONE, text, result=result, node=target)
 
 
 async def _guard(run: Run, intent: MoveIntent, outcome: MoveOutcome, before: Cluster) -> None:
@@ -105,6 +106,7 @@ async def _guard(run: Run, intent: MoveIntent, outcome: MoveOutcome, before: Clu
         source=intent.source,
         target=intent.target,
         calls=intent.calls,
+        earlier=intent.removed if run.entry.intent.run else None,
         confirmed=tuple(vm for vm in intent.confirmed if vm != intent.vm),
     )
     await finish_rescue(run, guard)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from functools import partial
 
 from backends.analysis.constraints import clear_command, removed_by_move
@@ -14,7 +14,7 @@ from backends.journal.intents import MoveIntent
 from backends.model import commands
 from backends.model.cluster import VM
 from backends.model.errors import Refused, VmferryError
-from backends.model.plan import ActionKind, Command, Plan, VerdictKind
+from backends.model.plan import ActionKind, Command, Plan, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.core.run import Run
@@ -91,12 +91,20 @@ async def can_run_together(backend: Backend, plans: Sequence[Plan]) -> bool:
     return arrive and all(a.resource in places or a.what in said for a in predicted)
 
 
+def require_no_new_ban(verdict: Verdict, confirmed: Collection[str]) -> None:
+    """Raises `Refused` if the move would remove a ban that its plan did not show."""
+    if new := all_of(each for each in verdict.lifted if each not in confirmed):
+        what = f"somebody has set {new} since the plan was made, and the move would remove that"
+        raise Refused(what, fix="check the new plan")
+
+
 async def _require_no_worse(backend: Backend, plans: Sequence[Plan]) -> None:
     """Plan again if the cluster has changed. Raises `Refused` if a verdict has become worse."""
     if all(plan.verdict.version == backend.cluster.version for plan in plans):
         return
     for plan in plans:
         new = (await backend.plan(plan.vms, plan.node, keep=plan.keep)).verdict
+        require_no_new_ban(new, plan.verdict.lifted)
         if not new.no_worse_than(plan.verdict):
             raise Refused(
                 f"the cluster has changed since the plan was made: it is now {new.kind.value}"

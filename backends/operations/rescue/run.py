@@ -30,7 +30,7 @@ from backends.model.change import Hold
 from backends.model.cluster import VM, Cluster, NodeState, Phase, VMState
 from backends.model.errors import Refused, VmferryError
 from backends.model.plan import Action, Command
-from backends.model.record import Life
+from backends.model.record import ABANDONED_AFTER_S, Life
 from backends.model.replace import replace
 from backends.operations.core.bystanders import find_bystanders
 from backends.operations.core.run import Run
@@ -203,8 +203,11 @@ async def rescue(
         await _cut(run, vm, intent.source or "")
         return
     if is_guarded(run.journal, run.cluster, vm):
+        guard = find_guard(run.cluster, vm_id)
         raise Refused(
-            f"{vm_id} is already guarded: it stays in maintenance mode until its copy has ended"
+            f"{vm_id} is already guarded{f' by {guard.by}' if guard else ''}, and stays in "
+            "maintenance mode until that has ended",
+            fix=f"if that vmferry has just died, try again in {ABANDONED_AFTER_S:.0f} s",
         )
     plan = await plan_rescue(backend, vm, way)
     if plan.objection is not None:
@@ -254,6 +257,7 @@ async def guard_all(run: Run, evacuation: EvacuationIntent, vms: Sequence[VM]) -
     open.
     """
     targets = {each.vm: each.target for each in evacuation.evacuees}
+    removed = {each.vm: each.removed for each in evacuation.evacuees}
     intents = [
         replace(
             make_intent(run.cluster, vm, RescueMode.GUARD),
@@ -261,6 +265,7 @@ async def guard_all(run: Run, evacuation: EvacuationIntent, vms: Sequence[VM]) -
             source=evacuation.node,
             target=targets.get(vm.id),
             keep=False,
+            earlier=removed.get(vm.id, ()),
             confirmed=tuple(name for name in evacuation.consented if name != vm.id),
         )
         for vm in vms

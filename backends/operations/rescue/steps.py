@@ -15,7 +15,7 @@ from functools import partial
 from weakref import WeakKeyDictionary
 
 from backends.aio.limits import stretch
-from backends.analysis.constraints import clear_command
+from backends.analysis.constraints import clear_command, clearing_own
 from backends.analysis.op_history import calls, was_started
 from backends.analysis.preconditions import unprotected
 from backends.analysis.states import standing_text
@@ -159,8 +159,11 @@ async def _carry_out(run: Run, intent: RescueIntent, fenced_before: Collection[F
 
 def _clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
     vm = require_vm(cluster, intent.vm)
-    stays = intent.keep or _wanted_elsewhere(vm, intent.target)
-    return [] if stays else [clear_command(vm, intent.target)]
+    if intent.keep or _wanted_elsewhere(vm, intent.target):
+        return []
+    if intent.earlier is not None:
+        return clearing_own(vm, intent.target, intent.earlier)
+    return [clear_command(vm, intent.target)]
 
 
 async def _report_ended_maintenance(run: Run, intent: RescueIntent) -> None:

@@ -11,6 +11,7 @@ from backends.model import commands as build_commands
 from support.cli.fixtures import Vmferry
 from support.cli.scene import calm, copying, end_of
 from support.cli.schema import ProgressLine, ProposalSchema, Strict, VMStateSchema
+from support.workflow_helpers import written_as_planned
 from support.workflow_helpers import written
 
 
@@ -56,7 +57,7 @@ def test_abort_ends_a_migration_of_somebody_else_without_a_restart(vmferry: Vmfe
     lines = [msgspec.json.decode(line, type=AbortLine) for line in ended.out.splitlines()]
     first, last = lines[0], lines[-1]
     assert isinstance(first, AbortPlan) and isinstance(last, AbortEnd)
-    assert [command.command for command in first.commands] == written(backend)
+    assert [command.command for command in first.commands] == written_as_planned(backend)
     assert (first.source, first.target, last.node, last.state) == (
         "alpha",
         "bravo",

@@ -68,22 +68,20 @@ def test_a_failure_that_did_not_come_is_a_live_migration(vmferry: Vmferry) -> No
     assert "web1 is on bravo: " in ended.err
 
 
-class Mute(SimulatedBackend):
-    """Its CIB cannot be had, so nothing can be examined."""
-
-    async def configuration(self) -> bytes:
-        raise CommandFailed("cibadmin ended with 76")
-
-
 @pytest.mark.parametrize("command", ["preview", "migrate"])
 def test_a_doctor_that_cannot_look_is_said_and_can_be_overruled(
-    vmferry: Vmferry, command: str
+    vmferry: Vmferry, command: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    async def fail(*_, **__):
+        raise CommandFailed("sh ended with 76")
+
+    monkeypatch.setattr("backends.doctor.examine.examine", fail)
+    monkeypatch.setattr("backends.doctor.recheck.check_migrations", fail)
     yes = ["--yes", "--allow-unchecked"] if command == "migrate" else []
-    ended = vmferry(command, "web1", "bravo", *yes, on=Mute(3, 12, 1, 100.0, "calm"))
+    ended = vmferry(command, "web1", "bravo", *yes, on=SimulatedBackend(3, 12, 1, 100.0, "calm"))
     assert ended.code == 0
     assert (
-        "the doctor could not examine the cluster: cibadmin ended with 76" in ended.out + ended.err
+        "the doctor could not examine the cluster: sh ended with 76" in ended.out + ended.err
     )
 
 

@@ -19,7 +19,7 @@ from support.cli.schema import (
     VMStateSchema,
 )
 from support.cli.terminal import on_terminal
-from support.workflow_helpers import outline, written
+from support.workflow_helpers import outline, written, written_as_planned
 
 
 class Leaving(Strict):
@@ -77,7 +77,7 @@ def test_evacuate_empties_the_node_and_its_json_is_the_contract(vmferry: Vmferry
     lines = [msgspec.json.decode(line, type=EvacuateLine) for line in ended.out.splitlines()]
     first, last = lines[0], lines[-1]
     assert isinstance(first, EvacuationPlan) and isinstance(last, EvacuationEnd)
-    sent = (each for each in written(backend) if "setmaxdowntime" not in each)  # as copies need it
+    sent = written_as_planned(backend)
     assert sorted(command.command for command in first.commands) == sorted(sent)
     assert {leaving.fate for leaving in first.vms} == {"moves live"}
     assert last.state == "standby" and on(backend, "charlie") == set()
@@ -96,12 +96,10 @@ def test_protected_they_leave_as_many_at_once_as_was_asked(vmferry: Vmferry) -> 
     first = msgspec.json.decode(ended.out.splitlines()[0], type=EvacuateLine)
     assert isinstance(first, EvacuationPlan)
     told = [command.command for command in first.commands]
-    assert sorted(told) == sorted(written(backend))
+    assert sorted(told) == sorted(written_as_planned(backend))
     [together, *_] = [command for command in told if "rsc_location" in command]
     assert together.count("cli-prefer-") == 3
-    assert sum("on-fail" in command and "--modify" in command for command in told) == 3, (
-        "db-primary has it already"
-    )
+    assert told[0].count('on-fail="block"') == 6, "db-primary has it already"
     assert not any("restarts the guest" in warning for warning in first.warnings)
 
 

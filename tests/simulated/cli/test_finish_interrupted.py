@@ -75,7 +75,7 @@ def test_with_yes_what_was_left_open_is_finished_first(
     assert opened(home) == 0
 
 
-@pytest.mark.parametrize("lines_that_fit", [1, 3, 4, 5, 6])
+@pytest.mark.parametrize("lines_that_fit", [1, 2, 3, 4])
 def test_a_disk_that_fills_up_in_the_middle_says_what_is_left_in_the_cluster(
     vmferry: Vmferry, home: Path, monkeypatch: pytest.MonkeyPatch, lines_that_fit: int
 ) -> None:
@@ -94,7 +94,7 @@ def test_a_disk_that_fills_up_in_the_middle_says_what_is_left_in_the_cluster(
     assert "the journal cannot be written: [Errno 28]" in ended.err
     left = [c.id for vm in end_of(backend).vms for c in vm.constraints]
     assert all(constraint in ended.err for constraint in left)
-    assert bool(left) == (lines_that_fit > 4)
+    assert bool(left) == (lines_that_fit > 2)
     monkeypatch.undo()
     monkeypatch.setenv("HOME", str(home))
     ended = vmferry("clear", "web2", "--yes", on=backend)

@@ -18,6 +18,7 @@ from backends.clusters.simulated.state import MiB
 from backends.doctor.examine import examine
 from backends.journal.store import Journal
 from backends.model import commands
+from backends.model.replace import replace
 from backends.model.errors import BadConfiguration, Refused, WorkflowFailed
 from backends.model.findings import (
     Facts,
@@ -347,6 +348,14 @@ async def test_no_operation_takes_down_the_only_disk(
     assert left_out.keys() == {holder} and f"only {holder} has the data" in left_out[holder]
     proposal = await propose_evacuation(Context(backend, journal, report=report), holder)
     assert any(text.startswith(f"do not reboot {holder}") for text in proposal.warnings)
+
+
+async def test_no_standby_stops_the_only_disk(backend: SmallCluster, journal: Journal) -> None:
+    with_one_disk(backend, next(backend.world.state.on("alpha")).id, "bravo")
+    report = await examine(backend)
+    managed = tuple(replace(each, is_managed=True) for each in report.replicas)
+    context = Context(backend, journal, report=replace(report, replicas=managed))
+    assert "has no good disk" in (await propose_evacuation(context, "bravo")).refusal
 
 
 async def test_the_power_of_the_only_disk_is_not_cut(backend: SmallCluster) -> None:

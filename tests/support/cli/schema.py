@@ -177,7 +177,25 @@ class FencingSchema(Strict):
     completed: str | None
 
 
+class SettingSchema(Strict):
+    name: str
+    value: str
+    before: str | None
+    operation: str | None
+
+
+class RecordSchema(Strict):
+    resource: str
+    run: str
+    by: str
+    since: str
+    state: Literal["running", "abandoned", "unknown"]
+    prefers: str | None
+    settings: list[SettingSchema]
+
+
 class StatusSchema(Strict):
+    records: list[RecordSchema]
     problems: list[ProblemSchema]
     schema: Literal[1]
     cluster: ClusterSchema

@@ -333,7 +333,7 @@ def test_names_on_disk_stay() -> None:
         *("kind", "cluster", "vm", "source", "target", "reboot", "at", "calls", "maintenance"),
         *("confirmed", "keep", "way", "evacuees", "commands"),
         *("steps", "undo", "undoes", "undo_until", "removed", "queued_at"),
-        *("fingerprint", "rolling_reboot", "run", "pauses_ms"),
+        *("fingerprint", "rolling_reboot", "run", "pauses_ms", "earlier"),
     }
     assert fields(Evacuee) == ["vm", "target", "reboot", "calls", "removed"]
     assert fields(Note) == [
