@@ -7,22 +7,22 @@ import shutil
 from pathlib import Path
 
 import pytest
+from lxml import etree
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import Guest, MiB
 from backends.journal.format import read
-from backends.journal.store import Journal, Note
 from backends.journal.intents import EvacuationIntent, MoveIntent
-from backends.operations.core.marks import new_owner
-from backends.pacemaker.cib.editor import Editor
-from backends.pacemaker.cib.overrides import as_records
-from backends.pacemaker.cib.patches import apply_patch
-from lxml import etree
+from backends.journal.store import Journal, Note
 from backends.model.errors import WorkflowFailed
+from backends.operations.core.marks import new_owner
 from backends.operations.core.proposal import Context
 from backends.operations.reboot.proposal import propose_rest
 from backends.operations.resume import describe, find_interrupted, resume
+from backends.pacemaker.cib.editor import Editor
+from backends.pacemaker.cib.overrides import as_records
 from backends.pacemaker.cib.parser import parse_cib
+from backends.pacemaker.cib.patches import apply_patch
 from support.operations.scene import boots, left_behind, living, typed
 from support.paths import TESTS
 from support.workflow_helpers import carry_out, confirm_and_run
@@ -65,7 +65,9 @@ def rebuild(folder: Path) -> SimulatedBackend:
     return backend
 
 
-@pytest.mark.parametrize("case", sorted(path.name for path in SAMPLES.glob("*-*ed") if "closed" not in path.name))
+@pytest.mark.parametrize(
+    "case", sorted(path.name for path in SAMPLES.glob("*-*ed") if "closed" not in path.name)
+)
 async def test_an_interrupted_one_is_finished(case: str, tmp_path: Path) -> None:
     journal = Journal(shutil.copytree(SAMPLES / case, tmp_path / "acts"))
     async with living(rebuild(SAMPLES / case)) as backend:

@@ -98,9 +98,13 @@ def outline(commands: Iterable[object]) -> list[str]:
     for command in map(str, commands):
         if command.startswith(("cibadmin", "crm_resource --move", "crm_resource --clear")):
             gone = r"delete\" path=\"[^\"]*cli-prefer-([^&]*)|--clear --resource (\S+)"
-            new = r'rsc="([^"]*)" role="Started" node="([^"]*)"|--move --resource (\S+) --node (\S+)'
+            new = (
+                r'rsc="([^"]*)" role="Started" node="([^"]*)"|--move --resource (\S+) --node (\S+)'
+            )
             steps += sorted(f"clear {''.join(each)}" for each in re.findall(gone, command))
-            steps += sorted(" ".join(("move", *filter(None, each))) for each in re.findall(new, command))
+            steps += sorted(
+                " ".join(("move", *filter(None, each))) for each in re.findall(new, command)
+            )
         elif "migrate-setmaxdowntime" not in command:
             steps.append(command)
     runs = groupby(steps, lambda step: step.startswith("clear") or step)

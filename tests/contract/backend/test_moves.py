@@ -12,9 +12,9 @@ from backends.model.cluster import Cluster, NodeState, VMState
 from backends.model.errors import CommandFailed, Unknown
 from backends.model.plan import Command, Verdict, VerdictKind
 from backends.operations.core import steps
+from support.operations import acts
 from support.stages.stage import Build, Stage
 from support.workflow_helpers import carry_out
-from support.operations import acts
 
 
 async def test_a_migratable_vm_would_go_live(stage: Stage) -> None:

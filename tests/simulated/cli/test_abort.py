@@ -11,8 +11,7 @@ from backends.model import commands as build_commands
 from support.cli.fixtures import Vmferry
 from support.cli.scene import calm, copying, end_of
 from support.cli.schema import ProgressLine, ProposalSchema, Strict, VMStateSchema
-from support.workflow_helpers import written_as_planned
-from support.workflow_helpers import written
+from support.workflow_helpers import written, written_as_planned
 
 
 class AbortPlan(ProposalSchema, tag="plan", tag_field="event"):

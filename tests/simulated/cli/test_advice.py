@@ -80,9 +80,7 @@ def test_a_doctor_that_cannot_look_is_said_and_can_be_overruled(
     yes = ["--yes", "--allow-unchecked"] if command == "migrate" else []
     ended = vmferry(command, "web1", "bravo", *yes, on=SimulatedBackend(3, 12, 1, 100.0, "calm"))
     assert ended.code == 0
-    assert (
-        "the doctor could not examine the cluster: sh ended with 76" in ended.out + ended.err
-    )
+    assert "the doctor could not examine the cluster: sh ended with 76" in ended.out + ended.err
 
 
 class Busy(SimulatedBackend):

@@ -19,8 +19,7 @@ from backends.model import commands
 from support.cli.fixtures import Vmferry
 from support.cli.scene import calm, end_of, on
 from support.cli.terminal import on_terminal
-from support.workflow_helpers import is_clearing
-from support.workflow_helpers import written
+from support.workflow_helpers import is_clearing, written
 
 
 def leave_open(backend: SimulatedBackend, journal: Journal, vm_id: str, target: str) -> None:

@@ -13,8 +13,7 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import MiB
 from support.cli.fixtures import Vmferry
 from support.cli.schema import ProgressLine, ProposalSchema, Strict
-from support.workflow_helpers import outline, written_as_planned
-from support.workflow_helpers import written
+from support.workflow_helpers import outline, written
 
 
 class Leaving(Strict):
@@ -102,7 +101,9 @@ def test_it_stops_at_a_pause_and_goes_on_and_its_json_is_the_contract(vmferry: V
     assert isinstance(then, Plan) and isinstance(last, Done) and last.finished
     assert outline(command.command for command in then.commands) == outline(written(rest))
     # Those of a VM that made room are not known beforehand.
-    assert {*outline(c.command for c in first.commands)} <= {*outline(written(backend) + written(rest))}
+    assert {*outline(c.command for c in first.commands)} <= {
+        *outline(written(backend) + written(rest))
+    }
     assert backend.world.state.hosts["charlie"].boots == 2
 
 

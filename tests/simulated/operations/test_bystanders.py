@@ -18,8 +18,7 @@ from backends.operations.rescue.steps import RescueMode
 from support.operations.acts import confirm, next_start, rescue
 from support.operations.scene import boots, calm, left_behind, rebooted, typed
 from support.waiting import until
-from support.workflow_helpers import written_as_planned
-from support.workflow_helpers import at, cut_short, found, written
+from support.workflow_helpers import at, cut_short, found, written_as_planned
 
 
 @pytest.fixture

@@ -44,8 +44,13 @@ from support.faulty_cluster import Faulty
 from support.operations.scene import HookedWriter, boots, living, place, typed
 from support.recording_ui import Table, text
 from support.waiting import until
-from support.workflow_helpers import written_as_planned
-from support.workflow_helpers import carry_out, confirm_and_run, failure_of, written
+from support.workflow_helpers import (
+    carry_out,
+    confirm_and_run,
+    failure_of,
+    written,
+    written_as_planned,
+)
 from tui.actions.unstandby import EndStandbyAction
 from tui.cli.formats.proposal import proposal_document, show_proposal
 from tui.dialogs.proposal import proposal_dialog

@@ -32,7 +32,9 @@ async def test_what_is_protected_already_is_not_protected_again(
     assert again.commands == (await planned_move(backend, "web1", "bravo", journal)).commands
 
 
-async def test_the_allowed_downtime_reaches_the_copy(backend: SimulatedBackend, journal: Journal) -> None:
+async def test_the_allowed_downtime_reaches_the_copy(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
     vm = found(backend, "web1")
     command = commands.set_downtime(vm.domain or "", vm.node or "", 900)
     reports = await carry_out(tune_migration, backend, journal, "web1", command)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-
 from contextlib import nullcontext
 
 import pytest

@@ -22,12 +22,12 @@ from backends.operations.rescue.steps import RescueMode
 from support.operations.acts import evacuate, next_start, rescue
 from support.operations.scene import HookedWriter, boots, left_behind, place, rebooted
 from support.waiting import until
-from support.workflow_helpers import is_clearing
 from support.workflow_helpers import (
     at,
     carry_out,
     cut_short,
     found,
+    is_clearing,
     unfinished,
     written,
 )

@@ -20,9 +20,13 @@ from backends.model.replace import replace
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.reboot.plan import plan_rolling_reboot
 from backends.operations.reboot.progress import unfinished_reboot
-from backends.operations.rescue.steps import RescueMode
-from support.operations.acts import next_start
-from support.operations.acts import continue_reboot, end_reboot, go_on, rescue, rolling_reboot
+from support.operations.acts import (
+    continue_reboot,
+    end_reboot,
+    go_on,
+    next_start,
+    rolling_reboot,
+)
 from support.operations.scene import (
     HookedWriter,
     boots,
@@ -32,15 +36,14 @@ from support.operations.scene import (
     rebooted,
     typed,
 )
-from support.workflow_helpers import outline
 from support.workflow_helpers import (
     carry_out,
     cut_short,
     failure_of,
     found,
+    outline,
     unfinished,
     written,
-    written_as_planned,
 )
 
 RESTARTED = ("mail",)
@@ -320,7 +323,13 @@ async def test_it_is_found_again_when_all_marks_and_the_old_operation_history_ar
 ) -> None:
     before = await configured(backend)
     plan = await plan_rolling_reboot(backend, restarted=RESTARTED, protect=True)
-    await cut_short(lambda _: boots_of_nodes(backend) == [2, 2, 2] and not marks(backend), rolling_reboot, backend, plan, journal)
+    await cut_short(
+        lambda _: boots_of_nodes(backend) == [2, 2, 2] and not marks(backend),
+        rolling_reboot,
+        backend,
+        plan,
+        journal,
+    )
     assert marks(backend) == []
     await go_on(backend, journal)
     assert (await configured(backend), unfinished(journal)) == (before, [])

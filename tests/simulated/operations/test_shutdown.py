@@ -18,7 +18,6 @@ from backends.clusters.simulated.state import MiB
 from backends.doctor.examine import examine
 from backends.journal.store import Journal
 from backends.model import commands
-from backends.model.replace import replace
 from backends.model.errors import BadConfiguration, Refused, WorkflowFailed
 from backends.model.findings import (
     Facts,

@@ -4,17 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import re
-
 from contextlib import suppress
 
 import pytest
 
-from backends.model.errors import WorkflowFailed
-
 from backends.model import commands
 from backends.model.change import ChangeKind
 from backends.model.cluster import VMState
-from backends.model.errors import NotPermitted
+from backends.model.errors import NotPermitted, WorkflowFailed
 from backends.model.migration import MigrationPolicy
 from backends.model.plan import VerdictKind
 from backends.operations.change.proposal import propose_change

@@ -284,9 +284,7 @@ async def test_quitting_disturbs_no_migration_and_the_next_start_finishes_it(
         await operator.until_sees("Quit vmferry?")
         await operator.press("q")
         await operator.until(lambda: not operator.app.is_running, "left")
-        assert outline(writes(operator)) == [
-            "move web1 bravo"
-        ]
+        assert outline(writes(operator)) == ["move web1 bravo"]
     first.world.advance(60)
 
     again = SimulatedBackend(nodes=3, vms=12, seed=1, speed=0, scenario="calm")

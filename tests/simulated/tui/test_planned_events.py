@@ -13,10 +13,10 @@ from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model import commands
 from backends.operations.fence_test import plan_fence_test, prove_fencing
+from support.operations.acts import move
 from support.operations.scene import calm, running_on
 from support.waiting import until
 from support.workflow_helpers import carry_out
-from support.operations.acts import move
 from tui.session.events import SessionEvents
 
 

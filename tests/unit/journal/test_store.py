@@ -20,13 +20,12 @@ from backends.journal import store as module
 from backends.journal.fingerprint import Fingerprint
 from backends.journal.format import Header
 from backends.journal.intents import KINDS, Evacuee, MoveIntent
-from backends.journal.store import Closed, Intent, Journal, JournalEntry, Note
+from backends.journal.store import Closed, Journal, JournalEntry, Note
 from backends.model.cluster import Cluster
 from backends.model.errors import BadConfiguration
 from backends.model.reboot import RollingReboot
 from backends.model.vm_settings import BlockedOperation
 from backends.operations.fixes.rules import When
-from backends.operations.resume import OPERATIONS
 
 INTENT = MoveIntent(
     cluster="lab",

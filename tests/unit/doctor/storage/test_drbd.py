@@ -25,14 +25,13 @@ from backends.journal.store import Journal
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.findings import Effect, Finding, State
 from backends.model.plan import VerdictKind
-from backends.operations.evacuation.plan import plan_evacuation
-from backends.operations.evacuation.rules import EvacuationWay, Outcome
+from backends.operations.core.proposal import Context
+from backends.operations.evacuation.proposal import propose_evacuation
+from backends.operations.evacuation.rules import EvacuationWay
+from support.operations.acts import confirm, planned_move
 from support.storage.cases import Outputs, answer, bad, context, disk, places
 from support.storage.replicas import BELOW, DISK, on_drbd, split
 from support.workflow_helpers import confirm_and_run, written
-from support.operations.acts import confirm, planned_move, sparing
-from backends.operations.core.proposal import Context
-from backends.operations.evacuation.proposal import propose_evacuation
 
 
 def test_the_json_of_9_is_understood() -> None:
