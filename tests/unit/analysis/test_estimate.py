@@ -75,6 +75,9 @@ def test_options_override_the_cluster_and_that_the_whole_file(tmp_path):
     assert resolve(Options(config=file, cluster="a")).policy == MigrationPolicy(True, 2500)
     given = Options(config=file, cluster="a", no_protect=True, max_pause_ms=50)
     assert resolve(given).policy == MigrationPolicy(False, 50)
+    assert not resolve(Options(config=file, no_tune=True)).policy.tune
+    file.write_text("tune = false")
+    assert not resolve(Options(config=file)).policy.tune
     file.write_text('max_pause = "soon"')
     with pytest.raises(BadConfiguration, match="max_pause"):
         resolve(Options(config=file))

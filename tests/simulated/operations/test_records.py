@@ -1,0 +1,130 @@
+"""What an operation sets for a while stands in the cluster, where anybody can take it back."""
+
+from __future__ import annotations
+
+import pytest
+
+from backends.analysis.health.assessment import judge_health
+from backends.analysis.health.problems import HealthInputs, ProblemKind
+from backends.doctor.examine import examine
+from backends.journal.store import Journal
+from backends.model import commands
+from backends.model.errors import Refused
+from backends.model.findings import State
+from backends.model.migration import MigrationPolicy
+from backends.model.record import Life
+from support.operations.acts import clear, move, planned_move
+from support.operations.scene import boots, calm, configured, place, rebooted, typed
+from support.workflow_helpers import (
+    carry_out,
+    confirm_and_run,
+    cut_short,
+    failure_of,
+    found,
+    is_copying,
+    written,
+)
+
+MiB = 1 << 20
+UNTUNED = MigrationPolicy(tune=False)
+
+
+@pytest.fixture
+async def backend():
+    async with calm() as simulated:
+        yield simulated
+
+
+@pytest.fixture
+def theirs(tmp_path):
+    return Journal(tmp_path / "colleague")
+
+
+@pytest.fixture
+async def before(backend):
+    """web2 is ordered after web1."""
+    backend.world.guest("web2").after = ("web1",)
+    backend.world.state.touch(backend.world.guest("web2"))
+    await backend.refresh()
+    return await configured(backend)
+
+
+async def abandon(backend, journal):
+    await cut_short(is_copying, move, backend, "web1", "bravo", journal)
+    await backend.advance(300)
+
+
+def abandoned(backend):
+    problems = judge_health(backend.cluster, HealthInputs()).urgent
+    return [each for each in problems if each.kind is ProblemKind.ABANDONED]
+
+
+async def test_a_routine_move_writes_twice_and_is_no_problem_meanwhile(backend, journal):
+    seen = []
+
+    def look(_):
+        seen.extend(each.life for each in backend.cluster.records)
+        assert not abandoned(backend)
+
+    await move(backend, "web1", "bravo", journal, look)
+    assert {*seen} == {Life.RUNNING}
+    assert len([each for each in written(backend) if "virsh" not in each]) == 2
+
+
+async def test_an_abandoned_move_is_shown_and_a_colleague_takes_it_back(
+    backend, journal, theirs, before
+):
+    await abandon(backend, journal)
+    [problem] = abandoned(backend)
+    assert "web1 has on-fail=block" in problem.text and "web2 has maintenance" in problem.text
+    assert problem.steps[0].command == "vmferry clear web1"
+    findings = (await examine(backend)).findings
+    told = {each.check: each.state for each in findings if each.vm == "web1"}
+    assert told["abandoned operation"] is told["on-fail"] is State.WARNING
+    await carry_out(clear, backend, "web1", theirs)
+    assert (await configured(backend), abandoned(backend)) == (before, [])
+
+
+async def test_the_next_move_takes_back_what_the_last_has_left(backend, journal, theirs, before):
+    await abandon(backend, journal)
+    await carry_out(move, backend, "web1", "alpha", theirs)
+    assert await configured(backend) == before
+
+
+async def test_what_somebody_has_changed_since_stays(backend, journal, theirs):
+    await abandon(backend, journal)
+    edit = '<primitive id="web1"><operations><op id="web1-migrate_to" on-fail="stop"/></operations>'
+    typed(backend, *commands.SET_OPERATION, f"{edit}</primitive>")
+    await backend.refresh()
+    await carry_out(clear, backend, "web1", theirs)
+    vm = found(backend, "web1")
+    assert (vm.migrate_to_on_fail, backend.cluster.records) == ("stop", ())
+    assert vm.migrate_from_on_fail != "block"
+
+
+async def test_a_failed_copy_stops_no_dependent(backend, journal, before):
+    guests = boots(backend)
+    backend.world.fail_next_migration("web1")
+    await failure_of(carry_out(move, backend, "web1", "bravo", journal))
+    assert (rebooted(backend, guests), await configured(backend)) == (set(), before)
+
+
+async def test_a_ban_that_was_set_after_the_plan_is_not_lifted(backend, journal):
+    proposal = await planned_move(backend, "web1", "bravo", journal)
+    typed(backend, *commands.ban("web1", "bravo").argv)
+    await backend.refresh()
+    error = await failure_of(confirm_and_run(proposal))
+    assert isinstance(error, Refused) and "cli-ban-web1-on-bravo" in str(error)
+    assert (place(backend, "web1"), written(backend)) == ("alpha", [])
+
+
+async def test_without_tuning_a_copy_that_cannot_arrive_is_given_up_early(backend, journal):
+    guest = backend.world.guest("web1")
+    guest.memory_bytes, guest.migration_speed_bytes_per_s = 60_000 * MiB, 10 * MiB
+    backend.world.state.touch(guest)
+    await backend.refresh()
+    began = backend.world.state.now
+    await failure_of(carry_out(move, backend, "web1", "bravo", journal, policy=UNTUNED))
+    assert backend.world.state.now - began < guest.migrate_to_timeout_s / 2
+    assert (place(backend, "web1"), guest.boots) == ("alpha", 1)
+    assert not any("timeout=" in each and "before=" in each for each in written(backend))
