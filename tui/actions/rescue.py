@@ -73,7 +73,6 @@ GUARD = ActionSpec(
     "Guard the migration: then its timeout does not restart the guest",
     Scope.VM,
     key="g",
-    show=True,
     urgent=True,
 )
 

@@ -42,7 +42,7 @@ from widgets.base.selection import Selection
 
 DOWNTIME = ActionSpec(
     "downtime",
-    "Finish",
+    "Force switchover",
     "End a stalled migration: allow more downtime, abort it, or keep copying",
     Scope.VM,
     key="D",

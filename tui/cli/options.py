@@ -121,8 +121,8 @@ _EVERYWHERE = (
         type=parse_pause_ms,
         metavar="TIME",
         section=COMMON,
-        help="The longest pause that a migrating guest is allowed, such as 2s. Default: 500ms, or "
-        "its migration_downtime if that is more.",
+        help="The longest pause that QEMU may aim for, such as 2s; the real one can be longer. "
+        "Default: 500ms, or the VM's migration_downtime if that is more.",
     ),
     _file("--config", "Use FILE instead of ~/.config/vmferry/config.toml.", COMMON),
     _file("--log", "Write a log to FILE.", COMMON),

@@ -170,8 +170,6 @@ class StatusLine(Widget):
         yield Content.styled(
             f"DC {escape_control(cluster.dc) if cluster.dc else 'none'}{old}", MUTED
         )
-        if cluster.queried_node:
-            yield Content.styled(f"via {escape_control(cluster.queried_node)}", MUTED)
 
     def _worst(self, longest: int) -> Iterator[Content]:
         """The worst problem in words, and how many more there are; `n` goes there."""

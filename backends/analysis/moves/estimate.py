@@ -195,14 +195,14 @@ def fit_timeout_s(vm: VM, estimate: Estimate) -> int | None:
 
 
 def estimate_text(estimate: Estimate) -> str:
-    """Such as `web1 takes 9 s to 14 s, and pauses for 10 ms to 500 ms`."""
+    """Such as `web1 takes 9 s to 14 s, downtime 10 ms to 500 ms`."""
     vm, dirty = estimate.vm, estimate.dirty_rate_bytes_per_s
     if estimate.duration_s is not None and estimate.pause_ms is not None:
         least_s, most_s = estimate.duration_s
         duration = _range_text(span_text(max(1, int(least_s))), span_text(math.ceil(most_s)))
         pause = _range_text(*map(pause_text, estimate.pause_ms))
         condition = ", if it is not busy (not measured)" if dirty is None else ""
-        return f"{vm} takes {duration}, and pauses for {pause}{condition}"
+        return f"{vm} takes {duration}, downtime {pause}{condition}"
     if estimate.first_pass_s is None or estimate.rate_bytes_per_s is None:
         return f"no forecast for {vm}: the size of its memory is not known"
     return (

@@ -30,6 +30,8 @@ async def propose_change(context: Context, change: Change | str) -> Proposal[Cha
     hazard = spec.hazard.format(change.name)
     warning = warning_of(cluster, change)
     is_final = spec.no_undo and not change.undo
+    asked = change.vm if spec.stops_guest else None  # its stop needs no reason
+    told = [replace(a, reason=None) if a.resource == asked else a for a in predicted.actions]
     draft = Proposal(
         context=context,
         plan=change,
@@ -44,7 +46,7 @@ async def propose_change(context: Context, change: Change | str) -> Proposal[Cha
         version=cluster.version,
         effects=(
             *([Remark(warning, Level.HARM if hazard else Level.CAUTION)] if warning else ()),
-            *describe_actions(cluster, predicted.actions),
+            *describe_actions(cluster, told),
             *([Remark(f"This cannot be undone: {spec.no_undo}.")] if is_final else ()),
         ),
         refusal=predicted.objection,

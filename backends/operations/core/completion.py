@@ -176,15 +176,15 @@ async def _add_safeguards(draft: Proposal[P]) -> Proposal[P]:
     failures = await asyncio.gather(
         *(_warn_of_failures(backend, safeguards, verdict) for verdict in draft.verdicts)
     )
-    # The last note holds for every migration. Those of many VMs would hide the warnings.
-    shown = -1 if len(safeguards.vms) == 1 else 0
+    # The notes of many VMs would hide the warnings.
+    shown = len(safeguards.notes) if len(safeguards.vms) == 1 else 0
     later = [_TUNED_LATER] if draft.in_turns and safeguards.vms else []
     return replace(
         draft,
         safeguards=safeguards,
         commands=commands,
         forecast=(*draft.forecast, *safeguards.notes[:shown]),
-        risks=(*draft.risks, *safeguards.notes[shown:], *later),
+        risks=(*draft.risks, *safeguards.notes[shown:], *safeguards.routine, *later),
         warnings=(*draft.warnings, *safeguards.warnings, *chain.from_iterable(failures)),
     )
 

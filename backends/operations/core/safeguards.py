@@ -62,7 +62,7 @@ class Safeguard(Struct, frozen=True):
 
 
 class Safeguards(Struct, frozen=True):
-    """`notes` and `warnings`: sentences for the plan."""
+    """`notes` and `warnings`: sentences for the plan. `routine`: those that every move has."""
 
     vms: tuple[Safeguard, ...] = ()
     permanent: tuple[str, ...] = ()
@@ -75,6 +75,7 @@ class Safeguards(Struct, frozen=True):
     """Whether this login may put the dependents into maintenance."""
     forecasts: tuple[Estimate, ...] = ()
     notes: tuple[str, ...] = ()
+    routine: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
 
     @property
@@ -139,6 +140,7 @@ async def plan_safeguards(
     exposed = [vm.id for vm in vms if not _blocks_anyway(vm) and vm.id not in permanent]
     at_risk = {vm: obstacles[vm] for vm in exposed if vm in obstacles and policy.protect}
     doubtful = [each for each in forecasts if each.first_pass_s and each.duration_s is None]
+    protection = tuple(_describe_protection(planned, exposed))
     return Safeguards(
         vms=tuple(planned),
         permanent=permanent,
@@ -148,8 +150,10 @@ async def plan_safeguards(
         forecasts=forecasts,
         notes=(
             *_summarize([each for each in forecasts if each not in doubtful]),
-            *_describe(planned, exposed, obstacles),
+            *_describe_tuning(planned),
+            *(protection if permanent else ()),
         ),
+        routine=(*(() if permanent else protection), _describe_steering(planned, obstacles)),
         warnings=(
             *map(estimate_text, doubtful),
             *(
@@ -318,12 +322,13 @@ def _summarize(forecasts: Sequence[Estimate]) -> list[str]:
     return [f"the longest of {len(forecasts)} migrations: {estimate_text(longest)}"]
 
 
-def _describe(
-    planned: Sequence[Safeguard], exposed: Sequence[str], obstacles: Mapping[str, str]
-) -> Iterator[str]:
+def _describe_tuning(planned: Sequence[Safeguard]) -> Iterator[str]:
     for text, names in _group({each.vm: _tuning_text(each) for each in planned}):
         if text:
             yield f"{names}, for this move alone: {text}"
+
+
+def _describe_protection(planned: Sequence[Safeguard], exposed: Sequence[str]) -> Iterator[str]:
     if protected := [each.vm for each in planned if each.protect]:
         how_long = " for this move" if {*protected} & {*exposed} else ""
         yield (
@@ -331,12 +336,15 @@ def _describe(
             "vmferry recovers the VM and keeps it where it is"
             + (f" ({some_of(protected)})" if len(protected) < len(planned) else "")
         )
+
+
+def _describe_steering(planned: Sequence[Safeguard], obstacles: Mapping[str, str]) -> str:
     budgets = list(_group({each.vm: pause_text(each.max_pause_ms) for each in planned}))
     limits = ", ".join(f"{text} ({names})" if budgets[1:] else text for text, names in budgets)
     abort = (
         "; a copy that cannot finish is aborted in time" if len(obstacles) < len(planned) else ""
     )
-    yield f"the allowed pause rises up to {limits}{abort}"
+    return f"the allowed pause rises up to {limits}{abort}"
 
 
 def _tuning_text(safeguard: Safeguard) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 
 from backends.analysis.moves.batches import needs_own_batch
@@ -11,7 +11,7 @@ from backends.journal.intents import EvacuationIntent
 from backends.model import commands
 from backends.model.audit import PlannedMoves, Shutdown
 from backends.model.cluster import Cluster
-from backends.model.findings import Code, Report
+from backends.model.findings import Code
 from backends.model.replace import replace
 from backends.model.text import all_of, bytes_text, span_text
 from backends.operations.core.completion import advise, complete, expect_protection, with_report
@@ -38,6 +38,7 @@ from backends.operations.evacuation.run import Evacuation, finish_evacuation
 from backends.operations.evacuation.steps import describe_remaining
 from backends.operations.move.queue import MoveQueue
 
+_NAME_WIDTH = 20
 _LEVELS = {
     Outcome.LIVE: Level.GOOD,
     Outcome.REBOOT: Level.HARM,
@@ -121,13 +122,12 @@ def _draft(
         protected=tuple(each.vm for each in plan.vms) if plan.protections else (),
         audited=PlannedMoves(targets, sent),
         version=plan.version,
-        effects=tuple(_effects(cluster, plan, way, is_whole=is_whole)),
+        effects=tuple(_effects(context, plan, way, is_whole=is_whole)),
         forecast=(f"the live migrations take about {span_text(plan.eta_s)}",) if plan.eta_s else (),
         warnings=(
             *(f"{text}: the node will not be empty" for text in describe_strays(cluster, node)),
             *plan.warnings,
             *(_describe_load(load) for load in loads if not load.fits),
-            *_fixable(context.report, plan.interrupted(way)),
         ),
         steps=(*(_describe_load(load) for load in loads if load.fits), *(c.purpose for c in sent)),
         refusal=describe_remaining(node, forbidding) or "; ".join(objections) or None,
@@ -136,20 +136,28 @@ def _draft(
 
 
 def _effects(
-    cluster: Cluster, plan: EvacuationPlan, way: EvacuationWay, *, is_whole: bool
+    context: Context, plan: EvacuationPlan, way: EvacuationWay, *, is_whole: bool
 ) -> Iterator[Remark]:
-    node, stopped = plan.node, plan.interrupted(way)
+    """One row for each VM, with their names in a column."""
+    cluster, node, stopped = context.backend.cluster, plan.node, plan.interrupted(way)
+    findings = context.report.findings if context.report is not None else ()
+    fixable = {each.vm for each in findings if each.code is Code.NOT_ALLOWED} & {*stopped}
+    width = min(_NAME_WIDTH, max((len(each.vm) for each in plan.vms), default=0))
     count = sum(not each.is_elsewhere for each in plan.vms)
     yield Remark(f"{count} VM{'s' * (count != 1)} on {node}: {_method(plan, way)}")
+    vms = (
+        replace(e, why=f"{e.why} (the doctor has a fix)") if e.vm in fixable else e
+        for e in plan.vms
+    )
+    for each in sorted(vms, key=lambda each: each.fate(way) is Outcome.LIVE):
+        if is_whole or each.fate(way) is Outcome.LIVE:
+            yield describe_fate(each, way, width)
+        elif not each.is_elsewhere:
+            otherwise = f"; if you confirm, it {each.fate(way).value}" if each.vm in stopped else ""
+            yield Remark(f"{each.vm:<{width}} stays: {each.why}{otherwise}", Level.CAUTION)
     if stopped and not is_whole:
         text = f"{node} is not put into standby unless you confirm the stop of {all_of(stopped)}"
         yield Remark(text, Level.CAUTION)
-    for each in sorted(plan.vms, key=lambda each: each.fate(way) is Outcome.LIVE):
-        if is_whole or each.fate(way) is Outcome.LIVE:
-            yield describe_fate(each, way)
-        elif not each.is_elsewhere:
-            otherwise = f"; if you confirm, it {each.fate(way).value}" if each.vm in stopped else ""
-            yield Remark(f"{each.vm} stays: {each.why}{otherwise}", Level.CAUTION)
     for action in plan.side_effects(way, standby=is_whole):
         onto = ", onto the node that is being emptied" if action.target == node else ""
         level = Level.CAUTION if cluster.vm(action.resource) else Level.PLAIN
@@ -165,9 +173,9 @@ def _method(plan: EvacuationPlan, way: EvacuationWay) -> str:
     return f"live moves, {f'up to {plan.at_once} at once' if together else 'one after the other'}"
 
 
-def describe_fate(vm: EvacuatedVM, way: EvacuationWay) -> Remark:
+def describe_fate(vm: EvacuatedVM, way: EvacuationWay, width: int = 0) -> Remark:
     fate, target = vm.fate(way), vm.goes_to(way)
-    name = f"{vm.vm}, which is not on this node now," if vm.is_elsewhere else vm.vm
+    name = f"{vm.vm}, which is not on this node now," if vm.is_elsewhere else vm.vm.ljust(width)
     why = f": {vm.why}" if vm.why and fate is not Outcome.LIVE else ""
     return Remark(f"{name} {fate.value}{f' → {target}' if target else ''}{why}", _LEVELS[fate])
 
@@ -177,12 +185,6 @@ def _describe_load(load: Load) -> str:
     if load.free_bytes is None:
         return f"{needed}; how much is free is not known"
     return f"{needed}, {bytes_text(load.free_bytes)} free"
-
-
-def _fixable(report: Report | None, stopped: Collection[str]) -> Iterator[str]:
-    for each in report.findings if report is not None and stopped else ():
-        if each.vm in stopped and each.code is Code.NOT_ALLOWED:
-            yield f"{each.vm} could move live, but is not allowed to: the doctor can change that"
 
 
 async def _run(

@@ -48,7 +48,9 @@ async def propose_reboot(
     live = sum(len(turn.evacuation.having(WAY, Outcome.LIVE)) for turn in plan.turns)
     nodes = f"{len(plan.turns)} of {len(members(context.backend.cluster))} nodes"
     verb, does = ("reboot", "Reboots") if plan.reboot.command else ("empty", "Empties")
-    summary = Remark(f"{does} {nodes}, the DC last; {2 * live} migrations", Level.CAUTION)
+    is_dc_last = plan.turns[1:] and plan.turns[-1].node == context.backend.cluster.dc
+    order = ", the DC last" if is_dc_last else ""
+    summary = Remark(f"{does} {nodes}{order}; {2 * live} migrations", Level.CAUTION)
     draft = replace(
         draft,
         effects=(summary, *draft.effects),

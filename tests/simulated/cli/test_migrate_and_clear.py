@@ -44,6 +44,13 @@ def place(backend: SimulatedBackend, vm_id: str) -> str | None:
     return vm.node
 
 
+def test_a_routine_move_is_brief_unless_more_is_asked_for(vmferry: Vmferry) -> None:
+    brief = vmferry("migrate", "web1", "bravo", "--yes", on=calm()).err
+    assert len(brief.splitlines()) <= 20 and "<" not in brief
+    verbose = vmferry("migrate", "web1", "bravo", "--yes", "--verbose", on=calm()).err
+    assert "$ cibadmin --patch" in verbose and "1. set a constraint" in verbose
+
+
 def test_preview_json_is_the_contract_and_writes_nothing(vmferry: Vmferry) -> None:
     backend = calm()
     ended = vmferry("preview", "web1", "bravo", "--json", on=backend)

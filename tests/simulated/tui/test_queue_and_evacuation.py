@@ -184,7 +184,7 @@ async def test_a_node_is_emptied_taken_back_and_its_vms_come_home(
         await operator.until_sees("Evacuate charlie")
         await operator.until_sees("VMs on charlie")
         for vm in home:
-            assert operator.sees(f"{vm} moves live")
+            assert any(f" {vm} " in row and "moves live" in row for row in operator.lines())
         await operator.press("e")
         await operator.until_sees("Pacemaker moves all VMs at once")
         await operator.press("e")

@@ -35,7 +35,7 @@ from tui.cli.formats.reboot import plan_document
 from tui.cli.options import DRY_RUN, Command
 from tui.cli.output import say
 from tui.cli.runner.consent import ask, can_ask
-from tui.cli.runner.options import ALLOW_UNCHECKED, ChangeOptions
+from tui.cli.runner.options import ALLOW_UNCHECKED, VERBOSE, ChangeOptions
 from tui.cli.runner.run import Invocation, invoke
 from tui.cli.runner.subject import Subject
 from tui.cli.session import Session
@@ -117,6 +117,7 @@ class _RebootOptions(Struct, frozen=True):
 @click.option("--end", is_flag=True, help="Give up after a failure; the nodes stay as they are.")
 @click.option("--yes", is_flag=True, help="Do not ask.")
 @ALLOW_UNCHECKED
+@VERBOSE
 @DRY_RUN
 @click.option("--json", "as_json", is_flag=True, help="One JSON object per line on stdout.")
 @takes_session
@@ -132,6 +133,7 @@ def rolling_reboot(
     protect: bool,
     allow_reboot: bool,
     allow_unchecked: bool,
+    verbose: bool,
     go_on: bool,
     end: bool,
     yes: bool,
@@ -151,7 +153,7 @@ def rolling_reboot(
     if (go_on or end) and any(others):
         raise click.UsageError("--continue and --end take no NODE, and none of the other options")
     words = () if no_reboot else _words(command)
-    given = ChangeOptions(yes, allow_reboot, dry_run, as_json, allow_unchecked)
+    given = ChangeOptions(yes, allow_reboot, dry_run, as_json, allow_unchecked, verbose)
     if go_on or end:
         return invoke(session, given, "rolling-reboot", _end if end else _continue)
     pauses = _PAUSES.get(pause or "", ())

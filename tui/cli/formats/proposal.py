@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from backends.model.commands import is_patch
-from backends.model.plan import VerdictKind
+from backends.model.plan import Command, VerdictKind
 from backends.operations.core.proposal import AnyProposal, Level
 from backends.operations.move.proposal import MoveProposal, plan_of
 from tui.cli.formats.cluster import (
@@ -24,8 +24,8 @@ _TONES = {
 }
 
 
-def show_proposal(proposal: AnyProposal, *, err: bool = False) -> None:
-    """Only as the result of a command, not on standard error, does it have the XML of writes."""
+def show_proposal(proposal: AnyProposal, *, err: bool = False, details: bool = True) -> None:
+    """Without `details`, it has what the board's dialog shows first."""
     if len(proposal.verdicts) != 1:
         say(proposal.title, Tone.STRONG, err=err)
     for verdict in proposal.verdicts:
@@ -35,11 +35,13 @@ def show_proposal(proposal: AnyProposal, *, err: bool = False) -> None:
         because = "because: " if verdict.kind is VerdictKind.REFUSED else ""
         for reason in verdict.reasons:
             say(f"  {because}{reason}", err=err)
-    for text, line_tone in _lines(proposal, with_xml=not err):
+    for text, line_tone in _summarize(proposal):
         say(f"  {text}", line_tone, err=err)
+    for text in _list_details(proposal) if details else map(_format, proposal.main_commands):
+        say(f"  {text}", Tone.QUIET, err=err)
 
 
-def _lines(proposal: AnyProposal, *, with_xml: bool) -> Iterator[tuple[str, Tone | None]]:
+def _summarize(proposal: AnyProposal) -> Iterator[tuple[str, Tone | None]]:
     yield from ((f"NOT CHECKED: {text}", Tone.WARNING) for text in proposal.not_checked)
     yield from ((remark.text, _TONES[remark.level]) for remark in proposal.effects)
     if proposal.stopped:
@@ -47,13 +49,19 @@ def _lines(proposal: AnyProposal, *, with_xml: bool) -> Iterator[tuple[str, Tone
     yield from ((text, None) for text in proposal.forecast)
     yield from ((f"warning: {text}", Tone.WARNING) for text in proposal.warnings)
     yield from ((text, Tone.GOOD) for text in proposal.improvements)
-    yield from ((f"{n}. {step}", Tone.QUIET) for n, step in enumerate(proposal.steps, start=1))
-    yield from ((f"note: {text}", Tone.QUIET) for text in proposal.risks)
+
+
+def _list_details(proposal: AnyProposal) -> Iterator[str]:
+    yield from (f"{number}. {step}" for number, step in enumerate(proposal.steps, start=1))
+    yield from (f"note: {text}" for text in proposal.risks)
     for command in proposal.commands:
         if is_patch(command):
-            yield f"in one write: {command.purpose}", Tone.QUIET
-        if with_xml or not is_patch(command):
-            yield f"$ {command}{f' (on {command.node})' if command.node else ''}", Tone.QUIET
+            yield f"in one write: {command.purpose}"
+        yield _format(command)
+
+
+def _format(command: Command) -> str:
+    return f"$ {command}{f' (on {command.node})' if command.node else ''}"
 
 
 def proposal_document(proposal: AnyProposal) -> dict[str, object]:

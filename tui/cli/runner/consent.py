@@ -35,7 +35,7 @@ async def obtain_consent(proposal: AnyProposal, given: ChangeOptions) -> AnyProp
     elif (await ask(f"{shown.title}? [y/N] ")).lower() not in ("y", "yes"):
         raise _refuse(proposal, "not confirmed")
     if shown is not proposal and proposal.refusal is None:
-        show_proposal(proposal, err=True)
+        show_proposal(proposal, err=True, details=given.shows_details)
         if await ask(f"Type {word} to {proposal.purpose}, or Enter to do without: ") == word:
             shown = proposal
     if shown.needs_unchecked and not given.allow_unchecked:

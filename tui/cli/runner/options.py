@@ -20,11 +20,16 @@ class ChangeOptions(Struct, frozen=True):
     dry_run: bool
     as_json: bool
     allow_unchecked: bool
+    verbose: bool
 
     @property
     def err(self) -> bool:
         """Whether the plan goes to stderr: it is the result of a dry run only."""
         return self.as_json or not self.dry_run
+
+    @property
+    def shows_details(self) -> bool:
+        return self.verbose or self.dry_run
 
 
 ALLOW_UNCHECKED = click.option(
@@ -32,6 +37,7 @@ ALLOW_UNCHECKED = click.option(
     is_flag=True,
     help="With --yes: go on although it could not be checked whether a guest's data is safe.",
 )
+VERBOSE = click.option("--verbose", is_flag=True, help="Also show the steps and the commands.")
 
 
 def takes_change_options(
@@ -47,6 +53,7 @@ def takes_change_options(
         click.option("--allow-reboot", is_flag=True, help=allow_reboot),
         ALLOW_UNCHECKED,
         DRY_RUN,
+        VERBOSE,
         click.option("--json", "as_json", is_flag=True, help="One JSON object per line on stdout."),
         hosts,
     )
