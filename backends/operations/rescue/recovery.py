@@ -17,7 +17,7 @@ from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, Operation, VMState
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
-from backends.model.plan import Command
+from backends.model.plan import Action, Command
 from backends.model.replace import replace
 from backends.operations.core.guests import PROCESSES
 from backends.operations.core.run import Run
@@ -109,14 +109,18 @@ async def _choose_anchor(run: Run, vm: VM, source: str) -> Command | None:
     Raises `Refused` if there is none."""
     backend, cluster = run.backend, run.cluster
     recovery = steps(cluster, vm, RescueMode.RECOVER)
-    planned = [action for action in await backend.simulate(recovery) if action.resource == vm.id]
+
+    def leaves(action: Action) -> bool:
+        return action.resource == vm.id and action.target != source
+
+    planned = [*filter(leaves, await backend.simulate(recovery))]
     retractions = list(_list_retractions(run, vm.id, source))
     if not planned:
         return next(iter(retractions), None)
     pin = Constraint(f"cli-prefer-{vm.id}", vm.id, source, ConstraintKind.PREFER)
     for anchor in (*retractions, commands.add_constraint(pin)):
         actions = await backend.simulate((*recovery, anchor))
-        if all(each.resource != vm.id for each in actions) and not stopped_guests(cluster, actions):
+        if not any(map(leaves, actions)) and not stopped_guests(cluster, actions):
             return anchor
     raise Refused(f"its guest keeps running on {source}, but Pacemaker would at once {planned[0]}")
 

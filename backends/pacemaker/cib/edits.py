@@ -221,16 +221,34 @@ def _probe_again(cib: etree._Element, vm: str) -> None:
     """The history as probes would leave it after the copy has ended: the VM runs where it was
     before, and nowhere else.
 
-    Only the latest entries of a migration are removed. The entry that started the VM stays.
+    Only the latest entries of a migration are removed. The entry that started the VM stays. But a
+    new DC rebuilds the history without the cancelled monitor; then only `migrate_to` tells.
     """
-    for history in _histories(cib, vm, None):
+    histories, unfinished = _histories(cib, vm, None), []
+    for history in histories:
         for operation in history.findall("lrm_rsc_op"):
-            pending = operation.get("op-status") == "-1"
-            if pending or operation.get("operation") == "migrate_to":
+            is_copy = operation.get("operation") == "migrate_to"
+            if is_copy and operation.get("rc-code") != "0":
+                unfinished.append((history, operation))
+            if is_copy or operation.get("op-status") == "-1":
                 history.remove(operation)
+    if unfinished and not any(_shows_it_running(op) for each in histories for op in each):
+        history, operation = unfinished[-1]
+        history[:] = [_as_probe(operation, vm)]
+    for history in histories:
         if not any(map(_shows_it_running, history)):
             _remove(history)
     _clear_fail_counts(cib, vm, None)
+
+
+def _as_probe(operation: etree._Element, vm: str) -> etree._Element:
+    """One that has found the VM running."""
+    call = str(max(1, number(operation.get("call-id")) or 0))
+    operation.attrib.update({"id": f"{vm}_last_0", "operation_key": f"{vm}_monitor_0"})
+    operation.attrib.update({"operation": "monitor", "rc-code": "0", "op-status": "0"})
+    operation.set("call-id", call)
+    operation.set("transition-magic", f"0:0;{operation.get('transition-key', '')}")
+    return operation
 
 
 def _shows_it_running(operation: etree._Element) -> bool:

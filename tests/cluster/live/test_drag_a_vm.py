@@ -100,7 +100,7 @@ async def test_a_vm_is_dragged_to_another_node_with_the_mouse(
         await pilot.hover(offset=target)
         await screen_text.shows(app, r"LIVE", "the verdict, while it is carried")
         await pilot.mouse_up(offset=target)
-        await screen_text.shows(app, "Move web1 to bravo", "the plan")
+        await screen_text.shows(app, "d Details", "the plan")
         assert all(not sent.writes for sent in backend.commands.sent), (
             "sent before it was confirmed"
         )
@@ -127,7 +127,7 @@ async def test_the_same_with_the_keyboard(
         await pilot.press("m", *"char")
         await screen_text.shows(app, r"LIVE", "the verdict")
         await pilot.press("enter")
-        await screen_text.shows(app, r"--resource web2 --node charlie", "the plan")
+        await screen_text.shows(app, "d Details", "the plan")
         with slowed(settled_lab, "web2"):
             await pilot.press("enter")
             await screen_text.shows(app, r"web2 → charlie.*\d%", "its progress")

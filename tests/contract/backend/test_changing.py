@@ -10,7 +10,8 @@ from backends.journal.store import Journal
 from backends.model.change import Change, ChangeKind
 from backends.model.cluster import VMState
 from backends.operations.change.rules import plan_change
-from backends.operations.change.run import make_change, predict_change
+from backends.operations.change.run import predict_change
+from support.operations.acts import make_change
 from support.stages.stage import Stage
 from support.workflow_helpers import carry_out
 
@@ -32,9 +33,7 @@ async def test_only_the_vm_that_was_named_is_stopped(stage: Stage, tmp_path: Pat
         predicted = await predict_change(stage.backend, change)
         assert predicted.objection is None
         assert set(predicted.stopped) <= {vm}
-        await carry_out(
-            make_change, stage.backend, predicted.change, journal, confirmed=predicted.stopped
-        )
+        await carry_out(make_change, stage.backend, predicted.change, journal)
     assert stage.vm(vm).state is VMState.RUNNING
     assert stage.vm(vm).own_target_role is None
     assert stage.cluster.failures == ()

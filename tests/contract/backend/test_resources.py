@@ -10,8 +10,9 @@ from backends.analysis.resource_tree import ResourceState, TreeItem, resource_tr
 from backends.journal.store import Journal
 from backends.model.change import Change, ChangeKind
 from backends.operations.change.rules import plan_change
-from backends.operations.change.run import make_change, predict_change
+from backends.operations.change.run import predict_change
 from backends.pacemaker.cib.resource_settings import parse_resource_settings
+from support.operations.acts import make_change
 from support.stages.stage import Stage
 from support.workflow_helpers import carry_out
 
