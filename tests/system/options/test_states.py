@@ -127,6 +127,16 @@ async def test_a_rescue_holds_the_vm_that_migrates_along(tools: Tools, mode: Res
     assert commands.reprobe("web") in plan.commands
 
 
+async def test_a_probe_finds_a_vm_of_which_a_new_dc_knows_only_the_failed_copy(
+    tools: Tools,
+) -> None:
+    root = etree.fromstring(at_rest(tools, vm("db", LIVE)))
+    [known] = root.iterfind("status/node_state[@uname='alpha']//lrm_resource")
+    known[:] = [etree.fromstring(op("db", "migrate_to", 9, rc=1, source="alpha", target="bravo"))]
+    async with RecordedCluster(tools, etree.tostring(root)) as backend:
+        assert await backend.simulate([commands.reprobe("db")]) == ()
+
+
 @pytest.mark.parametrize(
     ("agent", "parameters", "attribute"),
     [
