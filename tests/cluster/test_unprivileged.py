@@ -1,4 +1,4 @@
-"""On a node, without root and without a key to the other nodes."""
+"""Without root: on a node, without a key to the others, and over SSH."""
 
 import json
 import subprocess
@@ -10,11 +10,11 @@ from lab.node import Node
 from lab.pace import held, hurried
 from support.engine.acting import foreign_move, modify
 from support.engine.copies import is_copying, without_trace
-from support.engine.fixtures import aftermath
+from support.engine.fixtures import aftermath, operator
 from support.install.main_job import migrate_with_progress
 from support.waiting import PATIENCE_S
 
-__all__ = ["aftermath"]
+__all__ = ["aftermath", "operator"]
 pytestmark = pytest.mark.long
 SOCKET = "/run/libvirt/libvirt-sock"
 MAY_MOVE = """<configuration><acls>
@@ -22,7 +22,7 @@ MAY_MOVE = """<configuration><acls>
 <acl_permission id="reads" kind="read" xpath="/cib"/>
 <acl_permission id="places" kind="write" xpath="/cib/configuration/constraints"/>
 </acl_role>
-<acl_target id="member"><role id="mover"/></acl_target>
+<acl_target id="guest"><role id="mover"/></acl_target>
 </acls></configuration>"""
 
 
@@ -36,6 +36,18 @@ def vmferry(settled_lab):
     yield [*login, sys.executable, "-m", "vmferry"]
     settled_lab.run("alpha", "chgrp", "root", SOCKET)
     settled_lab.run("alpha", "userdel", "--force", "--remove", "member")
+
+
+@pytest.fixture
+def member(settled_lab):
+    """The options for a login that is in the groups haclient and libvirt."""
+    for node in settled_lab.nodes:
+        settled_lab.run(node, "usermod", "--groups", "haclient,libvirt", "guest")
+        settled_lab.run(node, "chgrp", "libvirt", SOCKET)
+    yield "--user", "guest"
+    for node in settled_lab.nodes:
+        settled_lab.run(node, "chgrp", "root", SOCKET)
+        settled_lab.run(node, "usermod", "--groups", "", "guest")
 
 
 def test_a_member_of_haclient_and_libvirt_moves_a_vm(settled_lab, vmferry):
@@ -56,19 +68,21 @@ def test_a_member_of_haclient_and_libvirt_moves_a_vm(settled_lab, vmferry):
     assert "has to run on charlie, which is out of reach" in reboot.stdout + reboot.stderr
 
 
-def test_a_member_of_haclient_and_libvirt_aborts_a_copy(settled_lab, vmferry, aftermath):
+def test_a_member_of_haclient_and_libvirt_aborts_a_copy(settled_lab, operator, member, aftermath):
     lab = settled_lab
     with without_trace(lab, aftermath), held(lab, "web1"):
         foreign_move(lab, "web1", "charlie")
         lab.wait(lambda: is_copying(lab, "web1"), PATIENCE_S, "the copy")
-        lab.run("alpha", *vmferry, "abort", "web1", "--yes")
+        operator.run("abort", "web1", "--yes", *member).expect(0)
     assert lab.where("web1") == "alpha"
 
 
-def test_a_login_that_may_only_write_constraints_moves_a_vm(settled_lab, vmferry, aftermath):
+def test_a_login_that_may_only_write_constraints_moves_a_vm(
+    settled_lab, operator, member, aftermath
+):
     lab = settled_lab
     modify(lab, MAY_MOVE)
     lab.cluster.ask("crm_attribute", "--name", "enable-acl", "--update", "true")
     with without_trace(lab, aftermath), hurried(lab):
-        lab.run("alpha", *vmferry, "migrate", "web2", "charlie", "--yes")
+        operator.run("migrate", "web2", "charlie", "--yes", *member).expect(0)
     assert lab.where("web2") == "charlie"

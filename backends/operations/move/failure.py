@@ -57,6 +57,9 @@ def failed_move(
         case MoveOutcome.FORGOTTEN | MoveOutcome.ENDANGERED:
             what = f"{end.value}: {now}, and was not restarted"
             fix = "nothing needs cleaning up; move it again"
+        case MoveOutcome.CALLED_OFF if vm is not None and vm.node not in (None, intent.source):
+            what = f"somebody else has moved it since: {now}"
+            fix = "nothing is left to do"
         case MoveOutcome.CALLED_OFF:
             what = f"the move was called off: {now}"
             fix = "nothing is left to do"

@@ -105,6 +105,6 @@ def test_an_old_journal_leaves_the_protection_that_a_colleague_has_asked_for(
     ended = operator.run("cleanup", "app1", "--yes")
     blocking = lab.cib().iterfind(".//primitive[@id='web2']//op[@on-fail='block']")
     assert {each.get("name") for each in blocking} == {"migrate_to", "migrate_from"}
-    assert "called off" not in ended.said
+    assert "somebody else has moved it" in ended.said
     assert lab.where("web2") == "charlie"
     aftermath.check_harm((), Cause.WARNED)

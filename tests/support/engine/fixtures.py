@@ -48,6 +48,8 @@ def vmferry(settled_lab: Lab, tmp_path: Path) -> CommandLine:
 
 @pytest.fixture
 def operator(settled_lab: Lab, tmp_path: Path) -> Operator:
+    for node in settled_lab.nodes:  # the first such call is so slow that it looks like a hang
+        settled_lab.run(node, "virsh", "version; domstats")
     return Operator(settled_lab, tmp_path / "operator")
 
 
