@@ -12,6 +12,7 @@ from textual.widget import Widget
 from textual.widgets import Static
 
 from backends.model.cluster import CibVersion
+from backends.model.commands import is_patch
 from backends.model.plan import Command, VerdictKind
 from widgets.base.content import heading as heading_lines
 from widgets.base.content import styled
@@ -179,7 +180,10 @@ def commands_lines(commands: Sequence[Command]) -> Iterator[Line]:
     """The exact commands, each with its node if that matters."""
     if commands:
         yield heading("Command to be run" if len(commands) == 1 else "Commands to be run")
-    yield from map(command_line, commands)
+    for command in commands:
+        if is_patch(command):
+            yield point(f"in one write: {command.purpose}")
+        yield command_line(command)
 
 
 def command_line(command: Command) -> Line:

@@ -103,8 +103,8 @@ def _details(proposal: AnyProposal) -> Iterator[Line]:
     if proposal.steps:
         yield heading("What will happen")
         yield from numbered(proposal.steps)
-    if proposal.commands != proposal.main_commands:
-        yield from commands_lines(proposal.commands)
     if proposal.risks:
         yield heading("Good to know")
         yield from map(point, proposal.risks)
+    if proposal.commands != proposal.main_commands:
+        yield from commands_lines(proposal.commands)

@@ -148,7 +148,7 @@ def _migration(vm: VM, migration: Migration, forecast: Forecast | None) -> Task:
         facts.append((word, tone))
         if migration.pass_bytes:
             facts[0] = (f"pass {migration.iteration}", Tone.STRONG)
-        keys.insert(0, ("D", "Force switchover"))
+        keys.insert(0, ("D", "Force"))
     else:
         facts.append((rate_text(migration.rate_bytes_per_s), Tone.MUTED))
         rest_s, is_of_pass = time_left_s(migration, forecast)

@@ -7,6 +7,7 @@ import getpass
 import os
 import socket
 import time
+from datetime import UTC, datetime
 
 from backends.model.cluster import Node
 from backends.model.commands import unmark_for_reboot
@@ -30,7 +31,8 @@ def why_reserved(node: Node) -> str | None:
 
 def new_owner(run: str, since: str | None = None) -> Record:
     """The record of an operation that has set nothing yet."""
-    return Record("", run, _login(), since or time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()))
+    now = datetime.fromtimestamp(time.time(), UTC)
+    return Record("", run, _login(), since or f"{now:%Y-%m-%dT%H:%M:%SZ}")
 
 
 def _operator() -> str:

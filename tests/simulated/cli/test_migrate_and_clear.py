@@ -250,7 +250,7 @@ def test_yes_at_the_prompt_moves_with_progress_on_one_line(home: Path) -> None:
         terminal.until_writes("Move web1 to bravo? [y/N] ")
         terminal.type("y\n")
         assert terminal.end() == 0
-    assert "\x1b[K" in terminal.written
+    assert "\x1b[J" in terminal.written and "web1 ━" in terminal.written
     assert "web1 is on bravo: " in terminal.written
 
 

@@ -46,7 +46,7 @@ async def test_a_colleagues_migration_is_aborted_and_its_guest_not_restarted(
             f"virsh -c qemu:///system domjobabort {vm_of(operator, 'web1').domain}"
         )
         await open_details(operator)
-        await operator.until_sees("crm_resource --refresh --resource web1 --force")
+        await operator.until_sees("in one write: put web1 into maintenance mode")
         assert not writes(operator)
         await confirm(operator)
         await operator.until(lambda: arrived(operator, "web1", str(home)), "back at rest")
@@ -138,7 +138,7 @@ async def test_a_failed_blocked_vm_is_recovered_with_the_same_key(journal: Journ
         await operator.press("a")
         await operator.until_sees(f"Recover {vm.id}")
         await open_details(operator)
-        await operator.until_sees(f"crm_resource --refresh --resource {vm.id}")
+        await operator.until_sees(f"in one write: put {vm.id} into maintenance mode")
         await confirm(operator)
         await operator.until(
             lambda: (
@@ -193,7 +193,7 @@ async def test_an_abort_of_a_guarded_migration_only_ends_the_copy(
         await confirm(operator)
         await operator.until(lambda: not operator.controller.runner.under_way, "both at their end")
         assert arrived(operator, "web1", str(home))
-        assert sum("maintenance" in command for command in writes(operator)[sent:]) == 1
+        assert sum("vmferry-web1" in command for command in writes(operator)[sent:]) == 1
         assert not vm_of(operator, "web1").maintenance
         assert boots(operator) == before
         assert not left_behind(operator)

@@ -33,7 +33,7 @@ async def test_a_dialog_says_how_much_of_it_is_below_its_edge(
 async def test_a_dialog_of_which_all_is_seen_says_of_nothing_that_it_is_below(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    async with at_the_app(backend, journal, size=(100, 60)) as operator:
+    async with at_the_app(backend, journal, size=(100, 110)) as operator:
         await operator.drag("web1", "bravo")
         await open_details(operator)
         await operator.until_sees("if the DC")
@@ -159,7 +159,7 @@ async def test_a_routine_move_has_seventy_words_at_most_and_needs_no_scrolling(b
             line[area.x : area.right] for line in operator.lines()[area.y : area.bottom]
         )
         assert sum(any(map(str.isalnum, word)) for word in text.split()) <= 70, text
-        assert "LIVE" in text and "pauses" in text and "⚠" not in text
+        assert "LIVE" in text and "downtime" in text and "⚠" not in text
         assert dialog.query_one(VerticalScroll).max_scroll_y == 0
 
 

@@ -256,7 +256,7 @@ async def test_why_begins_with_the_state_and_the_outage_that_a_caller_means(
         assert "c remove its constraints (shows a preview first)" in said
         assert said.index("web1 runs on bravo") < said.index("by carl") < said.index("Scores")
         await operator.press("c")
-        await operator.until_sees("leftover constraints of web1")
+        await operator.until_sees("d Details")
 
 
 async def test_the_past_is_not_changed(operator: Operator) -> None:

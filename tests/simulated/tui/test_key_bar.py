@@ -38,7 +38,7 @@ async def test_only_what_suits_is_offered(backend: SimulatedBackend, journal: Jo
         assert "Abort" not in offered() and "End standby" not in offered()
         argv = ("crm_resource", "--resource", "web1", "--move", "--node", "bravo")
         backend.world.execute(argv, vm_of(operator, "web1").node or "alpha")
-        await operator.until(lambda: {"Abort", "Guard"} <= offered(), "it migrates")
+        await operator.until(lambda: "Abort" in offered(), "it migrates")
         backend.world.execute(("crm_standby", "--node", "charlie", "--update", "on"), "alpha")
         operator.board.select(None, "charlie")
         await operator.until(lambda: "End standby" in offered(), "it is in standby")

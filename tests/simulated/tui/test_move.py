@@ -259,7 +259,7 @@ async def test_leftover_constraints_are_removed_when_confirmed(
         )
         operator.board.select("web1")
         await operator.press("c")
-        await operator.until_sees("leftover constraints of web1")
+        await operator.until_sees("cli-prefer-web1: prefer bravo")
         assert not writes(operator)
         await operator.press("enter")
         await operator.until(lambda: arrived(operator, "web1", "bravo"), "cleared")

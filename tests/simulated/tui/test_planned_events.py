@@ -12,8 +12,8 @@ from backends.aio.race import cancel
 from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model import commands
-from backends.operations.fence_test import plan_fence_test, prove_fencing
-from support.operations.acts import move
+from backends.operations.fence_test import plan_fence_test
+from support.operations.acts import move, prove_fencing
 from support.operations.scene import calm, running_on
 from support.waiting import until
 from support.workflow_helpers import carry_out
@@ -75,10 +75,9 @@ async def test_the_reboot_of_a_node(journal: Journal, planned: bool) -> None:
 async def test_a_fencing(journal: Journal, planned: bool) -> None:
     async with calm() as backend:
         await empty(backend, "charlie")
-        plan = await plan_fence_test(backend, "charlie")
         async with notified(backend, journal) as told:
             if planned:
-                await carry_out(prove_fencing, backend, "charlie", plan, journal)
+                await carry_out(prove_fencing, backend, "charlie", journal)
             else:
-                await backend.writer.send(plan.fence)
+                await backend.writer.send((await plan_fence_test(backend, "charlie")).fence)
     assert len(told) == (not planned)

@@ -257,7 +257,7 @@ async def test_without_the_word_the_others_move_and_that_is_a_good_end(
         await operator.press("e")
         await operator.until_sees("Move the others")
         await operator.until_sees("legacy-erp stays")
-        await operator.until_sees("legacy-erp could move live, but is not allowed to")
+        await operator.until_sees("the doctor has a fix")
         await confirm(operator)
         await operator.until_sees("legacy-erp stays on", step_s=STRIDE_S)
         await operator.until_sees("Partly done")

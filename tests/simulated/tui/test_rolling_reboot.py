@@ -46,7 +46,7 @@ async def test_each_option_is_turned_on_by_itself_and_the_plan_follows(
     action.begin(Selection())
     proposal = await table.proposal()
     assert "kernel 6.1.0-18 is installed" in proposal.switches[2].text
-    assert "At the end, on-fail is restored" in text(proposal)
+    assert "protected by on-fail=block" in text(proposal)
     for key, said in {
         "n": "--node charlie",
         "t": "vmferry pauses each time a node is back",
