@@ -68,7 +68,7 @@ def test_the_failed_copy_of_a_companion_is_not_blamed_on_a_change(operator, afte
     tie = '<rsc_colocation id="tie" rsc="web2" with-rsc="web1" score="INFINITY"/>'
     modify(lab, f"<constraints>{tie}</constraints>")
     with (
-        without_trace(lab, aftermath),
+        without_trace(lab, aftermath, warned=("web1", "web2")),
         operator.running("migrate", "web1", "bravo", "--yes") as move,
     ):
         with held(lab, "web1", "web2"):

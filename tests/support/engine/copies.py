@@ -71,15 +71,17 @@ def exact_configuration(lab: Lab) -> list[str]:
 
 
 @contextmanager
-def without_trace(lab: Lab, aftermath: Aftermath) -> Iterator[None]:
+def without_trace(lab: Lab, aftermath: Aftermath, warned: tuple[str, ...] = ()) -> Iterator[None]:
     """Afterwards no guest was rebooted, the scheduler has never ordered that, nothing has failed,
-    and the configuration is exactly as before."""
+    and the configuration is exactly as before. `warned`: the guests whose stop the scheduler may
+    have planned, as the plan has said."""
     lab.cluster.ask("cibadmin", "--delete-all", "--force", "--xpath", _EMPTY_SETS)
     rest(lab)
     aftermath.begin()
     before, configured = observe(lab), exact_configuration(lab)
     yield
     aftermath.check()
-    assert [*find_faults(before, observe(lab), "", ())] == []
+    faults = [*find_faults(before, observe(lab), "", warned)]
+    assert not faults, faults
     changed = "\n".join(unified_diff(configured, exact_configuration(lab), lineterm=""))
     assert not changed, changed
