@@ -12,8 +12,9 @@ from lxml import etree
 
 from backends.model import commands as build_commands
 from backends.model.plan import Command
+from backends.operations.core.marks import new_owner
+from backends.pacemaker.cib.editor import Editor
 from backends.pacemaker.cib.edits import apply_commands
-from backends.pacemaker.cib.overrides import overridden_by, restoring
 from backends.pacemaker.cib.parser import parse_cib
 from support.pacemaker.cibs import cib, vm
 
@@ -41,7 +42,16 @@ CASES = {
 def protection(text: bytes) -> Command:
     own = parse_cib(text).vms[0].settings
     assert own.migrate_to is not None and own.migrate_from is not None
-    return build_commands.block_failed_migrations("vm1", [own.migrate_to, own.migrate_from])
+    edit = build_commands.override_migration(
+        "vm1", own.migrate_to, own.migrate_from, block=True, timeout_s=600, parameters={"a": "b"}
+    )
+    return Editor(text, new_owner("run")).write([edit])
+
+
+def restoration(text: bytes) -> Command:
+    """By a colleague, who has nothing but the CIB."""
+    editor = Editor(text, new_owner("colleague"))
+    return editor.write((), editor.list_records())
 
 
 def after(text: bytes, commands: Iterable[Command]) -> bytes:
@@ -62,30 +72,28 @@ def resources(text: bytes) -> str:
 @pytest.mark.parametrize("before", CASES.values(), ids=CASES)
 def test_the_resources_are_as_before(tmp_path: Path, before: str) -> None:
     text, file = cib(before), tmp_path / "cib.xml"
-    first = protection(text)
-    commands = (first, *restoring(text, overridden_by(text, [first]), [first]))
     file.write_bytes(text)
-    for command in commands:
-        environment = {**os.environ, "CIB_file": str(file)}
+    for write in (protection, restoration):
+        environment, last = {**os.environ, "CIB_file": str(file)}, file.read_bytes()
+        command = write(last)
         subprocess.run(command.argv, env=environment, check=True, capture_output=True)
-        assert (resources(file.read_bytes()) == resources(text)) is (command is commands[-1])
-    assert resources(after(text, commands)) == resources(text)
+        assert resources(file.read_bytes()) == resources(after(last, [command]))
+        assert (resources(file.read_bytes()) == resources(text)) is (write is restoration)
 
 
 @pytest.mark.parametrize("before", [CASES["own"], CASES["template"]], ids=["own", "template"])
 def test_what_somebody_has_changed_meanwhile_stays(before: str) -> None:
     text = cib(before)
-    first = protection(text)
-    blocked, protected = overridden_by(text, [first]), after(text, [first])
-    ours = blocked[0].id
+    protected = after(text, [protection(text)])
+    ours = etree.fromstring(protected).find(".//primitive//op[@name='migrate_to']").get("id")
     longer = build_commands.set_operation(
         "vm1", {"id": ours, "name": "migrate_to", "interval": "0s", "timeout": "900s"}
     )
     changed = after(protected, [longer])
-    known = parse_cib(after(changed, restoring(changed, blocked))).vms[0]
+    known = parse_cib(after(changed, [restoration(changed)])).vms[0]
     assert (known.migrate_to_timeout_s, known.migrate_to_on_fail) == (900, "restart")
     other = build_commands.set_operation(
         "vm1", {"id": ours, "name": "migrate_to", "interval": "0s", "on-fail": "standby"}
     )
     changed = after(protected, [other])
-    assert ours not in " ".join(map(str, restoring(changed, blocked)))
+    assert parse_cib(after(changed, [restoration(changed)])).vms[0].migrate_to_on_fail == "standby"
