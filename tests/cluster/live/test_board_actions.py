@@ -153,7 +153,7 @@ async def test_two_go_side_by_side_a_node_is_emptied_and_its_vms_come_home(
         await operator.sees("The moves are queued")
         await operator.press("d")
         with held(lab, *BOTH):
-            await operator.confirm(*(rf'id="{vm}-migrate_to".*on-fail="block"' for vm in BOTH))
+            await operator.confirm("protected by on-fail=block")
             await operator.press("t")
             await operator.sees("2 running, 0 waiting")
             await operator.copying(*BOTH)

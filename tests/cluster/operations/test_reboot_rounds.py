@@ -16,6 +16,7 @@ from support.engine.interrupted_command import CommandLine, Result, moves
 from support.engine.node_witness import boot_ids, dc, rebooted_since, watched
 from support.engine.tally import Cause
 from support.waiting import PATIENCE_S
+from support.workflow_helpers import outline
 
 pytestmark = pytest.mark.variant
 
@@ -64,8 +65,7 @@ def test_three_nodes_are_rebooted_by_the_commands_of_the_plan(
         done = vmferry.run(*BEGIN, *options)
     plan = plan_of(done)
     assert order == [each["node"] for each in plan["nodes"]] and order[-1] == last
-    sent = [each for each in done.sent if "migrate-setmaxdowntime" not in each]
-    assert sent == [each["command"] for each in plan["commands"]]
+    assert outline(done.sent) == outline(each["command"] for each in plan["commands"])
     assert not any(each["due"] for each in done.documents[-1]["nodes"])
 
 

@@ -8,6 +8,7 @@ from backends.analysis.moves.estimate import GuestSample, estimate_migration, fi
 from backends.model.cluster import VM, VMState
 from backends.model.errors import BadConfiguration
 from backends.model.migration import MigrationPolicy, MigrationResult, parse_pause_ms
+from backends.model.replace import replace
 from backends.model.vm_settings import VMSettings
 from tui.cli.config import Options, resolve
 
@@ -35,6 +36,12 @@ def test_options_are_added_only_where_they_help_and_fit(own, link_gib, dirty_gib
     sample = GuestSample(dirty_gib * GiB, link_bytes_per_s=link_gib * GiB)
     estimate = estimate_migration(large_vm(own), "bravo", sample, [], 500)
     assert [each.split()[0] for each in fit_options(large_vm(own), estimate)] == added
+
+
+def test_a_copy_over_rdma_gets_no_parallel_streams():
+    vm = replace(large_vm(), settings=VMSettings(migrate_options="", migrateuri="rdma://%n"))
+    estimate = estimate_migration(vm, "bravo", GuestSample(0, link_bytes_per_s=12 * GiB), [], 500)
+    assert fit_options(vm, estimate) == ()
 
 
 @pytest.mark.parametrize(
