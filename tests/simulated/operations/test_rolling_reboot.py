@@ -3,6 +3,7 @@ goes wrong ends it there, until the operator says that it goes on."""
 
 from __future__ import annotations
 
+import asyncio
 import re
 from collections.abc import AsyncIterator
 from itertools import groupby
@@ -323,13 +324,17 @@ async def test_it_is_found_again_when_all_marks_and_the_old_operation_history_ar
 ) -> None:
     before = await configured(backend)
     plan = await plan_rolling_reboot(backend, restarted=RESTARTED, protect=True)
-    await cut_short(
-        lambda _: boots_of_nodes(backend) == [2, 2, 2] and not marks(backend),
-        rolling_reboot,
-        backend,
-        plan,
-        journal,
-    )
+    writer, last = backend.writer, commands.unmark_for_reboot(plan.reboot.nodes[-1])
+
+    async def die_after_the_last(command: Command) -> None:
+        if command == last:
+            await writer.send(command)
+            raise asyncio.CancelledError
+
+    backend.writer = HookedWriter(writer, die_after_the_last)
+    await cut_short(lambda _: False, rolling_reboot, backend, plan, journal)
+    backend.writer = writer
+    await backend.refresh()
     assert marks(backend) == []
     await go_on(backend, journal)
     assert (await configured(backend), unfinished(journal)) == (before, [])

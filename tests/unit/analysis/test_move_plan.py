@@ -121,8 +121,9 @@ def test_those_that_no_failure_restarts_are_told_in_one_write() -> None:
     both = (MIGRATES, action(ActionKind.MIGRATE, "web2"))
     blocking = make_cluster(block("web1"), block("web2"))
     found = plan(*both, vms=("web1", "web2"), cluster=blocking)
-    together = commands.move_together({"web1": "bravo", "web2": "bravo"})
-    assert found.commands == (together, commands.clear("web1"), commands.clear("web2"))
+    together = commands.moves({"web1": "bravo", "web2": "bravo"})
+    rest = (commands.clear("web1"), commands.clear("web2"))
+    assert found.commands == (together, *map(commands.for_good, rest))
     half = replace(vm("web2"), migrate_to_on_fail="block")
     for other in (vm("web2"), half):
         one = make_cluster(block("web1"), other)
