@@ -43,7 +43,8 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
         return draft
     is_short = len(draft.commands) <= _MOST_MAIN_COMMANDS
     main = draft.main_commands or (draft.commands if is_short else ())
-    main_commands = tuple(command for command in main if command.edit is None)
+    is_by_hand = draft.context.backend.writer is None  # a patch cannot be typed, but its edits can
+    main_commands = tuple(command for command in main if is_by_hand or command.edit is None)
     reading = asyncio.create_task(_read_facts(draft))
     facts, losses, draft = await asyncio.gather(
         reading, _audit(draft, reading), _add_safeguards(_adopt(draft))
