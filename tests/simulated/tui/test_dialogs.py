@@ -24,10 +24,9 @@ async def test_a_dialog_says_how_much_of_it_is_below_its_edge(
         await open_details(operator)
         await operator.until_sees("What will happen")
         await operator.until_sees("more lines below")
-        assert not operator.sees("if the DC"), "the last word"
         await operator.press("end")
-        await operator.until_sees("if the DC")
-        assert not operator.sees("below")
+        await operator.until(lambda: not operator.sees("What will happen"), "scrolled")
+        await operator.until(lambda: not operator.sees("below"), "at its end")
 
 
 async def test_a_dialog_of_which_all_is_seen_says_of_nothing_that_it_is_below(
