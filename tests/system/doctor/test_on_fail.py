@@ -94,9 +94,10 @@ def test_a_fix_keeps_all_that_a_template_has_set(tmp_path: Path) -> None:
     file = tmp_path / "cib.xml"
     file.write_bytes(cib(TEMPLATE))
     environment = {**os.environ, "CIB_file": str(file)}
-    for fix in only(on_fail.judge, context(file.read_bytes()), "on-fail").fixes:
-        assert fix.command is not None
-        subprocess.run(fix.command.argv, env=environment, check=True, capture_output=True)
+    for _ in ("on-fail", "failure-timeout"):
+        for fix in only(on_fail.judge, context(file.read_bytes()), "on-fail").fixes:
+            assert fix.command is not None
+            subprocess.run(fix.command.argv, env=environment, check=True, capture_output=True)
     after = context(file.read_bytes())
     operations = after.configuration.resources["web1"].operations
     assert operations["migrate_to"]["timeout"] == "180s"
