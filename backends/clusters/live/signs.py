@@ -22,9 +22,12 @@ _ASK = r"""
 command -v attrd_updater >/dev/null || PATH=$PATH:/usr/sbin
 command -v attrd_updater >/dev/null || exit
 date +%s
-for name; do attrd_updater --query --all --name "$name" 2>/dev/null; done
-exit 0
+for name; do
+    attrd_updater --query --all --name "$name" 2>/dev/null
+    case $? in 0 | 78 | 105) ;; *) exit 1 ;; esac
+done
 """
+"""78, or 105 in older releases, says that there is no such attribute. All else is no answer."""
 _SIGN = re.compile(r'^name="([^"]*)" host="([^"]*)" value="(\d{1,20})"', re.MULTILINE)
 
 
