@@ -153,7 +153,8 @@ def _fenced(state: State, host: Host) -> None:
     for guest in state.guests.values():
         if guest.host == host.name:
             state.touch(guest)
-            state.engage(guest, None)
+            if guest.activity is None or guest.activity.stage is not Stage.PROBE:
+                state.engage(guest, None)  # the other nodes still answer a probe
             guest.host, guest.paused, guest.failed, guest.half_on = None, False, False, None
         if guest.half_on == host.name:
             guest.half_on = None

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from backends.clusters.simulated import commands, operations, resources, scheduler
-from backends.clusters.simulated.state import State
+from backends.clusters.simulated.state import Stage, State
 from backends.model.commands import probed_by
 from backends.model.plan import Action, Command, Transition, drop_pending
 from backends.model.replace import replace
@@ -13,9 +13,7 @@ from backends.model.replace import replace
 
 def simulate_states(original: State, steps: Sequence[Sequence[Command]]) -> Iterator[Transition]:
     """See `Backend.simulate_states`."""
-    pending, state = _decide(original), original.kept()
-    for guest in state.guests.values():
-        guest.job = None  # aborts are sent only after other jobs have ended
+    pending, state = _decide(original), copy_for_commands(original)
     for step in steps:
         before = replace(state, meta=dict(state.meta))
         for command in step:
@@ -26,6 +24,17 @@ def simulate_states(original: State, steps: Sequence[Sequence[Command]]) -> Iter
         actions = drop_pending(actions, pending)
         yield actions
         complete_actions(state, actions)
+
+
+def copy_for_commands(original: State) -> State:
+    """As for Pacemaker's scheduler, a guest that is being started is active on its node."""
+    state = original.kept()
+    for guest in state.guests.values():
+        guest.job = None  # aborts are sent only after other jobs have ended
+        if guest.activity is not None and guest.activity.stage is Stage.START:
+            guest.host = guest.activity.target
+            state.engage(guest, None)
+    return state
 
 
 def _decide(state: State) -> list[Action]:

@@ -18,6 +18,7 @@ from backends.clusters.simulated.scheduler import Placement
 from backends.clusters.simulated.snapshot import SnapshotBuilder
 from backends.clusters.simulated.state import Guest, State
 from backends.clusters.simulated.transition_log import TransitionLog
+from backends.clusters.simulated.transitions import copy_for_commands
 from backends.model.cluster import Cluster, StaleSource
 from backends.model.plan import Action, ActionKind, FailedOperation, Prediction
 
@@ -152,9 +153,7 @@ class World:
         """The actions after these commands, including migrations under way that continue."""
         state, argvs = self.state, list(argvs)
         if argvs:
-            state = state.kept()
-            for guest in state.guests.values():
-                guest.job = None  # aborts are sent only after other jobs have ended
+            state = copy_for_commands(state)
         for argv in argvs:
             commands.execute(state, argv)
             operations.end_probes(state)
