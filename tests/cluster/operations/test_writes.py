@@ -101,6 +101,24 @@ def test_an_evacuation_leaves_the_constraint_of_a_colleague_who_was_faster(
 
 
 @pytest.mark.variant
+def test_an_evacuation_goes_on_if_a_second_vmferry_takes_a_waiting_vm(
+    operator, colleague, aftermath, lab
+):
+    with operator.running(*EVACUATE) as evacuation:
+        with held(lab, *ON_ALPHA):
+            _, second = first_and_second(evacuation, lab)
+            evacuation.process.send_signal(signal.SIGSTOP)
+        with hurried(lab):
+            rest(lab)
+            colleague.run("migrate", second, "charlie", "--yes").expect(DONE)
+            evacuation.process.send_signal(signal.SIGCONT)
+            evacuation.end().expect(DONE)
+    assert is_in_standby(lab, "alpha") and lab.where(second) == "charlie"
+    lab.cluster.ask("crm_standby", "--node", "alpha", "--delete")
+    aftermath.check()
+
+
+@pytest.mark.variant
 def test_an_evacuation_skips_a_vm_that_a_colleague_moves(operator, aftermath, lab):
     lines = operator.run(*EVACUATE, "--dry-run", "--json").said.splitlines()
     plan = next(json.loads(line) for line in lines if line.startswith("{"))
