@@ -18,6 +18,7 @@ from backends.model.vm_settings import Options
 MAINTENANCE = "maintenance"
 ROLLING_REBOOT = "vmferry-rolling-reboot"
 """The node attribute that tells everybody that a rolling reboot is under way, and whose it is."""
+MARK_TIME = "%Y-%m-%d %H:%M:%S %z"
 
 SET_CONSTRAINTS = (
     "cibadmin",

@@ -43,6 +43,20 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
     assert not {str(case): said for case in cases if (said := run(case).complaints)}
 
 
+@pytest.mark.parametrize(
+    "case",
+    [
+        "171 restart replica-lures@3",
+        "76 migrate-again hand-overtakes@5 hand-edits-other@7",
+        "10 rolling-reboot hand-standby@31",
+    ],
+)
+def test_what_a_longer_search_has_found_stays_mended(case: str) -> None:
+    result = run(Case.parse(case))
+    assert sum("!!" in line for line in result.trace) == len(result.case.strikes)
+    assert not result.complaints, "\n".join(result.trace)
+
+
 def test_each_disturbance_has_its_moments() -> None:
     fitting = {name for name, _ in run(Case(0, "migrate")).possible}
     assert set(DISTURBANCES) - fitting <= {"dc-dies"}, "the DC is the source"

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator
+from datetime import datetime
 
 from backends.analysis.health.problems import Grade, Problem, ProblemKind, Step
 from backends.model.cluster import Cluster
+from backends.model.commands import MARK_TIME, unmark_for_reboot
 from backends.model.record import Life, Record, describe_settings
 
 _LIVES = {
@@ -16,6 +18,8 @@ _LIVES = {
     Life.NOT_ASKED: "may still be running",
 }
 _MOST_NAMED = 3
+_REBOOTED_WITHIN_S = 4 * 3600.0
+"""A rolling reboot gives no sign of life while it pauses, so only its age tells."""
 
 
 def describe_record(record: Record, *others: Record) -> str:
@@ -61,3 +65,25 @@ def judge_leftovers(cluster: Cluster) -> Iterator[Problem]:
             meaning=describe_cost(record),
             steps=(Step(f"take it back{when}", clear_command(record), "c"),),
         )
+    for node in cluster.nodes:
+        if (mark := node.rolling_reboot) and _is_overdue(mark, cluster.taken_at):
+            yield Problem(
+                Grade.WARNING,
+                ProblemKind.ABANDONED,
+                f"the rolling reboot of {mark} has not finished with {node.name}",
+                node=node.name,
+                fault=f"rolling reboot of {mark}",
+                meaning="nobody else can begin one",
+                steps=(
+                    Step("go on, as its operator", "vmferry rolling-reboot --continue"),
+                    Step("or remove its mark", str(unmark_for_reboot(node.name))),
+                ),
+            )
+
+
+def _is_overdue(mark: str, now: float) -> bool:
+    try:
+        since = datetime.strptime(mark.rpartition(" since ")[2], MARK_TIME)
+    except ValueError:
+        return True
+    return now - since.timestamp() > _REBOOTED_WITHIN_S

@@ -119,6 +119,11 @@ async def require_live(
             report(Progress(vm, Stage.PREPARING, f"not checked: {doubt}"))
 
 
+async def require_newest_data(backend: Backend, actions: Iterable[Action]) -> None:
+    """Raises `Refused` if a stopped VM would start on a replica that may be stale."""
+    _require_checked(await _check_starts(backend, actions))
+
+
 def find_moves(cluster: Cluster, actions: Iterable[Action]) -> tuple[Action, ...]:
     """The actions that take a VM to another node: live, or by a stop here and a start there.
 

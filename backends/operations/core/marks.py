@@ -10,13 +10,13 @@ import time
 from datetime import UTC, datetime
 
 from backends.model.cluster import Node
-from backends.model.commands import unmark_for_reboot
+from backends.model.commands import MARK_TIME, unmark_for_reboot
 from backends.model.record import Record
 
 
 def new_mark() -> str:
     """Who reboots from where, and since when."""
-    return f"{_operator()}{time.strftime('%Y-%m-%d %H:%M:%S %z')}"
+    return f"{_operator()}{time.strftime(MARK_TIME, time.localtime(time.time()))}"
 
 
 def why_reserved(node: Node) -> str | None:

@@ -40,17 +40,19 @@ from backends.model.errors import (
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
 from backends.model.replace import replace
-from backends.operations.core.facts import require_live
+from backends.operations.core.facts import require_live, require_newest_data
 from backends.operations.core.life import SignOfLife
 from backends.operations.core.safeguards import Safeguards, choose_safeguards, list_releases
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
+    STUCK_AFTER_S,
     WAITING,
     Progress,
     ProgressCallback,
     Stage,
     has_no_migration,
     is_busy,
+    list_stuck_migrations,
     require_vm,
     sending,
 )
@@ -226,7 +228,11 @@ class Run(Struct, frozen=True):
         return actions
 
     async def require_live(self, actions: Sequence[Action]) -> None:
-        """Raises `Refused` if a move among these would lose data, or fail without consent."""
+        """Raises `Refused` if a move or a start among these would lose data, or if a move would
+        fail without consent."""
+        await require_newest_data(
+            self.backend, (each for each in actions if each.resource not in self.unchecked)
+        )
         targets = {
             action.resource: action.target
             for action in actions
@@ -343,11 +349,12 @@ class Run(Struct, frozen=True):
 
     async def wait_for_migrations(self, stage: Stage = Stage.PREPARING) -> None:
         """Until a fresh state shows none, since a change of the configuration would endanger it.
-        Raises `Unreachable` if Pacemaker does not answer."""
+        Raises `Unreachable` if Pacemaker does not answer; `Refused` if one would never end."""
         while True:
             if self.cluster.migrations:
                 self.say(stage, WAITING)
-                await self.until(has_no_migration)
+                while not await self.until(has_no_migration, within_s=STUCK_AFTER_S):
+                    _require_progress(self.cluster)
             if silence := (await self.backend.wait_for_answer()).stale_pacemaker():
                 raise Unreachable(f"Pacemaker does not answer on any node: {silence.reason}")
             await self.backend.refresh()
@@ -442,6 +449,14 @@ def _is_forgotten(backend: Backend, node: str, vm: VM) -> bool:
     where Pacemaker never probes, an empty history is enough."""
     probes = backend.cluster.startup_probes is True and node not in vm.settings.unprobed_nodes
     return was_only_probed(vm, node) if probes else not any(op.node == node for op in vm.history)
+
+
+def _require_progress(cluster: Cluster) -> None:
+    for vm in list_stuck_migrations(cluster):
+        raise Refused(
+            f"the migration of {vm} does not end, because {vm} is in maintenance mode",
+            fix=f"`vmferry abort {vm}` finds out where it runs",
+        )
 
 
 def _restless() -> Refused:

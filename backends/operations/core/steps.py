@@ -17,6 +17,7 @@ from backends.model.plan import Command
 
 WAITING = "waiting until nothing else is being migrated"
 
+STUCK_AFTER_S = 60.0
 SETTLED_WITHIN_S = 3600.0
 """Long, because a live migration of a large guest may follow."""
 _UNDER_WAY = (VMState.STARTING, VMState.STOPPING, VMState.MIGRATING)
@@ -76,6 +77,17 @@ def is_busy(cluster: Cluster) -> bool:
 def has_no_migration(cluster: Cluster) -> bool:
     """Whether the cluster state is current and shows no migration."""
     return cluster.stale_pacemaker() is None and not cluster.migrations
+
+
+def list_stuck_migrations(cluster: Cluster) -> list[str]:
+    """The VMs whose migration nobody finishes: Pacemaker does not in maintenance mode."""
+    rescued = {each.resource for each in cluster.records if not each.is_abandoned}
+    vms = filter(None, (cluster.vm(each.vm) for each in cluster.migrations))
+    return [
+        vm.id
+        for vm in vms
+        if vm.maintenance and vm.id not in rescued and not any(op.pending for op in vm.history)
+    ]
 
 
 def require_node(cluster: Cluster, name: str) -> Node:

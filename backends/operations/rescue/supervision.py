@@ -28,7 +28,14 @@ from backends.operations.core.protection import protections
 from backends.operations.core.run import Run
 from backends.operations.core.safeguards import Safeguard, Safeguards
 from backends.operations.core.spec import OperationSpec, Order
-from backends.operations.core.steps import Stage, has_no_migration, is_busy, require_vm
+from backends.operations.core.steps import (
+    STUCK_AFTER_S,
+    Stage,
+    has_no_migration,
+    is_busy,
+    list_stuck_migrations,
+    require_vm,
+)
 from backends.operations.rescue.pilot import Pilot
 from backends.operations.rescue.recovery import blocking_migration, recover
 from backends.pacemaker.cib.overrides import as_records
@@ -178,7 +185,7 @@ def _is_safeguard_left(record: Record) -> bool:
 async def _wait_for_migrations(backend: Backend, vms: Collection[str]) -> None:
     """Wait until none is running, and none of these VMs is about to migrate, as one does that
     returns after its move. Raises `WorkflowFailed` if Pacemaker does not answer."""
-    idle_since = time.monotonic()
+    idle_since = stuck_since = time.monotonic()
     async with aclosing(ticking(backend)) as states:
         async for _ in states:
             cluster = await backend.wait_for_answer(within_s=BEGINS_WITHIN_S)
@@ -189,6 +196,10 @@ async def _wait_for_migrations(backend: Backend, vms: Collection[str]) -> None:
                 )
             if is_busy(cluster):
                 idle_since = time.monotonic()
+            if not 0 < len(cluster.migrations) == len(list_stuck_migrations(cluster)):
+                stuck_since = time.monotonic()
+            elif time.monotonic() > stuck_since + stretch(STUCK_AFTER_S):
+                return
             if cluster.migrations:
                 continue
             is_due = any(
