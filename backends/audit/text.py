@@ -22,10 +22,8 @@ def summary(audit: Audit, now: float) -> str:
     epoch seconds."""
     single = [report for report in audit.reports if len(report.loss.nodes) == 1]
     fatal = [report for report in single if not report.is_survived]
-    if audit.outage is not None:
-        return f"cannot lose any node: {audit.outage}"
-    if not single:
-        return "cannot lose any node: no other node is up"
+    if reason := why_no_failover(audit, now):
+        return f"cannot lose any node: {reason}"
     if not fatal and audit.nodes_without_libvirt:
         nodes = all_of(audit.nodes_without_libvirt)
         return f"can lose any node, but VMs cannot start on {nodes}: libvirt is down"
@@ -33,8 +31,16 @@ def summary(audit: Audit, now: float) -> str:
         return f"would restart the VMs of a lost node, but {audit.caveats[0]}"
     if not fatal:
         return f"can lose any node{'' if audit.is_memory_known else ', if the memory suffices'}"
-    nodes = "any node" if len(fatal) == len(single) > 1 else _listed(fatal)
-    return f"cannot lose {nodes}: {_worst(fatal[0], now)}"
+    return f"cannot lose {_listed(fatal)}: {_worst(fatal[0], now)}"
+
+
+def why_no_failover(audit: Audit, now: float) -> str | None:
+    """Why the cluster would survive the loss of no node at all."""
+    single = [report for report in audit.reports if len(report.loss.nodes) == 1]
+    if audit.outage is not None or not single:
+        return audit.outage or "no other node is up"
+    is_always_fatal = len(single) > 1 and not any(report.is_survived for report in single)
+    return _worst(single[0], now) if is_always_fatal else None
 
 
 def audit_change(before: Audit, after: Audit, now: float, when: str) -> AuditChange:

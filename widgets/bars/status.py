@@ -15,7 +15,7 @@ from textual.widget import Widget
 from backends.analysis.health.problems import Grade, Health, Problem, ProblemKind, Step
 from backends.analysis.health.text import casualties_text, headline, moment_of, unnamed
 from backends.analysis.states import SILENT, presence
-from backends.audit.text import summary
+from backends.audit.text import summary, why_no_failover
 from backends.model.audit import Audit
 from backends.model.cluster import LOST, Cluster, NodeState, StaleSource, VMState
 from backends.model.text import all_of, clock_text, duration_text, moment_text
@@ -192,7 +192,8 @@ class StatusLine(Widget):
 
     def _may_fail(self, audit: Audit, longest: int) -> Content:
         """Whether the cluster can lose any node, or which one it cannot, and why."""
-        text = summary(audit, self._clock())
+        reason = why_no_failover(audit, self._clock())
+        text = f"no failover: {reason}" if reason else summary(audit, self._clock())
         if audit.is_survived and audit.nodes_without_libvirt and len(text) > longest:
             # Cut off, the summary would say the opposite.
             text = f"failover at risk: libvirt is down on {all_of(audit.nodes_without_libvirt)}"

@@ -84,7 +84,7 @@ async def test_no_verdict_outlives_a_lost_node(
         await operator.until_sees("checking failover")
         assert not operator.sees("can lose any node")
         answer.set()
-        await operator.until_sees("cannot lose any node: without")
+        await operator.until_sees("no failover: without")
 
 
 async def test_the_mark_follows_memory_fencing_and_acts_during_a_migration(
