@@ -17,7 +17,7 @@ from backends.analysis.moves.mobility import (
 from backends.backend import Backend
 from backends.doctor.advice import adjust_verdict
 from backends.model import commands
-from backends.model.cluster import Cluster
+from backends.model.cluster import Cluster, VMState
 from backends.model.findings import Report
 from backends.model.plan import Action, ActionKind, Verdict
 
@@ -31,6 +31,7 @@ async def assess_mobility(backend: Backend, report: Report) -> Mapping[str, Mobi
 
     The scheduler is asked once for each node, about its standby. It is asked again for each VM that
     would not migrate live then, because a VM may migrate alone when all VMs of its node cannot.
+    A VM that is starting has no answer yet: a move is refused, while a standby would wait for it.
     Raises what `Backend.simulate` raises.
     """
     cluster = backend.cluster
@@ -42,7 +43,9 @@ async def assess_mobility(backend: Backend, report: Report) -> Mapping[str, Mobi
             actions = [action for action in predicted if action.what not in anyway]
             for vm, verdict in by_standby(cluster, node.name, actions).items():
                 found[vm] = mobility_of(cluster, verdict, report)
-    return {**found, **await _second_looks(backend, cluster, found, report)}
+    found |= await _second_looks(backend, cluster, found, report)
+    starting = (vm for vm in cluster.vms if vm.state is VMState.STARTING)
+    return found | {vm.id: from_configuration(vm) for vm in starting}
 
 
 def mobility_of(cluster: Cluster, verdict: Verdict, report: Report) -> Mobility:
