@@ -29,8 +29,9 @@ _ONE_STREAM = (800 * MiB, 1500 * MiB)
 _UNKNOWN_LINK = (100 * MiB, 1100 * MiB)
 """1 to 10 Gbit/s."""
 _SETUP_S = (0.6, 1.1)
-_SWITCH_MS = (10, 200)
-"""The pause for the state of the devices, which QEMU's limit leaves out."""
+_SHORTEST_PAUSE_MS = 10
+_DEVICES_MS = 200
+"""The longest pause for the state of the devices, which QEMU's limit leaves out."""
 _RECENT = 5
 _SHOWS_RATE_BYTES = 64 * MiB
 """The duration of a smaller copy is mostly that of its setup."""
@@ -81,12 +82,12 @@ def estimate_migration(
     if best is None or worst is None:
         return replace(estimate, finishes=False if best is None else None)
     # The last pass is anything up to the limit, unless the guest writes next to nothing.
-    longest_pause_ms = min(max_pause_ms, QEMU_PAUSE_MS) if dirty == 0 else max_pause_ms
+    pause_ms = min(max_pause_ms, QEMU_PAUSE_MS + _DEVICES_MS) if dirty == 0 else max_pause_ms
     return replace(
         estimate,
         finishes=True if dirty is not None else None,
         duration_s=(round(best + _SETUP_S[0], 1), round(worst + _SETUP_S[1], 1)),
-        pause_ms=(_SWITCH_MS[0], longest_pause_ms + _SWITCH_MS[1]),
+        pause_ms=(min(_SHORTEST_PAUSE_MS, pause_ms), pause_ms),
     )
 
 
@@ -195,14 +196,14 @@ def fit_timeout_s(vm: VM, estimate: Estimate) -> int | None:
 
 
 def estimate_text(estimate: Estimate) -> str:
-    """Such as `web1 takes 9 s to 14 s, downtime 10 ms to 500 ms`."""
+    """Such as `web1 takes 9 s to 14 s, downtime up to about 500 ms`: to QEMU it is a goal."""
     vm, dirty = estimate.vm, estimate.dirty_rate_bytes_per_s
     if estimate.duration_s is not None and estimate.pause_ms is not None:
         least_s, most_s = estimate.duration_s
         duration = _range_text(span_text(max(1, int(least_s))), span_text(math.ceil(most_s)))
-        pause = _range_text(*map(pause_text, estimate.pause_ms))
+        pause = pause_text(estimate.pause_ms[1])
         condition = ", if it is not busy (not measured)" if dirty is None else ""
-        return f"{vm} takes {duration}, downtime {pause}{condition}"
+        return f"{vm} takes {duration}, downtime up to about {pause}{condition}"
     if estimate.first_pass_s is None or estimate.rate_bytes_per_s is None:
         return f"no forecast for {vm}: the size of its memory is not known"
     return (

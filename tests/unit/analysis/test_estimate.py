@@ -54,6 +54,13 @@ def test_only_an_unlimited_copy_between_the_same_nodes_measures_the_link(source,
     assert (estimate.duration_s[0] > 1000) is counts
 
 
+@pytest.mark.parametrize("budget_ms", [5, 500, 2000])
+@pytest.mark.parametrize("dirty", [0, GiB // 100])
+def test_the_forecast_pause_agrees_with_the_budget(budget_ms, dirty):
+    estimate = estimate_migration(large_vm(), "bravo", GuestSample(dirty, None, GiB), [], budget_ms)
+    assert 0 < estimate.pause_ms[0] <= estimate.pause_ms[1] <= budget_ms
+
+
 def test_a_tiny_copy_does_not_measure_the_link():
     tiny = MigrationResult("web", "bravo", "alpha", 8, GiB // 500)
     estimate = estimate_migration(large_vm(), "bravo", GuestSample(0, None, GiB), [tiny], 500)
