@@ -122,6 +122,9 @@ async def plan_fence_test(backend: Backend, node: str) -> FenceTest:
     warnings = tuple(_warnings(shutdown, options.get("stonith-action")))
     if stays_off := why_stays_off(survey.fencing, node):
         warnings = (stays_off, *warnings)
+    elif sbd is not None and sbd.may_rejoin_too_soon and not start:
+        too_soon = f"if {node} boots within SBD's msgwait, Pacemaker there stops itself"
+        warnings = (*warnings, f"{too_soon}: set SBD_DELAY_START=yes")
     return FenceTest(commands.fence(node, others[0]), start, warnings)
 
 

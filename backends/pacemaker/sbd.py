@@ -23,6 +23,7 @@ settings=$(cat /etc/sysconfig/sbd /etc/default/sbd 2>/dev/null)
 [ -n "$settings" ] || exit 1
 setting() { printf '%s\n' "$settings" | sed -n "s/^ *$1=//p" | tail -n 1 | tr -d "\"'"; }
 echo "startmode $(setting SBD_STARTMODE)"
+echo "delay $(setting SBD_DELAY_START)"
 set -f
 for disk in $(setting SBD_DEVICE | tr ';' ' '); do
   if [ "$(id -u)" = 0 ]; then sbd -d "$disk" dump >/dev/null 2>&1; else (exit 126); fi
@@ -31,7 +32,7 @@ done
 """,
     limit_s=15,
 )
-"""Prints the start mode, then each disk after the exit status of reading its header."""
+"""Prints start mode and delay, then each disk after the exit status of reading its header."""
 
 
 class Sbd(Struct, frozen=True):
@@ -40,6 +41,13 @@ class Sbd(Struct, frozen=True):
     unchecked: tuple[str, ...] = ()
     starts_only_clean: bool = False
     """Whether it refuses to start after a fencing, until its slot is cleared."""
+    delays_start: bool = False
+
+    @property
+    def may_rejoin_too_soon(self) -> bool:
+        """A fencing by disk ends only after `msgwait`. Pacemaker stops itself on a node that has
+        joined again by then."""
+        return bool(self.disks) and not (self.delays_start or self.starts_only_clean)
 
     @property
     def has_disk_majority(self) -> bool:
@@ -65,10 +73,13 @@ def parse_sbd(answer: ProbeResult, agents: Iterable[str]) -> Sbd | None:
     fence agents uses any."""
     if not answer.ok or not answer.lines:
         return None if any(map(is_sbd, agents)) else Sbd()
-    mode, *rest = (line.partition(" ")[::2] for line in answer.lines)
+    rows = [line.partition(" ")[::2] for line in answer.lines]
+    settings = {name: value.strip() for name, value in rows}
+    rest = [(status, disk) for status, disk in rows if status.isdigit()]
     return Sbd(
         tuple(disk for _, disk in rest),
         tuple(disk for status, disk in rest if status == "1"),
         tuple(disk for status, disk in rest if status not in ("0", "1")),
-        starts_only_clean=mode[1].strip() == "clean",
+        starts_only_clean=settings.get("startmode") == "clean",
+        delays_start=truth(settings.get("delay") or "no") is not False,
     )

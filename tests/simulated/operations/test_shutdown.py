@@ -217,6 +217,15 @@ async def test_a_fence_test_says_that_the_node_stays_off(backend: SmallCluster, 
     assert any("bravo stays off" in text for text in warnings) is (action == "off")
 
 
+@pytest.mark.parametrize("delay", ["", "no", "yes", "90"])
+async def test_a_fence_test_says_that_sbd_may_start_too_soon(backend: SmallCluster, delay) -> None:
+    await backend.stand_by("bravo")
+    backend.options = {"have-watchdog": "true"}
+    backend.answers["sbd"] = ProbeResult(0, f"startmode always\ndelay {delay}\n0 /dev/a\n")
+    warnings = (await plan_fence_test(backend, "bravo")).warnings
+    assert any("SBD_DELAY_START" in text for text in warnings) is (delay in ("", "no"))
+
+
 async def test_no_node_goes_down_whose_boot_starts_a_vm(backend: SmallCluster) -> None:
     backend.answers["autostart"] = ProbeResult(0, f"foreign\n{backend.cluster.vms[0].domain}\n")
     assert "would run twice" in (await plan_rolling_reboot(backend)).left_out["bravo"]
