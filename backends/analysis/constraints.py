@@ -113,7 +113,7 @@ def clearing_own(vm: VM, target: str | None, earlier: Collection[Constraint]) ->
 
     def is_own(each: Constraint) -> bool:
         if each.kind is ConstraintKind.PREFER:
-            return (each.node, each.expires) == (target, None)
+            return each.node == target and (each.expires is None or each in earlier)
         return each in earlier
 
     own = tuple(filter(is_own, vm.constraints))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import gc
 import re
 import sys
 import time
@@ -14,6 +15,7 @@ from simulation.checkers import REFUSED
 from simulation.operations import OPERATIONS
 from simulation.search import seeded, shortened, singles
 from simulation.trial import Case, Result, run
+from tui.cli.startup import THRESHOLD
 
 
 def main() -> int:
@@ -24,6 +26,7 @@ def main() -> int:
     parser.add_argument("--every", type=int, default=1, metavar="N", help="each Nth case only")
     parser.add_argument("--jobs", type=int, default=1, metavar="N", help="processes")
     given = parser.parse_args()
+    gc.set_threshold(THRESHOLD)
     if given.replay:
         result = run(given.replay)
         print(*result.trace, sep="\n")

@@ -32,8 +32,18 @@ def of_write(trial: Trial, process: Process, before: set[str], after: set[str]) 
     ids = {_id(each) for each in after}
     for each in sorted(before & trial.theirs - after):
         is_purpose = process.words[0] in ("abort", "clear") or trial.is_purpose(each)
-        if _id(each) not in ids and not is_purpose:
+        if _id(each) not in ids and not is_purpose and not _has_failed_move(trial, each):
             yield f"{process} removed a colleague's {_id(each)}"
+
+
+def _has_failed_move(trial: Trial, setting: str) -> bool:
+    """The guest of a failed migration cannot be rescued while the constraint of that move stays."""
+    return any(
+        _id(setting) == f"cli-prefer-{guest.id}" and f" node={node} " in setting
+        for guest in trial.state.guests.values()
+        if guest.failed and guest.maintenance
+        for node in (guest.host, guest.half_on)
+    )
 
 
 def of_exit(trial: Trial, process: Process) -> Iterator[str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from collections import deque
+from functools import lru_cache
 from typing import NamedTuple
 
 from lxml import etree
@@ -39,12 +40,13 @@ class Witness:
         self.moved: set[str] = set()
         """The VMs that Pacemaker has begun to move."""
         self.has_seen_trouble = False
-        """Whether a VM has failed, or was in maintenance during its migration."""
+        """Whether a node or a VM has failed, or a VM was in maintenance during its migration."""
         self._lives = {guest.id: _life(state, guest) for guest in state.guests.values()}
         self._recent: deque[tuple[float, set[tuple[str, str | None]]]] = deque()
 
     def look(self) -> None:
         state = self.state
+        self.has_seen_trouble |= not all(host.alive for host in state.hosts.values())
         for guest in state.guests.values():
             before, self._lives[guest.id] = self._lives[guest.id], _life(state, guest)
             if before is not None and self._lives[guest.id] != before:
@@ -98,7 +100,13 @@ def copying(state: State) -> list[Guest]:
 
 def settings(state: State) -> set[str]:
     """The configuration, an element on each line. Sets are known by what is in them."""
-    configuration = etree.fromstring(cib.cib(state)).find("configuration")
+    written = cib.cib(state)
+    return set(_elements(written[written.index(b"<configuration") : written.index(b"<status")]))
+
+
+@lru_cache(256)
+def _elements(xml: bytes) -> set[str]:
+    configuration = etree.fromstring(xml)
     return {
         " ".join((element.tag, *(f"{key}={value}" for key, value in sorted(element.items()))))
         for element in configuration.iter()

@@ -171,7 +171,7 @@ class Pilot:
     async def _abort(self, vm: VM, migration: Migration, *, guarded: bool) -> None:
         if guarded:
             try:
-                return await rescue(self._run, vm.id, RescueMode.ABORT)
+                return await rescue(self._run, vm.id, RescueMode.ABORT, unasked=True)
             except Refused:
                 if not (self._safeguard.protect and vm.blocks_on_failure):
                     raise

@@ -76,11 +76,11 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
             await run.change(anchor, Stage.CLEARING)
             await settled(backend, [each.id for each in backend.cluster.vms])
         try:
-            await rescue(part, vm.id, RescueMode.RECOVER)
+            await rescue(part, vm.id, RescueMode.RECOVER, unasked=True)
         except Refused:
             # While Pacemaker deals with a lost node, its stops may look like the recovery's.
             await _wait_for_failover(run, vm.id)
-            await rescue(part, vm.id, RescueMode.RECOVER)
+            await rescue(part, vm.id, RescueMode.RECOVER, unasked=True)
     except VmferryError as error:
         if blocking_migration(require_vm(backend.cluster, vm.id)) is not None:
             return WorkflowFailed(

@@ -27,7 +27,7 @@ from backends.journal.intents import EvacuationIntent, MoveIntent, RescueIntent
 from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.change import Hold
-from backends.model.cluster import VM, Cluster, NodeState, Phase, VMState
+from backends.model.cluster import VM, Cluster, ConstraintKind, NodeState, Phase, VMState
 from backends.model.errors import Refused, VmferryError
 from backends.model.plan import Action, Command
 from backends.model.record import ABANDONED_AFTER_S, Life
@@ -183,13 +183,20 @@ async def plan_rescue(backend: Backend, vm: VM, way: RescueMode) -> RescuePlan:
 
 
 async def rescue(
-    run: Run, vm_id: str, way: RescueMode, confirmed: Collection[str] = (), *, keep: bool = False
+    run: Run,
+    vm_id: str,
+    way: RescueMode,
+    confirmed: Collection[str] = (),
+    *,
+    keep: bool = False,
+    unasked: bool = False,
 ) -> None:
     """Abort, guard or recover one VM. It ends on its source or its target, without a restart.
 
     `confirmed`: the VMs whose guests may be stopped by that, or have ended. `keep`: a guard leaves
-    the constraints of the VM. Raises `Refused` before anything was sent; `WorkflowFailed`, with the
-    state of the VM, afterwards.
+    the constraints of the VM. `unasked`: no plan has shown them, so only those go that would make
+    it migrate again. Raises `Refused` before anything was sent; `WorkflowFailed`, with the state of
+    the VM, afterwards.
     """
     backend, run = run.backend, run.about(vm_id)
     vm = require_vm(await backend.wait_for_answer(), vm_id)
@@ -220,6 +227,10 @@ async def rescue(
     await run.require_permission(plan.commands)
     accepted = (*plan.stopped, *([vm_id] if vm_id in confirmed else ()))
     intent = replace(intent, confirmed=accepted, keep=keep or intent.keep)
+    if unasked:
+        causes = {(ConstraintKind.BAN, intent.source), (ConstraintKind.PREFER, intent.target)}
+        earlier = tuple(each for each in vm.constraints if (each.kind, each.node) in causes)
+        intent = replace(intent, earlier=earlier)
     with run.begin(intent) as part:
         record_holds(part.entry, plan.held)
         await finish_rescue(part, replace(intent, at=part.entry.intent.at))
