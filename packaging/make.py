@@ -7,12 +7,13 @@ import sys
 import tomllib
 from pathlib import Path
 
+from build_version import version
 from toolchain import GLIBC, ROOT, prepare, run
 from tree import COMPLETIONS, MAN_PAGE, assemble
 
 DIST, BUILD = ROOT / "dist", ROOT / "build"
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-VERSION = PROJECT["version"]
+VERSION = version()
 HOME = "opt/vmferry"
 """Where the packages install the tree."""
 TOOLS = {
