@@ -147,7 +147,8 @@ class Watcher:
         if isinstance(self._client, VirshClient):
             raise Refused(
                 "a console needs libvirt-python, which is not installed here",
-                fix=f"install vmferry[libvirt], or use `virsh console` on {self._node}",
+                fix="add it, as with `pipx inject vmferry libvirt-python`, or use `virsh console`"
+                f" on {self._node}",
             )
         return domain_console(self._client, domain, read_only=read_only)
 

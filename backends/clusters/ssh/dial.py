@@ -5,10 +5,12 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
+import shlex
 import socket
 from asyncio.trsock import TransportSocket
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from functools import partial
 from importlib.util import find_spec
 
 import asyncssh
@@ -58,14 +60,19 @@ async def dial(
     Raises `Unreachable` or a subclass of it, or `BadConfiguration`.
     """
     credentials, host = login.credentials, way.address.host
-    may_add_key = True
+    read_known_hosts = partial(way.known_hosts.read, credentials.host_keys)
+    may_add_key, may_get_key = True, way.proxy_command is not None
     while True:
-        known_hosts = await asyncio.to_thread(way.known_hosts.read, credentials.host_keys)
-        client = Client(way, known_hosts, Dialogue(login, way))
+        client = Client(way, await asyncio.to_thread(read_known_hosts), Dialogue(login, way))
         try:
             return await _attempt(login, way, client, through)
-        except HostKeyUnknown:
-            if not (may_add_key and await _add_host_key(login, way, client)):
+        except (HostKeyUnknown, HostKeyChanged) as error:
+            # A ProxyCommand may write the key into a known hosts file, as that of FreeIPA does.
+            if may_get_key and client.differs_from(await asyncio.to_thread(read_known_hosts)):
+                may_get_key = False
+                continue
+            is_new = isinstance(error, HostKeyUnknown)
+            if not (is_new and may_add_key and await _add_host_key(login, way, client)):
                 raise
             may_add_key = False
         except Unreachable:
@@ -247,6 +254,10 @@ class Client(asyncssh.SSHClient):
         revoked = filter(self._known_hosts.is_revoked, (*known.keys, *known.signers))
         return known.keys, known.signers, [*known.revoked, *revoked]
 
+    def differs_from(self, known: asyncssh.SSHKnownHosts) -> bool:
+        """Whether `known` has other keys for this host than the login had."""
+        return trusted(known, self.host, self.port) != self.trusted
+
     def validate_host_public_key(
         self, host: str, addr: str, port: int, key: asyncssh.SSHKey
     ) -> bool:
@@ -366,13 +377,18 @@ def host_key_type_changed(way: Route, client: Client) -> Unreachable:
 
 
 def _changed(way: Route, client: Client, what: str) -> HostKeyChanged:
-    places = " and ".join(way.known_hosts.places(client.host, client.port))
-    name = client.entry_name
+    places = way.known_hosts.places(client.host, client.port)
+    files = {place.rpartition(":")[0] for place in places}
+    removal = " && ".join(
+        shlex.join(("ssh-keygen", "-R", way.alias or client.entry_name, "-f", str(file)))
+        for file in way.known_hosts.files
+        if str(file) in files
+    )
     return HostKeyChanged(
-        f"{what}; expected: {places}",
+        f"{what}; expected: {' and '.join(places)}",
         where=way.address.host,
         fix="another machine may be intercepting the connection: ask its administrator. If"
-        f" the key was changed on purpose: ssh-keygen -R '{name}', then accept the new one",
+        f" the key was changed on purpose: {removal or 'remove it there'}, then accept the new one",
     )
 
 
@@ -422,7 +438,7 @@ def login_refused(way: Route, client: Client, *, too_many: bool = False) -> Logi
     if token := way.identities.token:
         fixes.append(f"load the keys of the smart card into the agent with ssh-add -s {token}")
     if "gssapiauthentication yes" in way.configuration and find_spec("gssapi") is None:
-        fixes.append("for Kerberos install the Python package gssapi alongside vmferry")
+        fixes.append("for Kerberos open a ControlMaster with ssh first")
     return LoginRefused(
         f"the login as {way.user} was refused ({tried})",
         where=way.address.host,

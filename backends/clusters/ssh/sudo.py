@@ -31,13 +31,19 @@ command -v "$1" >/dev/null || exit {_MISSING}
 
 _WITH_PASSWORD = """\
 IFS= read -r password || exit
-export LC_ALL= LANGUAGE= LC_MESSAGES=C SUDO_ASKPASS=/bin/cat
+export LC_ALL='' LANGUAGE='' LC_MESSAGES=C SUDO_ASKPASS=/bin/bash
 exec 3<&0
-printf '%s\\n' "$password" | sh -c 'sudo -A -p /proc/$$/fd/4 "$@"; exit' sh "$@" 4<&0 <&3
+printf '%s\\n' "$password" |
+  sh -c 'BASH_ENV=/proc/$$/fd/5 sudo -A -p /dev/null "$@"; exit' sh "$@" 4<&0 <&3 5<<'END'
+exec cat "${BASH_ENV%5}4"
+END
 """
-"""Runs sudo with the password that is the first line of stdin. sudo gives its prompt to the askpass
-program, so `cat` reads the pipe, which has one attempt in it. With `sudo -S`, a command that needs
-no password would get it as input, and after a refusal the input would be tried as passwords."""
+"""Runs sudo with the password that is the first line of stdin. With `sudo -S`, a command that needs
+no password would get it as input, and after a refusal the input would be tried as passwords.
+
+The askpass program has to ignore its argument, the prompt, to which sudo-rs adds words of its own.
+A temporary script would fail under `noexec`. So it is bash, which runs `BASH_ENV` before it looks
+at arguments. That prints the pipe, which has one attempt in it."""
 _WANTS_PASSWORD = re.compile(rb"(password|authentication) is required")
 _WRONG_PASSWORD = re.compile(rb"^sudo.*(incorrect password|Authentication failed)", re.MULTILINE)
 _NOTHING = ("--", "sh", "-c", ":")

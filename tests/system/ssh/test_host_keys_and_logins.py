@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import asyncio
 import hmac
+import re
 import subprocess
 from base64 import b64encode
+from contextlib import nullcontext
 from pathlib import Path
 
 import asyncssh
@@ -49,8 +51,29 @@ async def test_a_changed_key_is_not_accepted(serve: Serve, connect: Connect, sit
     said = str(failure.value)
     assert server.key.get_fingerprint() in said
     assert f"{site.known_hosts}:2" in said
-    assert f"ssh-keygen -R '[127.0.0.1]:{server.port}'" in said
     assert server.logins == 0
+
+    advice = re.search(r"ssh-keygen -R .* -f [^,]+", said)[0]
+    assert await (await asyncio.create_subprocess_shell(advice)).wait() == 0
+    with pytest.raises(HostKeyUnknown):
+        await connect("alpha").first_reachable()
+
+
+@pytest.mark.parametrize("had_another", [False, True])
+@pytest.mark.parametrize("is_right", [True, False])
+async def test_a_key_that_the_proxy_command_supplies(serve, connect, site, had_another, is_right):
+    server = await serve("alpha", known=False)
+    name, supplied = f"[127.0.0.1]:{server.port}", site.home / "supplied"
+    site.know(name, server.key if is_right else asyncssh.generate_private_key("ssh-ed25519"))
+    site.known_hosts.rename(supplied)
+    site.known_hosts.touch()
+    if had_another:
+        site.know(name, asyncssh.generate_private_key("ssh-ed25519"))
+    proxy = f"cp {supplied} {site.known_hosts}; exec 3<>/dev/tcp/%h/%p; cat <&3 & exec cat >&3"
+    site.say("Host alpha", f"  ProxyCommand bash -c '{proxy}'")
+    with nullcontext() if is_right else pytest.raises(HostKeyChanged):
+        await connect("alpha").first_reachable()
+    assert server.logins == is_right
 
 
 async def test_a_key_of_another_kind_is_a_changed_key(

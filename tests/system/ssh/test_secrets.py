@@ -113,3 +113,12 @@ def test_sudo_is_not_started_if_the_input_ends_before_the_password(site):
     for typed, output in ((b"half", b""), (b"whole\n", b"started\n")):
         ended = subprocess.run(prefix("x"), input=typed, env=site.environment, capture_output=True)
         assert ended.stdout == output
+
+
+def test_the_password_reaches_a_sudo_that_adds_words_to_the_prompt(site):
+    """As sudo-rs does. The second question gets no answer."""
+    ask = '"$SUDO_ASKPASS" "[sudo: $3] Password: " 4<&- 5<&-'
+    site.program("sudo", f"{ask}; {ask}; echo input; cat")
+    typed = f"{PASSWORD}\nmore\n".encode()
+    ended = subprocess.run(prefix("x"), input=typed, env=site.environment, capture_output=True)
+    assert ended.stdout.decode() == f"{PASSWORD}\ninput\nmore\n"
