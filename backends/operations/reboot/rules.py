@@ -77,7 +77,7 @@ class RollingRebootPlan(Struct, frozen=True):
         """How long the migrations take, there and back; `None` if that is not known."""
         etas = [turn.evacuation.eta_s for turn in self.turns]
         known = [eta for eta in etas if eta is not None]
-        return 2 * sum(known) if len(known) == len(etas) else None
+        return 2.0 * sum(known) if len(known) == len(etas) else None
 
     @property
     def duration_text(self) -> str | None:

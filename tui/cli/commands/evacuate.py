@@ -24,7 +24,7 @@ from tui.cli.formats.proposal import actions_document
 from tui.cli.options import Command
 from tui.cli.runner.consent import first_choice
 from tui.cli.runner.options import ChangeOptions, takes_change_options
-from tui.cli.runner.run import NEXT_START, Invocation, invoke
+from tui.cli.runner.run import NEXT_CLEANUP, Invocation, invoke
 from tui.cli.runner.subject import node_subject
 from tui.cli.session import Session
 
@@ -94,7 +94,7 @@ async def _evacuate(
         replace(subject, words=partial(_standing_words, backend, node)),
         left_behind=lambda _: (
             f"interrupted: running migrations continue, but no other VM leaves {node}; "
-            f"{_standing_words(backend, node)}. {NEXT_START}"
+            f"{_standing_words(backend, node)}. {NEXT_CLEANUP}"
         ),
         require_complete=partial(_require_standby, backend, node),
     )

@@ -18,7 +18,7 @@ from tui.cli.completion import names_of
 from tui.cli.formats.proposal import move_document
 from tui.cli.options import Command
 from tui.cli.runner.options import ChangeOptions, takes_change_options
-from tui.cli.runner.run import NEXT_START, Invocation, invoke
+from tui.cli.runner.run import NEXT_CLEANUP, Invocation, invoke
 from tui.cli.runner.subject import node_subject, vm_subject
 from tui.cli.session import Session
 
@@ -73,7 +73,9 @@ async def move_vms(typed: Sequence[str], node: str, options: MoveOptions, cli: I
 
 
 def _left_of_queue(node: str, _last: Progress) -> str:
-    return f"detached: running migrations to {node} continue, and no others are begun. {NEXT_START}"
+    return (
+        f"detached: running migrations to {node} continue, and no others are begun. {NEXT_CLEANUP}"
+    )
 
 
 def _left_behind(vm: str, node: str, last: Progress) -> str:

@@ -23,10 +23,9 @@ from tui.cli.runner.resume import finish_interrupted
 from tui.cli.runner.subject import Subject
 from tui.cli.session import Session
 
-NEXT_START = (
-    "vmferry finishes this the next time you open the board or run a command that changes this "
-    "cluster"
-)
+_NEXT_TIME = "the next time you open the board or run a command that changes this cluster"
+NEXT_START = f"vmferry finishes this {_NEXT_TIME}"
+NEXT_CLEANUP = f"vmferry cleans up {_NEXT_TIME}"
 
 
 class Invocation(Struct, frozen=True):
