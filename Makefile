@@ -30,7 +30,7 @@ help:
 	@echo '                  SUITE= one of: $(SUITES);'
 	@echo '                  RELEASE= the Debian of its nodes: bookworm, trixie, sid'
 	@echo 'make test-search  random clusters and operations on the lab (root); SEEDS=1-20, RELEASE=, REPLAY='
-	@echo 'make check        ruff, mypy, import contracts'
+	@echo 'make check        ruff, mypy, import contracts, shellcheck'
 	@echo 'make format       format the code, and let ruff fix what it can'
 	@echo 'make lab          a real cluster on this machine, and the board on it (root); RELEASE='
 	@echo 'make lab-down     take that cluster down'
@@ -113,6 +113,8 @@ check: $(STAMP)
 	$(BIN)/ruff format --check
 	$(BIN)/mypy
 	$(BIN)/lint-imports
+	$(BIN)/shellcheck requirements/install requirements/update packaging/launcher packaging/build-libvirt
+	PYTHONPATH=tests $(BIN)/python -m support.shell
 
 format: $(STAMP)
 	$(BIN)/ruff check --fix

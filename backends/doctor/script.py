@@ -67,7 +67,7 @@ _TAIL = r"""(
 ) </dev/null >/dev/null 2>&1 &
 wait $all
 kill -s KILL $ticker
-cd "$dir"
+cd "$dir" || exit
 n=0
 finished=
 while [ $n -lt {count} ]; do

@@ -84,7 +84,7 @@ through() {  # ORIGIN FILE COMMAND...: gives the text of the file to the command
 }
 
 read_files() {  # ORIGIN FROM TO FILE...: the first of the files that exists, with its rotated ones
-  origin=$1 from=$2 to=$3 files= size=; shift 3
+  origin=$1 from=$2 to=$3 files='' size=; shift 3
   for file; do
     case $file in /dev/* | [!/]* | '') continue ;; esac
     if [ -d "${file%/*}" ] && [ ! -x "${file%/*}" ]; then
@@ -163,7 +163,7 @@ entries() {  # OPTION...
   is='" ?: ?"'
   { journal -p "$((level > 5 ? level : 5))" "$@" || echo "#:damaged journalctl the journal" >&3; } |
     grep $unbuffered -a -E "(UNIT|IDENTIFIER|_COMM)$is($programs)([.]service|[[][0-9]+]:?)?\"" |
-    matching "PRIORITY$is[0-$level]|$failed|$storage_trouble$nl$patterns" | label journal
+    matching "PRIORITY${is}[0-$level]|$failed|$storage_trouble$nl$patterns" | label journal
 }
 
 kernel_entries() {  # OPTION...: trouble that has a lower priority than `entries` reads
@@ -194,9 +194,9 @@ _MAIN = r"""
 LC_ALL=C; export LC_ALL
 exec 3>&1
 nl='
-' tab=$(printf '\t') now=$(date +%s) unbuffered= followed=
+' tab=$(printf '\t') now=$(date +%s) unbuffered='' followed=
 if [ -n "$follow" ]; then end=$now; else end=${until:-$((now + 1))}; fi
-clock() { if [ -n "$1" ]; then date $2 -d "@$1" '+%F %T'; else echo 9999; fi; }
+clock() { if [ -n "$1" ]; then date ${2:+"$2"} -d "@$1" '+%F %T'; else echo 9999; fi; }
 
 read_past() {
   start=$((end - since > 40000000 ? end - 40000000 : since))

@@ -255,7 +255,7 @@ class Probe(msgspec.Struct, frozen=True):
     """A read-only query of a node, as text for a POSIX shell.
 
     Probes with the same name are the same probe, whichever check needs them. Its stdin is empty.
-    Output beyond `probe_script.MOST_BYTES` is cut off.
+    Output beyond `MOST_BYTES` of `doctor/script.py` is cut off.
     """
 
     name: str
