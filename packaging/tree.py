@@ -118,7 +118,7 @@ def _licence(package: Distribution) -> str:
     metadata = package.metadata
     classifiers = [each for each in metadata.get_all("Classifier", []) if "License ::" in each]
     names = " OR ".join(each.rpartition(" :: ")[2] for each in classifiers)
-    return metadata.get("License-Expression") or names or metadata["License"].splitlines()[0]
+    return metadata["License-Expression"] or names or metadata["License"].splitlines()[0]
 
 
 def _contents(rows: list[tuple[str, ...]]) -> str:
