@@ -86,6 +86,18 @@ def removed_by_move(vm: VM, target: str | None) -> tuple[Constraint, ...]:
     return tuple(c for c in counting if c.kind is ConstraintKind.PREFER or c.node == target)
 
 
+def list_bans(cluster: Cluster) -> frozenset[str]:
+    """Their ids."""
+    constraints = (each for vm in cluster.vms for each in vm.constraints)
+    return frozenset(each.id for each in constraints if each.kind is ConstraintKind.BAN)
+
+
+def removable(vm: VM, target: str | None, bans: Collection[str]) -> tuple[Constraint, ...]:
+    """`removed_by_move`, without the bans that have been set since these."""
+    removed = removed_by_move(vm, target)
+    return tuple(each for each in removed if each.kind is not ConstraintKind.BAN or each.id in bans)
+
+
 def deliberate_removed_by_move(vm: VM, target: str) -> tuple[Constraint, ...]:
     """The constraints that seem deliberate, but would be removed at the end of such a move."""
     return tuple(

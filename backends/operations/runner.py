@@ -65,7 +65,7 @@ async def safe_path(
         await confirm_facts(backend, proposal.facts, allow_unchecked=consent.unchecked)
         unchecked = [action.resource for action in proposal.facts.actions if consent.unchecked]
         adopted = frozenset(record.key for record in proposal.adopted)
-        run = replace(run, unchecked=unchecked, adopted=adopted)
+        run = replace(run, unchecked=unchecked, adopted=adopted, bans=proposal.bans)
         check = ClosingCheck(backend, journal, (*consent.stopped, *proposal.dead), proposal.actions)
         safeguards = Safeguards() if proposal.in_turns else proposal.safeguards
         async with check.watching(), supervise(run, safeguards) as supervised:

@@ -35,8 +35,6 @@ class Move(Struct, frozen=True):
     """Whether that also stays after the operation."""
     undoes: float | None = None
     """When the action began that this move takes back, in epoch seconds."""
-    lifted: tuple[str, ...] = ()
-    """The ids of the bans whose removal was confirmed."""
 
     def allows(self, verdict: Verdict) -> bool:
         """Whether the current verdict is no worse than the confirmed one."""
@@ -62,8 +60,7 @@ class Move(Struct, frozen=True):
 def confirmed(verdict: Verdict) -> tuple[Move, ...]:
     """One move for each VM of a verdict that the operator has confirmed."""
     return tuple(
-        Move(vm, verdict.node, verdict.kind, verdict.reboots, verdict.vms, lifted=verdict.lifted)
-        for vm in verdict.vms
+        Move(vm, verdict.node, verdict.kind, verdict.reboots, verdict.vms) for vm in verdict.vms
     )
 
 

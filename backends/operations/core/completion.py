@@ -9,6 +9,7 @@ from functools import partial
 from itertools import chain
 
 from backends.aio.threads import run_in_thread
+from backends.analysis.constraints import list_bans
 from backends.analysis.hosts import why_start_fails
 from backends.analysis.moves.risks import automatic_protection, failed_stops, risks, unknown_libvirt
 from backends.analysis.moves.verdict import make_plan
@@ -38,7 +39,7 @@ _MOST_MAIN_COMMANDS = 3
 async def complete(draft: Proposal[P]) -> Proposal[P]:
     """Raises what `Backend.simulate` raises."""
     if draft.refusal is None:
-        draft = await _check_logins(draft)
+        draft = await _check_logins(replace(draft, bans=list_bans(draft.context.backend.cluster)))
     if draft.refusal is not None:
         return draft
     is_short = len(draft.commands) <= _MOST_MAIN_COMMANDS

@@ -92,6 +92,8 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     safeguards: Safeguards = _NO_SAFEGUARDS
     adopted: tuple[Record, ...] = ()
     """What abandoned operations have left, and it takes back."""
+    bans: frozenset[str] = frozenset()
+    """The ids of those that existed when it was made."""
     facts: Judgement = _NO_FACTS
     in_turns: bool = False
     """Whether it reads facts and sets safeguards for each of its parts, when that is due."""

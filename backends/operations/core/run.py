@@ -85,6 +85,8 @@ class Run(Struct, frozen=True):
     safeguards: Safeguards = _NO_SAFEGUARDS
     adopted: frozenset[tuple[str, str]] = frozenset()
     """The keys of the abandoned records that it takes back."""
+    bans: Collection[str] = ()
+    """The ids of the bans that its plan has known. Its moves remove no other."""
     unchecked: Collection[str] = ()
     """The VMs that may move without an answer about their data."""
     stoppable: Collection[str] = ()

@@ -26,7 +26,7 @@ from backends.analysis.stops import (
     why_migration_fails,
 )
 from backends.model import commands as build_commands
-from backends.model.cluster import VM, CibVersion, Cluster, ConstraintKind
+from backends.model.cluster import VM, CibVersion, Cluster
 from backends.model.plan import Action, ActionKind, Command, VerdictKind
 from backends.model.replace import replace
 from backends.model.resources import Resource
@@ -62,8 +62,6 @@ class EvacuatedVM(Struct, frozen=True):
     stayed_on: tuple[str, ...] = ()
     """The nodes where it ran before, as far as Pacemaker remembers."""
     memory_bytes: int | None = None
-    bans: tuple[str, ...] = ()
-    """The ids of its bans when the plan was made. Its move may lift one of these."""
     shutdown_limit_s: float | None = None
     """How long its guest has to shut down if it is stopped."""
     clear: Command | None = None
@@ -184,7 +182,7 @@ class EvacuationPlan(Struct, frozen=True):
         loads = self.loads(EvacuationWay.VM_BY_VM)
         worst = {e.node: VerdictKind.RETURNS if e.fits else VerdictKind.NO_ROOM for e in loads}
         return tuple(
-            Move(leaving.vm, leaving.target, worst[leaving.target], keep=True, lifted=leaving.bans)
+            Move(leaving.vm, leaving.target, worst[leaving.target], keep=True)
             for leaving in self.vms
             if leaving.target is not None
         )
@@ -342,7 +340,6 @@ def _leaving(
         ),
         target=target,
         why=None if fate is Outcome.LIVE else why,
-        bans=tuple(each.id for each in vm.constraints if each.kind is ConstraintKind.BAN),
         shutdown_limit_s=vm.shutdown_limit_s,
         memory_bytes=ordinary_memory_bytes(vm),
         clear=clear_command(vm, target) if target is not None else None,

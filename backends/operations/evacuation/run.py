@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 
-from backends.analysis.constraints import removed_by_move
+from backends.analysis.constraints import removable
 from backends.analysis.op_history import calls
 from backends.journal.intents import EvacuationIntent, Evacuee, UnstandbyIntent
 from backends.journal.store import Journal
@@ -93,7 +93,7 @@ class Evacuation:
         trips = ((require_vm(cluster, each.vm), each.goes_to(way)) for each in plan.vms)
         evacuees = (
             *(
-                Evacuee(vm.id, to, vm.id in confirmed, calls(vm), removed_by_move(vm, to))
+                Evacuee(vm.id, to, vm.id in confirmed, calls(vm), removable(vm, to, self._run.bans))
                 for vm, to in trips
             ),
             *_left_of_the_last(cluster, self._run.journal, plan),

@@ -234,7 +234,7 @@ class MoveQueue:
     async def _move(self, run: Run, plans: Sequence[Plan]) -> None:
         items = [self._state.item(*plan.vms) for plan in plans]
         intents = [
-            make_intent(require_vm(run.cluster, item.vm), plan, item)
+            make_intent(require_vm(run.cluster, item.vm), plan, item, run.bans)
             for item, plan in zip(items, plans, strict=True)
         ]
         with ExitStack() as entries:
@@ -269,6 +269,7 @@ class MoveQueue:
                 if not self._is_due(item):
                     continue
                 plan = await self._plan(item)
+                require_no_new_ban(plan.verdict, run.bans)
             except VmferryError:
                 if plans:
                     break  # it is tried again when these have arrived
@@ -288,7 +289,6 @@ class MoveQueue:
         plan = await self._backend.plan([item.vm], item.move.node, keep=item.move.keep)
         if self._advised is not None:
             plan = replace(plan, verdict=self._advised(plan.verdict))
-        require_no_new_ban(plan.verdict, item.move.lifted)
         if not item.move.allows(plan.verdict):
             reason = f" ({plan.verdict.reasons[0]})" if plan.verdict.reasons else ""
             raise Refused(

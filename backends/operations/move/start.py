@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from functools import partial
 
-from backends.analysis.constraints import clear_command, removed_by_move
+from backends.analysis.constraints import clear_command, removable
 from backends.analysis.moves.queue import QueueItem
 from backends.analysis.op_history import calls, ran_on_before
 from backends.backend import Backend
@@ -22,8 +22,8 @@ from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import Stage, require_vm
 
 
-def make_intent(vm: VM, plan: Plan, item: QueueItem) -> MoveIntent:
-    """Raises `Refused`."""
+def make_intent(vm: VM, plan: Plan, item: QueueItem, bans: Collection[str]) -> MoveIntent:
+    """`bans`: see `Run`. Raises `Refused`."""
     if plan.verdict.kind is VerdictKind.REFUSED:
         raise Refused("; ".join(plan.verdict.reasons))
     return MoveIntent(
@@ -34,7 +34,7 @@ def make_intent(vm: VM, plan: Plan, item: QueueItem) -> MoveIntent:
         confirmed=tuple(dict.fromkeys((*plan.verdict.reboots, *item.move.reboots))),
         calls=calls(vm),
         keep=plan.keep,
-        removed=() if plan.keep else removed_by_move(vm, plan.node),
+        removed=() if plan.keep else removable(vm, plan.node, bans),
         queued_at=item.queued_at,
         undoes=item.move.undoes,
     )

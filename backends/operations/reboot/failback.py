@@ -89,12 +89,7 @@ class ReturnOfVMs(Struct, frozen=True):
             verdicts = await self._verdicts(wave)
         live = list(takewhile(lambda verdict: verdict.kind is VerdictKind.LIVE, verdicts))
         self._require_confirmed(verdicts[0])
-        await self.move(
-            [
-                Move(v.vms[0], v.node, v.kind, v.reboots, lifted=v.lifted)
-                for v in live or verdicts[:1]
-            ]
-        )
+        await self.move([Move(v.vms[0], v.node, v.kind, v.reboots) for v in live or verdicts[:1]])
         return live == verdicts
 
     def _require_confirmed(self, verdict: Verdict) -> None:
