@@ -1,5 +1,7 @@
 """Machines that really go down, and boot again."""
 
+import re
+
 import pytest
 
 from machines.journals import assert_logs_complete
@@ -8,6 +10,7 @@ from machines.workstation import guest_survives, vmferry
 
 pytestmark = pytest.mark.root
 
+FAILED, REFUSED = 1, 4
 FAILING_AGENT = (
     "HA_LOGFACILITY=daemon OCF_ROOT=/usr/lib/ocf OCF_RESOURCE_INSTANCE=web "
     "OCF_RESKEY_config=/missing /usr/lib/ocf/resource.d/heartbeat/VirtualDomain start"
@@ -29,6 +32,18 @@ def test_a_rolling_reboot_on_drbd_restarts_no_guest_and_starts_the_cluster():
         assert vmferry(rack, "rolling-reboot", "--yes") == 0
         assert boot_ids(rack).isdisjoint(before)
         assert "Primary/Primary ds:UpToDate/UpToDate" in rack.alpha.run("cat /proc/drbd")
+
+
+def test_the_node_with_the_only_disk_is_not_rebooted(capfd):
+    with start("drbd") as rack, guest_survives(rack, ends_on=rack.alpha):
+        before = boot_ids(rack)
+        rack.bravo.run("drbdadm detach r0")
+        assert vmferry(rack, "audit") == FAILED
+        audit = capfd.readouterr().out
+        print(audit)
+        assert vmferry(rack, "rolling-reboot", "alpha", "--yes") == REFUSED
+        assert boot_ids(rack) == before
+    assert re.search(r"without alpha.*(replica|DRBD)", audit, re.DOTALL)
 
 
 def test_sbd_passes_the_fence_test():
