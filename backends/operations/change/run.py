@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Collection, Sequence
+from contextlib import suppress
 from functools import partial
 
 from backends.aio.limits import stretch
@@ -12,12 +13,20 @@ from backends.journal.format import End
 from backends.journal.intents import ChangeIntent
 from backends.journal.store import JournalEntry
 from backends.model.change import Change, ChangeKind, Outcome, Step
-from backends.model.cluster import Cluster, VMState
-from backends.model.errors import CommandFailed, NotPermitted, Refused, WorkflowFailed
+from backends.model.cluster import Cluster, Failure, VMState
+from backends.model.errors import (
+    CommandFailed,
+    NotPermitted,
+    Refused,
+    TimedOut,
+    Unreachable,
+    WorkflowFailed,
+)
 from backends.model.resources import Resource
+from backends.model.text import all_of
 from backends.operations.change.kinds import SPECS
 from backends.operations.change.plan import PredictedChange, predict_change
-from backends.operations.change.proofs import is_reached
+from backends.operations.change.proofs import is_reached, with_members
 from backends.operations.core.run import Run
 from backends.operations.core.steps import (
     Stage,
@@ -175,7 +184,12 @@ async def _prove(
     run: Run, intent: ChangeIntent, step: Step, guard: Callable[[], Awaitable[None]]
 ) -> None:
     """Wait until the cluster state proves the effect. Raises `WorkflowFailed`."""
-    fenced_before = fenced_nodes(run.cluster)
+    fenced_before, failed_before = fenced_nodes(run.cluster), run.cluster.failures
+
+    async def watch() -> None:
+        await guard()
+        if step.until == Outcome.RUNNING and step is intent.steps[-1]:
+            await _require_next_try(run, intent, failed_before)
 
     def is_proven(cluster: Cluster) -> bool:
         """A node that has been fenced answers no probe, and runs nothing."""
@@ -183,10 +197,28 @@ async def _prove(
         is_gone = step.until == Outcome.PROBED and step.node in fenced
         return is_gone or _is_reached(cluster, intent, step)
 
-    if not await run.until(is_proven, within_s=IDLE_S, idle=True, meanwhile=guard):
+    if not await run.until(is_proven, within_s=IDLE_S, idle=True, meanwhile=watch):
         run.entry.close("not proven")
         why = f"Pacemaker did nothing for {stretch(IDLE_S):.0f} s after `{step.command}`"
         raise _unfinished(run.cluster, intent, intent.steps[intent.steps.index(step) + 1 :], why)
+
+
+async def _require_next_try(run: Run, intent: ChangeIntent, earlier: Collection[Failure]) -> None:
+    """Raises `WorkflowFailed` once the start has failed, and Pacemaker tries no other node."""
+    cluster, name = run.cluster, intent.vm
+    own, new = with_members(cluster, name), (e for e in cluster.failures if e not in earlier)
+    nodes = sorted({each.node for each in new if each.task == "start" and each.resource in own})
+    if not nodes or is_busy(cluster):
+        return
+    with suppress(Unreachable, TimedOut):
+        planned = {action.primitive for action in await run.backend.simulate(())}
+        await run.backend.refresh()  # it plans nothing for what has begun meanwhile
+        if own.isdisjoint(planned) and run.cluster.version == cluster.version:
+            run.entry.close("not proven")
+            raise WorkflowFailed(
+                f"{name} could not be started on {all_of(nodes)}, and Pacemaker tries no more",
+                fix=f"mend that error; then `vmferry cleanup {name}` lets it try again",
+            )
 
 
 async def _wait_until_found(run: Run, before: Resource) -> None:
