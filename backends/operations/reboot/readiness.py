@@ -81,6 +81,7 @@ async def require_ready(
     `accepted`: the keys of the problems that the operator has confirmed. Raises `Refused`.
     """
     backend, report, began = run.backend, run.report, run.cluster.taken_at
+    report(Progress("", Stage.PREPARING, f"checking whether {node} may leave service"))
     while True:
         await run.wait_for_migrations()
         require_in_service(backend, node, reboot)
@@ -115,6 +116,7 @@ async def wait_until_dispensable(backend: Backend, node: str, report: ProgressCa
     """The last check before an empty node goes down: hours may have passed since the plan. Raises
     `Refused`."""
     began = backend.cluster.taken_at
+    report(Progress("", Stage.PREPARING, f"checking whether {node} may go down now"))
     while (shutdown := await ask_shutdown(backend, node)).objections or shutdown.waits:
         reasons = "; ".join(shutdown.objections or shutdown.waits)
         if shutdown.objections or backend.cluster.taken_at - began > PASSED_WITHIN_S:
@@ -130,6 +132,7 @@ async def examine_after_resync(backend: Backend, report: ProgressCallback) -> do
     from backends.doctor.examine import examine
 
     began = backend.cluster.taken_at
+    report(Progress("", Stage.PREPARING, "checking the nodes and their storage"))
     while True:
         found = await examine(backend)
         told = "; ".join(in_words(each) for each in found.findings if each.passes)

@@ -69,8 +69,8 @@ async def wait_for_promotions(
 
     if not (missing := find_missing()):
         return
-    report(Progress("", Stage.PROVING, f"waiting for the promotion of {all_of(missing)}"))
     await examine_after_resync(backend, report)
+    report(Progress("", Stage.PROVING, f"waiting for the promotion of {all_of(missing)}"))
     end = backend.cluster.taken_at + stretch(JOINS_WITHIN_S)
     async with aclosing(ticking(backend)) as states:
         async for cluster in states:
