@@ -168,7 +168,8 @@ def _method(plan: EvacuationPlan, way: EvacuationWay) -> str:
     if way is EvacuationWay.STANDBY:
         return "Pacemaker moves all VMs at once"
     if not plan.moves:
-        return "none moves live"
+        is_any_live = any(each.fate(way) is Outcome.LIVE for each in plan.vms)
+        return "the standby moves them" if is_any_live else "none moves live"
     together = sum(not each.alone for each in plan.vms) > 1 and plan.at_once > 1
     return f"live moves, {f'up to {plan.at_once} at once' if together else 'one after the other'}"
 
