@@ -14,6 +14,7 @@ from backends.history.why.explain import explain
 from backends.model.explanation import Explanation
 from backends.model.plan import ActionKind
 from lab.lab import Lab
+from lab.pace import held
 from lab.system import wait
 
 BLOCK = "with on-fail=block on its migrate_to and migrate_from"
@@ -31,9 +32,10 @@ async def asked(lab: Lab, vm: str, since: float) -> Explanation:
 
 def broken_off(lab: Lab, vm: str, source: str, target: str) -> None:
     """Somebody moves a VM, and its copy is ended in the middle."""
-    lab.run(source, "crm_resource", "--move", "-r", vm, "--node", target)
-    wait(lambda: copying(lab, vm, source), 60, f"{vm} is copied")
-    lab.run(source, "virsh", "domjobabort", vm)
+    with held(lab, vm):
+        lab.run(source, "crm_resource", "--move", "-r", vm, "--node", target)
+        wait(lambda: copying(lab, vm, source), 60, f"{vm} is copied")
+        lab.run(source, "virsh", "domjobabort", vm)
 
 
 def copying(lab: Lab, vm: str, source: str) -> bool:
