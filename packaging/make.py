@@ -1,19 +1,29 @@
 """`make dist`: the wheel, the self-contained archive, and a .deb and an .rpm of it, in dist/."""
 
+import gzip
 import os
 import platform
 import shutil
 import sys
+import textwrap
 import tomllib
+from datetime import UTC, datetime
+from email.utils import format_datetime
 from pathlib import Path
 
-from build_version import version
+from build_version import commit, version
 from toolchain import GLIBC, ROOT, prepare, run
 from tree import COMPLETIONS, MAN_PAGE, assemble
 
 DIST, BUILD = ROOT / "dist", ROOT / "build"
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
 VERSION = version()
+TIME = found[0] if (found := commit()) else datetime.now(UTC)
+MAINTAINER = (
+    os.environ.get("DIST_MAINTAINER") or f"{PROJECT['authors'][0]['name']} <root@localhost>"
+)
+URL = os.environ.get("DIST_URL")
+DOC = "usr/share/doc/vmferry"
 HOME = "opt/vmferry"
 """Where the packages install the tree."""
 TOOLS = {
@@ -22,7 +32,11 @@ TOOLS = {
     "dpkg-deb": "Debian's package dpkg",
     "rpmbuild": "Debian's package rpm",
 }
-DESCRIPTION = "It has its own Python and libvirt client, under /opt/vmferry."
+SUMMARY = "Live migration of virtual machines in Pacemaker clusters"
+DESCRIPTION = textwrap.fill(
+    f"{PROJECT['description']}. The package has its own Python and libvirt client, under /{HOME}."
+)
+CHANGES = f"See /{DOC}/NEWS.gz."
 
 
 def main() -> None:
@@ -34,10 +48,11 @@ def main() -> None:
     prefix = prepare()
     for folder in (DIST, BUILD):
         shutil.rmtree(folder, ignore_errors=True)
+    BUILD.mkdir()
+    BUILD.chmod(0o755)  # a setgid bit would be inherited
     run(sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", DIST, cwd=ROOT)
     tree = BUILD / f"vmferry-{VERSION}"
     assemble(prefix, next(DIST.glob("*.whl")), tree)
-    run("chmod", "-R", "u=rwX,go=rX", tree)
     for write in (write_archive, write_deb, write_rpm):
         write(tree)
     names = sorted(path.name for path in DIST.iterdir())
@@ -54,28 +69,41 @@ def write_archive(tree: Path) -> None:
 
 def write_deb(tree: Path) -> None:
     root = BUILD / "deb"
-    _stage(tree, root)
+    _stage(tree, root, link=f"/{HOME}/bin/vmferry")
     (root / "usr/share/zsh/site-functions").rename(root / "usr/share/zsh/vendor-completions")
+    _write_gzip(
+        root / DOC / "changelog.gz",
+        f"vmferry ({VERSION}) unstable; urgency=medium\n\n  * {CHANGES}\n\n"
+        f" -- {MAINTAINER}  {format_datetime(TIME)}\n",
+    )
+    (root / DOC / "copyright").write_text(f"""\
+Copyright {TIME.year} {PROJECT["authors"][0]["name"]}
+
+vmferry's licence is /usr/share/common-licenses/{PROJECT["license"]}.
+/{HOME}/CONTENTS lists the bundled parts and their licences.
+""")
+    sums = run("find", "opt", "usr", "-type", "f", "-exec", "md5sum", "{}", "+", cwd=root)
     (root / "DEBIAN").mkdir()
+    (root / "DEBIAN/md5sums").write_text(sums)
     (root / "DEBIAN/control").write_text(f"""\
 Package: vmferry
 Version: {VERSION}
 Architecture: amd64
-Maintainer: {PROJECT["authors"][0]["name"]}
+Maintainer: {MAINTAINER}
 Installed-Size: {run("du", "-sk", root).split()[0]}
 Depends: libc6 (>= {GLIBC})
 Recommends: openssh-client
 Section: admin
 Priority: optional
-Description: {PROJECT["description"]}
- {DESCRIPTION}
+{_url_field("Homepage")}Description: {SUMMARY}
+{textwrap.indent(DESCRIPTION, " ")}
 """)
     run("dpkg-deb", "--root-owner-group", "-Zxz", "-z1", "--build", root, DIST)
 
 
 def write_rpm(tree: Path) -> None:
     root, spec = BUILD / "rpm/root", BUILD / "rpm/vmferry.spec"
-    files = _stage(tree, root)
+    files = _stage(tree, root, link=f"../../{HOME}/bin/vmferry")
     # The folders of a shell that is not installed belong to no other package.
     folders = [
         f"%dir /usr/{folder}" for name in COMPLETIONS.values() for folder in Path(name).parents[:2]
@@ -83,12 +111,15 @@ def write_rpm(tree: Path) -> None:
     listing = "\n".join([*folders, *files])
     spec.write_text(f"""\
 %define __os_install_post %nil
+%define _buildhost localhost
 %define _build_id_links none
 %define _binary_payload w1.xzdio
 Name: vmferry
 Version: {VERSION}
 Release: 1
-Summary: {PROJECT["description"]}
+Summary: {SUMMARY}
+Group: Applications/System
+{_url_field("URL")}Packager: {MAINTAINER}
 License: {PROJECT["license"]}, and those in /{HOME}/CONTENTS
 AutoReqProv: no
 Requires: (glibc >= {GLIBC} if glibc)
@@ -103,19 +134,39 @@ cp -al '{root}/.' %buildroot
 %files
 %defattr(-,root,root)
 {listing}
+
+%changelog
+* {TIME:%a %b %d %Y} {MAINTAINER} - {VERSION}-1
+- {CHANGES}
 """)
     run("rpmbuild", "-bb", "--define", f"_topdir {spec.parent}", spec)
     shutil.move(next(spec.parent.glob("RPMS/*/*.rpm")), DIST)
 
 
-def _stage(tree: Path, root: Path) -> list[str]:
-    """Lay out the files of a package under `root`, and return their installed paths."""
+def _stage(tree: Path, root: Path, link: str) -> list[str]:
+    """Lay out the files of a package under `root`, and return their installed paths.
+
+    `link`: to the command. Debian wants it absolute, and RPM relative.
+    """
     shutil.copytree(tree, root / HOME, copy_function=os.link)
-    links = ("bin/vmferry", MAN_PAGE, *COMPLETIONS.values())
-    for name in links:
+    (root / "usr/bin").mkdir(parents=True)
+    (root / "usr/bin/vmferry").symlink_to(link)
+    for name in COMPLETIONS.values():
         (root / "usr" / name).parent.mkdir(parents=True)
-        (root / "usr" / name).symlink_to(f"/{HOME}/{name}")
-    return [f"/{HOME}", *(f"/usr/{name}" for name in links)]
+        shutil.copy(tree / name, root / "usr" / name)
+    _write_gzip(root / f"usr/{MAN_PAGE}.gz", (tree / MAN_PAGE).read_text())
+    _write_gzip(root / DOC / "NEWS.gz", (ROOT / "CHANGELOG.md").read_text())
+    names = ("bin/vmferry", f"{MAN_PAGE}.gz", *COMPLETIONS.values())
+    return [f"/{HOME}", f"/{DOC}", *(f"/usr/{name}" for name in names)]
+
+
+def _write_gzip(path: Path, text: str) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_bytes(gzip.compress(text.encode(), mtime=0))
+
+
+def _url_field(name: str) -> str:
+    return f"{name}: {URL}\n" if URL else ""
 
 
 if __name__ == "__main__":

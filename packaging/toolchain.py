@@ -19,10 +19,16 @@ CACHE = user_cache_path("vmferry-dist")
 LOCK = ROOT / "requirements/conda.txt"
 GLIBC = "2.28"
 PYTHON = "3.13"
+STDLIB = f"lib/python{PYTHON}"
+SITE = f"{STDLIB}/site-packages"
 LIBVIRT = "11.3.0"
 LIBVIRT_SHA256 = "6bcb0c42c4580436fea262ced56f68a6afe20f7390b1bea2116718cc034a0283"
+CONDA_MODULES = ("bcrypt", "cffi", "cryptography", "pycparser")
+"""The wheels of the first three embed OpenSSL, libffi and Rust crates, without their licences.
+conda-forge's builds share the tree's libraries, and list their crates."""
 
 _SPECS = (
+    *CONDA_MODULES,
     *(f"python={PYTHON}", "pip", "setuptools", "gcc_linux-64", f"sysroot_linux-64={GLIBC}"),
     *("meson", "ninja", "patchelf", "perl", "pkg-config", "libxslt"),
     *("expat", "glib", "gnutls", "libnl", "libtirpc", "zlib"),

@@ -4,14 +4,12 @@ import os
 import re
 import shutil
 import sys
-from collections.abc import Iterator
-from importlib.metadata import Distribution, distributions
 from pathlib import Path
+from tempfile import NamedTemporaryFile
 
-from toolchain import GLIBC, LIBVIRT, PYTHON, ROOT, installed_packages, run
+from contents import find_parts, write_contents
+from toolchain import CONDA_MODULES, GLIBC, PYTHON, ROOT, SITE, STDLIB, installed_packages, run
 
-STDLIB = f"lib/python{PYTHON}"
-SITE = f"{STDLIB}/site-packages"
 COMPLETIONS = {
     "bash": "share/bash-completion/completions/vmferry",
     "zsh": "share/zsh/site-functions/_vmferry",
@@ -22,7 +20,11 @@ MAN_PAGE = "share/man/man1/vmferry.1"
 _UNUSED_MODULES = (
     *("site-packages", "__pycache__", "config-*", "test", "_test*", "_xx*", "xx*", "ensurepip"),
     *("venv", "idlelib", "*tkinter*", "turtle*", "*sqlite3*", "*curses*", "*dbm*", "pydoc_data"),
-    *("_pyrepl", "_ctypes_test*", "readline*"),
+    *("_pyrepl", "_ctypes_test*", "readline*", "_uuid*", "*.orig", "_sysconfigdata_x86*"),
+)
+_UNUSED_IN_SITE = (
+    *("bin", "share", "*.dist-info/direct_url.json", "*/*.[ch]"),
+    *("lxml/includes", "lxml/html", "lxml/isoschematron", "lxml/objectify*"),
 )
 _GLIBC_LIBRARY = re.compile(r"(lib(c|m|dl|rt|pthread|util|resolv)|ld-linux[\w-]*)\.so")
 
@@ -33,7 +35,10 @@ def assemble(prefix: Path, wheel: Path, tree: Path) -> None:
     _copy(prefix / f"bin/python{PYTHON}", python)
     shutil.copytree(prefix / STDLIB, tree / STDLIB, ignore=shutil.ignore_patterns(*_UNUSED_MODULES))
     _install_wheels(prefix, wheel, tree / SITE)
-    libraries = _bundle_libraries(prefix, tree, python)
+    _copy_conda_modules(prefix, tree)
+    run("rm", "-r", *(path for each in _UNUSED_IN_SITE for path in (tree / SITE).glob(each)))
+    _bundle_libraries(prefix, tree, python)
+    _replace_prefix(prefix, tree)
     # Nobody may write bytecode under /opt, and packages do not keep the times of files.
     compileall = ("-m", "compileall", "-qf", "--invalidation-mode", "unchecked-hash")
     run(python, "-IB", *compileall, "-s", tree, "-x", r"pygments/lexers/[a-z]", tree / STDLIB)
@@ -44,8 +49,8 @@ def assemble(prefix: Path, wheel: Path, tree: Path) -> None:
     for shell, name in COMPLETIONS.items():
         (tree / name).parent.mkdir(parents=True)
         (tree / name).write_text(run(tree / "bin/vmferry", "completion", shell))
-    rows = [*_native_parts(prefix, tree, libraries), *_python_parts(tree)]
-    (tree / "CONTENTS").write_text(_contents(rows))
+    write_contents(find_parts(prefix, tree), tree)
+    _set_modes(tree)
 
 
 def _install_wheels(prefix: Path, wheel: Path, site: Path) -> None:
@@ -57,16 +62,23 @@ def _install_wheels(prefix: Path, wheel: Path, site: Path) -> None:
         *("--cache-dir", prefix / "pip-cache", "--target", site, "--no-deps", "--no-compile"),
         *(f"--platform={platform}_x86_64" for platform in platforms),
     )
-    run(*pip, "--no-build-isolation", "--require-hashes", "-r", ROOT / "requirements/libvirt.txt")
+    locked = re.split(r"^(?=\w)", (ROOT / "requirements/libvirt.txt").read_text(), flags=re.M)
+    wanted = "".join(each for each in locked if each.partition("==")[0] not in CONDA_MODULES)
+    with NamedTemporaryFile() as file:
+        Path(file.name).write_text(wanted)
+        run(*pip, "--no-build-isolation", "--require-hashes", "-r", file.name)
     run(*pip, wheel)
-    for folder in ("bin", "share", "lxml/includes"):
-        shutil.rmtree(site / folder, ignore_errors=True)
-    for path in site.glob("*.dist-info/direct_url.json"):
-        path.unlink()
 
 
-def _bundle_libraries(prefix: Path, tree: Path, python: Path) -> set[str]:
-    """Copy the libraries that the binaries need, and return their names.
+def _copy_conda_modules(prefix: Path, tree: Path) -> None:
+    for package in installed_packages(prefix):
+        for name in package["files"] if package["name"] in CONDA_MODULES else ():
+            if name.startswith(SITE) and not name.endswith(".pyc"):
+                _copy(prefix / name, tree / name)
+
+
+def _bundle_libraries(prefix: Path, tree: Path, python: Path) -> None:
+    """Copy the libraries that the binaries need.
 
     Each binary finds them by a relative path. `LD_LIBRARY_PATH` would also reach ssh and hooks.
     """
@@ -82,11 +94,12 @@ def _bundle_libraries(prefix: Path, tree: Path, python: Path) -> set[str]:
         if needed:
             path = os.path.relpath(tree / "lib", binary.parent)
             run(patchelf, "--force-rpath", "--set-rpath", f"$ORIGIN/{path}", binary)
+        else:
+            run(patchelf, "--remove-rpath", binary)
         for name in needed - libraries:
             _copy(prefix / "lib" / name, tree / "lib" / name)
             binaries.append(tree / "lib" / name)
         libraries |= needed
-    return libraries
 
 
 def _require_old_glibc(binary: Path, version_info: str) -> None:
@@ -95,37 +108,23 @@ def _require_old_glibc(binary: Path, version_info: str) -> None:
         sys.exit(f"make dist: {binary.name} needs glibc 2.{minor}, which is newer than {GLIBC}")
 
 
-def _native_parts(prefix: Path, tree: Path, libraries: set[str]) -> Iterator[tuple[str, ...]]:
-    """Yield a row for each part that is no Python package, and copy the text of its licence."""
-    files = {f"bin/python{PYTHON}", *(f"lib/{name}" for name in libraries)}
-    for package in installed_packages(prefix):
-        if files.intersection(package["files"]):
-            texts = Path(package["extracted_package_dir"]) / "info/licenses"
-            if texts.is_dir():
-                shutil.copytree(texts, tree / "share/licenses" / package["name"])
-            yield package["name"], package["version"], "conda-forge", package["license"]
-    _copy(prefix / "src/libvirt/COPYING.LESSER", tree / "share/licenses/libvirt/COPYING.LESSER")
-    yield "libvirt", LIBVIRT, "source", "LGPL-2.1-or-later"
+def _replace_prefix(prefix: Path, tree: Path) -> None:
+    """Libraries look below their prefix for configuration and modules, and Python for time zones.
+
+    On another machine, anybody may own the toolchain's path. A binary gets one that only root can
+    create, padded to the same length. /usr would offer it the modules of other versions.
+    """
+    old = bytes(prefix)
+    for path in filter(Path.is_file, tree.rglob("*")):
+        if old in (content := path.read_bytes()):
+            new = b"/nonexistent".ljust(len(old), b"/") if b"\0" in content else b"/usr"
+            path.write_bytes(content.replace(old, new))
 
 
-def _python_parts(tree: Path) -> Iterator[tuple[str, ...]]:
-    for package in distributions(path=[str(tree / SITE)]):
-        origin = "source" if package.name == "vmferry" else "PyPI"
-        yield package.name, package.version, origin, _licence(package)
-
-
-def _licence(package: Distribution) -> str:
-    metadata = package.metadata
-    classifiers = [each for each in metadata.get_all("Classifier", []) if "License ::" in each]
-    names = " OR ".join(each.rpartition(" :: ")[2] for each in classifiers)
-    return metadata["License-Expression"] or names or metadata["License"].splitlines()[0]
-
-
-def _contents(rows: list[tuple[str, ...]]) -> str:
-    table = [("NAME", "VERSION", "FROM", "LICENCE"), *sorted(rows, key=lambda row: row[0].lower())]
-    return "".join("{:20} {:10} {:12} {}\n".format(*row) for row in table) + (
-        f"\nThe texts of the licences are in share/licenses and {SITE}/*.dist-info.\n"
-    )
+def _set_modes(tree: Path) -> None:
+    for path in (tree, *tree.rglob("*")):
+        is_program = path.parent in (tree / "bin", tree / "libexec")
+        path.chmod(0o755 if path.is_dir() or is_program else 0o644)
 
 
 def _copy(source: Path, target: Path) -> None:

@@ -43,3 +43,10 @@ def test_both_locks_hold_the_same_versions():
     assert {name: tried[name] for name in installed if name != "libvirt-python"}.items() <= (
         installed.items()
     )
+
+
+def test_what_the_archive_takes_from_conda_is_allowed_too():
+    text = (ROOT / "requirements/conda.txt").read_text()
+    locked = dict(re.findall(r"^([\w-]+)=([^=]+)=", text, re.M))
+    shared = [each for each in map(Requirement, REQUIRED) if each.name in locked]
+    assert shared and all(locked[each.name] in each.specifier for each in shared)

@@ -6,9 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from lab import cache, seed
+from lab import cache, packages, seed
 from lab.system import call, write
-from support.install.machine import in_new_machine
+from support.install.builds import CACHE, built
+from support.install.machine import in_new_machine, outside_the_lab
 from support.install.main_job import migrate_with_progress, open_board
 from support.paths import ROOT
 
@@ -17,10 +18,10 @@ pytestmark = pytest.mark.dist
 ENTER = 'for each in dev proc; do mount --rbind /$each "$0/$each"; done; exec chroot "$0" "$@"'
 
 
-def built(pattern):
-    path = next((ROOT / "dist").glob(pattern), None)
-    assert path, f"there is no dist/{pattern}: `make test-lab SUITE=dist` builds it"
-    return path
+@pytest.fixture(scope="module")
+def tools(tmp_path_factory):
+    log = tmp_path_factory.mktemp("apt") / "log"
+    outside_the_lab(packages.install, log, ("lintian", "rpmlint", "strace"))
 
 
 @pytest.fixture(scope="module")
@@ -43,7 +44,7 @@ def test_the_deb_on_debian_13(debian, settled_lab):
     open_board(debian.command("vmferry"))
 
 
-def test_the_archive_with_nothing_but_glibc_2_28_and_a_shell(settled_lab, tmp_path):
+def test_the_archive_with_nothing_but_glibc_2_28_and_a_shell(tools, settled_lab, tmp_path):
     program = "import toolchain; print(toolchain.prepare())"
     prefix = Path(call(sys.executable, "-c", program, cwd=ROOT / "packaging").strip())
     root, sysroot = tmp_path, prefix / "x86_64-conda-linux-gnu/sysroot"
@@ -62,16 +63,37 @@ def test_the_archive_with_nothing_but_glibc_2_28_and_a_shell(settled_lab, tmp_pa
     enter = ["unshare", "--mount", "sh", "-c", ENTER, str(root)]
     program = "import libvirt, bcrypt, os; print(os.confstr('CS_GNU_LIBC_VERSION'))"
     assert call(*enter, "/some where/libexec/python", "-c", program) == "glibc 2.28\n"
-    migrate_with_progress(settled_lab, [*enter, "/some where/bin/vmferry"], "charlie", "alpha")
-    open_board([*enter, "/some where/bin/vmferry"])
+    vmferry = [*enter, "/some where/bin/vmferry"]
+    strace = [
+        "env",
+        "-C",
+        "/",
+        "strace",
+        "-f",
+        "--seccomp-bpf",
+        "-e",
+        "%file",
+        "-o",
+        root / "trace",
+    ]
+    migrate_with_progress(settled_lab, [*strace, *vmferry], "charlie", "alpha")
+    open_board(vmferry)
+
+    trace = (root / "trace").read_text()
+    assert "libgnutls" in trace and "openssl.cnf" in trace
+    for folder in (f"{CACHE}/", f"{ROOT}/build"):
+        assert folder not in trace
+        assert not call("grep", "-rlF", folder, root / "some where", check=False)
+    assert "/home/" not in trace  # where conda-forge builds
 
 
 @pytest.mark.root
 def test_the_rpm_installs_into_an_empty_root_and_leaves_no_file(tmp_path):
     rpm = ("rpm", "--root", tmp_path, "--dbpath", "/db")
     call(*rpm, "--install", built("*.rpm"))
-    assert (tmp_path / "usr/share/man/man1/vmferry.1").is_symlink()
+    assert (tmp_path / "usr/share/man/man1/vmferry.1.gz").is_file()
     assert "web1" in call(tmp_path / "opt/vmferry/bin/vmferry", "demo", "status")
+    call(tmp_path / "usr/bin/vmferry", "demo", "since", "yesterday 02:00 Europe/Berlin")
     call(*rpm, "--erase", "vmferry")
     assert not call(
         "find", tmp_path / "opt", tmp_path / "usr", "!", "-type", "d", "-o", "-name", "*ferry*"

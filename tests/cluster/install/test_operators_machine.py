@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from lab import releases
-from lab.system import call, wait
+from lab.system import call, wait, write
 from support.install.machine import HOME, in_new_machine, packages_of_the_readme
 from support.install.main_job import migrate_with_progress, open_board
 from support.paths import ROOT
@@ -32,6 +32,8 @@ def _install(machine):
     call(sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", built, cwd=ROOT)
     wheel = next(built.glob("*.whl"))
     machine.install("--suffix=-plain", f"/srv/{wheel.name}")
+    site = next(machine.path(HOME).glob(".local/**/venvs/vmferry-plain/lib/*/site-packages"))
+    write(site / "widgets/__init__.py", "raise SystemExit('of another project')")
     machine.install(f"/srv/{wheel.name}[libvirt]")
     clone = machine.path(f"{HOME}/vmferry.git")
     call("git", "clone", "--quiet", "--bare", ROOT, clone)

@@ -91,15 +91,20 @@ class Machine:
         return [str(word) for word in (*script, *words)]
 
 
+def outside_the_lab(function, *arguments):
+    """Call it in the network from which packages are fetched."""
+    with ThreadPoolExecutor(1, initializer=lambda: network.enter(os.dup(OUTSIDE))) as pool:
+        return pool.submit(function, *arguments).result()
+
+
 def in_new_machine(
     release: str, directory: Path, packages: Sequence[str], install: Callable[[Machine], None]
 ) -> Iterator[Machine]:
     """For a fixture. `install` runs outside the lab's network."""
     call("mount", "-t", "tmpfs", "-o", "mode=755,size=4g", "vmferry-machine", directory)
     try:
-        with ThreadPoolExecutor(1, initializer=lambda: network.enter(os.dup(OUTSIDE))) as pool:
-            machine = pool.submit(Machine, release, directory, packages).result()
-            pool.submit(install, machine).result()
+        machine = outside_the_lab(Machine, release, directory, packages)
+        outside_the_lab(install, machine)
         yield machine
     finally:
         call("umount", "--lazy", directory)

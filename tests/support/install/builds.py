@@ -1,0 +1,39 @@
+"""What `make dist` has built, and what it built for the release before."""
+
+import shutil
+import subprocess
+import sys
+import tempfile
+from functools import partial
+from pathlib import Path
+
+from platformdirs import user_cache_path
+
+from lab.system import call
+from support.install.machine import outside_the_lab
+from support.paths import ROOT
+
+CACHE = user_cache_path("vmferry-dist")
+EARLIER = "8a14daca"
+"""A commit of 0.1.0."""
+
+
+def built(pattern):
+    path = next((ROOT / "dist").glob(pattern), None)
+    assert path, f"there is no dist/{pattern}: `make test-lab SUITE=dist` builds it"
+    return path
+
+
+def built_earlier(pattern):
+    """Its wheel or its .deb. They are built once, with today's toolchain."""
+    if not (CACHE / EARLIER).exists():
+        with tempfile.TemporaryDirectory(dir=CACHE) as name:
+            root = Path(name)
+            call("git", "archive", "-o", root / "source.tar", EARLIER, cwd=ROOT)
+            call("tar", "-xf", "source.tar", cwd=root)
+            shutil.copy(ROOT / "requirements/conda.txt", root / "requirements")
+            only_deb = "import make; make.write_archive = make.write_rpm = id; make.main()"
+            build = partial(subprocess.run, cwd=root / "packaging", check=True)
+            outside_the_lab(build, [sys.executable, "-c", only_deb])
+            (root / "dist").rename(CACHE / EARLIER)
+    return next((CACHE / EARLIER).glob(pattern))
