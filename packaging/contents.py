@@ -24,6 +24,7 @@ _PHRASES = {
     "GPL-3.0": "gnu general public license version 3, 29 june 2007",
     "LGPL-2.1": "gnu lesser general public license version 2.1, february 1999",
     "LGPL-3.0": "gnu lesser general public license version 3, 29 june 2007",
+    "LLVM-exception": "llvm exceptions to the apache 2.0 license",
     "MIT": "permission is hereby granted, free of charge",
     "MIT-0": "permission is hereby granted, free of charge",
     "PSF-2.0": "python software foundation license version 2",
@@ -67,6 +68,7 @@ print(json.dumps({
 """
 _CRATES = "THIRDPARTY.yml"
 """In which conda-forge lists the crates of a package, with the texts of their licences."""
+_NOT_FOR_LINUX = {"rust-r-efi", "rust-wasi", "rust-wasip2", "rust-wit-bindgen"}
 _LICENCE_FILE = re.compile(r"LICEN[CS]E|COPYING|NOTICE|RUNTIME\.LIBRARY")
 
 Conda = dict[str, dict[str, Any]]
@@ -91,7 +93,7 @@ def write_contents(parts: Iterable[Part], tree: Path) -> None:
     for part in parts:
         rows.append((part.name, part.version, part.origin, part.licence))
         (tree / f"share/licenses/{part.name}-{part.version}.txt").write_text(part.text)
-    table = "".join("{:22} {:10} {:16} {}\n".format(*row) for row in rows)
+    table = "".join("{:25} {:10} {:16} {}\n".format(*row) for row in rows)
     (tree / "CONTENTS").write_text(f"{table}\nThe texts are share/licenses/NAME-VERSION.txt.\n")
 
 
@@ -139,7 +141,8 @@ def _crates(conda: Conda, name: str) -> Iterator[Part]:
     for entry in entries:
         fields = dict(re.findall(r"^ {0,2}(\w+): (.+)", entry, re.M))
         crate, licence = f"rust-{fields['package_name']}", fields["license"].replace("/", " OR ")
-        yield Part(crate, fields["package_version"], f"in {name}", licence, entry)
+        if crate not in _NOT_FOR_LINUX:
+            yield Part(crate, fields["package_version"], f"in {name}", licence, entry)
 
 
 def _licence(package: Distribution) -> str:

@@ -35,6 +35,7 @@ TOOLS = {
 SUMMARY = "Live migration of virtual machines in Pacemaker clusters"
 DESCRIPTION = textwrap.fill(
     f"{PROJECT['description']}. The package has its own Python and libvirt client, under /{HOME}."
+    " The file CONTENTS there lists the bundled parts and their licenses."
 )
 CHANGES = f"See /{DOC}/NEWS.gz."
 
@@ -120,7 +121,7 @@ Release: 1
 Summary: {SUMMARY}
 Group: Applications/System
 {_url_field("URL")}Packager: {MAINTAINER}
-License: {PROJECT["license"]}, and those in /{HOME}/CONTENTS
+License: {PROJECT["license"]} AND LicenseRef-bundled
 AutoReqProv: no
 Requires: (glibc >= {GLIBC} if glibc)
 Recommends: openssh-clients

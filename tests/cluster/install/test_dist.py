@@ -1,5 +1,6 @@
 """What `make dist` has built, in roots without Python or a compiler, and in the lab's network."""
 
+import re
 import shutil
 import sys
 from pathlib import Path
@@ -98,3 +99,30 @@ def test_the_rpm_installs_into_an_empty_root_and_leaves_no_file(tmp_path):
     assert not call(
         "find", tmp_path / "opt", tmp_path / "usr", "!", "-type", "d", "-o", "-name", "*ferry*"
     )
+
+
+BUNDLING = {
+    *("dir-or-file-in-opt", "embedded-library", "binary-or-shlib-defines-rpath"),
+    *("library-without-ldconfig-postin", "library-without-ldconfig-postun"),
+    *("non-versioned-file-in-library-package", "shared-library-not-executable"),
+    *("files-duplicate", "files-duplicated-waste"),  # texts of licences
+    # Python and the libraries, as their projects make them:
+    *("script-not-executable", "non-executable-script", "binary-or-shlib-calls-gethostbyname"),
+    *("library-not-linked-against-libc", "shared-library-lacks-prerequisites"),
+}
+PUBLISHER = {
+    *("bogus-mail-host", "bogus-mail-host-in-debian-changelog", "root-in-contact"),
+    *("no-url-tag", "no-signature"),
+}
+"""What needs DIST_MAINTAINER, DIST_URL or a key."""
+DEBIANS_RPMLINT = {"invalid-license", "manpage-not-compressed", "no-manual-page-for-binary"}
+"""It knows no licence, wants bzip2, and takes the section of a man page for its name."""
+
+
+@pytest.mark.root
+@pytest.mark.parametrize(("linter", "pattern"), [("lintian", "*.deb"), ("rpmlint", "*.rpm")])
+def test_linters_object_only_to_what_is_known(tools, linter, pattern):
+    output = call(linter, built(pattern), check=False)
+    tags = set(re.findall(r"\b[EW]: (?:vmferry: )?(\S+)", output))
+    assert tags & BUNDLING, output
+    assert not tags - BUNDLING - PUBLISHER - DEBIANS_RPMLINT
