@@ -71,8 +71,10 @@ def resolve_split_brain(
     discard = (
         "-- --discard-my-data connect" if view.series == "8.3" else "connect --discard-my-data"
     )
+    is_alone = all(peer.connection == "StandAlone" for peer in view.resource.peers)
+    disconnect = () if is_alone else ("disconnect",)  # 8.4 fails without a connection
     lines = (
         f"# This discards what {victim} wrote since the split. The guests run on {survivor}.",
-        f"drbdadm secondary {name} && drbdadm disconnect {name} && drbdadm {discard} {name}",
+        " && ".join(f"drbdadm {verb} {name}" for verb in ("secondary", *disconnect, discard)),
     )
     return Fix(lines, node=victim), Fix((f"drbdadm adjust {name}",), node=survivor)

@@ -77,6 +77,7 @@ def test_settings_that_were_never_applied_only_need_adjust():
 def test_of_a_split_brain_the_side_without_the_guest_is_discarded():
     lines = advice(replay("drbd", "split"))
     assert {node for node, line in lines if "--discard-my-data" in line} == {"bravo"}
+    assert not [line for _, line in lines if "drbdadm disconnect" in line], "it is StandAlone"
     assert not any(line == "drbdadm connect r0" for _, line in lines)
 
 
