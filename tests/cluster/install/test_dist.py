@@ -106,6 +106,7 @@ BUNDLING = {
     *("library-without-ldconfig-postin", "library-without-ldconfig-postun"),
     *("non-versioned-file-in-library-package", "shared-library-not-executable"),
     *("files-duplicate", "files-duplicated-waste"),  # texts of licences
+    "package-installs-python-pycache-dir",  # nobody compiles for a bundled Python
     # Python and the libraries, as their projects make them:
     *("script-not-executable", "non-executable-script", "binary-or-shlib-calls-gethostbyname"),
     *("library-not-linked-against-libc", "shared-library-lacks-prerequisites"),

@@ -66,6 +66,6 @@ def test_the_new_wheel_leaves_nothing_of_the_old_one(tmp_path):
     site = next(tmp_path.glob("lib/*/site-packages"))
     pip = (sys.executable, "-m", "pip", "--python", tmp_path / "bin/python", "install")
     for wheel, foreign in ((built_earlier("*.whl"), 3), (built("*.whl"), 0)):
-        call(*pip, "--upgrade", "--no-deps", "--no-index", "--find-links", wheel.parent, "vmferry")
+        call(*pip, "--upgrade", "--no-deps", "--no-index", wheel)
         names = {path.name for path in site.iterdir() if "vmferry" not in path.name}
         assert len(names - {"__pycache__"}) == foreign
