@@ -26,6 +26,14 @@ def test_a_failed_copy_stops_no_dependent(operator, aftermath, lab):
 
 
 @pytest.mark.variant
+def test_a_recovery_leaves_no_empty_set(operator, aftermath, lab):
+    with without_trace(lab, aftermath), operator.running(*MIGRATE) as move, held(lab, "web2"):
+        move.until(lambda: is_copying(lab, "web2"), "the copy")
+        fail_copy(lab, "web2")
+        move.end().expect(FAILED)
+
+
+@pytest.mark.variant
 def test_a_copy_that_is_given_up_stops_no_dependent(operator, aftermath, lab):
     modify(lab, order_after("web2", "app1"))
     modify(lab, SHORTEST_TIMEOUT)
