@@ -10,14 +10,7 @@ from backends.doctor.checks.guest import (
     memory,
     whereabouts,
 )
-from backends.doctor.checks.network import (
-    alternatives,
-    certificates,
-    hosts,
-    listener,
-    membership,
-    transport,
-)
+from backends.doctor.checks.network import certificates, hosts, listener, membership, transport
 from backends.doctor.checks.resource import (
     cluster,
     config,
@@ -42,7 +35,6 @@ CHECKS = (
     cluster.CHECK,
     fencing.CHECK,
     config.CHECK,
-    alternatives.CHECK,
     constraints.CHECK,
     parameters.CHECK,
     domain_file.CHECK,

@@ -25,7 +25,7 @@ SECTIONS = {
     ),
     "Commands that change a VM": (
         *("move", "migrate", "abort", "start", "stop", "restart", "ban", "prefer"),
-        *("clear", "cleanup", "refresh", "manage", "unmanage", "fix", "adopt", "release"),
+        *("clear", "cleanup", "refresh", "manage", "unmanage"),
     ),
     "Commands that change a node": ("evacuate", "unstandby", "fence-test", "confirm-fencing"),
     "Commands that change the cluster": ("rolling-reboot", "maintenance", "undo"),
@@ -44,7 +44,7 @@ HOST = (
     "cluster of the configuration file, or the cluster that this machine belongs to."
 )
 
-LATER = frozenset({"move", "console", "fix", "adopt", "release"})
+LATER = frozenset({"move", "console"})
 """Commands whose names earlier versions took for hosts. A known host keeps its name."""
 
 NOT_YET = frozenset({"record", "replay"})

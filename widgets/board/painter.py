@@ -208,9 +208,7 @@ class Painter:
         lines, divided = layout.card_lines, bool((index + 1) % layout.lanes)
         if index >= len(column.cards):
             domain = column.unmanaged[index - len(column.cards)]
-            chosen = self._shown.selection
-            has_cursor = (chosen.node, chosen.domain) == (column.name, domain.name)
-            return paint_unmanaged(domain, width, lines, self._look, has_cursor=has_cursor)
+            return paint_unmanaged(domain, width, lines, self._look)
         card = column.cards[index]
         ground = self._ground(card)
         marked = card.vm.id in self._shown.selection.marked and not card.arriving
@@ -237,8 +235,7 @@ class Painter:
         viewport, offer = self._shown.viewport, self._offer(column)
         content, frame = viewport.scene.columns[column], self._frame(column)
         width, lines = viewport.layout.columns[column].width, viewport.layout.head_lines
-        chosen = self._shown.selection
-        on_head = self._is_selected(column) and chosen.vm is None and chosen.domain is None
+        on_head = self._is_selected(column) and self._shown.selection.vm is None
         expanded, filtered = bool(viewport.layout.counts[column]), viewport.scene.filtered
         header = Header(content, frame, on_head, offer, filtered)
         token = (header, width, lines, expanded, self._name_cells)

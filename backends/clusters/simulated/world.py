@@ -124,10 +124,10 @@ class World:
         return self._painter.paint(self.state)
 
     def execute(
-        self, argv: Sequence[str], node: str | None = None, user: str = "root", stdin: str = ""
+        self, argv: Sequence[str], node: str | None = None, user: str = "root"
     ) -> CommandResult:
         """Run a command as somebody with a shell on that node would."""
-        return commands.execute(self.state, argv, node, user, stdin)
+        return commands.execute(self.state, argv, node, user)
 
     def predict(self, vms: Sequence[str], node: str, kept: Collection[str] = ()) -> Prediction:
         """What moving these VMs to the node would do, and what removing their constraints

@@ -300,8 +300,7 @@ class Run(Struct, frozen=True):
                 if await run_in_thread(write, await self._open_editor()) is not None:
                     raise Outdated(error.what) from error
             except NotPermitted as error:
-                is_one = any(each.edit and each.edit.write for each in wanted)
-                if (guards and not self.safeguards.may_be_denied) or not wanted or is_one:
+                if (guards and not self.safeguards.may_be_denied) or not wanted:
                     raise
                 if guards:
                     self.say(Stage.PREPARING, f"the migration is not protected: {error.what}")

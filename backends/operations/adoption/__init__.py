@@ -1,1 +1,0 @@
-"""Put a domain under Pacemaker while its guest runs, and take it out again."""
