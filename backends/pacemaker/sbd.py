@@ -14,6 +14,7 @@ from msgspec import Struct
 from backends.model.findings import Probe, ProbeResult
 from backends.model.text import all_of
 from backends.pacemaker.cib.fencing import by_watchdog, is_sbd
+from backends.pacemaker.dates import parse_duration
 from backends.pacemaker.xml import truth
 
 SBD = Probe(
@@ -75,11 +76,12 @@ def parse_sbd(answer: ProbeResult, agents: Iterable[str]) -> Sbd | None:
         return None if any(map(is_sbd, agents)) else Sbd()
     rows = [line.partition(" ")[::2] for line in answer.lines]
     settings = {name: value.strip() for name, value in rows}
+    delay = settings.get("delay")
     rest = [(status, disk) for status, disk in rows if status.isdigit()]
     return Sbd(
         tuple(disk for _, disk in rest),
         tuple(disk for status, disk in rest if status == "1"),
         tuple(disk for status, disk in rest if status not in ("0", "1")),
         starts_only_clean=settings.get("startmode") == "clean",
-        delays_start=truth(settings.get("delay") or "no") is not False,
+        delays_start=bool(truth(delay) or parse_duration(delay)),
     )

@@ -208,7 +208,7 @@ async def _require_next_try(run: Run, intent: ChangeIntent, earlier: Collection[
     cluster, name = run.cluster, intent.vm
     own, new = with_members(cluster, name), (e for e in cluster.failures if e not in earlier)
     nodes = sorted({each.node for each in new if each.task == "start" and each.resource in own})
-    if not nodes or is_busy(cluster):
+    if not nodes or is_busy(cluster) or is_reached(cluster, Outcome.RUNNING, name, ""):
         return
     with suppress(Unreachable, TimedOut):
         planned = {action.primitive for action in await run.backend.simulate(())}

@@ -217,13 +217,13 @@ async def test_a_fence_test_says_that_the_node_stays_off(backend: SmallCluster, 
     assert any("bravo stays off" in text for text in warnings) is (action == "off")
 
 
-@pytest.mark.parametrize("delay", ["", "no", "yes", "90"])
+@pytest.mark.parametrize("delay", ["", "no", "0", "later", "yes", "90"])
 async def test_a_fence_test_says_that_sbd_may_start_too_soon(backend: SmallCluster, delay) -> None:
     await backend.stand_by("bravo")
     backend.options = {"have-watchdog": "true"}
     backend.answers["sbd"] = ProbeResult(0, f"startmode always\ndelay {delay}\n0 /dev/a\n")
     warnings = (await plan_fence_test(backend, "bravo")).warnings
-    assert any("SBD_DELAY_START" in text for text in warnings) is (delay in ("", "no"))
+    assert any("SBD_DELAY_START" in text for text in warnings) is (delay not in ("yes", "90"))
 
 
 async def test_no_node_goes_down_whose_boot_starts_a_vm(backend: SmallCluster) -> None:
