@@ -111,6 +111,20 @@ def keys(board: Terminal, empty: Terminal, size: str) -> Iterator[Row]:
     )
     p95 = KEYS * 95 // 100
     yield Row(f"key to paint, p95, {size}", ours[p95], "ms", BESIDE, theirs[p95], "60 ms")
+    dragged, key_ms = statistics.median(drag(board)), statistics.median(ours)
+    yield Row(f"mouse to paint in a drag, {size}", dragged, "ms", "a key", key_ms, "1.5 times")
+
+
+def drag(board: Terminal) -> Iterator[float]:
+    """Carry the selected card back and forth across the board, once it has its verdicts."""
+    board.type("\x1b[B")
+    board.until_sees("▌")
+    x, y = board.at("▌")
+    board.type(f"\x1b[<0;{x + 4};{y}M\x1b[<32;{x + 8};{y}M")
+    board.until_sees("Esc back")
+    drained(board, SETTLED_S)
+    for number in range(KEYS):
+        yield paint_ms(board, f"\x1b[<32;{10 + 3 * abs(number % 100 - 50)};{20 + number % 2}M")
 
 
 def drained(terminal: Terminal, for_s: float) -> int:
@@ -133,10 +147,14 @@ def cost(terminal: Terminal, for_s: float) -> Cost:
 
 
 def key(terminal: Terminal, number: int) -> float:
-    """Milliseconds from a key to what it draws, after the glass was still for a moment."""
+    return paint_ms(terminal, "\x1b[B" if number % 2 == 0 else "\x1b[A")
+
+
+def paint_ms(terminal: Terminal, typed: str) -> float:
+    """Milliseconds from an input to what it draws, after the glass was still for a moment."""
     while terminal.take(0.1):
         pass
     started = time.monotonic()
-    terminal.type("\x1b[B" if number % 2 == 0 else "\x1b[A")
+    terminal.type(typed)
     terminal.take(5.0)
     return 1000 * (time.monotonic() - started)
