@@ -19,6 +19,7 @@ class Scope(Enum):
 
     VM = "VM"
     RESOURCE = "VM or another resource"
+    DOMAIN = "domain without a resource"
     NODE = "node"
     EITHER = "VM or node"
     CLUSTER = "cluster"
@@ -33,6 +34,8 @@ class Scope(Enum):
             return chosen.vm or chosen.node or ""
         if self is Scope.EITHER:
             return chosen.vm or chosen.node
+        if self is Scope.DOMAIN:
+            return chosen.domain
         if self is Scope.RESOURCE:
             return chosen.vm or chosen.resource
         return chosen.vm if self is Scope.VM else chosen.node

@@ -120,6 +120,8 @@ def _of_cluster(screen: MainScreen, words: Sequence[str]) -> Iterator[_Command]:
         text = escape_control(f"Move {vms[0]} to {node}")
         yield _Command(text, "Shows the plan first", move, _USUAL, SPECS["pick_up"].other_words)
     named += (Selection(resource=n) for n in _named([r.id for r in cluster.resources], words))
+    domains = [each.name for node in cluster.nodes for each in node.unmanaged_domains]
+    named += (Selection(domain=name) for name in _named(domains, words))
     listed: set[str] = set()
     for chosen in (*named, here, *map(Selection, all_nodes if words and not nodes else ())):
         # What is not possible is listed only if it is asked for, and for this subject.

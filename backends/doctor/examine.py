@@ -18,8 +18,10 @@ from backends.doctor import probes as common_probes
 from backends.doctor.advice import keep_protective_bans
 from backends.doctor.causes import link_causes
 from backends.doctor.check import Check, for_live_migration
+from backends.doctor.checks.network.alternatives import drop_unneeded_tls
 from backends.doctor.checks.resource import (
     dependencies,
+    domain_file,
 )
 from backends.doctor.checks.storage.suite import replica_sets
 from backends.doctor.context import CheckContext
@@ -28,7 +30,7 @@ from backends.doctor.registry import CHECKS
 from backends.doctor.relevance import relevant, weigh
 from backends.doctor.resources import parse_configuration
 from backends.doctor.uris import LOCAL_QEMU, hypervisor_of
-from backends.model.cluster import NodeKind
+from backends.model.cluster import VM, NodeKind
 from backends.model.errors import BadAnswer, VmferryError
 from backends.model.findings import (
     NO_ANSWER,
@@ -90,6 +92,19 @@ async def _examine(backend: Backend) -> Report:
     finally:
         predicting.cancel()
         sampling.cancel()
+
+
+async def examine_vm(
+    backend: Backend, cib: bytes, vm: VM, *, has_file: bool = True
+) -> tuple[CheckContext, Report]:
+    """Examine one VM as if the cluster had this configuration. The scheduler is not asked.
+    `has_file`: whether its definition has been written."""
+    configuration = await run_in_thread(parse_configuration, cib, backend.agents)
+    context = CheckContext(replace(backend.cluster, vms=(vm,)), configuration)
+    spared = (dependencies.CHECK, None if has_file else domain_file.CHECK)
+    checks = [check for check in CHECKS if check not in spared]
+    context = await probe_nodes(backend, context, (_COMMON, *checks), CpuMeter())
+    return context, await run_in_thread(judge, context, checks)
 
 
 async def probe_nodes(
@@ -174,9 +189,9 @@ def judge(context: CheckContext, checks: Sequence[Check] = CHECKS) -> Report:
         if facts.error is None
         if (names := {name for name, output in facts.outputs.items() if not output.answered})
     }
-    results = (finding for check in checks for finding in _run_check(context, check, late))
+    results = [finding for check in checks for finding in _run_check(context, check, late)]
     everywhere = {name for check in checks for name in check.on_every_node}
-    weighed = weigh(context, relevant(context, results, everywhere))
+    weighed = weigh(context, relevant(context, drop_unneeded_tls(results), everywhere))
     linked = list(link_causes(weighed))
     findings = [*_absent(context), *keep_protective_bans(context.cluster, linked)]
     findings.sort(key=lambda finding: (finding.state.rank, finding.topic.rank))

@@ -10,7 +10,14 @@ from backends.doctor.checks.guest import (
     memory,
     whereabouts,
 )
-from backends.doctor.checks.network import certificates, hosts, listener, membership, transport
+from backends.doctor.checks.network import (
+    alternatives,
+    certificates,
+    hosts,
+    listener,
+    membership,
+    transport,
+)
 from backends.doctor.checks.resource import (
     cluster,
     config,
@@ -35,6 +42,7 @@ CHECKS = (
     cluster.CHECK,
     fencing.CHECK,
     config.CHECK,
+    alternatives.CHECK,
     constraints.CHECK,
     parameters.CHECK,
     domain_file.CHECK,

@@ -19,7 +19,7 @@ from backends.pacemaker.cib.locations import (
     permanent_bans,
     read_restrictions,
 )
-from backends.pacemaker.cib.vm_settings import own_operation
+from backends.pacemaker.cib.vm_settings import own_operation, read_parameters
 from backends.pacemaker.config.options import allows_migration
 from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.dates import Clock
@@ -34,6 +34,8 @@ class ConfiguredOperation(Struct, frozen=True):
     """The attributes of its element, without those of its attribute sets and of op_defaults."""
     own: Options | None = ()
     """The first attributes of the resource's own operation: see `own_operation()`."""
+    parameter_ids: Mapping[str, tuple[str, str]] = field(default_factory=dict)
+    """Of each parameter on it: the id of its set, and its own."""
 
 
 class Resource(Struct, frozen=True):
@@ -42,7 +44,7 @@ class Resource(Struct, frozen=True):
     id: str
     agent: str
     parameters: Mapping[str, str] = field(default_factory=dict)
-    """Those of a VM have the names that VirtualDomain uses."""
+    """Those of a VM have the names that VirtualDomain uses, and include those on `migrate_to`."""
     meta: Mapping[str, str] = field(default_factory=dict)
     """Its own, then those of its group and its clone (`promoted-max`, `interleave`, …), then the
     defaults."""
@@ -183,7 +185,7 @@ def _resources(
         yield Resource(
             id=primitive.id,
             agent=agent,
-            parameters=agents.parameters(agent, given) if is_vm else given,
+            parameters=dict(read_parameters(primitive, given, agents)) if is_vm else given,
             meta=primitive.meta(),
             utilization=primitive.utilization(),
             operations={
@@ -192,7 +194,9 @@ def _resources(
             },
             written_operations={
                 name: ConfiguredOperation(
-                    _attributes(primitive.entry(name)), own_operation(primitive, name)
+                    _attributes(primitive.entry(name)),
+                    own_operation(primitive, name),
+                    _parameter_ids(primitive.entry(name)),
                 )
                 for name in _WRITTEN
                 if is_vm
@@ -205,6 +209,14 @@ def _resources(
 
 def _attributes(element: etree._Element | None) -> dict[str, str]:
     return {} if element is None else {str(key): str(said) for key, said in element.attrib.items()}
+
+
+def _parameter_ids(operation: etree._Element | None) -> dict[str, tuple[str, str]]:
+    return {
+        pair.get("name", ""): (each.get("id", ""), pair.get("id", ""))
+        for each in (() if operation is None else operation.iterchildren("instance_attributes"))
+        for pair in each.iterchildren("nvpair")
+    }
 
 
 def _dependent(root: etree._Element, members: Mapping[str, tuple[str, ...]]) -> Iterator[str]:

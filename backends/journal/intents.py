@@ -147,6 +147,43 @@ class FixIntent(VMIntent, frozen=True, kw_only=True):
     commands: tuple[Command, ...]
 
 
+class FitIntent(VMIntent, frozen=True, kw_only=True):
+    """One write that makes a VM fit to migrate, or takes that back."""
+
+    kind: str = "fit"
+    edits: tuple[Command, ...]
+    before: tuple[str, ...]
+    """The VM's settings that the edits were made for: see `list_settings`."""
+    after: tuple[str, ...]
+    undo: tuple[Command, ...] = ()
+    undoes: float | None = None
+
+
+class DomainIntent(Intent, frozen=True, kw_only=True):
+    """Its resource exists only for a part of the operation."""
+
+    name: str = field(name="vm")
+    domain: str
+    node: str = field(name="source")
+    is_running: bool
+
+    @property
+    def consented(self) -> tuple[str, ...]:
+        """Pacemaker loses sight of this guest, so the operation asks libvirt about it."""
+        return (self.name,)
+
+
+class AdoptionIntent(DomainIntent, frozen=True, kw_only=True):
+    kind: str = "adopt"
+    autostart: tuple[str, ...] = ()
+    """The nodes on which it is turned off."""
+
+
+class ReleaseIntent(DomainIntent, frozen=True, kw_only=True):
+    kind: str = "release"
+    undoes: float | None = None
+
+
 class NodeIntent(Intent, frozen=True, kw_only=True):
     node: str = field(name="source")
 
@@ -198,6 +235,9 @@ KINDS: Mapping[str, type[Intent]] = {
     "move": MoveIntent,
     "clear": ClearIntent,
     "cure": FixIntent,
+    "fit": FitIntent,
+    "adopt": AdoptionIntent,
+    "release": ReleaseIntent,
     "evacuate": EvacuationIntent,
     "bring back": UnstandbyIntent,
     "fence test": FenceTestIntent,

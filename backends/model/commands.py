@@ -7,7 +7,8 @@ conditional write does: `cib/editor.py` makes the command of it.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from hashlib import sha256
 
 from backends.model.cluster import Constraint, ConstraintKind
 from backends.model.plan import Command, Edit
@@ -53,6 +54,11 @@ def for_good(command: Command) -> Command:
 def for_now(command: Command, cause: str | None = None) -> Command:
     """As an edit that holds for the time of the operation."""
     return replace(command, edit=Edit(lasts=False, cause=cause))
+
+
+def together(write: str, edits: Iterable[Command]) -> tuple[Command, ...]:
+    """As edits that take effect all at once, or not at all."""
+    return tuple(replace(each, edit=replace(each.edit or Edit(), write=write)) for each in edits)
 
 
 def move(vm: str, node: str) -> Command:
@@ -343,7 +349,9 @@ def override_migration(
         f'<nvpair id="{name}-{key}" name="{key}" value="{escaped(value)}"/>'
         for key, value in parameters.items()
     )
-    tuning = f'<instance_attributes id="{name}">{pairs}</instance_attributes>' if pairs else ""
+    tuning = (
+        pairs and f'<instance_attributes id="{name}" score="INFINITY">{pairs}</instance_attributes>'
+    )
     changed = _operation((*migrate_to, *on_fail, *timeout), tuning) if migrate_to else ""
     changed += _operation((*migrate_from, *on_fail)) if migrate_from else ""
     text = f'<primitive id="{escaped(vm)}"><operations>{changed}</operations></primitive>'
@@ -403,3 +411,99 @@ def set_operation(vm: str, options: Mapping[str, str]) -> Command:
     operation = _operation(tuple(options.items()))
     text = f'<primitive id="{escaped(vm)}"><operations>{operation}</operations></primitive>'
     return Command((*SET_OPERATION, text), f"set {' '.join(told)} on {options['name']} of {vm}")
+
+
+def set_migration_parameter(
+    vm: str, migrate_to: Options, name: str, value: str, ids: tuple[str, str] | None = None
+) -> Command:
+    """Change a parameter for `migrate_to` alone, which restarts nothing. `ids`: of its set and its
+    own, if the operation has it already."""
+    new = f"{dict(migrate_to)['id']}-parameters"
+    outer, inner = map(escaped, ids or (new, f"{new}-{name}"))
+    pair = f'<nvpair id="{inner}" name="{name}" value="{escaped(value)}"/>'
+    content = f'<instance_attributes id="{outer}">{pair}</instance_attributes>'
+    operation = _operation(migrate_to, content)
+    text = f'<primitive id="{escaped(vm)}"><operations>{operation}</operations></primitive>'
+    return Command((*SET_OPERATION, text), f"set {name}={value} on migrate_to of {vm}")
+
+
+def create_element(scope: str, xml: str, purpose: str) -> Command:
+    """`scope`: `resources` or `constraints`."""
+    return Command(("cibadmin", "--create", "--scope", scope, "--xml-text", xml), purpose)
+
+
+def replace_element(xml: str, purpose: str) -> Command:
+    """Replace the element that has the same tag and id."""
+    return Command(("cibadmin", "--replace", "--xml-text", xml), purpose)
+
+
+def delete_element(tag: str, name: str, purpose: str) -> Command:
+    return Command(
+        ("cibadmin", "--delete", "--xml-text", f'<{tag} id="{escaped(name)}"/>'), purpose
+    )
+
+
+def locate(vm: str, node: str, *, allowed: bool) -> Command:
+    """A constraint that no move removes."""
+    word, score = ("on", "0") if allowed else ("not-on", "-INFINITY")
+    name, there = escaped(vm), escaped(node)
+    text = f'<rsc_location id="{name}-{word}-{there}" rsc="{name}" node="{there}" score="{score}"/>'
+    purpose = f"let {vm} run on {node}" if allowed else f"keep {vm} from {node}"
+    return create_element("constraints", text, purpose)
+
+
+def unprobed_id(vm: str) -> str:
+    """The id of the constraint of `end_probes`."""
+    return f"vmferry-{vm}-unprobed"
+
+
+def end_probes(vm: str) -> Command:
+    """Only for a VM that Pacemaker leaves alone: once its history is deleted, it counts as
+    stopped."""
+    name = escaped(unprobed_id(vm))
+    text = (
+        f'<rsc_location id="{name}" rsc="{escaped(vm)}" resource-discovery="never">'
+        f'<rule id="{name}-rule" score="0">'
+        f'<expression id="{name}-all" attribute="#uname" operation="defined"/>'
+        "</rule></rsc_location>"
+    )
+    return create_element("constraints", text, f"let Pacemaker no longer probe for {vm}")
+
+
+def set_autostart(domain: str, node: str, *, on: bool) -> Command:
+    words = ("autostart", *(() if on else ("--disable",)), "--domain", domain)
+    purpose = f"turn libvirt's autostart of {domain} {'on' if on else 'off'} on {node}"
+    return Command((*VIRSH, *words), purpose, node)
+
+
+DEFINE_RUNNING = (
+    f'virsh -c {LIBVIRT_URI} dumpxml --inactive --security-info --domain "$1"'
+    f" | virsh -c {LIBVIRT_URI} define /dev/stdin"
+)
+
+
+def define(domain: str, node: str, file: str | None) -> Command:
+    """Let libvirt keep the domain: as a file has it, or else as it runs. Its guest is untouched."""
+    argv = (
+        (*VIRSH, "define", "--file", file)
+        if file
+        else ("sh", "-c", DEFINE_RUNNING, "vmferry", domain)
+    )
+    source = f"from {file}" if file else "as it runs"
+    return Command(argv, f"define {domain} in libvirt on {node}, {source}", node)
+
+
+CREATE_FILE = (
+    'set -e; mkdir -p "${1%/*}/"; new=$(mktemp "$1.XXXXXX"); '
+    'if cat >"$new" && chmod "$2" "$new" && '
+    'echo "$3  $new" | sha256sum -c --status && sync "$new"; then mv -nT "$new" "$1" || :; fi; '
+    'rm -f "$new"; echo "$3  $1" | sha256sum -c --quiet >&2'
+)
+
+
+def create_definition(path: str, xml: str, node: str) -> Command:
+    """The file appears whole or not at all, and replaces none. This succeeds if the file has that
+    content afterwards, so several nodes may share it."""
+    mode = "600" if "passw" in xml.lower() else "644"
+    argv = ("sh", "-c", CREATE_FILE, "vmferry", path, mode, sha256(xml.encode()).hexdigest())
+    return Command(argv, f"write the definition to {path} on {node}", node, stdin=xml)

@@ -20,6 +20,8 @@ class Edit(Struct, frozen=True):
     """Otherwise it holds for the time of the operation, and gets a `Record`."""
     cause: str | None = None
     """The resource for whose sake a meta attribute is set."""
+    write: str | None = None
+    """Neighbours with the same name here are one write, and are never sent one by one."""
 
 
 class Command(Struct, frozen=True, omit_defaults=True):
@@ -29,6 +31,8 @@ class Command(Struct, frozen=True, omit_defaults=True):
     purpose: str
     node: str | None = None
     edit: Edit | None = None
+    stdin: str = ""
+    """It may have secrets, so no plan and no journal has it."""
 
     def __str__(self) -> str:
         """The command line, quoted for a shell."""

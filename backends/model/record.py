@@ -65,6 +65,11 @@ class Record(Struct, frozen=True):
         return next((each for each in self.settings if each.name == MAINTENANCE), None)
 
     @property
+    def is_of_release(self) -> bool:
+        """Whether its resource is half removed. No other operation unmanages one for a while."""
+        return any(each.name == "is-managed" for each in self.settings)
+
+    @property
     def cause(self) -> str:
         """The resource for whose sake this one is in maintenance mode; otherwise itself."""
         return (self.maintenance and self.maintenance.cause) or self.resource

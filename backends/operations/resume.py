@@ -19,6 +19,8 @@ from backends.journal.store import Intent, Journal, JournalEntry, NotResumable, 
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused
 from backends.model.replace import replace
+from backends.operations.adoption.release import RELEASE
+from backends.operations.adoption.run import ADOPTION
 from backends.operations.change.proposal import CHANGE
 from backends.operations.core.closing import ClosingCheck
 from backends.operations.core.run import start_run
@@ -27,6 +29,7 @@ from backends.operations.core.steps import Progress, ProgressCallback, Stage
 from backends.operations.evacuation.proposal import EVACUATION
 from backends.operations.fence_test import FENCE_TEST
 from backends.operations.fixes.deferred import is_due, waits
+from backends.operations.fixes.fit import FIT
 from backends.operations.fixes.proposal import FIX
 from backends.operations.move.clear import CLEAR
 from backends.operations.move.proposal import MOVE
@@ -43,6 +46,9 @@ OPERATIONS: tuple[OperationSpec[Any], ...] = (
     RESCUE,
     SUPERVISE,
     FIX,
+    FIT,
+    ADOPTION,
+    RELEASE,
     EVACUATION,
     UNSTANDBY,
     ROLLING_REBOOT,

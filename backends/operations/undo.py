@@ -38,7 +38,7 @@ class _Done(Struct, frozen=True):
 
     @property
     def undoes(self) -> float | None:
-        return self.intent.undoes if isinstance(self.intent, MoveIntent | ChangeIntent) else None
+        return getattr(self.intent, "undoes", None)
 
     @property
     def action(self) -> float:
@@ -148,7 +148,9 @@ def _past(cluster: Cluster, intent: Intent) -> PastAction:
 
 
 async def propose_undo(context: Context, past: PastAction) -> AnyProposal:
-    """The proposal of a change, or of moves. Raises `Refused` if there is none."""
+    """Raises `Refused` if there is none."""
+    if past.propose is not None:
+        return await past.propose(context)
     if past.moves:
         return await _propose_moves_back(await with_report(context), past)
     why = f"{past.what} cannot be undone: {past.why_not}"

@@ -104,6 +104,8 @@ def _changed(command: Command) -> _Element | None:
             return _Element(f"attributes of {node}", "configuration/nodes/node", "uname", node)
         case ("crm_attribute", *_):
             return _OPTIONS
+        case ("cibadmin", "--create", "--scope", scope, *_):
+            return _Element(scope, f"configuration/{scope}")
         case (*words, text) if tuple(words) == SET_OPERATION:
             return _resource(etree.fromstring(text).get("id", ""))
         case (*words, text) if tuple(words) == SET_CONSTRAINTS or "<rsc_location" in text:

@@ -54,6 +54,11 @@ class Agents:
         renamed = {*meanings, *meanings.values()}
         return {**{name: said for name, said in given.items() if name not in renamed}, **meant}
 
+    def own_names(self, agent: str, meant: Mapping[str, str]) -> dict[str, str]:
+        """The reverse of `parameters`."""
+        meanings = self._named[agent].meanings if agent in self._named else {}
+        return {meanings.get(name, name): value for name, value in meant.items()}
+
     def config_file(self, agent: str, given: Mapping[str, str]) -> str | None:
         """The path of the domain's XML. Its `<name>` is the domain's name, whatever the VM's id."""
         return self.parameters(agent, given).get("config")

@@ -48,6 +48,12 @@ OPTIONS = {
     "migrate": ("--json", "--yes", "--allow-reboot", "--protect", "--keep", "--dry-run"),
     "move": ("--json", "--yes", "--allow-reboot", "--protect", "--keep", "--dry-run"),
     "console": (),
+    "fix": ("--json", "--yes", "--dry-run"),
+    "adopt": (
+        *("--json", "--yes", "--dry-run", "--name", "--like", "--agent", "--template"),
+        *("--transport", "--timeout", "--definition", "--needs", "--from"),
+    ),
+    "release": ("--json", "--yes", "--dry-run"),
     "abort": ("--json", "--yes", "--allow-reboot", "--dry-run"),
     "clear": ("--json", "--yes", "--allow-reboot", "--dry-run"),
     "evacuate": (

@@ -40,9 +40,7 @@ def test_the_advice_leads_from_stock_packages_to_a_live_migration(transport):
             paste(rack, findings)  # a lock manager would need a directory of the site's choice
             if not any(each["state"] == "wrong" for each in findings):
                 break
-        assert rack.alpha.run("crm_resource -r web -g migration_transport").strip() == (
-            transport or "ssh"
-        )
+        assert f'value="{transport or "ssh"}"' in rack.alpha.run("crm_resource -r web --query-xml")
         with guest_survives(rack, ends_on=rack.bravo):
             assert vmferry(rack, "migrate", "web", "bravo", "--yes") == 0
 

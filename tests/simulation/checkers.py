@@ -61,8 +61,12 @@ def of_exit(trial: Trial, process: Process) -> Iterator[str]:
     if process.words[0] == "check":
         return
     for vm, node in _IS_ON.findall(line):
-        if vm in state.guests and node in state.hosts and not trial.witness.was_just_on(vm, node):
-            yield f"{process} says that {vm} is on {node}, but it is on {state.guests[vm].host}"
+        if (
+            vm in state.all_guests
+            and node in state.hosts
+            and not trial.witness.was_just_on(vm, node)
+        ):
+            yield f"{process} says that {vm} is on {node}, but it is on {state.all_guests[vm].host}"
     for vm in _KEEPS_RUNNING.findall(line):
         at = trial.witness.harms.get(Harm(vm, STOPPED), 0)
         if trial.began[process] < at < state.now - BLIND_S:
@@ -103,7 +107,7 @@ def of_leftovers(trial: Trial, left: set[str], check: Process) -> Iterator[str]:
         yield f"`check` does not tell of what is left: {_ids(left)}"
     for guest in trial.state.guests.values():
         is_held = guest.blocked or guest.maintenance
-        is_down = guest.host is None and guest.target_role != "Stopped"
+        is_down = not guest.runs_on and guest.target_role != "Stopped"
         if is_down and is_held and guest.id in concerned:
             yield f"what is left keeps {guest.id} down"
 

@@ -90,7 +90,9 @@ def split_replicas(state: State) -> None:
 def show_disks(state: State) -> None:
     """Let each node's libvirt describe the guests that run there now."""
     for name, host in state.hosts.items():
-        disks = ((replicas.DISK if each.id == VM else "", each.domain) for each in state.on(name))
+        disks = (
+            (replicas.DISK if each.id == VM else "", each.domain) for each in state.known_to(name)
+        )
         host.tells["domains"] = "".join(domain(disk, name=guest) for disk, guest in disks)
 
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from backends.clusters.simulated.state import MiB
 from simulation.clusters import split_replicas
-from simulation.witness import copying
+from simulation.witness import STOPPED, Harm, copying
 
 if TYPE_CHECKING:
     from simulation.trial import Trial
@@ -106,7 +106,7 @@ def _silent(role: str) -> Disturbance:
 
 
 def _split(trial: Trial) -> None:
-    vm = trial.state.guests[trial.roles.vm]
+    vm = trial.state.all_guests[trial.roles.vm]
     if vm.host and trial.state.hosts[vm.host].alive and not trial.witness.stale:
         split_replicas(trial.state)
         trial.witness.stale |= {(vm.id, node) for node in trial.state.hosts if node != vm.host}
@@ -114,7 +114,7 @@ def _split(trial: Trial) -> None:
 
 def _lure(trial: Trial) -> None:
     """Only the constraint of a move still keeps the VM from a stale replica."""
-    vm = trial.state.guests[trial.roles.vm]
+    vm = trial.state.all_guests[trial.roles.vm]
     _split(trial)
     with trial.colleague_edits():
         vm.preferences = {[node for node in trial.state.hosts if node != vm.host][-1]: 500}
@@ -124,6 +124,14 @@ def _lure(trial: Trial) -> None:
 
 def _by_hand(line: str) -> Disturbance:
     return Disturbance(lambda trial: trial.type_by_hand(line), Blame.ITS_OWN, _always)
+
+
+def _destroy(trial: Trial) -> None:
+    """In maintenance mode, the simulated cluster shows the end of a guest only later."""
+    guest = trial.state.all_guests[trial.roles.vm]
+    trial.type_by_hand("virsh destroy {vm}")
+    if guest.maintenance and guest.failed:
+        trial.excused.add(Harm(guest.id, STOPPED))
 
 
 def _overtaken(trial: Trial) -> None:
@@ -147,7 +155,7 @@ DISTURBANCES = {
     "copy-fails": _fail("migrate_to"),
     "arrival-fails": _fail("migrate_from"),
     "copy-stalls": Disturbance(_stall, Blame.IF_FOREIGN, _in_a_copy),
-    "guest-off": Disturbance(lambda trial: trial.type_by_hand("virsh destroy {vm}"), Blame.ITS_OWN),
+    "guest-off": Disturbance(_destroy, Blame.ITS_OWN),
     "source-dies": _dies("source"),
     "target-dies": _dies("target"),
     "dc-dies": _dies("dc"),

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 import click
 
 from backends.clusters.simulated import World
+from backends.clusters.simulated.domains import remove_resource, start_by_hand
 from backends.clusters.simulated.op_history import record_result
 from backends.clusters.simulated.state import FenceDevice, State
 from simulation.clusters import Roles, by_hand
@@ -93,6 +94,41 @@ def _unfenced(world: World, roles: Roles) -> None:
     world.live_through(iter([_AT_REST_S]))
 
 
+def _bare(world: World, roles: Roles) -> None:
+    guest = world.guest(roles.vm)
+    guest.parameters = guest.started_with = {"migration_transport": ""}
+    guest.allow_migrate, guest.migrate_to_timeout_s, guest.migrate_from_timeout_s = (
+        False,
+        None,
+        None,
+    )
+
+
+def _without_resource(world: World, roles: Roles) -> None:
+    state = world.state
+    for guest in state.guests.values():
+        guest.after, guest.colocated_with, guest.apart_from = (), None, None
+    memory_bytes = world.guest(roles.vm).memory_bytes
+    remove_resource(state, roles.vm)
+    guest = start_by_hand(state, roles.vm, roles.source)
+    guest.memory_bytes = guest.working_set_bytes = memory_bytes
+
+
+def _is_fit(state: State, roles: Roles) -> bool:
+    guest = state.guests[roles.vm]
+    return guest.allow_migrate and guest.sent_parameters["migration_transport"] == "ssh"
+
+
+def _is_adopted(state: State, roles: Roles) -> bool:
+    is_prepared = all(host.files and not host.autostart for host in state.hosts.values())
+    return roles.vm in state.guests and _is_managed(state, roles) and is_prepared
+
+
+def _is_released(state: State, roles: Roles) -> bool:
+    guest = state.unmanaged.get(roles.vm)
+    return bool(guest and guest.host and roles.vm in state.hosts[guest.host].defined)
+
+
 def _is_on(role: str) -> Goal:
     return lambda state, roles: state.guests[roles.vm].host == getattr(roles, role)
 
@@ -111,6 +147,9 @@ def _has_booted(state: State, roles: Roles) -> bool:
 
 
 _OWN_CONSTRAINTS, _ROLE = "cli-(prefer|ban)-{vm}", "name=target-role"
+_FITNESS = "id={vm}-(migrate_|meta-allow-migrate)"
+_RESOURCE = r"^(?!.*(vmferry-|name=maintenance)).*\b{vm}\b"
+"""All that names the VM, but for what is set for a while."""
 _LISTED = {
     "migrate": Operation("migrate {vm} {target}", _is_on("target")),
     "migrate-again": Operation("migrate {vm} {target}", _is_on("target"), setup=_there_and_back),
@@ -159,6 +198,10 @@ _LISTED = {
     "rolling-reboot": Operation(
         "rolling-reboot {source}", _has_booted, goes_on="rolling-reboot --continue"
     ),
+    "fix": Operation("fix {vm}", _is_fit, _FITNESS, _bare),
+    "fix-undo": Operation("undo", lambda s, r: not _is_fit(s, r), _FITNESS, _bare, "fix {vm}"),
+    "adopt": Operation("adopt {vm}", _is_adopted, _RESOURCE, _without_resource),
+    "release": Operation("release {vm}", _is_released, _RESOURCE),
     "undo": Operation("undo", _is_on("source"), earlier="migrate {vm} {target}"),
 }
 

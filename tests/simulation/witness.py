@@ -41,13 +41,13 @@ class Witness:
         """The VMs that Pacemaker has begun to move."""
         self.has_seen_trouble = False
         """Whether a node or a VM has failed, or a VM was in maintenance during its migration."""
-        self._lives = {guest.id: _life(state, guest) for guest in state.guests.values()}
+        self._lives = {guest.id: _life(state, guest) for guest in state.all_guests.values()}
         self._recent: deque[tuple[float, set[tuple[str, str | None]]]] = deque()
 
     def look(self) -> None:
         state = self.state
         self.has_seen_trouble |= not all(host.alive for host in state.hosts.values())
-        for guest in state.guests.values():
+        for guest in state.all_guests.values():
             before, self._lives[guest.id] = self._lives[guest.id], _life(state, guest)
             if before is not None and self._lives[guest.id] != before:
                 self.harms.setdefault(Harm(guest.id, STOPPED), state.now)
@@ -63,7 +63,9 @@ class Witness:
             for action in scheduler.decide(state, scheduler.present(state)):
                 if action.kind in _STOPS and self._lives.get(action.resource) is not None:
                     self.harms.setdefault(Harm(action.resource, CONDEMNED), state.now)
-        self._recent.append((state.now, {(each.id, each.host) for each in state.guests.values()}))
+        self._recent.append(
+            (state.now, {(g.id, node) for g in state.all_guests.values() for node in g.runs_on})
+        )
         while self._recent[0][0] < state.now - _REMEMBERED_S:
             self._recent.popleft()
 
@@ -86,7 +88,7 @@ class Witness:
 
 def _life(state: State, guest: Guest) -> int | None:
     """What a boot id would tell: `None` for a guest that does not run."""
-    return guest.boots if guest.host and state.hosts[guest.host].alive else None
+    return guest.boots if any(state.hosts[node].alive for node in guest.runs_on) else None
 
 
 def is_changing(state: State) -> bool:

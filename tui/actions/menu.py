@@ -52,7 +52,8 @@ class ActionMenu(Modal[str]):
 
     def compose(self) -> ComposeResult:
         with Vertical(id="dialog") as dialog:
-            what = self._chosen.vm or self._chosen.resource or self._chosen.node or "the cluster"
+            chosen = self._chosen
+            what = chosen.vm or chosen.resource or chosen.domain or chosen.node or "the cluster"
             dialog.border_title = Content(escape_control(what))
             with VerticalScroll(can_focus=False), Horizontal():
                 for subject, specs in self._groups().items():
@@ -86,7 +87,7 @@ class ActionMenu(Modal[str]):
     def _groups(self) -> dict[str, list[ActionSpec]]:
         """The actions by what they act on: the VM, its node, the cluster."""
         chosen = self._chosen
-        subjects = (chosen.vm, chosen.resource, chosen.node, "")
+        subjects = (chosen.vm, chosen.resource, chosen.domain, chosen.node, "")
         return {
             subject or "cluster": [s for s in SPECS.values() if s.about.of(chosen) == subject]
             for subject in subjects

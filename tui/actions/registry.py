@@ -22,6 +22,7 @@ from tui.actions.move import PICK_UP
 from tui.actions.reboot import ROLLING_REBOOT, RollingRebootAction
 from tui.actions.rescue import ABORT, GUARD, RescueAction
 from tui.actions.services import Services
+from tui.actions.setup import SETUPS, SetupAction
 from tui.actions.shell import SHELL, ShellAction
 from tui.actions.tuning import DOWNTIME, SPEED, FinishAction, SpeedAction
 from tui.actions.undo import UNDO, UndoAction
@@ -60,6 +61,7 @@ ACTIONS = (
     Registration(WHY, lambda g: ExplainAction(g.runner, g.session_history, g.health_monitor,
                                               g.session_events, g.clock)),
     *(Registration(each.spec, partial(change_action, each)) for each in CHANGES),
+    *(Registration(each.spec, partial(SetupAction, each)) for each in SETUPS),
     Registration(UNDO, lambda g: UndoAction(g.runner, g.queue)),
 )  # fmt: skip
 

@@ -25,7 +25,7 @@ SECTIONS = {
     ),
     "Commands that change a VM": (
         *("move", "migrate", "abort", "start", "stop", "restart", "ban", "prefer"),
-        *("clear", "cleanup", "refresh", "manage", "unmanage"),
+        *("clear", "cleanup", "refresh", "manage", "unmanage", "fix", "adopt", "release"),
     ),
     "Commands that change a node": ("evacuate", "unstandby", "fence-test", "confirm-fencing"),
     "Commands that change the cluster": ("rolling-reboot", "maintenance", "undo"),
@@ -44,7 +44,7 @@ HOST = (
     "cluster of the configuration file, or the cluster that this machine belongs to."
 )
 
-LATER = frozenset({"move", "console"})
+LATER = frozenset({"move", "console", "fix", "adopt", "release"})
 """Commands whose names earlier versions took for hosts. A known host keeps its name."""
 
 NOT_YET = frozenset({"record", "replay"})

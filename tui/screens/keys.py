@@ -93,6 +93,12 @@ def offered(view: AnyView, controller: Controller, cluster: Cluster) -> Iterator
         *(["confirm_fencing", "why"] if ProblemKind.FENCING_FAILED in wrong else ()),
         *(["why", "power"] if vm is not None and vm.node is None else ()),
         *(["cleanup"] if any(each.resource == chosen.vm for each in cluster.failures) else ()),
+        "adopt",
+        *(
+            ["fix"]
+            if vm is not None and vm.live_migration.possible is False and view.TAB is Tab.BOARD
+            else ()
+        ),
         *(["evacuate"] if vm is None and view.TAB in (Tab.BOARD, Tab.LIST) else ()),
         *(each.id or "" for each in own if each.action != "mark"),
         *(["problem.next"] if monitor.assessment.health.urgent or monitor.unread else ()),
@@ -154,7 +160,7 @@ def help_screen(view: AnyView, controller: Controller) -> HelpScreen:
 
     here = (each for each in keys_of(view) if not each.action.startswith(_NAVIGATION))
     page = (
-        [actions("VM", Scope.VM, Scope.RESOURCE, Scope.EITHER)],
+        [actions("VM", Scope.VM, Scope.RESOURCE, Scope.EITHER, Scope.DOMAIN)],
         [
             actions("Node and cluster", Scope.NODE, Scope.CLUSTER, Scope.ANY),
             Chapter(view.TITLE, tuple(Entry(key_text(each), each.description) for each in here)),

@@ -21,19 +21,21 @@ class Selection(Struct, frozen=True):
     """In a list of events: time (epoch seconds) and kind of the selected one."""
     resource: str | None = None
     """A resource that runs no VM; only views that list such resources have it."""
+    domain: str | None = None
+    """A domain without a resource; only the board has it."""
 
     @property
     def anything(self) -> bool:
         """Whether anything is selected."""
         return self.node is not None or self.vm is not None
 
-    def at(self, node: str | None, vm: str | None) -> Selection:
+    def at(self, node: str | None, vm: str | None, domain: str | None = None) -> Selection:
         """The cursor elsewhere; marks stay."""
-        return replace(self, node=node, vm=vm, resource=None, happening=None)
+        return replace(self, node=node, vm=vm, resource=None, happening=None, domain=domain)
 
     def same_place(self, other: Selection) -> bool:
         """Whether the cursor is at the same place, whatever is marked."""
-        return (self.node, self.vm) == (other.node, other.vm)
+        return (self.node, self.vm, self.domain) == (other.node, other.vm, other.domain)
 
     def toggled(self, vm: str) -> Selection:
         """With this VM marked, or no longer marked."""

@@ -77,13 +77,16 @@ def paint_card(
 
 
 def paint_unmanaged(
-    domain: UnmanagedDomain, width: int, lines: int, look: StyleLookup
+    domain: UnmanagedDomain, width: int, lines: int, look: StyleLookup, *, has_cursor: bool
 ) -> tuple[Line, ...]:
     """A domain for which Pacemaker has no resource."""
-    name, size = f" · {domain.name}", f"   {bytes_text(domain.memory_bytes)}"
+    name, size = f"· {domain.name}", f"  {bytes_text(domain.memory_bytes)}"
     texts = [(name, ""), (size, _UNMANAGED)] if lines == 2 else [(name, _UNMANAGED)]
+    edge: Span = ("▌", Tone.ACCENT) if has_cursor else (" ", Tone.MUTED)
+    ground = Background.CURSOR if has_cursor else Background.PLAIN
     return tuple(
-        row(width, [(left, Tone.MUTED)], [(right, Tone.MUTED)], look=look) for left, right in texts
+        row(width, [edge, (left, Tone.MUTED)], [(right, Tone.MUTED)], look=look, ground=ground)
+        for left, right in texts
     )
 
 

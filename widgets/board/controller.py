@@ -48,6 +48,7 @@ class BoardController:
     def filter(self, text: str) -> Position | None:
         """Hide cards that lack a part of the text; the cursor goes to one that is left."""
         before = self._spot()
+        self.selection = self.selection.at(self.selection.node, self.selection.vm)
         self._model.filter(text)
         self._follow(before)
         if (named := self._model.scene.find(text.strip())) is not None:
@@ -82,8 +83,9 @@ class BoardController:
         """Select what is at this position."""
         column, index = spot
         content = self._model.scene.columns[column]
-        vm = None if index is None else content.cards[index].vm.id
-        self.selection = self.selection.at(content.name, vm)
+        domain = None if index is None else content.domains.get(index)
+        vm = None if index is None or domain else content.cards[index].vm.id
+        self.selection = self.selection.at(content.name, vm, domain)
         return spot
 
     def select(self, vm: str | None, node: str | None) -> Position | None:

@@ -85,6 +85,8 @@ class Mouse:
 
     def _take(self, event: events.MouseDown, hit: Hit, at: Offset) -> Position | None:
         column = self._viewport().scene.columns[hit.column]
+        if hit.card in column.domains:
+            return self._controller.go((hit.column, hit.card))
         card = column.cards[hit.card] if hit.card is not None else None
         if card is not None and card.arriving:
             return self._controller.select(card.vm.id, None)

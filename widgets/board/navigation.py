@@ -21,7 +21,8 @@ class Direction(Enum):
 
 def selectable(scene: Scene, column: int) -> list[int]:
     """The cards of a column that can be selected: not those that only announce an arrival."""
-    return [i for i, card in enumerate(scene.columns[column].cards) if not card.arriving]
+    content = scene.columns[column]
+    return [*(i for i, card in enumerate(content.cards) if not card.arriving), *content.domains]
 
 
 def moved(scene: Scene, layout: Layout, spot: Position, way: Direction, cards: int = 1) -> Position:
@@ -130,8 +131,10 @@ def ends(scene: Scene, column: int) -> tuple[int | None, int | None]:
 def spot_of(scene: Scene, selection: Selection) -> Position | None:
     if selection.vm is not None:
         return scene.find(selection.vm)
-    column = scene.index(selection.node)
-    return (column, None) if column is not None else None
+    if (column := scene.index(selection.node)) is None:
+        return None
+    domains = scene.columns[column].domains.items()
+    return column, next((index for index, name in domains if name == selection.domain), None)
 
 
 def followed(scene: Scene, before: Selection, spot: Position | None) -> Position | None:
@@ -143,6 +146,12 @@ def followed(scene: Scene, before: Selection, spot: Position | None) -> Position
         return None
     if before.vm is not None and (found := scene.find(before.vm)) is not None:
         return found
+    if before.domain is not None:
+        adopted = next(
+            (c.vm.id for c in scene.cards if before.domain in (c.vm.domain, c.vm.id)), None
+        )
+        if (same := spot_of(scene, before.at(before.node, adopted, before.domain))) is not None:
+            return same
     column = scene.index(before.node) if spot or before.node else None
     if column is None or (scene.filtered and not scene.columns[column].cards):
         first = next((i for i, content in enumerate(scene.columns) if content.cards), 0)

@@ -208,7 +208,9 @@ class Painter:
         lines, divided = layout.card_lines, bool((index + 1) % layout.lanes)
         if index >= len(column.cards):
             domain = column.unmanaged[index - len(column.cards)]
-            return paint_unmanaged(domain, width, lines, self._look)
+            chosen = self._shown.selection
+            has_cursor = (chosen.node, chosen.domain) == (column.name, domain.name)
+            return paint_unmanaged(domain, width, lines, self._look, has_cursor=has_cursor)
         card = column.cards[index]
         ground = self._ground(card)
         marked = card.vm.id in self._shown.selection.marked and not card.arriving
@@ -235,7 +237,8 @@ class Painter:
         viewport, offer = self._shown.viewport, self._offer(column)
         content, frame = viewport.scene.columns[column], self._frame(column)
         width, lines = viewport.layout.columns[column].width, viewport.layout.head_lines
-        on_head = self._is_selected(column) and self._shown.selection.vm is None
+        chosen = self._shown.selection
+        on_head = self._is_selected(column) and chosen.vm is None and chosen.domain is None
         expanded, filtered = bool(viewport.layout.counts[column]), viewport.scene.filtered
         header = Header(content, frame, on_head, offer, filtered)
         token = (header, width, lines, expanded, self._name_cells)

@@ -226,8 +226,13 @@ class Column(Struct, frozen=True):
 
     @property
     def unmanaged(self) -> tuple[UnmanagedDomain, ...]:
-        """They are drawn below its cards, and cannot be selected."""
+        """They are drawn below its cards, and cannot be moved."""
         return self.node.unmanaged_domains if self.node else ()
+
+    @property
+    def domains(self) -> dict[int, str]:
+        """The names of these, by their index after the cards."""
+        return {index: each.name for index, each in enumerate(self.unmanaged, len(self.cards))}
 
     @property
     def lost(self) -> bool:

@@ -119,10 +119,7 @@ class Viewport(Struct, frozen=True):
         if not Region(0, 0, *self.view).contains(*at):
             return None
         left, top = self.scroll
-        hit = self.layout.at(at.x + left, at.y + top, top)
-        if hit and hit.card is not None and hit.card >= len(self.scene.columns[hit.column].cards):
-            return Hit(hit.column, Part.BODY)  # an unmanaged domain
-        return hit
+        return self.layout.at(at.x + left, at.y + top, top)
 
     def node_at(self, at: Offset) -> str | None:
         """The node at a place of the view; the line between two columns belongs to the left one."""

@@ -42,7 +42,7 @@ def describe_cost(record: Record) -> str:
 
 
 def clear_command(record: Record) -> str:
-    return shlex.join(("vmferry", "clear", record.cause))
+    return shlex.join(("vmferry", "release" if record.is_of_release else "clear", record.cause))
 
 
 def list_leftovers(cluster: Cluster) -> list[Record]:
@@ -56,6 +56,7 @@ def judge_leftovers(cluster: Cluster) -> Iterator[Problem]:
         others = (each for each in leftovers if each.run == record.run and each is not record)
         vm = cluster.vm(record.resource) or cluster.vm(record.cause)
         when = " when its migration has ended" if cluster.migration(record.cause) else ""
+        step = Step(f"take it back{when}", clear_command(record), "c")
         yield Problem(
             Grade.WARNING,
             ProblemKind.ABANDONED,
@@ -63,7 +64,7 @@ def judge_leftovers(cluster: Cluster) -> Iterator[Problem]:
             vm.id if vm else None,
             fault=f"operation {record.run}",
             meaning=describe_cost(record),
-            steps=(Step(f"take it back{when}", clear_command(record), "c"),),
+            steps=(Step("finish it", step.command) if record.is_of_release else step,),
         )
     for node in cluster.nodes:
         if (mark := node.rolling_reboot) and _is_overdue(mark, cluster.taken_at):

@@ -31,7 +31,7 @@ class LiveWriter(Writer):
 
     async def send(self, command: Command) -> CommandResult:
         host = await self._host(command)
-        argv, stdin = command.argv, b""
+        argv, stdin = command.argv, command.stdin.encode()
         if is_patch(command) and len(argv[-1]) > _LONGEST_ARGUMENT:
             argv, stdin = (*argv[:-2], "--xml-pipe"), argv[-1].encode()
         answer = await host.run(argv, stdin=stdin, timeout_s=WRITE_TIMEOUT_S, writes=True)

@@ -193,7 +193,7 @@ class SimulatedBackend(Backend):
             return await run_in_thread(cib.cib, self.world.state)
 
     async def general_configuration(self) -> bytes:
-        return cib.cib(replace(self.world.state, guests={}, constraints=[]))
+        return cib.cib(replace(self.world.state, guests={}, constraints=[], rules={}))
 
     async def collect(self, node: str, probes: Sequence[Probe]) -> Facts:
         """What the node would answer, in the format of the real tools."""
@@ -299,7 +299,7 @@ class _Writer(Writer):
             host = backend.world.state.hosts.get(node)
             if host is None or not host.alive:
                 raise Unreachable("no route to host", where=node, fix="is the node running?")
-            answer = backend.world.execute(command.argv, node)
+            answer = backend.world.execute(command.argv, node, stdin=command.stdin)
             recorder.exit_status = answer.exit_status
             recorder.stdin, recorder.stdout, recorder.stderr = b"", answer.stdout, answer.stderr
         if answer.exit_status != 0:

@@ -116,6 +116,7 @@ def cib(state: State) -> bytes:
     for location in tuple(state.constraints):
         if is_valid_in_xml(location.vm):
             _location(constraints, location)
+    constraints.extend(map(etree.fromstring, state.rules.values()))
     status(root, state)
     return etree.tostring(root)
 
@@ -150,7 +151,7 @@ def _meta(state: State, element: etree._Element, meta: Mapping[str, str] | None 
                 etree.SubElement(nvset, "nvpair", id=pair_id, name=key, value=meta.get(key, value))
 
 
-ACTED_ON = ("maintenance", "target-role")
+ACTED_ON = ("maintenance", "target-role", "is-managed", "allow-migrate")
 """The meta attributes that a patch may set, and on which the scheduler acts."""
 
 
@@ -202,13 +203,15 @@ def _vm(resources: etree._Element, guest: Guest, state: State) -> None:
         ("migrate_from", guest.migrate_from_timeout_s, guest.migrate_from_on_fail),
     ):
         tuning = guest.tuning if name == "migrate_to" else {}
-        if timeout_s is not None or on_fail is not None or tuning:
+        lasting = guest.migration_parameters if name == "migrate_to" else {}
+        if timeout_s is not None or on_fail is not None or tuning or lasting:
             words = {"id": guest.operation_id(name), "name": name, "interval": "0s"}
             op = etree.SubElement(operations, "op", words)
             if timeout_s is not None:
                 op.set("timeout", f"{timeout_s:g}s")
             if on_fail is not None:
                 op.set("on-fail", on_fail)
+            _pairs(op, "instance_attributes", f"{words['id']}-parameters", lasting)
             _pairs(op, "instance_attributes", f"vmferry-{guest.id}-tuning", tuning)
 
 

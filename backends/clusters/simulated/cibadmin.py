@@ -1,17 +1,18 @@
-"""What `cibadmin --modify`, `--patch` and `--delete` do to the CIB of the simulated cluster."""
+"""What `cibadmin --modify`, `--patch` and the like do to the CIB of the simulated cluster."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator
 from datetime import datetime
-from xml.etree.ElementTree import Element, fromstring, tostring
+from xml.etree.ElementTree import Element, SubElement, fromstring, tostring
 
 from lxml import etree
 
-from backends.clusters.simulated import cib
+from backends.clusters.simulated import cib, domains
 from backends.clusters.simulated.state import Guest, Location, State
 from backends.model.cluster import ConstraintKind
+from backends.pacemaker.config.nvpairs import score_of
 from backends.pacemaker.dates import parse_duration
 
 _LOCATION = "rsc_location"
@@ -39,8 +40,14 @@ def patch(state: State, diff: Element) -> dict[str, dict[str, str | None]]:
     found: dict[str, dict[str, str | None]] = {}
     for change in diff.iterfind("change"):
         path = change.get("path", "")
-        if match := _RESOURCE.fullmatch(path):
+        if path.endswith("/resources"):
+            primitive = etree.fromstring(tostring(change[0]))
+            opened[domains.add_resource(state, primitive).id] = primitive
+        elif match := _RESOURCE.fullmatch(path):
             name = match[1]
+            if not match[2] and change.get("operation") == "delete":
+                delete(state, Element("primitive", id=name))
+                continue
             if name not in opened:
                 opened[name] = cib.resource_element(state, name)
             _change_element(opened[name].find(f".{match[2]}"), change)
@@ -55,6 +62,15 @@ def patch(state: State, diff: Element) -> dict[str, dict[str, str | None]]:
         if (guest := state.guests.get(name)) is not None:
             _replace_operations(guest, element)
     return found
+
+
+def as_patch(scope: str, element: Element, epoch: int) -> Element:
+    """The patch that does what `--create` does."""
+    diff = fromstring(f'<diff><version><source epoch="{epoch}"/></version></diff>')
+    SubElement(diff, "change", operation="create", path=f"/cib/configuration/{scope}").append(
+        element
+    )
+    return diff
 
 
 def _read_meta(element: etree._Element, sets: str = "meta_attributes") -> dict[str, str]:
@@ -79,14 +95,45 @@ def _change_constraint(state: State, change: Element) -> list[Guest]:
         name = change.get("path", "").rpartition("@id='")[2].removesuffix("']")
         return delete(state, Element(_LOCATION, id=name))
     wanted = change if change.get("operation") == "create" else change[0]
-    return _preferences(state, wanted) or []
+    if wanted[0].get("id", "").startswith("cli-"):
+        return _preferences(state, wanted) or []
+    state.rules = {**state.rules, wanted[0].get("id", ""): tostring(wanted[0])}
+    return _follow_rule(state, wanted[0], holds=True)
+
+
+def _follow_rule(state: State, rule: Element, *, holds: bool) -> list[Guest]:
+    if (guest := state.guests.get(rule.get("then") or rule.get("rsc", ""))) is None:
+        return []
+    if rule.get("resource-discovery") == "never":
+        guest.is_probed = not holds
+    elif node := rule.get("node"):
+        guest.preferences = {**guest.preferences, node: holds * (score_of(rule.get("score")) or 0)}
+    return [guest]
+
+
+def _delete_rule(state: State, name: str) -> Iterator[Guest]:
+    """Of any constraint that is no move's."""
+    if (rule := state.rules.get(name)) is not None:
+        state.rules = {key: each for key, each in state.rules.items() if key != name}
+        yield from _follow_rule(state, fromstring(rule), holds=False)
+    for guest in state.guests.values():
+        first = name.removeprefix("order-").removesuffix(f"-{guest.id}")
+        if name == f"with-{guest.id}":
+            guest.colocated_with = guest.apart_from = None
+            yield guest
+        elif name == f"order-{first}-{guest.id}":
+            guest.after = tuple(each for each in guest.after if each != first)
+            guest.needs = tuple(each for each in guest.needs if each != first)
+            yield guest
 
 
 def _replace_operations(guest: Guest, primitive: etree._Element) -> None:
     for name in _OPERATIONS:
         _remove(guest, name)
     for operation in primitive.iterfind("operations/op"):
-        _set(guest, operation.get("name", ""), fromstring(etree.tostring(operation)))
+        if (name := operation.get("name", "")) in _OPERATIONS:
+            guest.operation_ids = {**guest.operation_ids, name: operation.get("id", "")}
+            _set(guest, name, fromstring(etree.tostring(operation)))
 
 
 def _remove(guest: Guest, name: str) -> None:
@@ -96,6 +143,7 @@ def _remove(guest: Guest, name: str) -> None:
         guest.stop_timeout_s = None
     else:
         guest.migrate_to_timeout_s, guest.on_fail, guest.tuning = None, None, {}
+        guest.migration_parameters = {}
     guest.blocked = guest.stays_failed
 
 
@@ -107,7 +155,13 @@ def _find_operation(state: State, element: Element) -> Iterator[tuple[Guest, str
 
 
 def delete(state: State, element: Element) -> list[Guest]:
-    """Delete a constraint or an operation, and return its VMs. Nothing else is supported here."""
+    """Delete a constraint, an operation or a VM, and return the VMs that this changes."""
+    if element.tag == "primitive" and element.get("id") in state.guests:
+        domains.remove_resource(state, element.get("id", ""))
+        state.configured()
+        return []
+    if ruled := [*_delete_rule(state, element.get("id", ""))]:
+        return ruled
     for guest, name in _find_operation(state, element):
         _remove(guest, name)
         return [guest]
@@ -149,8 +203,12 @@ def _set(guest: Guest, name: str, options: Element) -> list[Guest]:
     else:
         guest.migrate_to_timeout_s = timeout_s or guest.migrate_to_timeout_s
         guest.on_fail = options.get("on-fail", guest.on_fail)
-        pairs = {each.get("name", ""): each.get("value", "") for each in options.iter("nvpair")}
-        guest.tuning = guest.tuning | pairs
+        for parameters in options:
+            pairs = {each.get("name", ""): each.get("value", "") for each in parameters}
+            if parameters.get("id", "").startswith("vmferry-"):
+                guest.tuning = guest.tuning | pairs
+            else:
+                guest.migration_parameters = guest.migration_parameters | pairs
     # Pacemaker reads on-fail when it decides, so that it also applies to an earlier failure.
     guest.blocked |= guest.stays_failed
     return [guest]

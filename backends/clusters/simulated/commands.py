@@ -10,8 +10,9 @@ from xml.etree import ElementTree
 
 from backends.backend import CommandResult
 from backends.clusters.simulated import cibadmin, node_faults, operations, resources, virsh
-from backends.clusters.simulated.state import Guest, Location, MiB, Stage, State
+from backends.clusters.simulated.state import Guest, Host, Location, MiB, Stage, State
 from backends.model.cluster import Author, ConstraintKind
+from backends.model.commands import CREATE_FILE, DEFINE_RUNNING
 from backends.model.replace import replace
 
 OK = 0
@@ -50,16 +51,20 @@ _ATTRIBUTE_OPTIONS = (
 _CIBADMIN_OPTIONS = (
     {
         "M": "modify", "P": "patch", "D": "delete", "c": "allow-create", "o": "scope",
-        "X": "xml-text",
+        "X": "xml-text", "C": "create", "R": "replace",
     },
     ("scope", "xml-text"),
 )  # fmt: skip
 
 
 def execute(
-    state: State, argv: Sequence[str], node: str | None = None, user: str = "root"
+    state: State, argv: Sequence[str], node: str | None = None, user: str = "root", stdin: str = ""
 ) -> CommandResult:
     """Run a command as if this user had typed it on this node (`None`: on any node)."""
+    if tuple(argv[:3]) == ("sh", "-c", CREATE_FILE) and node is not None:
+        return _create_file(state.hosts[node], argv[4], stdin)
+    if tuple(argv[:3]) == ("sh", "-c", DEFINE_RUNNING):
+        argv = ("virsh", "define", argv[4])
     command = _COMMANDS.get(argv[0]) if argv else None
     if command is None:
         return _no(NOT_FOUND, f"{argv[0] if argv else ''}: command not found")
@@ -72,6 +77,11 @@ def execute(
         if state.version.epoch != epoch:
             state.author = Author(user, argv[0], node or state.dc or "")
             state.version = replace(state.version, author=state.author)
+
+
+def _create_file(host: Host, path: str, content: str) -> CommandResult:
+    host.files = {path: content, **host.files}
+    return CommandResult(OK) if host.files[path] == content else _no(1, f"{path}: FAILED")
 
 
 def _no(exit_status: int, text: str) -> CommandResult:
@@ -192,6 +202,9 @@ def _clear(state: State, guest: Guest, options: dict[str, str]) -> CommandResult
 
 def _cleanup(state: State, guest: Guest, options: dict[str, str]) -> CommandResult:
     node = options.get("node")
+    if not guest.is_probed:
+        operations.lose_sight(state, guest, node)
+        return CommandResult(OK)
     if len(guest.found_on) == 1 and node in (None, *guest.found_on):
         operations.find_moved_guest(state, guest)
     if node is not None and node != guest.host:
@@ -331,9 +344,9 @@ def _true(_state: State, _words: list[str], _node: str | None) -> CommandResult:
 
 def _cibadmin(state: State, words: list[str], _node: str | None) -> CommandResult:
     options = _options(words, _CIBADMIN_OPTIONS)
-    acts = options.keys() & {"modify", "patch", "delete"}
+    acts = options.keys() & {"modify", "patch", "delete", "create", "replace"}
     if len(acts) != 1 or "xml-text" not in options:
-        return _no(USAGE, "cibadmin: --modify, --patch or --delete, and --xml-text are needed")
+        return _no(USAGE, "cibadmin: one act and --xml-text are needed")
     try:
         element = ElementTree.fromstring(options["xml-text"])
     except ElementTree.ParseError as error:
@@ -344,6 +357,12 @@ def _cibadmin(state: State, words: list[str], _node: str | None) -> CommandResul
         return CommandResult(OK)
     if "patch" in options:
         return _patch(state, element)
+    if "create" in options:
+        return _patch(
+            state, cibadmin.as_patch(options.get("scope", ""), element, state.version.epoch)
+        )
+    if "replace" in options:
+        cibadmin.delete(state, element)
     changed = cibadmin.modify(state, element)
     if changed is None:
         return _no(NO_SUCH, "cibadmin: No such device or address")

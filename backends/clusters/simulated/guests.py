@@ -15,7 +15,7 @@ _BYTES_PER_S = {"block.0.rd": 9e5, "block.0.wr": 4e5, "net.0.rx": 2e5, "net.0.tx
 def find_guests(state: State, host: Host, probe: Probe) -> list[Guest]:
     """The guest on this node whose domain is the probe's last word, if there is one."""
     domain = shlex.split(probe.script)[-1]
-    return [guest for guest in state.on(host.name) if guest.domain == domain]
+    return [guest for guest in state.known_to(host.name) if guest.domain == domain]
 
 
 def print_addresses(state: State, _host: Host, probe: Probe) -> str:

@@ -27,8 +27,16 @@ def kill(state: State, node: str) -> None:
     log_events.node_lost(state, host)
     for guest in state.guests.values():
         _cut_off(state, guest, node)
+    _end_unknown_guests(state, node)
     state.touch_node(node)
     state.happened()
+
+
+def _end_unknown_guests(state: State, node: str) -> None:
+    for guest in state.all_guests.values():
+        if node in guest.runs_on and (guest.host is None or guest.id not in state.guests):
+            guest.host, guest.found_on = None, tuple(n for n in guest.found_on if n != node)
+            state.touch(guest)
 
 
 def _cut_off(state: State, guest: Guest, node: str) -> None:

@@ -37,6 +37,9 @@ def settle(state: State) -> None:
     """Run the scheduler, and begin its actions. Earlier ones that have not begun are dropped if it
     no longer wants them."""
     state.unsettled = False
+    for guest in state.guests.values():
+        if guest.is_new and guest.activity is None:
+            probe(state, guest)
     wanted = {a.resource: a for a in scheduler.decide(state, scheduler.present(state))}
     for guest in [state.guests[vm] for vm in state.busy]:
         activity = guest.activity
@@ -134,7 +137,7 @@ def _queue(state: State, guest: Guest, activity: Activity) -> None:
         if limit is not None and any(links[node] >= limit for node in ends if node):
             state.touch(guest)
             return
-        parameters = guest.parameters | guest.tuning
+        parameters = guest.sent_parameters
         if downtime_ms := number(parameters.get("migration_downtime")):
             guest.downtime_limit_s = downtime_ms / 1000
         throttles = "--auto-converge" in parameters.get("migrate_options", "")
@@ -205,6 +208,8 @@ def _broken(state: State, guest: Guest, copy: PreCopy, source: str, target: str)
         host = state.hosts[node]
         if not host.alive or host.libvirt_down is not None:
             return f"{guest.domain}: live migration to {target} failed: no libvirt on {node}"
+    if guest.sent_parameters.get("migration_transport") == "":
+        return f"{guest.domain}: live migration to {target} failed: no certificates for TLS"
     waited_s = state.now - guest.activity.since if guest.activity is not None else 0.0
     if guest.snapshots or (guest.job and waited_s > LOCK_WAIT_S):
         return f"{guest.domain}: live migration to {target} failed: 1"
@@ -342,6 +347,16 @@ def find_moved_guest(state: State, guest: Guest) -> None:
     state.touch(guest)
 
 
+def lose_sight(state: State, guest: Guest, node: str | None) -> None:
+    """Delete the history of a VM that is not probed for: it then counts as stopped."""
+    op_history.delete_history(state, guest, node)
+    if node in (None, guest.host):
+        has_ended = guest.failed and guest.half_on is None
+        guest.host, guest.found_on = None, () if has_ended else guest.runs_on
+        guest.failed = guest.blocked = False
+        state.engage(guest, None)
+
+
 def probe_on(state: State, guest: Guest, node: str) -> None:
     """Delete the VM's history on a node where it does not run, and probe it there."""
     op_history.delete_history(state, guest, node)
@@ -368,6 +383,9 @@ def end_probes(state: State) -> None:
 
 
 def _probed(state: State, guest: Guest) -> None:
+    if guest.is_new and len(guest.found_on) == 1:
+        find_moved_guest(state, guest)
+    guest.is_new = False
     if guest.host is not None:
         op_history.record_result(state, guest, guest.host, "monitor")
         op_history.monitored(state, guest, guest.host)

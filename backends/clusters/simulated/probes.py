@@ -7,6 +7,7 @@ A scenario can replace the output of a probe on a node (`Host.tells`).
 from __future__ import annotations
 
 import hashlib
+import shlex
 import time
 import uuid
 from collections.abc import Callable, Iterable, Mapping
@@ -46,6 +47,10 @@ def answers(state: State, host: Host, probes: Iterable[Probe]) -> dict[str, Prob
 def answer(state: State, host: Host, probe: Probe) -> ProbeResult:
     """The result of this probe on the node. An unknown one fails like a command that is not
     installed, unless the node was given an answer to it (`Host.tells`)."""
+    if probe.name == "definition file":
+        return _read_file(state, host, shlex.split(probe.script)[-1])
+    if probe.name.startswith("transport qemu://"):
+        return ProbeResult(1, "", "error: Cannot read CA certificate '/etc/pki/CA/cacert.pem'\n")
     tell = _ANSWERS.get(probe.name) or _ANSWERS.get(probe.name.partition(" ")[0])
     if tell is None:
         told = host.tells.get(probe.name)
@@ -56,6 +61,20 @@ def answer(state: State, host: Host, probe: Probe) -> ProbeResult:
         refused = f"bash: line 1: /dev/tcp/{probe.name[15:]}/49215: Connection refused\n"
         return ProbeResult(1, "", f"bash: connect: Connection refused\n{refused}")
     return ProbeResult(0, host.tells.get(probe.name) or tell(state, host, probe))
+
+
+def _read_file(state: State, host: Host, path: str) -> ProbeResult:
+    seeded = (_domain(guest) for guest in state.guests.values() if config_file(guest) == path)
+    content = host.files.get(path, next(seeded, None))
+    return ProbeResult(3) if content is None else ProbeResult(0, content)
+
+
+def _persistent(_state: State, host: Host, _probe: Probe) -> str:
+    return _lines(sorted(host.defined))
+
+
+def _autostarted(_state: State, host: Host, _probe: Probe) -> str:
+    return _lines(sorted(host.autostart))
 
 
 def _asked(state: State, host: Host, probe: Probe) -> Host:
@@ -109,7 +128,9 @@ def _capabilities(_state: State, host: Host, _probe: Probe) -> str:
 
 
 def _domains(state: State, host: Host, _probe: Probe) -> str:
-    return "".join(_domain(guest) for guest in state.on(host.name) if is_valid_in_xml(guest.domain))
+    return "".join(
+        _domain(guest) for guest in state.known_to(host.name) if is_valid_in_xml(guest.domain)
+    )
 
 
 def _one_domain(state: State, host: Host, probe: Probe) -> str:
@@ -126,7 +147,7 @@ def _domain(guest: Guest) -> str:
     return f"""\
 <domain type='kvm' id='{guest.boots}'>
   <name>{name}</name>
-  <uuid>{uuid.uuid5(uuid.NAMESPACE_DNS, guest.id)}</uuid>
+  <uuid>{uuid.uuid5(uuid.NAMESPACE_DNS, guest.domain)}</uuid>
   <memory unit='KiB'>{guest.memory_bytes // 1024}</memory>
   <vcpu placement='static'>{guest.vcpus}</vcpu>
   <os>
@@ -170,7 +191,7 @@ def _snapshots_and_jobs(state: State, host: Host, _probe: Probe) -> str:
     return "".join(
         f"#external {guest.domain}\n\n#internal {guest.domain}\n{_lines(guest.snapshots)}\n"
         f"#job {guest.domain}\n{_job(guest)}\n#disks {guest.domain}\n vda   vms/{guest.domain}\n"
-        for guest in state.on(host.name)
+        for guest in state.known_to(host.name)
         if is_valid_in_xml(guest.domain)
     )
 
@@ -288,7 +309,7 @@ def config_files(guests: Iterable[Guest]) -> str:
 
 def config_file(guest: Guest) -> str:
     """The path of the domain's XML, the same on every node."""
-    return f"/etc/libvirt/vm/{guest.id}.xml"
+    return guest.parameters.get("config", f"/etc/libvirt/vm/{guest.id}.xml")
 
 
 def _link_speeds(state: State, host: Host, _probe: Probe) -> str:
@@ -348,7 +369,7 @@ _FROM_LIBVIRT = frozenset(
         _version,
         _compared,
     }
-    | {_running_domains, _one_domain, print_addresses, print_traffic}
+    | {_running_domains, _one_domain, print_addresses, print_traffic, _persistent, _autostarted}
 )
 
 
@@ -379,6 +400,9 @@ _ANSWERS: Mapping[str, Answer] = {
     "domains": _domains,
     "guest addresses": print_addresses,
     "guest traffic": print_traffic,
+    "definition": _one_domain,
+    "persistent domains": _persistent,
+    "autostarted domains": _autostarted,
     "guest xml": _one_domain,
     "processes": _processes,
     "libvirt settings": _nothing,

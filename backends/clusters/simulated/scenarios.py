@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 from msgspec import Struct
 
 from backends.clusters.simulated import probes
+from backends.clusters.simulated.domains import start_by_hand
 from backends.clusters.simulated.generator import generate
 from backends.clusters.simulated.scheduler import why_not_live
 from backends.clusters.simulated.state import FenceDevice, GiB, Guest, MiB
@@ -301,6 +302,21 @@ def _unfit(world: World) -> Script:
     return _calm(world)
 
 
+def add_newcomer(world: World) -> None:
+    """A domain that somebody has started by hand on the last node."""
+    start_by_hand(world.state, "wiki", list(world.state.hosts)[-1])
+
+
+def _by_hand(world: World) -> Script:
+    """One guest has no resource, and another has only the least."""
+    add_newcomer(world)
+    for guest in world.state.guests.values():
+        if not guest.allow_migrate:
+            guest.parameters = guest.started_with = {"migration_transport": ""}
+            guest.migrate_to_timeout_s = guest.migrate_from_timeout_s = None
+    return _calm(world)
+
+
 def _first_live(world: World) -> Guest | None:
     return next(
         (
@@ -382,6 +398,7 @@ _SCENARIOS: Mapping[str, _Scenario] = {
     "libvirt-down": _Scenario("libvirt on one node stops answering for a while", _libvirt_down),
     "pacemaker-silent": _Scenario("Pacemaker does not answer on any node for a while", _silence),
     "evacuation": _Scenario("somebody puts a node into standby", _evacuation),
+    "by-hand": _Scenario("wiki waits for adopt, and legacy-erp for fix", _by_hand),
     "unfit": _Scenario("migration problems for the doctor to find", _unfit),
     "night": _Scenario(
         "a night with a standby, a copy that timed out, a forgotten ban and a lost node: "

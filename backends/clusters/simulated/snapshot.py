@@ -35,6 +35,7 @@ from backends.model.cluster import (
     Obstacle,
     Phase,
     StaleSource,
+    UnmanagedDomain,
     VMState,
 )
 from backends.model.commands import ROLLING_REBOOT
@@ -76,7 +77,10 @@ class SnapshotBuilder:
         guests = state.guests.values() if state.touched else ()
         apart = {guest.id for guest in guests if guest.apart_from in state.touched}
         for vm in state.touched | apart if self._vms else state.guests:
-            self._vms[vm] = vm_of(state, state.guests[vm])
+            if vm in state.guests:
+                self._vms[vm] = vm_of(state, state.guests[vm])
+            else:
+                self._vms.pop(vm, None)
         for vm in state.new_loads - state.touched:
             self._vms[vm] = _with_load(self._vms[vm], state.guests[vm].cpu_percent)
         state.touched.clear()
@@ -188,7 +192,11 @@ def node_of(state: State, host: Host, memory_bytes: int, work: int) -> Node:
         memory_bytes=host.memory_bytes if seen else None,
         memory_used_bytes=used if seen else None,
         hypervisor=_hypervisor(host),
-        unmanaged_domains=host.unmanaged_domains if seen else (),
+        unmanaged_domains=tuple(
+            UnmanagedDomain(guest.domain, guest.memory_bytes, guest.vcpus)
+            for guest in state.unmanaged.values()
+            if seen and host.name in guest.runs_on
+        ),
     )
 
 
@@ -258,9 +266,10 @@ def vm_of(state: State, guest: Guest) -> VM:
             _operation(
                 guest, "migrate_from", guest.migrate_from_timeout_s or guest.migrate_from_on_fail
             ),
-            guest.parameters.get("migration_downtime"),
-            None if guest.tuning else guest.parameters.get("migrate_options", ""),
+            guest.sent_parameters.get("migration_downtime"),
+            None if guest.tuning else guest.sent_parameters.get("migrate_options", ""),
             any(s.name == "on-fail" for r in _records(state, guest.id) for s in r.settings),
+            () if guest.is_probed else tuple(state.hosts),
         ),
         found_on=guest.found_on,
         history=tuple(guest.history.values()),
@@ -284,6 +293,7 @@ def _settings(
     downtime: str | None,
     options: str | None,
     blocks_for_now: bool,
+    unprobed_nodes: tuple[str, ...],
 ) -> VMSettings:
     return VMSettings(
         migrate_to=migrate_to,
@@ -291,6 +301,7 @@ def _settings(
         migration_downtime_ms=number(downtime) or None,
         migrate_options=options,
         blocks_for_now=blocks_for_now,
+        unprobed_nodes=unprobed_nodes,
     )
 
 

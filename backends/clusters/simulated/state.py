@@ -21,7 +21,6 @@ from backends.model.cluster import (
     Fencing,
     Operation,
     StaleSource,
-    UnmanagedDomain,
 )
 from backends.model.plan import ActionKind
 from backends.model.replace import replace
@@ -113,7 +112,11 @@ class Host(Struct):
     call_id: int = 10
     tells: dict[str, str] = field(default_factory=dict)
     """Output of the doctor's probes that differs from a healthy node's, by the probe's name."""
-    unmanaged_domains: tuple[UnmanagedDomain, ...] = ()
+    defined: frozenset[str] = frozenset()
+    autostart: frozenset[str] = frozenset()
+    """The domains that its libvirt keeps, and those that it would start at boot."""
+    files: dict[str, str] = field(default_factory=dict)
+    """The definitions that were written there, by path. Replaced as a whole, never changed."""
     clock_ahead_s: float = 0.0
     log_remarks: tuple[str, ...] = ()
     """What the script that reads its logs says besides, such as `denied corosync FILE`."""
@@ -168,7 +171,13 @@ class Guest(Struct):
     started_with: dict[str, str] = field(default_factory=dict)
     """`parameters` as they were when the VM started."""
     tuning: dict[str, str] = field(default_factory=dict)
-    """Parameters on its migrate_to, which override those of the resource."""
+    """Parameters on its migrate_to for one move, which override all others."""
+    migration_parameters: dict[str, str] = field(default_factory=dict)
+    """Those that stay on its migrate_to."""
+    is_new: bool = False
+    """Whether its resource was just created, so that probes are due."""
+    is_probed: bool = True
+    """`False` with `resource-discovery=never`."""
     downtime_limit_s: float = DEFAULT_DOWNTIME_S
     completed_job: dict[str, int] = field(default_factory=dict)
     """libvirt's statistics of the migration that has brought it to its node."""
@@ -200,6 +209,16 @@ class Guest(Struct):
     activity: Activity | None = None
     history: dict[tuple[str, str], Operation] = field(default_factory=dict)
     """By node and by slot, of which Pacemaker keeps one entry: `last`, `monitor`, `migrate_to` …"""
+
+    @property
+    def runs_on(self) -> tuple[str, ...]:
+        """Whatever Pacemaker knows."""
+        return self.found_on or ((self.host,) if self.host else ())
+
+    @property
+    def sent_parameters(self) -> dict[str, str]:
+        """What the agent gets for migrate_to."""
+        return self.parameters | self.migration_parameters | self.tuning
 
     @property
     def changed(self) -> bool:
@@ -264,6 +283,11 @@ class State(Struct):
     random: random.Random
     hosts: dict[str, Host]
     guests: dict[str, Guest]
+    unmanaged: dict[str, Guest] = field(default_factory=dict)
+    """The domains without a resource, by name."""
+    rules: dict[str, bytes] = field(default_factory=dict)
+    """Constraints that were created later and are no move's, as XML by id. The scheduler follows
+    only the locations among them. Replaced, never changed."""
     clones: dict[str, frozenset[str]] = field(default_factory=dict)
     """The nodes on which each clone has an instance."""
     meta: dict[str, dict[str, str]] = field(default_factory=dict)
@@ -318,6 +342,7 @@ class State(Struct):
             self,
             hosts={name: copy(host) for name, host in self.hosts.items()},
             guests={name: guest.kept(known.get(name)) for name, guest in self.guests.items()},
+            unmanaged={name: guest.kept() for name, guest in self.unmanaged.items()},
             clones=dict(self.clones),
             meta=dict(self.meta),
             constraints=list(self.constraints),
@@ -334,10 +359,21 @@ class State(Struct):
         """The VMs whose domain is there."""
         return (guest for guest in self.guests.values() if guest.host == node)
 
+    @property
+    def all_guests(self) -> dict[str, Guest]:
+        """With or without a resource."""
+        return self.guests | self.unmanaged
+
     def domains_on(self, node: str) -> Iterator[str]:
         """The names of all domains that run there, whatever Pacemaker knows."""
-        yield from (g.domain for g in self.guests.values() if node in (g.found_on or (g.host,)))
-        yield from (domain.name for domain in self.hosts[node].unmanaged_domains)
+        return (guest.domain for guest in self.all_guests.values() if node in guest.runs_on)
+
+    def known_to(self, node: str) -> Iterator[Guest]:
+        """The guests that libvirt on this node describes."""
+        yield from self.on(node)
+        for guest in self.unmanaged.values():
+            if node in guest.runs_on or guest.domain in self.hosts[node].defined:
+                yield guest
 
     def touch(self, guest: Guest) -> None:
         """Note that the VM has changed, so that the next snapshot rebuilds it."""

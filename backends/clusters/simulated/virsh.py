@@ -6,19 +6,23 @@ from collections.abc import Callable, Mapping
 
 from backends.backend import CommandResult
 from backends.clusters.simulated import operations
-from backends.clusters.simulated.state import Guest, MiB, Stage, State
+from backends.clusters.simulated.probes import config_file
+from backends.clusters.simulated.state import Guest, Host, MiB, Stage, State
 
 _FAILED = 1
 
 
 def virsh(state: State, words: list[str], node: str | None) -> CommandResult:
     """Answer as virsh does on that node; `None` means the node where the domain runs."""
+    turns_on = "--disable" not in words
     words = [word for word in words if not word.startswith(("-", "qemu:"))]
+    if len(words) == 2 and words[0] in ("define", "autostart") and node is not None:
+        return _keep(state, state.hosts[node], words[0], words[1], on=turns_on)
     if len(words) < 2 or words[0] not in _VERBS:
         return _no(f"unknown command: '{' '.join(words)}'")
     verb, name, *arguments = words
-    guest = next((g for g in state.guests.values() if name in (g.domain, g.id)), None)
-    where = guest.host if guest is not None else None
+    guest = next((g for g in state.all_guests.values() if name in (g.domain, g.id)), None)
+    where = (guest.host or next(iter(guest.found_on), None)) if guest is not None else None
     if guest is None or where is None or node not in (None, where):
         return _no(f"failed to get domain '{name}'")
     host = state.hosts[where]
@@ -31,6 +35,18 @@ def virsh(state: State, words: list[str], node: str | None) -> CommandResult:
 
 def _no(text: str) -> CommandResult:
     return CommandResult(_FAILED, stderr=f"error: {text}\n".encode())
+
+
+def _keep(state: State, host: Host, verb: str, name: str, *, on: bool) -> CommandResult:
+    """`name`: of a domain, or of its file."""
+    if host.libvirt_down is not None:
+        return _no("failed to connect to the hypervisor")
+    named = {g.domain for g in state.all_guests.values() if name in (g.domain, config_file(g))}
+    if verb == "define":
+        host.defined |= named
+    else:
+        host.autostart = host.autostart | named if on else host.autostart - named
+    return CommandResult(0) if named else _no(f"failed to get domain '{name}'")
 
 
 def _abort(state: State, guest: Guest, _arguments: list[str]) -> CommandResult:
@@ -49,6 +65,8 @@ def _destroy(state: State, guest: Guest, _arguments: list[str]) -> CommandResult
     """End the domain. If Pacemaker is not stopping it, its next monitor fails."""
     if guest.activity is not None and guest.activity.stage is Stage.STOP:
         guest.activity.left_s = 0.0
+    elif guest.host is None or not guest.is_probed or guest.id not in state.guests:
+        guest.host, guest.found_on = None, ()
     else:
         guest.failed, state.unsettled = True, True
     return CommandResult(0, f"Domain '{guest.domain}' destroyed\n".encode())

@@ -124,10 +124,10 @@ class World:
         return self._painter.paint(self.state)
 
     def execute(
-        self, argv: Sequence[str], node: str | None = None, user: str = "root"
+        self, argv: Sequence[str], node: str | None = None, user: str = "root", stdin: str = ""
     ) -> CommandResult:
         """Run a command as somebody with a shell on that node would."""
-        return commands.execute(self.state, argv, node, user)
+        return commands.execute(self.state, argv, node, user, stdin)
 
     def predict(self, vms: Sequence[str], node: str, kept: Collection[str] = ()) -> Prediction:
         """What moving these VMs to the node would do, and what removing their constraints

@@ -300,7 +300,8 @@ class Run(Struct, frozen=True):
                 if await run_in_thread(write, await self._open_editor()) is not None:
                     raise Outdated(error.what) from error
             except NotPermitted as error:
-                if (guards and not self.safeguards.may_be_denied) or not wanted:
+                is_one = any(each.edit and each.edit.write for each in wanted)
+                if (guards and not self.safeguards.may_be_denied) or not wanted or is_one:
                     raise
                 if guards:
                     self.say(Stage.PREPARING, f"the migration is not protected: {error.what}")

@@ -69,6 +69,8 @@ def _group_steps(cluster: Cluster, commands: Sequence[Command]) -> list[list[Com
 
     def step_of(numbered: tuple[int, Command]) -> int | str:
         position, command = numbered
+        if command.edit is not None and command.edit.write:
+            return command.edit.write
         if probed_by([command]):
             return "probes"
         if command.argv[:-1] == SET_OPERATION:

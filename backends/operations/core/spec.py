@@ -12,6 +12,8 @@ from msgspec import Struct
 from backends.journal.store import Intent
 from backends.model.change import Change
 from backends.model.cluster import Cluster
+from backends.model.plan import Command
+from backends.operations.core.proposal import AnyProposal, Context
 from backends.operations.core.run import Run
 
 T = TypeVar("T", bound=Intent)
@@ -30,7 +32,7 @@ class Order(IntEnum):
 
 class PastAction(Struct, frozen=True):
     """Something that vmferry has done, and how it is taken back. Only one of `change`, `moves`,
-    `standby` and `why_not` is set."""
+    `standby`, `propose` and `why_not` is set."""
 
     at: float
     what: str
@@ -43,13 +45,23 @@ class PastAction(Struct, frozen=True):
     """The node whose standby has to end."""
     why_not: str = ""
     """Why it cannot be taken back."""
+    propose: Callable[[Context], Awaitable[AnyProposal]] | None = None
+    """Proposes any other operation that takes it back."""
+    edits: tuple[Command, ...] = ()
+    """Those of that operation, if they are known without the cluster."""
+    instead: str | None = None
+    """The command line of that operation, if it has one."""
+
+    @property
+    def commands(self) -> tuple[Command, ...]:
+        return tuple(step.command for step in self.change.steps) if self.change else self.edits
 
     @property
     def command(self) -> str | None:
         """Another command line than `vmferry undo` that takes it back, if there is one."""
         if self.moves:
             return " && ".join(shlex.join(("vmferry", "migrate", *each)) for each in self.moves)
-        return None if self.standby is None else shlex.join(("vmferry", "unstandby", self.standby))
+        return shlex.join(("vmferry", "unstandby", self.standby)) if self.standby else self.instead
 
 
 class OperationSpec(Struct, Generic[T], frozen=True):

@@ -81,6 +81,8 @@ def list_writes(
 def _group(drafted: Sequence[Command], *, clears_at_once: bool) -> Iterator[list[Command]]:
     def step_of(numbered: tuple[int, Command]) -> int | str:
         number, command = numbered
+        if command.edit is not None and command.edit.write:
+            return command.edit.write
         if command.edit is not None and command.argv[:-1] == commands.SET_OPERATION:
             return "protect"
         return "clear" if clears_at_once and _name_cleared(command) else number

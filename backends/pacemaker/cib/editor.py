@@ -18,7 +18,7 @@ from backends.model.plan import Command
 from backends.model.record import CREATED, PARAMETERS, Record, Setting
 from backends.model.replace import replace
 from backends.pacemaker.cib import patches, records
-from backends.pacemaker.cib.edits import apply_commands
+from backends.pacemaker.cib.edits import apply_commands, merge_into
 from backends.pacemaker.xml import parse
 
 _RESOURCES = ("primitive", "group", "clone", "master", "bundle")
@@ -35,10 +35,12 @@ class Editor:
         self.epoch = int(self._root.get("epoch", "0"))
         self._owner = owner
         self._epochs = (str(self.epoch), str(self.epoch + 1)) if is_sent else ("EPOCH", "EPOCH+1")
-        section = self._root.find("configuration/resources")
-        found = () if section is None else section.iter(*_RESOURCES)
-        self._resources = {each.get("id", ""): each for each in found}
+        self._resources = self._list_resources()
         self._before: dict[str, etree._Element] = {}
+
+    def _list_resources(self) -> dict[str, etree._Element]:
+        sections = self._root.iterfind("configuration/resources")
+        return {each.get("id", ""): each for part in sections for each in part.iter(*_RESOURCES)}
 
     def list_records(self) -> tuple[Record, ...]:
         return records.read_records(self._root)
@@ -52,9 +54,10 @@ class Editor:
         """The command that makes these edits, and takes these records back; `None` if it would
         change nothing. `unrecorded`: the VMs on which this login may write no record."""
         constraints = self._root.find("configuration/constraints")
-        if constraints is None:
+        if constraints is None or (configuration := constraints.getparent()) is None:
             raise BadAnswer("the CIB has no constraints section")
         old, self._before = [*constraints.iterchildren("*")], {}
+        whole = deepcopy(configuration) if any(map(_reaches_anywhere, edits)) else None
         try:
             for edit in edits:
                 self._apply(edit, constraints, {*unrecorded})
@@ -64,10 +67,13 @@ class Editor:
         for record in taken_back:
             if self._take_back(record):
                 purposes.append(f"restore the migration settings of {record.resource}")
-        changes = [*patches.compare_children(old, constraints, patches.path_of(constraints))]
-        for name, before in sorted(self._before.items()):
-            after = self._resources[name]
-            changes += patches.find_changes(before, after, patches.path_of(after))
+        if whole is not None:
+            changes = [*patches.find_changes(whole, configuration, patches.path_of(configuration))]
+        else:
+            changes = [*patches.compare_children(old, constraints, patches.path_of(constraints))]
+            for name, before in sorted(self._before.items()):
+                after = self._resources[name]
+                changes += patches.find_changes(before, after, patches.path_of(after))
         if not changes:
             return None
         purpose = "; ".join(dict.fromkeys(purposes)) or "remove the record of an operation"
@@ -85,6 +91,8 @@ class Editor:
         lasts, cause = (edit.edit.lasts, edit.edit.cause) if edit.edit else (True, None)
         match edit.argv:
             case (_, "--resource", name, "--meta", "--set-parameter", key, _, value):
+                if lasts and _find_pair(self._open(name), key) is None:
+                    apply_commands(self._root, [edit])  # not into the set of a record
                 self._set(self._open(name), Setting(key, value, cause=cause), lasts=lasts)
             case (_, "--resource", name, "--meta", "--delete-parameter", key):
                 self._set(self._open(name), Setting(key, ""), lasts=True, unset=True)
@@ -92,6 +100,9 @@ class Editor:
                 wanted = parse(text.encode(), "set_operation")
                 for operation in wanted.iter("op"):
                     self._override(self._open(wanted.get("id", "")), operation, lasts=lasts)
+            case _ if _reaches_anywhere(edit):
+                apply_commands(self._root, [edit])
+                self._resources = self._list_resources()
             case _:
                 old = {*constraints}
                 apply_commands(self._root, [edit])
@@ -134,6 +145,9 @@ class Editor:
             if (value := wanted.get(option)) is not None:
                 self._set(resource, Setting(option, value, operation=name), lasts=lasts)
         for parameters in [*wanted]:
+            if lasts:
+                merge_into(_require_operation(resource, name), parameters)
+                continue
             setting = Setting(PARAMETERS, parameters.get("id", ""), operation=name)
             self._forget(resource, setting)
             _restore(resource, setting)
@@ -187,6 +201,12 @@ class Editor:
         for each in stored:
             records.store(resource, replace(each, settings=rest, prefers=None))
         return any(map(_is_safeguard, in_force))
+
+
+def _reaches_anywhere(edit: Command) -> bool:
+    """Whether the whole configuration has to be compared, which takes too long for each move."""
+    is_of_element = edit.argv[1] in ("--create", "--replace", "--delete")
+    return is_of_element and not edit.argv[-1].startswith("<rsc_location")
 
 
 def _is_safeguard(setting: Setting) -> bool:

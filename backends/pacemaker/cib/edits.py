@@ -10,7 +10,7 @@ from collections.abc import Iterable
 
 from lxml import etree
 
-from backends.model.commands import SET_CONSTRAINTS, SET_OPERATION
+from backends.model.commands import SET_CONSTRAINTS, SET_OPERATION, unprobed_id
 from backends.model.errors import BadAnswer
 from backends.model.plan import Command
 from backends.pacemaker.cib.locations import is_cli_constraint, node_of
@@ -42,6 +42,10 @@ def apply_commands(cib: etree._Element, commands: Iterable[Command]) -> None:
                 apply_patch(cib, text)
             case ("cibadmin", "--modify", "--xml-text", element):
                 _modify(cib, element)
+            case ("cibadmin", "--create", "--scope", scope, "--xml-text", element):
+                _create(cib, scope, element)
+            case ("cibadmin", "--replace", "--xml-text", element):
+                _replace(cib, element)
             case ("cibadmin", "--delete", "--xml-text", element):
                 _delete(cib, element)
             case ("crm_resource", "--resource", vm, "--set-parameter", name, _, value):
@@ -74,6 +78,16 @@ def apply_commands(cib: etree._Element, commands: Iterable[Command]) -> None:
                 _confirm_fencing(cib, node)
             case _:
                 raise ValueError(f"what `{command}` does to a CIB is not known")
+
+
+def edited(cib: bytes, commands: Iterable[Command]) -> bytes:
+    """The CIB after these commands. Raises `BadAnswer`."""
+    root = parse(cib, "cibadmin")
+    try:
+        apply_commands(root, commands)
+    except ValueError as error:
+        raise BadAnswer(str(error)) from error
+    return etree.tostring(root)
 
 
 def effective_commands(cib: bytes, commands: Iterable[Command]) -> tuple[Command, ...]:
@@ -181,8 +195,9 @@ def _remove(element: etree._Element) -> None:
 def _forget(cib: etree._Element, resource: str, node: str) -> None:
     """The history and the fail counts of the resource on the node, as the next probe there would
     leave them."""
+    is_probed = all(each.get("id") != unprobed_id(resource) for each in _constraints(cib))
     for history in _histories(cib, resource, node):
-        if _runs_there(history):
+        if is_probed and _runs_there(history):
             history[:] = [each for each in history if each.get("rc-code") in _ACTIVE]
             _forget_migrations(history)
         else:
@@ -283,7 +298,8 @@ def _set(primitive: etree._Element, tag: str, vm: str, name: str, value: str) ->
                 pair.set("value", value)
                 return
     group = f"{vm}-{tag}"
-    found = primitive.find(tag)
+    plain = (each for each in primitive.iterfind(f"{tag}[@id]") if each.find("rule") is None)
+    found = next(plain, None)
     if found is None:
         found = etree.SubElement(primitive, tag, {"id": group})
     etree.SubElement(found, "nvpair", {"id": f"{group}-{name}", "name": name, "value": value})
@@ -300,12 +316,38 @@ def _set_operation(cib: etree._Element, text: str) -> None:
     for op in changed:
         known = next((each for each in operations if each.get("id") == op.get("id")), None)
         if known is not None:
-            known.attrib.update(op.attrib)
-            known.extend(op)
+            merge_into(operations, op)
         elif cib.find(f"configuration//*[@id={_quoted(op.get('id', ''))}]") is not None:
             raise ValueError(f"something else in the CIB has the id {op.get('id')}")
         else:
             operations.append(op)
+
+
+def merge_into(parent: etree._Element, wanted: etree._Element) -> None:
+    """As `cibadmin --modify --allow-create` does: what has the same tag and id is updated."""
+    for known in parent.iterchildren(wanted.tag):
+        if known.get("id") == wanted.get("id"):
+            known.attrib.update(wanted.attrib)
+            for child in [*wanted]:
+                merge_into(known, child)
+            return
+    parent.append(wanted)
+
+
+def _create(cib: etree._Element, scope: str, text: str) -> None:
+    """An element that exists stays as it is."""
+    wanted = parse(text.encode(), "create_element")
+    for section in cib.iterfind(f"configuration/{scope}"):
+        if all(each.get("id") != wanted.get("id") for each in section.iter(wanted.tag)):
+            section.append(wanted)
+
+
+def _replace(cib: etree._Element, text: str) -> None:
+    wanted = parse(text.encode(), "replace_element")
+    for each in cib.findall(f"configuration//{wanted.tag}"):
+        if each.get("id") == wanted.get("id") and (parent := each.getparent()) is not None:
+            wanted.tail = each.tail
+            parent.replace(each, wanted)
 
 
 def _quoted(text: str) -> str:

@@ -26,7 +26,7 @@ from backends.pacemaker.cib.locations import is_cli_constraint, members_of, node
 from backends.pacemaker.cib.obstacles import Obstacles, obstacles
 from backends.pacemaker.cib.records import RUN, read_records
 from backends.pacemaker.cib.resources import configured_resources
-from backends.pacemaker.cib.vm_settings import settings
+from backends.pacemaker.cib.vm_settings import read_parameters, settings
 from backends.pacemaker.config.node_attributes import (
     names_of_nodes,
     rolling_reboots,
@@ -321,7 +321,7 @@ def _vms(configured: ResolvedConfig, agents: Agents, top: etree._Element) -> Ite
         if not agents.runs_a_domain(agent):
             continue
         meta, own_meta, given = primitive.meta(), primitive.own_meta(), primitive.parameters()
-        parameters = agents.parameters(agent, given)
+        parameters = read_parameters(primitive, given, agents)
         utilization = primitive.utilization()
         memory = number(utilization.get("hv_memory"))
         speed = number(parameters.get("migration_speed"))
@@ -349,7 +349,7 @@ def _vms(configured: ResolvedConfig, agents: Agents, top: etree._Element) -> Ite
             migrate_to_on_fail=on_fail(migrate_to, fencing=configured.fences),
             migrate_to_op_id=primitive.operation_id("migrate_to"),
             migration_speed_bytes_per_s=speed * MiB if speed else None,
-            settings=settings(primitive, Values(parameters, given.unsure)),
+            settings=settings(primitive, parameters),
             needs_quorum=requires != "nothing",
             waits_for_fencing=requires not in STARTS_UNFENCED,
             utilization=tuple(sorted(utilization.items())),

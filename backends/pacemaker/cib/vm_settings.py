@@ -7,26 +7,41 @@ from itertools import count
 from lxml import etree
 
 from backends.model.vm_settings import Options, VMSettings
-from backends.pacemaker.cib.records import records_of
-from backends.pacemaker.config.nvpairs import Values
+from backends.pacemaker.agents import Agents
+from backends.pacemaker.cib.records import PREFIX, records_of
+from backends.pacemaker.config.nvpairs import INFINITY, Values, score_of
 from backends.pacemaker.config.resolver import Primitive
 from backends.pacemaker.dates import parse_interval
 from backends.pacemaker.xml import number
 
 MAINTENANCE = "maintenance"
+_OF_MIGRATIONS = ("migrat", "remoteuri")
 _ATTRIBUTES = frozenset({"timeout", "on-fail", "enabled", "record-pending", "role", "start-delay"})
 """The attributes that `resources.rng` allows on an operation, in addition to its name and
 interval."""
 
 
+def read_parameters(primitive: Primitive, given: Values, agents: Agents) -> Values:
+    """The resource's parameters `given` under VirtualDomain's names. Those of migrations are as the
+    agent gets them for `migrate_to`."""
+    own = agents.parameters(primitive.agent, given)
+    if not primitive.has_parameters_on("migrate_to"):
+        return Values(own, given.unsure)
+    overridden = primitive.parameters("migrate_to")
+    sent = agents.parameters(primitive.agent, overridden)
+    known = {name: value for name, value in own.items() if not name.startswith(_OF_MIGRATIONS)}
+    known |= {name: value for name, value in sent.items() if name.startswith(_OF_MIGRATIONS)}
+    return Values(known, given.unsure | overridden.unsure)
+
+
 def settings(primitive: Primitive, parameters: Values) -> VMSettings:
-    """All settings except `unprobed_nodes`, which comes from the constraints. `parameters`: of
-    the resource, under VirtualDomain's names."""
+    """All settings except `unprobed_nodes`, which comes from the constraints. `parameters`: see
+    `read_parameters`."""
     entry = primitive.entry("migrate_to")
     is_tunable = (
         primitive.agent.endswith(":VirtualDomain")
         and "migrate_options" not in parameters.unsure
-        and (entry is None or entry.find("instance_attributes") is None)
+        and (entry is None or all(map(_yields, entry.iterfind("instance_attributes"))))
     )
     return VMSettings(
         maintenance_in_the_way=_maintenance_in_the_way(primitive.own),
@@ -42,6 +57,12 @@ def settings(primitive: Primitive, parameters: Values) -> VMSettings:
             for setting in record.settings
         ),
     )
+
+
+def _yields(parameters: etree._Element) -> bool:
+    """Whether the tuning of a move would override this set, which is no such tuning itself."""
+    is_own = not parameters.get("id", PREFIX).startswith(PREFIX)
+    return is_own and score_of(parameters.get("score")) != INFINITY
 
 
 def _maintenance_in_the_way(own: etree._Element) -> tuple[str, ...]:

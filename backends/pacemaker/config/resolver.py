@@ -206,13 +206,14 @@ class Primitive:
             into.put_below(self._meta(nearest, source_above, parents[1:]))
         return into
 
-    def parameters(self) -> Values:
+    def parameters(self, operation: str | None = None) -> Values:
         """The parameters that are the same on every node. All others are unknown. They can differ
-        only if a set has a rule, so only then is each node checked."""
-        nodes = self.configured.nodes.values() if self._hang_on_rules else ()
-        found = [self.parameters_on(node) for node in nodes]
+        only if a set has a rule, so only then is each node checked. Those on the `operation`
+        override those of the resource."""
+        nodes = self.configured.nodes.values() if self._hang_on_rules(operation) else ()
+        found = [self.parameters_on(node, operation) for node in nodes]
         if not found:
-            return self.parameters_on(None)
+            return self.parameters_on(None, operation)
         names = {name for each in found for name in (*each, *each.unsure)}
         alike = {
             name
@@ -223,18 +224,26 @@ class Primitive:
         known = {name: found[0][name] for name in sorted(alike) if name in found[0]}
         return Values(known, names - alike)
 
-    def parameters_on(self, node: Node | None) -> Values:
+    def parameters_on(self, node: Node | None, operation: str | None = None) -> Values:
         into, situation = PossibleValues(), self.configured.situation(node=node)
-        for element, source in self._set_on:
+        for element, source in self._set_for(operation):
             unpack(into, element, _PARAMETERS, source, situation)
         return into.values
 
-    @property
-    def _hang_on_rules(self) -> bool:
+    def has_parameters_on(self, operation: str) -> bool:
+        entry = self.entry(operation)
+        return entry is not None and entry.find(_PARAMETERS) is not None
+
+    def _set_for(self, operation: str | None) -> list[tuple[etree._Element, Source]]:
+        if operation is None or (entry := self.entry(operation)) is None:
+            return self._set_on
+        return [(entry, self._source_of_operations), *self._set_on]
+
+    def _hang_on_rules(self, operation: str | None) -> bool:
         situation = self.configured.situation()
         return any(
             nvset.find("rule") is not None
-            for element, source in self._set_on
+            for element, source in self._set_for(operation)
             for nvset, _ in source.sets(element, _PARAMETERS, situation)
         )
 

@@ -83,13 +83,13 @@ async def test_what_restarts_nothing_is_fixed_in_one_go(stage: Stage, tmp_path: 
 async def test_a_parameter_waits_for_the_next_stop(stage: Stage, tmp_path: Path) -> None:
     journal, vm = Journal(tmp_path), stage.migratable
     await set_role(stage, vm, "Stopped")
-    words = ("--set-parameter", "migration_transport", "--parameter-value", "pigeon")
+    words = ("--set-parameter", "shutdown_mode", "--parameter-value", "acpi")
     await stage.outside(stage.cluster.nodes[0].name, "crm_resource", "--resource", vm, *words)
     await set_role(stage, vm, "Started")
     before = await boots(stage)
 
     fix = next(each for each in await diagnosis(stage, vm) if each.restarts)
-    assert (fix.checks, fix.when) == (("migration_transport",), When.AT_NEXT_STOP)
+    assert (fix.checks, fix.when) == (("shutdown_mode",), When.AT_NEXT_STOP)
     predicted = await predict_side_effects(stage.backend, fix.commands)
     assert [(action.kind, action.resource) for action in predicted] == [(ActionKind.RESTART, vm)]
     assert guests_stopped(stage.cluster, fix, predicted) == (vm,)
@@ -98,7 +98,7 @@ async def test_a_parameter_waits_for_the_next_stop(stage: Stage, tmp_path: Path)
         *_, report = await carry_out(apply_fix, stage.backend, fix, journal)
         assert report.text.endswith("at its next stop")
     (waits,) = waiting(journal, stage.cluster)
-    assert str(waits) == f"migration_transport=ssh on {vm}: at its next stop"
+    assert str(waits) == f"CRM_shutdown_mode=acpi on {vm}: at its next stop"
     assert list(interrupted(stage.backend, journal)) == []
     assert await boots(stage) == before
     assert written(stage.backend) == []

@@ -7,12 +7,12 @@ import pytest
 from backends.analysis.health.assessment import HealthAssessor
 from backends.analysis.health.problems import HealthInputs
 from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.domains import start_by_hand
 from backends.doctor.checks.storage import drbd, iscsi
 from backends.doctor.checks.storage.disks import PLACES
 from backends.doctor.examine import examine
 from backends.journal.store import Journal
 from backends.model.change import ChangeKind
-from backends.model.cluster import UnmanagedDomain
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.findings import Effect, Facts, Finding, ProbeResult, Report, State, Topic
 from backends.model.replace import replace
@@ -116,7 +116,7 @@ async def test_a_copy_that_appears_during_a_move_is_named_at_its_end(backend, co
 
 
 async def test_a_node_with_an_unmanaged_domain_is_not_empty(backend, context):
-    backend.world.state.hosts["bravo"].unmanaged_domains = (UnmanagedDomain("scratch"),)
+    start_by_hand(backend.world.state, "scratch", "bravo")
     await backend.refresh()
     proposal = await propose_evacuation(context, "bravo")
     assert any("scratch" in warning for warning in proposal.warnings)

@@ -10,11 +10,12 @@ from functools import partial
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend, resources
+from backends.clusters.simulated.domains import start_by_hand
 from backends.clusters.simulated.state import MiB
 from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.change import ChangeKind
-from backends.model.cluster import VM, Cluster, Phase, UnmanagedDomain, VMState
+from backends.model.cluster import VM, Cluster, Phase, VMState
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.migration import MigrationPolicy
 from backends.model.plan import Command
@@ -280,7 +281,7 @@ async def test_storage_that_cannot_be_stopped_keeps_a_node_from_being_empty(moun
 
 async def test_a_domain_that_pacemaker_does_not_know_keeps_a_node_from_being_empty(journal):
     backend = small()
-    backend.world.state.hosts["charlie"].unmanaged_domains = (UnmanagedDomain("scratch", MiB, 1),)
+    start_by_hand(backend.world.state, "scratch", "charlie")
     async with living(backend):
         proposal = await propose_evacuation(Context(backend, journal), "charlie")
         assert any("scratch" in warning for warning in proposal.warnings)

@@ -12,7 +12,8 @@ from support.app_operator import Operator, at_the_app
 from support.app_scene import at_the_doctor, boots, colleague_moves, confirm, tell, vm_of, writes
 from widgets.doctor.view import DoctorView
 
-TRANSPORT = "crm_resource --resource web1 --set-parameter migration_transport --parameter-value ssh"
+TRANSPORT = "cibadmin --modify --allow-create --scope resources"
+DOWNTIME = "crm_resource --resource web1 --set-parameter migration_downtime --parameter-value 50"
 ALLOW = "crm_resource --resource legacy-erp --meta --set-parameter allow-migrate"
 
 
@@ -76,7 +77,7 @@ async def test_the_cluster_is_examined_by_itself_and_4_shows_what_was_found(
         assert not operator.sees("vmferry can do this"), "it changes no file on a node"
         await operator.press("down", "down")
         await operator.until_sees(f"f {TRANSPORT}")
-        assert operator.sees("restarts the VM")
+        assert not operator.sees("restarts the VM")
         assert operator.sees("vmferry can do this")
         assert not writes(operator)
 
@@ -121,13 +122,20 @@ async def test_what_is_alike_is_fixed_together_or_one_by_one(
         assert all(guest.on_fail == "block" for guest in guests if guest.allow_migrate)
 
 
+def needing_a_restart(backend: SimulatedBackend) -> SimulatedBackend:
+    """The agent checks this parameter for every action, so it has to be right on the resource."""
+    guest = backend.world.guest("web1")
+    guest.parameters = guest.started_with = {"migration_downtime": "50ms"}
+    return backend
+
+
 async def test_what_restarts_a_guest_waits_by_default_until_its_vm_stops(
     unfit: SimulatedBackend, journal: Journal
 ) -> None:
-    async with at_the_app(unfit, journal) as operator:
+    async with at_the_app(needing_a_restart(unfit), journal) as operator:
         before = boots(operator)
         await at_the_doctor(operator)
-        await propose(operator, "resource: migration_transport", "Fix web1: migration_transport")
+        await propose(operator, "resource: migration_downtime", "Fix web1: migration_downtime")
         assert operator.sees("it stops the guest of web1")
         assert operator.sees("At its next stop")
         await confirm(operator)
@@ -135,8 +143,8 @@ async def test_what_restarts_a_guest_waits_by_default_until_its_vm_stops(
         await operator.until_sees("◷ waits")
         assert not writes(operator)
         turn(operator, "web1", "Stopped")
-        await until_fixed(operator, "resource: migration_transport")
-        assert writes(operator) == [TRANSPORT]
+        await until_fixed(operator, "resource: migration_downtime")
+        assert writes(operator) == [DOWNTIME]
         assert not operator.sees("◷ waits")
         turn(operator, "web1", "Started")
         await operator.until(lambda: vm_of(operator, "web1").node is not None, "started")
@@ -145,18 +153,18 @@ async def test_what_restarts_a_guest_waits_by_default_until_its_vm_stops(
 
 async def test_of_several_some_may_wait_already(unfit: SimulatedBackend, journal: Journal) -> None:
     guest = unfit.world.guest("web2")
-    guest.parameters = guest.started_with = {"migration_transport": "ssl"}
-    async with at_the_app(unfit, journal) as operator:
+    guest.parameters = guest.started_with = {"migration_downtime": "50ms"}
+    async with at_the_app(needing_a_restart(unfit), journal) as operator:
         await at_the_doctor(operator)
-        await choose(operator, "resource: migration_transport")
+        await choose(operator, "resource: migration_downtime")
         await operator.press("enter", "down", "f")
-        await operator.until_sees("Fix web1: migration_transport")
+        await operator.until_sees("Fix web1: migration_downtime")
         await confirm(operator)
         await operator.until(
             lambda: len(operator.controller.doctor.examination.waiting) == 1, "one waits"
         )
-        title = "Fix web1, web2: migration_transport"
-        await propose(operator, "resource: migration_transport", title)
+        title = "Fix web1, web2: migration_downtime"
+        await propose(operator, "resource: migration_downtime", title)
         await confirm(operator)
         await operator.until(
             lambda: len(operator.controller.doctor.examination.waiting) == 2, "both wait"
@@ -167,10 +175,10 @@ async def test_of_several_some_may_wait_already(unfit: SimulatedBackend, journal
 async def test_a_restart_now_needs_the_typed_word(
     unfit: SimulatedBackend, journal: Journal
 ) -> None:
-    async with at_the_app(unfit, journal) as operator:
+    async with at_the_app(needing_a_restart(unfit), journal) as operator:
         before = boots(operator)
         await at_the_doctor(operator)
-        await propose(operator, "resource: migration_transport", "Fix web1: migration_transport")
+        await propose(operator, "resource: migration_downtime", "Fix web1: migration_downtime")
         await operator.press("shift+tab")
         await operator.type("web2")
         await operator.press("enter")
@@ -179,16 +187,16 @@ async def test_a_restart_now_needs_the_typed_word(
         await operator.type("REBOOT")
         await operator.until_sees("Now, with a reboot")
         await operator.press("enter")
-        await until_fixed(operator, "resource: migration_transport")
-        assert writes(operator) == [TRANSPORT]
+        await until_fixed(operator, "resource: migration_downtime")
+        assert writes(operator) == [DOWNTIME]
         assert boots(operator) == before | {"web1": before["web1"] + 1}
         assert vm_of(operator, "web1").node is not None
 
 
 async def test_what_waits_can_be_called_off(unfit: SimulatedBackend, journal: Journal) -> None:
-    async with at_the_app(unfit, journal) as operator:
+    async with at_the_app(needing_a_restart(unfit), journal) as operator:
         await at_the_doctor(operator)
-        await propose(operator, "resource: migration_transport", "Fix web1: migration_transport")
+        await propose(operator, "resource: migration_downtime", "Fix web1: migration_downtime")
         await confirm(operator)
         await choose(operator, "◷ waits")
         await operator.until_sees("cancel it")
@@ -204,17 +212,17 @@ async def test_what_waits_can_be_called_off(unfit: SimulatedBackend, journal: Jo
 async def test_what_waits_is_carried_out_by_a_later_run_too(
     unfit: SimulatedBackend, journal: Journal
 ) -> None:
-    async with at_the_app(unfit, journal) as operator:
+    async with at_the_app(needing_a_restart(unfit), journal) as operator:
         await at_the_doctor(operator)
-        await propose(operator, "resource: migration_transport", "Fix web1: migration_transport")
+        await propose(operator, "resource: migration_downtime", "Fix web1: migration_downtime")
         await confirm(operator)
         await operator.until_sees("◷ waits")
-    async with at_the_app(same_cluster(), journal) as operator:
+    async with at_the_app(needing_a_restart(same_cluster()), journal) as operator:
         await at_the_doctor(operator)
         await operator.until_sees("◷ waits")
         turn(operator, "web1", "Stopped")
-        await until_fixed(operator, "resource: migration_transport")
-        assert writes(operator) == [TRANSPORT]
+        await until_fixed(operator, "resource: migration_downtime")
+        assert writes(operator) == [DOWNTIME]
 
 
 async def test_read_only_shows_the_fix_and_says_why_it_is_not_offered(journal: Journal) -> None:
@@ -306,7 +314,7 @@ async def test_findings_fixes_and_keys_are_in_sight_on_any_terminal(
         assert operator.sees("f Fix")
         await operator.press("down", "down", "f")
         await operator.until_sees("Fix web1: migration_transport")
-        await operator.until_sees("At its next stop")
+        await operator.until_sees("Apply")
         await operator.press("escape")
         await operator.press("end")
         await operator.until_sees("· not used")

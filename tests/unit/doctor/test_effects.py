@@ -8,7 +8,7 @@ import pytest
 
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.doctor.checks.guest import blockers
-from backends.doctor.checks.network import hosts, listener, transport
+from backends.doctor.checks.network import alternatives, hosts, listener, transport
 from backends.doctor.checks.resource import config, dependencies, domain_file, timeouts
 from backends.doctor.context import CheckContext
 from backends.doctor.examine import judge as judge_all
@@ -131,7 +131,7 @@ EVERY = {(a, b) for a in NODES for b in NODES if a != b}
             WITH_BRAVO,
         ),
         (
-            config.judge,
+            alternatives.judge,
             make(nodes=NODES, vms=[(vm(), own(parameters={"migration_transport": "udp"}))]),
             "migration_transport",
             SENDING,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from backends.doctor.checks.network import alternatives
 from backends.doctor.checks.resource import (
     cluster,
     config,
@@ -51,9 +52,9 @@ class TestTransportParameter:
         finding = only(config.judge, make(vms=[(vm(), own)]), "migration_transport")
         assert finding.state is State.OK and "TLS" in finding.seen
 
-    def test_a_misspelt_one_is_wrong_and_its_fix_says_that_it_restarts(self) -> None:
+    def test_a_misspelt_one_is_wrong_and_restarts_a_vm_without_own_operations(self) -> None:
         own = configured(parameters={"migration_transport": "shh"})
-        finding = only(config.judge, make(vms=[(vm(), own)]), "migration_transport")
+        finding = only(alternatives.judge, make(vms=[(vm(), own)]), "migration_transport")
         assert finding.state is State.WRONG
         assert [fix.restarts for fix in finding.fixes] == [True]
 

@@ -333,6 +333,7 @@ def test_names_on_disk_stay() -> None:
         *("confirmed", "keep", "way", "evacuees", "commands"),
         *("steps", "undo", "undoes", "undo_until", "removed", "queued_at"),
         *("fingerprint", "rolling_reboot", "run", "pauses_ms", "earlier"),
+        *("edits", "before", "after", "domain", "is_running", "autostart"),
     }
     assert fields(Evacuee) == ["vm", "target", "reboot", "calls", "removed"]
     assert fields(Note) == [
@@ -349,6 +350,7 @@ def test_names_on_disk_stay() -> None:
     assert fields(Closed) == ["at", "outcome", "end"]
     assert fields(Fingerprint) == ["nodes", "operations"]
     assert {*KINDS} == {
+        *("fit", "adopt", "release"),
         "rolling reboot",
         *("move", "clear", "cure", "evacuate", "bring back"),
         *("abort", "guard", "recover", "cut"),

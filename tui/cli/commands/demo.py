@@ -16,6 +16,7 @@ import click
 from click.core import ParameterSource
 
 from backends.clusters.simulated import SCENARIOS, SimulatedBackend
+from backends.clusters.simulated.scenarios import add_newcomer
 from backends.journal.store import Journal
 from backends.model.errors import Unknown
 from backends.model.replace import replace
@@ -206,6 +207,8 @@ def demo(
     from tui.tour import TourApp
 
     backend = SimulatedBackend(nodes, vms, seed, speed, scenario, read_only=target.read_only)
+    if scenario is None and not tour:
+        add_newcomer(backend.world)
     with journal_directory() as directory:
         return show_board(
             backend,

@@ -71,7 +71,14 @@ async def _undo(number: int, cli: Invocation) -> None:
         raise Refused(why if past else _NONE, fix="nothing was changed")
     chosen = past[number - 1]
     proposal = await propose_undo(cli.context, chosen)
-    await (_offer_moves(cli, proposal, chosen) if chosen.moves else offer_change(cli, proposal))
+    if chosen.moves:
+        await _offer_moves(cli, proposal, chosen)
+    elif chosen.propose is not None:
+        document = {"change": "undo", "vm": proposal.name, "node": None}
+        subject = vm_subject(cli.backend, proposal.name)
+        await cli.offer(proposal, document | actions_document(proposal), subject)
+    else:
+        await offer_change(cli, proposal)
     if not cli.given.dry_run and (rest := rest_of_undo(journal, cli.backend.cluster, chosen.at)):
         say(rest, Tone.WARNING, err=True)
 
@@ -101,10 +108,9 @@ async def _list(backend: Backend, *, as_json: bool) -> int:
             return 0
         for number, each in enumerate(past, 1):
             say(f"{number}. {moment_text(each.at, backend.cluster.taken_at)}  {each.what}")
-            if each.change is not None:
-                for step in each.change.steps:
-                    say(f"   $ {step.command}", Tone.QUIET)
-            else:
+            for command in each.commands:
+                say(f"   $ {command}", Tone.QUIET)
+            if not each.commands:
                 say(f"   {each.command or each.why_not}", Tone.QUIET)
         if not past:
             say(_NONE)
@@ -112,11 +118,10 @@ async def _list(backend: Backend, *, as_json: bool) -> int:
 
 
 def _document(past: PastAction) -> dict[str, object]:
-    steps = past.change.steps if past.change is not None else ()
     return {
         "at": past.at,
         "what": past.what,
-        "commands": [command_document(step.command) for step in steps],
+        "commands": list(map(command_document, past.commands)),
         "instead": past.command,
         "why_not": past.why_not or None,
     }

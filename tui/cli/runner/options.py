@@ -69,3 +69,8 @@ def takes_change_options(
         return command
 
     return add
+
+
+takes_harmless_options = takes_change_options(
+    yes="Do not ask.", allow_reboot="Has no effect: this command never stops a guest."
+)

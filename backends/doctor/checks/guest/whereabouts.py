@@ -28,7 +28,12 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         if names := [domain.name for domain in node.unmanaged_domains]:
             seen = f"Pacemaker does not manage {all_of(names)}"
             why = "no evacuation moves such a guest, and it ends when its node goes down"
-            yield Finding(Topic.NODE, "unmanaged domains", State.WARNING, seen, why, node.name)
+            fixes = tuple(
+                Fix((f"# to change that: vmferry adopt {shlex.quote(n)}",)) for n in names
+            )
+            yield Finding(
+                Topic.NODE, "unmanaged domains", State.WARNING, seen, why, node.name, fixes=fixes
+            )
 
 
 def _report(cluster: Cluster, vm: VM, seen: str, nodes: tuple[str, ...]) -> Finding:

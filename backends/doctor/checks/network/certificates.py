@@ -18,10 +18,10 @@ from msgspec import Struct
 
 from backends.doctor.check import Check
 from backends.doctor.checks.network.listener import CERTIFICATES, daemon_of, used_transports
+from backends.doctor.checks.resource.fixes import set_for_migrations
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import unanswered
 from backends.doctor.uris import SSH, TLS, host_of, remote_uri, routes, transport_of
-from backends.model import commands
 from backends.model.findings import Code, Effect, Finding, Fix, Probe, ProbeResult, State, Topic
 
 _FUNCTIONS = r"""
@@ -157,9 +157,10 @@ def _without_tls(context: CheckContext, vms: tuple[str, ...]) -> Finding:
     """As on a stock install: TLS is only the default, and SSH needs no authority."""
     resources = context.configuration.resources
     changes = (
-        commands.set_parameter(vm, "migration_transport", SSH)
+        fix
         for vm in vms
         if not resources[vm].parameters.get("remoteuri")
+        for fix in set_for_migrations(resources[vm], "migration_transport", SSH)
     )
     return Finding(
         Topic.LIBVIRT,
@@ -167,7 +168,7 @@ def _without_tls(context: CheckContext, vms: tuple[str, ...]) -> Finding:
         State.WRONG,
         "the certificates for TLS are missing on every node",
         f"a migration over TLS fails at once: use SSH, or issue certificates ({_DOC})",
-        fixes=Fix.of(*changes, restarts=True),
+        fixes=tuple(changes),
         concerns=vms,
         effect=Effect.SENDING_FAILS,
         code=Code.NO_TLS,

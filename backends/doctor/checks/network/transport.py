@@ -71,8 +71,11 @@ def probes(context: CheckContext, node: str) -> Iterator[Probe]:
 
 def connection_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     """Check whether the libvirt of each target answers this node."""
-    for uri in _uris(context, node):
-        yield Probe.of(_name(uri), "virsh", "-q", "-c", uri, "version")
+    return map(connection_probe, _uris(context, node))
+
+
+def connection_probe(uri: str) -> Probe:
+    return Probe.of(_name(uri), "virsh", "-q", "-c", uri, "version")
 
 
 def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:

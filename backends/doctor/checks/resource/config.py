@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from backends.doctor.check import Check, for_live_migration
 from backends.doctor.context import CheckContext
 from backends.doctor.resources import Resource
-from backends.doctor.uris import SSH, TRANSPORTS, remote_uri, transport_of
+from backends.doctor.uris import TRANSPORTS, remote_uri, transport_of
 from backends.model import commands
 from backends.model.cluster import VM
 from backends.model.findings import Code, Effect, Finding, Fix, State, Topic
@@ -96,18 +96,7 @@ def _judge_transport(vm: VM, resource: Resource) -> Iterator[Finding]:
         return
     said = resource.parameters.get("migration_transport")
     transport = transport_of(remote_uri(resource, "node"))
-    if transport not in TRANSPORTS:
-        yield Finding(
-            Topic.RESOURCE,
-            "migration_transport",
-            State.WRONG,
-            f"migration_transport is {said}",
-            "libvirt has no such transport for another host: every migration fails at once",
-            vm=vm.id,
-            fixes=Fix.of(commands.set_parameter(vm.id, "migration_transport", SSH), restarts=True),
-            effect=Effect.SENDING_FAILS,
-        )
-    else:
+    if transport in TRANSPORTS:
         seen = f"migration_transport is {said}" if said else "migration_transport is not set: TLS"
         yield Finding(Topic.RESOURCE, "migration_transport", State.OK, seen, vm=vm.id)
 

@@ -25,3 +25,15 @@ def set_operation(resource: Resource, name: str, **options: str) -> tuple[Fix, .
         **options,
     }
     return Fix.of(commands.set_operation(resource.id, entry))
+
+
+def set_for_migrations(resource: Resource, name: str, value: str) -> tuple[Fix, ...]:
+    """Set a parameter on `migrate_to`. Only where that is not possible, it is set on the resource,
+    which restarts the VM."""
+    written = resource.written_operations.get("migrate_to", ConfiguredOperation())
+    ids = written.parameter_ids.get(name)
+    if written.own:
+        return Fix.of(commands.set_migration_parameter(resource.id, written.own, name, value, ids))
+    if ids is not None:
+        return set_operation(resource, "migrate_to", **{name: value})
+    return Fix.of(commands.set_parameter(resource.id, name, value), restarts=True)

@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterator
 
 from backends.doctor.check import Check, for_live_migration
+from backends.doctor.checks.resource.fixes import set_for_migrations
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.resources import Resource
 from backends.doctor.uris import (
@@ -84,8 +85,13 @@ def _refused(resource: Resource) -> Iterator[Finding]:
         if said and not _DECIMAL.fullmatch(said):
             seen = f"{name} is {said}: only a whole number of {unit} is accepted, without the unit"
             number = re.match(r"[0-9]+", said)
-            command = commands.set_parameter(resource.id, name, number[0] if number else "0")
-            yield _wrong(name, seen, _EVERY_ACTION, *Fix.of(command, restarts=True))
+            value, written = number[0] if number else "0", resource.written_operations
+            if "migrate_to" in written and name in written["migrate_to"].parameter_ids:
+                why = "the agent refuses every migration"
+                yield _wrong(name, seen, why, *set_for_migrations(resource, name, value))
+            else:
+                command = commands.set_parameter(resource.id, name, value)
+                yield _wrong(name, seen, _EVERY_ACTION, *Fix.of(command, restarts=True))
     if _set(resource, "force_stop") is True and given.get("snapshot"):
         seen = f"force_stop and snapshot are both set ({given['snapshot']})"
         yield _wrong("snapshot", seen, _EVERY_ACTION, *_unset(resource, "force_stop", "snapshot"))

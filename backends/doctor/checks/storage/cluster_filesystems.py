@@ -240,7 +240,7 @@ def _create_mount(context: CheckContext, mount: Mount, device: str | None) -> tu
     resource = Resource(name, "ocf:heartbeat:Filesystem", parameters, clone=f"{name}-clone")
     lines = [fixes.create_clone(resource, _TIMEOUT_S)]
     if _uses_dlm(context, mount) and (dlm := context.configuration.of_agent(_DLM.agent)):
-        lines += (fixes.order(resource, dlm[0]), fixes.colocate(resource, dlm[0]))
+        lines += (str(link(resource, dlm[0])) for link in (fixes.order, fixes.colocate))
     return (Fix(tuple(lines)),)
 
 

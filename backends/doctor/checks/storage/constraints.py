@@ -13,6 +13,7 @@ from backends.doctor.resources import CibResources, Resource
 from backends.model import commands
 from backends.model.cluster import VM
 from backends.model.findings import Code, Effect, Finding, Fix, State, Topic
+from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.pacemaker.cib.locations import Restriction, is_cli_constraint
@@ -97,12 +98,12 @@ def _is_colocated(configuration: CibResources, dependent: Resource, provider: Re
     )
 
 
-def _unless_grouped(dependent: Resource, provider: Resource, command: str) -> tuple[Fix, ...]:
+def _unless_grouped(dependent: Resource, provider: Resource, command: Command) -> tuple[Fix, ...]:
     """A constraint against the order of a group would be a loop."""
     if dependent.group and dependent.group == provider.group:
         advice = f"# in the group {dependent.group}, put {provider.id} before {dependent.id}"
         return (Fix((advice,), restarts=True),)
-    return (Fix((command,)),)
+    return Fix.of(command) if dependent.is_vm else (Fix((str(command),)),)
 
 
 def _of_restriction(context: CheckContext, restriction: Restriction) -> Finding:

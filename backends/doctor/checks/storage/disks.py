@@ -10,6 +10,7 @@ from msgspec import Struct, field
 from backends.doctor import probes
 from backends.doctor.check import for_live_migration
 from backends.doctor.checks.network.listener import SETTINGS, settings_of
+from backends.doctor.checks.resource.fixes import set_for_migrations
 from backends.doctor.checks.storage import paths as places
 from backends.doctor.checks.storage.domain_disks import Disk, disks_of, is_copied, is_the_same
 from backends.doctor.checks.storage.filesystem_types import CLUSTERED, SHARED
@@ -250,7 +251,7 @@ def _of_sharing(
             "libvirt considers it local and refuses, unless qemu.conf names it (shared_filesystems)"
             if told
             else "libvirt considers this file system local and refuses to migrate",
-            fixes=_to_allow(vm, resource),
+            fixes=_to_allow(resource),
             effect=None if told else Effect.SENDING_FAILS,
         )
         yield replace(refused, live_only=True)
@@ -262,11 +263,11 @@ def _taken_for_local(place: PathInfo, libvirt: probes.Release | None) -> bool:
     return mount is not None and mount.fstype in SHARED and not mount.known_to(libvirt)
 
 
-def _to_allow(vm: VM, resource: Resource) -> tuple[Fix, ...]:
+def _to_allow(resource: Resource) -> tuple[Fix, ...]:
     options = f"{resource.parameters.get('migrate_options', '')} --unsafe".strip()
-    words = ("crm_resource", "-r", vm.id, "-p", "migrate_options", "-v", options)
+    unsafe = set_for_migrations(resource, "migrate_options", options)
     return (
-        Fix((shlex.join(words),), restarts=True),
+        *(replace(fix, command=None) for fix in unsafe),
         Fix(
             ('shared_filesystems = [ "DIRECTORY" ]    # on every node, if libvirt supports it',),
             "/etc/libvirt/qemu.conf",

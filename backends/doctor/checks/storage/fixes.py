@@ -8,22 +8,30 @@ from collections.abc import Mapping
 from lxml import etree
 
 from backends.doctor.resources import Resource
+from backends.model.commands import create_element
+from backends.model.plan import Command
 
 
-def order(dependent: Resource, provider: Resource) -> str:
+def order(dependent: Resource, provider: Resource) -> Command:
     then, first = dependent.outer_id, provider.outer_id
     attributes = {"id": f"{then}-after-{first}", "first": first, "then": then}
     if provider.promotable:
         attributes |= {"first-action": "promote", "then-action": "start"}
-    return _create("constraints", etree.Element("rsc_order", attributes))
+    return _create(
+        "constraints", etree.Element("rsc_order", attributes), f"start {then} after {first}"
+    )
 
 
-def colocate(dependent: Resource, provider: Resource) -> str:
+def colocate(dependent: Resource, provider: Resource) -> Command:
     one, other = dependent.outer_id, provider.outer_id
     attributes = {"id": f"{one}-with-{other}", "rsc": one, "with-rsc": other, "score": "INFINITY"}
     if provider.promotable:
         attributes["with-rsc-role"] = "Master"  # the name that every schema accepts
-    return _create("constraints", etree.Element("rsc_colocation", attributes))
+    return _create(
+        "constraints",
+        etree.Element("rsc_colocation", attributes),
+        f"run {one} only where {other} is",
+    )
 
 
 def probe_again(resource: Resource, node: str) -> tuple[str, ...]:
@@ -49,7 +57,7 @@ def create_clone(resource: Resource, timeout_s: int) -> str:
     for action, interval in (("start", "0s"), ("stop", "0s"), ("monitor", "60s")):
         times = {"interval": interval, "timeout": f"{timeout_s}s"}
         etree.SubElement(operations, "op", times, id=f"{name}-{action}", name=action)
-    return _create("resources", clone)
+    return str(_create("resources", clone, f"create {resource.outer_id}"))
 
 
 def _add_pairs(parent: etree._Element, tag: str, values: Mapping[str, str]) -> None:
@@ -58,6 +66,5 @@ def _add_pairs(parent: etree._Element, tag: str, values: Mapping[str, str]) -> N
         etree.SubElement(block, "nvpair", id=f"{parent.get('id')}-{name}", name=name, value=value)
 
 
-def _create(scope: str, element: etree._Element) -> str:
-    xml = etree.tostring(element, encoding="unicode")
-    return shlex.join(("cibadmin", "--create", "--scope", scope, "--xml-text", xml))
+def _create(scope: str, element: etree._Element, purpose: str) -> Command:
+    return create_element(scope, etree.tostring(element, encoding="unicode"), purpose)

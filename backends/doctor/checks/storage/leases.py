@@ -32,7 +32,7 @@ done; true""",
 
 _NAME_BYTES = 47
 """sanlock cuts off the names of its clients."""
-_MEMBER = Resource("libvirt-sanlock", "systemd:libvirt-sanlock", clone="libvirt-sanlock-clone")
+MEMBER = Resource("libvirt-sanlock", "systemd:libvirt-sanlock", clone="libvirt-sanlock-clone")
 _JOIN_S = 300
 """After a crash, sanlock waits 160 s before it takes its own host id again."""
 
@@ -134,8 +134,8 @@ def _follow_mount(
 
     It is active before anything is ordered after it: its start would restart the VMs.
     """
-    on_mount = (fixes.order(_MEMBER, mount), fixes.colocate(_MEMBER, mount))
-    if _MEMBER.id in context.configuration.resources:
+    on_mount = (str(fixes.order(MEMBER, mount)), str(fixes.colocate(MEMBER, mount)))
+    if MEMBER.id in context.configuration.resources:
         yield Fix(on_mount[:1])
         return
     for node, own in settings.items():
@@ -148,9 +148,9 @@ def _follow_mount(
             f"ExecStart=sanlock client inq_lockspace -s {lockspace}",
             f"ExecStop=sanlock client rem_lockspace -s {lockspace}",
         )
-        yield Fix(unit, f"/etc/systemd/system/{_MEMBER.id}.service", node=node)
+        yield Fix(unit, f"/etc/systemd/system/{MEMBER.id}.service", node=node)
     for node in settings:
-        yield Fix(("systemctl daemon-reload", f"systemctl start {_MEMBER.id}"), node=node)
+        yield Fix(("systemctl daemon-reload", f"systemctl start {MEMBER.id}"), node=node)
     vms = {resource.outer_id: resource for _, resource in context.vms}.values()
-    of_vms = (link(vm, _MEMBER) for vm in vms for link in (fixes.order, fixes.colocate))
-    yield Fix((fixes.create_clone(_MEMBER, _JOIN_S), *on_mount, "crm_resource --wait", *of_vms))
+    of_vms = (str(link(vm, MEMBER)) for vm in vms for link in (fixes.order, fixes.colocate))
+    yield Fix((fixes.create_clone(MEMBER, _JOIN_S), *on_mount, "crm_resource --wait", *of_vms))

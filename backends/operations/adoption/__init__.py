@@ -1,0 +1,1 @@
+"""Put a domain under Pacemaker while its guest runs, and take it out again."""

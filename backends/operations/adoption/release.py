@@ -1,0 +1,214 @@
+"""Takes a VM out of Pacemaker. Its guest runs on as a domain that libvirt has defined."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Mapping
+
+from msgspec import Struct
+
+from backends.aio.threads import run_in_thread
+from backends.analysis.op_history import last_stopped_on
+from backends.analysis.states import standing_text
+from backends.backend import Backend
+from backends.journal.format import End
+from backends.journal.intents import ReleaseIntent
+from backends.model import commands
+from backends.model.cluster import VM, Cluster, VMState
+from backends.model.errors import CommandFailed, NotPermitted, Refused, VmferryError, WorkflowFailed
+from backends.model.plan import Command
+from backends.model.replace import replace
+from backends.model.text import all_of
+from backends.operations.adoption.removal import (
+    finish_removal,
+    list_detachments,
+    list_forgetting,
+    read_removal,
+)
+from backends.operations.adoption.survey import (
+    Presence,
+    identify,
+    list_present,
+    locate_guest,
+    survey,
+)
+from backends.operations.core.completion import complete
+from backends.operations.core.proposal import Context, Level, Proposal, Remark, describe_actions
+from backends.operations.core.run import Run
+from backends.operations.core.simulation import predict_side_effects
+from backends.operations.core.spec import OperationSpec, PastAction
+from backends.operations.core.steps import Stage, require_vm
+from backends.operations.fixes.fit import why_harmful
+from backends.pacemaker.cib.references import Removal
+
+_AT_REST = (VMState.RUNNING, VMState.PAUSED, VMState.STOPPED)
+_ALONE = (
+    "nothing starts, restarts or moves it afterwards: libvirt's autostart is not turned on, and a "
+    "standby takes away the storage that Pacemaker provides"
+)
+
+
+class Release(Struct, frozen=True):
+    intent: ReleaseIntent
+    removal: Removal
+    definition: tuple[Command, ...]
+    """Empty if libvirt has one already."""
+
+
+async def propose_release(
+    context: Context, name: str, undoes: float | None = None
+) -> Proposal[Release]:
+    """Also finishes a release that somebody has abandoned. Raises `Unknown` and `Refused`."""
+    backend, cluster = context.backend, context.backend.cluster
+    vm, removal = require_vm(cluster, name), await read_removal(backend, name)
+    _require_at_rest(cluster, vm, removal)
+    if vm.domain is None:
+        raise Refused(f"the name of the domain of {name} is not known")
+    path = await _read_path(backend, name)
+    found = await survey(backend, list_present(cluster), vm.domain, path)
+    node = _choose_node(vm, found, removal)
+    there = found[node]
+    intent = ReleaseIntent(
+        name=name, domain=vm.domain, node=node, is_running=there.is_running, undoes=undoes
+    )
+    file = None if there.is_running and identify(there.file) != identify(there.xml) else path
+    plan = Release(
+        intent, removal, () if there.is_defined else (commands.define(vm.domain, node, file),)
+    )
+    steps = (
+        *plan.definition,
+        *list_detachments(name, removal),
+        *list_forgetting(cluster, name),
+        *commands.together("delete", removal.deletions),
+    )
+    actions = await predict_side_effects(backend, steps)
+    draft = Proposal(
+        context=context,
+        plan=plan,
+        run=_run,
+        name=name,
+        title=f"Release {name} from Pacemaker",
+        label="Release",
+        doing=_describe(intent),
+        commands=steps,
+        actions=actions,
+        version=cluster.version,
+        effects=(*_describe_plan(plan, path), *describe_actions(cluster, actions)),
+        warnings=(_ALONE,),
+        refusal=why_harmful(cluster, actions),
+        dead=intent.consented,
+    )
+    return await complete(draft)
+
+
+def _require_at_rest(cluster: Cluster, vm: VM, removal: Removal, own: str | None = None) -> None:
+    """`own`: the run that releases it."""
+    for each in cluster.records:
+        if vm.id in (each.resource, each.cause) and each.run != own and not each.is_abandoned:
+            raise Refused(f"an operation of {each.by} on {vm.id} has not ended")
+    if not removal.has_begun and (vm.state not in _AT_REST or cluster.migration(vm.id)):
+        raise Refused(standing_text(vm), fix="release it once it runs, or is stopped")
+
+
+async def _read_path(backend: Backend, name: str) -> str:
+    # Imported here, so that the board appears before the doctor is loaded.
+    from backends.doctor.resources import parse_vms
+
+    read = await run_in_thread(parse_vms, await backend.configuration(), [name], backend.agents)
+    own = read.resources[name]
+    if node := own.meta.get("remote-node"):
+        raise Refused(f"{name} is the guest node {node}", fix="remove that node first")
+    if own.parameters.get("hypervisor", commands.LIBVIRT_URI) != commands.LIBVIRT_URI:
+        raise Refused(f"only domains of {commands.LIBVIRT_URI} can be released")
+    return own.config or ""
+
+
+def _choose_node(vm: VM, found: Mapping[str, Presence], removal: Removal) -> str:
+    running = tuple(node for node, there in found.items() if there.is_running)
+    if running[1:] or (running != vm.nodes and not removal.has_begun):
+        seen = f"libvirt runs {vm.domain} on {all_of(running) if running else 'no node'}"
+        raise Refused(f"{standing_text(vm)}, but {seen}", fix="see `vmferry status`")
+    able = (node for node, there in found.items() if there.is_defined or there.file)
+    for node in running or sorted(able, key=lambda node: node != last_stopped_on(vm)):
+        return node
+    raise Refused(f"no node has a definition of {vm.domain}")
+
+
+def _describe_plan(plan: Release, path: str) -> Iterator[Remark]:
+    intent = plan.intent
+    if dependents := plan.removal.dependents:
+        text = f"what depends on {intent.name}, and no longer will: {', '.join(dependents)}"
+        yield Remark(text, Level.CAUTION)
+    state = "keeps running" if intent.is_running else "stays shut off"
+    yield Remark(f"{intent.domain} {state} on {intent.node}", Level.GOOD)
+    if not plan.definition:
+        yield Remark(f"libvirt on {intent.node} keeps the definition that it has")
+    yield from (Remark(each.purpose) for each in (*plan.definition, *plan.removal.detachments))
+    yield Remark(f"delete the resource {intent.name}{f'; {path} stays' if path else ''}")
+
+
+async def _run(proposal: Proposal[Release], run: Run) -> None:
+    plan, intent = proposal.plan, proposal.plan.intent
+    edits = list_detachments(intent.name, plan.removal)
+
+    async def require_as_planned() -> None:
+        now, vm = await read_removal(run.backend, intent.name), require_vm(run.cluster, intent.name)
+        _require_at_rest(run.cluster, vm, now, run.life.run)
+        is_there = vm.node == (intent.node if intent.is_running else None)
+        if not now.has_begun and not (is_there and now == plan.removal):
+            raise Refused("its place or its constraints have changed since the plan")
+        for action in await run.backend.simulate(()):
+            if action.resource == intent.name and not action.is_blocked:
+                raise Refused(f"Pacemaker is about to {action}")
+
+    await run.require_permission(
+        (*plan.definition, *edits, *list_forgetting(run.cluster, intent.name))
+    )
+    await require_as_planned()
+    with run.begin(intent) as begun:
+        part = begun.about(intent.name)
+        try:
+            for command in plan.definition:
+                await part.on_node(command, Stage.PREPARING)
+            await part.change(lambda _: edits, Stage.RELEASING, check=require_as_planned)
+        except (Refused, CommandFailed, NotPermitted) as error:
+            part.entry.close("not released", End.REJECTED)
+            raise WorkflowFailed(f"{intent.name} was not released: {error.text}") from error
+        await _finish(part, intent)
+
+
+async def _finish(run: Run, intent: ReleaseIntent) -> None:
+    name, run = intent.name, run.about(intent.name)
+    if run.cluster.vm(name) is not None:
+        if not (await read_removal(run.backend, name)).has_begun:
+            run.entry.close("not released", End.REJECTED)
+            run.say(Stage.DONE, f"the release of {name} had not begun: Pacemaker keeps it")
+            return
+        try:
+            await finish_removal(run, name)
+        except VmferryError as error:
+            fix = f"`vmferry release {name}` finishes it"
+            raise WorkflowFailed(f"{name} may be half released: {error.text}", fix=fix) from error
+    run.entry.close("released")
+    try:
+        nodes = await locate_guest(run.backend, intent.domain)
+    except Refused as error:
+        raise WorkflowFailed(f"{name} is released, but {error.text}") from error
+    if intent.is_running and not nodes:
+        raise WorkflowFailed(f"{name} is released, but its guest is no longer seen on any node")
+    if moved := [node for node in nodes if node != intent.node]:
+        what = f"{name} is released, but has got to {all_of(moved)}, where it may not be defined"
+        raise WorkflowFailed(what, fix=f"there: {commands.define(intent.domain, moved[0], None)}")
+    state = f"runs on {all_of(nodes)}" if nodes else f"is shut off, and defined on {intent.node}"
+    run.say(Stage.DONE, f"{name} is released: the domain {intent.domain} {state}")
+
+
+def _describe(intent: ReleaseIntent) -> str:
+    return f"releasing {intent.name}"
+
+
+def _undo(_cluster: Cluster, intent: ReleaseIntent, past: PastAction) -> PastAction:
+    return replace(past, instead=shlex.join(("vmferry", "adopt", intent.domain)))
+
+
+RELEASE = OperationSpec(ReleaseIntent, _describe, _finish, undo=_undo)

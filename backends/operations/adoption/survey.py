@@ -1,0 +1,97 @@
+"""Asks the nodes about one domain, and about the file for its definition."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from lxml import etree
+from msgspec import Struct
+
+from backends.backend import Backend
+from backends.model.cluster import LOST, Cluster, NodeKind, NodeState
+from backends.model.commands import VIRSH
+from backends.model.errors import BadAnswer, Refused
+from backends.model.findings import NO_ANSWER, Facts, Probe
+from backends.operations.core.guests import DOMAINS, take_census
+from backends.pacemaker.xml import parse
+
+_DEFINED = Probe.of("persistent domains", *VIRSH, "list", "--all", "--persistent", "--name")
+_AUTOSTART = Probe.of("autostarted domains", *VIRSH, "list", "--all", "--autostart", "--name")
+_READ = '[ -e "$1" ] || [ -L "$1" ] || exit 3; cat -- "$1"'
+_NO_FILE = 3
+
+
+class Presence(Struct, frozen=True):
+    """What one node has of the domain."""
+
+    is_running: bool
+    is_defined: bool
+    autostarts: bool
+    xml: str
+    """What its next start would use, with its passwords; empty if libvirt has no such domain."""
+    file: str | None
+    """The content of the file; `None` if there is none."""
+
+
+def list_present(cluster: Cluster) -> list[str]:
+    """The nodes that can be asked. Raises `Refused` while the members of the cluster change."""
+    for node in cluster.nodes:
+        if node.state in (NodeState.UNCLEAN, NodeState.PENDING):
+            raise Refused(f"{node.name} is {node.state}", fix="wait until that is over")
+    return [n.name for n in cluster.nodes if n.state not in LOST and n.kind is not NodeKind.GUEST]
+
+
+async def survey(
+    backend: Backend, nodes: Iterable[str], domain: str, path: str
+) -> dict[str, Presence]:
+    """Nodes without libvirt are left out. Raises `Refused` if an answer is missing."""
+    dump = ("dumpxml", "--inactive", "--security-info", "--domain", domain)
+    probes = (
+        *(Probe(DOMAINS.name, DOMAINS.script), _DEFINED, _AUTOSTART),
+        Probe.of("definition", *VIRSH, *dump),
+        Probe.of("definition file", "sh", "-c", _READ, "vmferry", path),
+    )
+    answers = await backend.examine(dict.fromkeys(nodes, probes))
+    return {
+        node: _parse(facts, domain)
+        for node, facts in answers.items()
+        if not facts.outputs.get(DOMAINS.name, NO_ANSWER).missing
+    }
+
+
+def _parse(facts: Facts, domain: str) -> Presence:
+    def read(probe: str) -> str:
+        if not (output := facts.outputs.get(probe, NO_ANSWER)).ok:
+            why = facts.error or output.said or "no answer in time"
+            raise Refused(f"what {facts.node} has of {domain} is not known: {why}")
+        return output.stdout
+
+    runs, is_defined, autostarts = (
+        domain in map(str.strip, read(each.name).splitlines())
+        for each in (DOMAINS, _DEFINED, _AUTOSTART)
+    )
+    xml = f"{read('definition').strip()}\n" if runs or is_defined else ""
+    has_file = facts.outputs.get("definition file", NO_ANSWER).exit_status != _NO_FILE
+    return Presence(
+        runs, is_defined, autostarts, xml, read("definition file") if has_file else None
+    )
+
+
+def identify(xml: str | None) -> tuple[str | None, str | None]:
+    """The name and the UUID in a definition."""
+    try:
+        root = parse((xml or "").encode(), "the definition")
+    except BadAnswer:
+        root = etree.Element("domain")
+    return root.findtext("name"), root.findtext("uuid")
+
+
+async def locate_guest(backend: Backend, domain: str) -> tuple[str, ...]:
+    """The nodes that run it now. Raises `Refused` if one does not tell."""
+    nodes = (
+        n for n in backend.cluster.nodes if n.state not in LOST and n.kind is not NodeKind.GUEST
+    )
+    census = await take_census(backend, (node.name for node in nodes))
+    for gap in census.gaps.values():
+        raise Refused(f"it is not known {gap}")
+    return tuple(node for node, names in census.domains.items() if domain in names)

@@ -1,0 +1,197 @@
+"""Makes one VM fit to migrate in a single write, or takes that back. Neither stops a guest."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+
+from msgspec import Struct
+
+from backends.aio.threads import run_in_thread
+from backends.analysis.moves.batches import with_history_cleared
+from backends.analysis.op_history import calls
+from backends.analysis.stops import stopped_guests
+from backends.backend import Backend
+from backends.journal.format import End
+from backends.journal.intents import FitIntent
+from backends.model import commands
+from backends.model.cluster import VM, Cluster
+from backends.model.errors import CommandFailed, NotPermitted, Refused
+from backends.model.plan import Action, ActionKind, Command
+from backends.model.replace import replace
+from backends.model.text import all_of
+from backends.operations.core.completion import complete
+from backends.operations.core.proposal import Context, Level, Proposal, Remark, describe_actions
+from backends.operations.core.run import Run
+from backends.operations.core.simulation import predict_side_effects
+from backends.operations.core.spec import OperationSpec, PastAction
+from backends.operations.core.steps import Stage, require_vm
+from backends.pacemaker.cib.edits import edited
+from backends.pacemaker.cib.reversal import list_reversals, list_settings
+
+_MOST_TARGETS = 3
+
+
+class Fit(Struct, frozen=True):
+    intent: FitIntent
+    obstacle: str | None = None
+    """Why the VM cannot migrate live even afterwards."""
+    remaining: tuple[Remark, ...] = ()
+
+
+async def propose_fit(context: Context, name: str) -> Proposal[Fit]:
+    """It is refused if there is nothing to set. Raises `Unknown` and `Refused`."""
+    # Imported here, so that the board appears before the doctor is loaded.
+    from backends.operations.fixes.fitting import plan_fitting
+
+    backend = context.backend
+    vm, cib = _require_at_rest(backend.cluster, name), await backend.configuration()
+    fitting = await plan_fitting(backend, cib, vm)
+    edits = commands.together("fit", (*fitting.settings, *fitting.constraints))
+    targets = fitting.context.targets(name)
+    obstacle = fitting.obstacle or await _ask_scheduler(backend, vm, edits, targets)
+    plan = Fit(await run_in_thread(_make_intent, cib, vm, edits), obstacle, fitting.remaining)
+    draft = await _draft(context, plan, f"Make {name} fit to migrate", "Apply")
+    unseen = () if vm.node else (f"the disks and devices of {name}, which is not running",)
+    return await complete(
+        replace(draft, warnings=fitting.warnings, not_checked=(*fitting.not_checked, *unseen))
+    )
+
+
+def _require_at_rest(cluster: Cluster, name: str) -> VM:
+    """What another operation has set for a while would be taken for the VM's own."""
+    vm = require_vm(cluster, name)
+    if vm.orphan:
+        raise Refused(f"{name} is no longer in the configuration")
+    if cluster.migration(name) or any(each.resource == name for each in cluster.records):
+        fix = "wait for its end; `vmferry status` says whether it was abandoned"
+        raise Refused(f"another operation on {name} has not ended", fix=fix)
+    return vm
+
+
+def _make_intent(cib: bytes, vm: VM, edits: tuple[Command, ...]) -> FitIntent:
+    changed = edited(cib, edits)
+    return FitIntent(
+        vm=vm.id,
+        calls=calls(vm),
+        edits=edits,
+        before=list_settings(cib, vm.id),
+        after=list_settings(changed, vm.id),
+        undo=commands.together("fit", list_reversals(cib, changed, vm.id)),
+    )
+
+
+async def _ask_scheduler(
+    backend: Backend, vm: VM, edits: Sequence[Command], targets: Sequence[str]
+) -> str | None:
+    """Why a move would restart the guest all the same."""
+    able = [node.name for node in backend.cluster.nodes if node.can_host and node.name in targets]
+    obstacle = None
+    for node in able[:_MOST_TARGETS]:
+        for action in await backend.simulate([*edits, commands.move(vm.id, node)]):
+            if (action.resource, action.kind) == (vm.id, ActionKind.MIGRATE):
+                return None
+            if (action.resource, action.kind) == (vm.id, ActionKind.MOVE):
+                obstacle = action.reason or "it depends on a resource that cannot migrate"
+    return obstacle
+
+
+async def _draft(context: Context, plan: Fit, title: str, label: str) -> Proposal[Fit]:
+    cluster, intent = context.backend.cluster, plan.intent
+    actions = await predict_side_effects(context.backend, intent.edits)
+    refusal = why_harmful(cluster, actions)
+    if not intent.edits:
+        refusal = f"{intent.vm} lacks nothing that vmferry can set now"
+    return Proposal(
+        context=context,
+        plan=plan,
+        run=_run,
+        name=intent.vm,
+        title=title,
+        label=label,
+        doing=_describe(intent),
+        commands=with_history_cleared(intent.edits, cluster, actions),
+        main_commands=intent.edits,
+        actions=actions,
+        version=cluster.version,
+        effects=(*describe_actions(cluster, actions), *_describe_plan(plan)),
+        refusal=refusal,
+    )
+
+
+def why_harmful(cluster: Cluster, actions: Sequence[Action]) -> str | None:
+    """For an operation that is never worth a guest."""
+    stopped = stopped_guests(cluster, actions)
+    return f"Pacemaker would stop the guest of {all_of(stopped)}" if stopped else None
+
+
+def _describe_plan(plan: Fit) -> Iterator[Remark]:
+    yield from (Remark(each.purpose) for each in plan.intent.edits)
+    if plan.obstacle:
+        yield Remark(f"{plan.intent.vm} still cannot migrate live: {plan.obstacle}", Level.CAUTION)
+    yield from plan.remaining
+
+
+async def _run(proposal: Proposal[Fit], run: Run) -> None:
+    intent, obstacle = proposal.plan.intent, proposal.plan.obstacle
+
+    async def require_unchanged() -> None:
+        _require_at_rest(run.cluster, intent.vm)
+        if await _read_settings(run.backend, intent.vm) not in (intent.before, intent.after):
+            what = f"the settings of {intent.vm} have changed since the plan"
+            raise Refused(what, fix="review the new plan")
+
+    await run.require_permission(intent.edits)
+    with run.begin(intent) as part:
+        try:
+            await part.change(lambda _: intent.edits, Stage.FIXING, check=require_unchanged)
+        except (Refused, CommandFailed, NotPermitted):
+            part.entry.close("not written", End.REJECTED)
+            raise
+        part.entry.close("written")
+        text = "has its earlier settings" if intent.undoes else "is set up for live migration"
+        text = f"is changed, but cannot migrate live yet: {obstacle}" if obstacle else text
+        part.say(Stage.DONE, f"{intent.vm} {text}", partial=bool(obstacle))
+
+
+async def _read_settings(backend: Backend, vm: str) -> tuple[str, ...]:
+    return await run_in_thread(list_settings, await backend.configuration(), vm)
+
+
+async def _finish(run: Run, intent: FitIntent) -> None:
+    """Nothing is half done, and what the doctor saw may be long ago."""
+    if await _read_settings(run.backend, intent.vm) == intent.before:
+        run.entry.close("not written", End.REJECTED)
+        run.say(Stage.DONE, f"{intent.vm} had not been changed yet, and stays as it is")
+    else:
+        run.entry.close("written")
+        run.say(Stage.DONE, f"the settings of {intent.vm} have changed: nothing is left to do")
+
+
+def _undo(_cluster: Cluster, intent: FitIntent, past: PastAction) -> PastAction:
+    return replace(past, propose=partial(_propose_undo, intent), edits=intent.undo)
+
+
+async def _propose_undo(done: FitIntent, context: Context) -> Proposal[Fit]:
+    cluster = context.backend.cluster
+    if await _read_settings(context.backend, done.vm) != done.after:
+        raise Refused(
+            f"the operations or constraints of {done.vm} have changed since its fix",
+            fix="`vmferry undo --list` has the commands, which would overwrite that",
+        )
+    intent = FitIntent(
+        vm=done.vm,
+        calls=calls(_require_at_rest(cluster, done.vm)),
+        edits=done.undo,
+        before=done.after,
+        after=done.before,
+        undoes=done.at,
+    )
+    return await complete(await _draft(context, Fit(intent), f"Undo the fix of {done.vm}", "Undo"))
+
+
+def _describe(intent: FitIntent) -> str:
+    return f"undoing the fix of {intent.vm}" if intent.undoes else f"fixing {intent.vm}"
+
+
+FIT = OperationSpec(FitIntent, _describe, _finish, undo=_undo)

@@ -1,0 +1,156 @@
+"""Finds what a VM lacks in the CIB to migrate live, and what would remain to be done.
+
+The doctor examines the VM as it would be afterwards, since each fix shows it more.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from msgspec import Struct
+
+from backends.aio.threads import run_in_thread
+from backends.backend import Backend
+from backends.doctor.advice import in_words
+from backends.doctor.checks.network.alternatives import TRANSPORT, is_seen_to_work
+from backends.doctor.checks.resource.fixes import set_for_migrations, set_operation
+from backends.doctor.context import CheckContext
+from backends.doctor.examine import examine_vm
+from backends.doctor.resources import Resource, parse_configuration
+from backends.doctor.text import first_fix_lines, group_findings
+from backends.model import commands
+from backends.model.cluster import VM
+from backends.model.findings import Code, Effect, Finding, Fix, Report, State, Topic
+from backends.model.plan import Command
+from backends.operations.core.proposal import Level, Remark
+from backends.operations.fixes.habits import list_peers, usual_options, usual_timeout
+from backends.pacemaker.cib.edits import edited
+from backends.pacemaker.cib.reversal import ALLOW_MIGRATE
+
+_TIMEOUTS = ("timeout of migrate_to", "timeout of migrate_from", "timeout of stop")
+_MOST_ADVICE = 3
+
+
+class Fitting(Struct, frozen=True):
+    settings: tuple[Command, ...]
+    """Of the resource. None of them restarts it."""
+    constraints: tuple[Command, ...]
+    obstacle: str | None
+    """Why it could not migrate live even so. It then gets no `allow-migrate`, with which a standby
+    would fail instead of restarting it in good order."""
+    remaining: tuple[Remark, ...]
+    warnings: tuple[str, ...]
+    not_checked: tuple[str, ...]
+    context: CheckContext
+    report: Report
+
+
+async def plan_fitting(backend: Backend, cib: bytes, vm: VM, like: str | None = None) -> Fitting:
+    """`like`: the only VM whose habits count. Raises `BadAnswer`."""
+
+    async def examine(*edits: Command) -> tuple[CheckContext, Report]:
+        changed = await run_in_thread(edited, cib, edits)
+        return await examine_vm(backend, changed, vm, has_file=bool(backend.cluster.vm(vm.id)))
+
+    configuration = await run_in_thread(parse_configuration, cib, backend.agents)
+    own = configuration.resources[vm.id]
+    peers = [r for r in list_peers(backend.cluster, configuration, vm.id) if like in (None, r.id)]
+    allow = [commands.set_meta(vm.id, ALLOW_MIGRATE, "true")] if own.allow_migrate is False else []
+    timeouts = _harmless(_missing_timeouts(own, peers))
+    context, report = await examine(*allow, *timeouts)
+
+    found = report.affecting(vm.id)
+    timeouts += _fixes(each for each in found if each.check in _TIMEOUTS)
+    constraints = _fixes(each for each in found if each.check in ("order", "colocation"))
+    transport = _fixes(
+        each for each in found if each.check == TRANSPORT or each.code is Code.NO_TLS
+    )
+    options = _usual_options(own, peers, found) if allow or transport else []
+    if (
+        any(fix.command for each in found if each.state is State.WRONG for fix in each.fixes)
+        or options
+    ):
+        context, report = await examine(*allow, *timeouts, *transport, *options, *constraints)
+
+    connects = is_seen_to_work(context, context.configuration.resources[vm.id])
+    obstacle = _find_obstacle(context, report, vm, connects=connects)
+    # The timeouts come first, because they may create the operation that the others name.
+    settings = (
+        *timeouts,
+        *(transport if connects else ()),
+        *(() if obstacle else (*options, *allow)),
+    )
+    unchecked = (each for each in report.unchecked.affecting(vm.id) if each.code is not Code.JOBS)
+    return Fitting(
+        settings,
+        tuple(constraints),
+        obstacle,
+        tuple(_describe_remaining(report, vm.id)),
+        tuple(_warn(settings)),
+        tuple(dict.fromkeys(map(in_words, unchecked))),
+        context,
+        report,
+    )
+
+
+def _fixes(findings: Iterable[Finding]) -> list[Command]:
+    return _harmless(fix for each in findings for fix in each.fixes)
+
+
+def _harmless(fixes: Iterable[Fix]) -> list[Command]:
+    return [*dict.fromkeys(fix.command for fix in fixes if fix.command and not fix.restarts)]
+
+
+def _missing_timeouts(own: Resource, peers: Sequence[Resource]) -> Iterator[Fix]:
+    for name in ("migrate_to", "migrate_from"):
+        if "timeout" not in own.operations[name]:
+            yield from set_operation(own, name, timeout=usual_timeout(peers, name))
+
+
+def _usual_options(
+    own: Resource, peers: Sequence[Resource], found: Iterable[Finding]
+) -> list[Command]:
+    """`--unsafe` turns libvirt's check of the disks off, so the doctor's has to have passed."""
+    options = usual_options(peers)
+    are_shared = {each.state for each in found if each.check in ("disks", "cache")} == {State.OK}
+    if (
+        not options
+        or "migrate_options" in own.parameters
+        or ("--unsafe" in options and not are_shared)
+    ):
+        return []
+    return _harmless(set_for_migrations(own, "migrate_options", options))
+
+
+def _find_obstacle(context: CheckContext, report: Report, vm: VM, *, connects: bool) -> str | None:
+    """A fault on some targets is none, unless a migration there would harm the guest."""
+    if context.configuration.resources[vm.id].allow_migrate is not True:
+        return "a rule or a shared set of attributes decides its allow-migrate"
+    if not (targets := context.targets(vm.id)):
+        return "no other node may run it"
+    faults = [each for each in report.affecting(vm.id) if each.hinders and not each.passes]
+    by_target = [[f for f in faults if f.is_between(vm.node or "", node)] for node in targets]
+    harms = [each for each in faults if each.effect is Effect.HARMS]
+    if harms or all(by_target):
+        return in_words((harms or by_target[0])[0])
+    for each in report.unchecked.affecting(vm.id):
+        if each.topic is Topic.STORAGE and each.code is Code.DISKS:
+            return f"not checked: {in_words(each)}"
+    return None if connects else "no transport is seen to work"
+
+
+def _describe_remaining(report: Report, vm: str) -> Iterator[Remark]:
+    for group in group_findings(each for each in report.affecting(vm) if each.hinders):
+        lines, more = first_fix_lines(report, group, _MOST_ADVICE)
+        yield Remark(f"left to you: {in_words(group[0])}", Level.CAUTION)
+        yield from (Remark(f"{line.bullet}{line}") for line in lines)
+        if more:
+            yield Remark(f"→ and the like in {more} more places")
+
+
+def _warn(settings: Iterable[Command]) -> Iterator[str]:
+    for each in settings:
+        if f'name="{TRANSPORT}" value="tcp"' in each.argv[-1]:
+            yield "the transport tcp is not encrypted"
+        if "--unsafe" in each.argv[-1]:
+            yield "like the other VMs it gets --unsafe, which turns libvirt's check of disks off"

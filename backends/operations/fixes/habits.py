@@ -1,0 +1,51 @@
+"""What most VMs of a cluster have in common. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Hashable, Iterable, Sequence
+from typing import TypeVar
+
+from backends.doctor.resources import CibResources, Resource
+from backends.model.cluster import Cluster
+
+T = TypeVar("T", bound=Hashable)
+
+TIMEOUTS = {
+    "start": "90s",
+    "stop": "90s",
+    "monitor": "30s",
+    "migrate_to": "120s",
+    "migrate_from": "60s",
+}
+"""What the metadata of VirtualDomain advises."""
+_OF_ONE_GUEST = re.compile(r"--(xml|persistent-xml|dname|copy-storage|migrate-disks)")
+
+
+def list_peers(cluster: Cluster, configuration: CibResources, vm: str = "") -> list[Resource]:
+    """The other VMs that are defined by a file. What an operation has set on one for a while is no
+    habit."""
+    spared = {vm, *(record.resource for record in cluster.records)}
+    return [r for r in configuration.resources.values() if r.config and r.id not in spared]
+
+
+def commonest(values: Iterable[T]) -> T | None:
+    return next((value for value, _ in Counter(values).most_common(1)), None)
+
+
+def majority(values: Sequence[T]) -> T | None:
+    """What more than half of them are."""
+    value = commonest(values)
+    return value if 2 * values.count(value) > len(values) else None
+
+
+def usual_timeout(peers: Iterable[Resource], operation: str) -> str:
+    timeouts = (each.operations.get(operation, {}).get("timeout") for each in peers)
+    return commonest(filter(None, timeouts)) or TIMEOUTS[operation]
+
+
+def usual_options(peers: Iterable[Resource]) -> str | None:
+    """The `migrate_options` of those that migrate, unless they are about a guest's own files."""
+    options = majority([r.parameters.get("migrate_options") for r in peers if r.allow_migrate])
+    return options if options and not _OF_ONE_GUEST.search(options) else None

@@ -1,0 +1,191 @@
+"""`adopt`, `fix` and `release`, as they are typed."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+from lxml import etree
+
+from backends.clusters.simulated import SimulatedBackend, World, cib, probes
+from backends.clusters.simulated.state import GiB
+from backends.model.findings import ProbeResult
+
+DONE, FAILED, USAGE, REFUSED = 0, 1, 2, 4
+FILE, BARE = "/etc/libvirt/vm/wiki.xml", "legacy-erp"
+
+
+@pytest.fixture
+def world() -> World:
+    """`wiki` runs on charlie."""
+    return SimulatedBackend(3, 12, scenario="by-hand").world
+
+
+@pytest.fixture
+def run(vmferry, world):
+    """Each command has a connection of its own. No guest may be restarted."""
+
+    def boots() -> dict[str, int]:
+        return {g.domain: g.boots for g in world.state.all_guests.values() if g.runs_on}
+
+    def run(line: str, code: int = DONE) -> str:
+        backend, before = SimulatedBackend(1, 0, speed=10, scenario="calm"), boots()
+        backend.world = world
+        ended = vmferry(*line.split(), on=backend)
+        assert (ended.code, boots()) == (code, before), ended.out + ended.err
+        return ended.out if "--json" in line else ended.out + ended.err
+
+    return run
+
+
+def configuration(world: World) -> bytes:
+    return etree.tostring(etree.fromstring(cib.cib(world.state)).find("configuration"))
+
+
+def everything(world: World) -> object:
+    return configuration(world), [(h.files, h.autostart) for h in world.state.hosts.values()]
+
+
+def test_a_guest_is_adopted_migrated_and_released(run, world):
+    before, hosts = configuration(world), world.state.hosts
+    run("adopt wiki --yes")
+    assert world.guest("wiki").host == "charlie"
+    assert all(FILE in each.files and not each.autostart for each in hosts.values())
+    assert "nothing to do" in run("adopt wiki --yes")
+    run("migrate wiki alpha --yes")
+    run("release wiki --yes")
+    assert (world.state.unmanaged["wiki"].host, hosts["alpha"].defined) == ("alpha", {"wiki"})
+    assert configuration(world) == before
+
+
+@pytest.mark.parametrize("line", ["adopt wiki", f"fix {BARE}", "release api"])
+def test_only_what_the_plan_has_is_sent_and_only_after_a_yes(run, world, line):
+    before = everything(world)
+    run(f"{line} --dry-run")
+    run(line, REFUSED)
+    assert everything(world) == before
+    plan, *steps = map(json.loads, run(f"{line} --yes --json").splitlines())
+    sent = [each["text"] for each in steps[:-2] if each["stage"] != "probing"]
+    assert sent == [each["purpose"] for each in plan["commands"]]
+
+
+@pytest.mark.parametrize("line", ["adopt wiki", f"fix {BARE}"])
+def test_undo_restores_the_configuration(run, world, line):
+    before = configuration(world)
+    run(f"{line} --yes")
+    assert configuration(world) != before
+    run("undo --yes")
+    assert configuration(world) == before
+    run("undo --yes", REFUSED)
+
+
+def test_undo_does_not_overwrite_what_was_set_since(run, world):
+    run(f"fix {BARE} --yes")
+    world.guest(BARE).migrate_to_timeout_s = 900.0
+    assert "have changed since its fix" in run("undo --yes", REFUSED)
+
+
+def test_options_override_the_habits(run, world):
+    options = "--name vm_wiki --transport tcp --timeout stop=30 --definition /srv/w.xml"
+    run(f"adopt wiki {options} --like db-primary --needs shared-storage --yes")
+    guest = world.guest("vm_wiki")
+    assert (guest.stop_timeout_s, guest.migrate_to_timeout_s, guest.on_fail) == (30, 300, "block")
+    assert guest.parameters.items() >= {("config", "/srv/w.xml"), ("migration_transport", "tcp")}
+    assert [*world.state.rules] == ["vm_wiki-after-shared-storage", "vm_wiki-with-shared-storage"]
+
+
+def test_a_domain_that_is_shut_off_stays_so(run, world):
+    world.execute(("virsh", "destroy", "wiki"))
+    run("adopt wiki --yes")
+    assert world.guest("wiki").target_role == "Stopped"
+
+
+def test_a_guest_is_kept_from_nodes_that_lack_what_it_needs(run, world):
+    for node in ("alpha", "bravo"):
+        world.state.hosts[node].tells["devices"] = "link lo\n"
+    said = run("adopt wiki --yes")
+    assert "it can run only on charlie" in said and "br0" in said
+    run("migrate wiki alpha --yes --allow-reboot", REFUSED)
+
+
+def test_an_offline_node_needs_consent_and_never_gets_the_guest(run, world):
+    world.kill("bravo")
+    world.advance(120)
+    run("adopt wiki --yes", REFUSED)
+    run("adopt wiki --yes --allow-unchecked")
+    assert [*world.state.rules] == ["wiki-not-on-bravo"]
+
+
+OBSTACLES = {
+    "runs twice": lambda w: setattr(w.state.unmanaged["wiki"], "found_on", ("alpha", "charlie")),
+    "is not overwritten": lambda w: setattr(w.state.hosts["bravo"], "files", {FILE: "<mine/>"}),
+    "is not known": lambda w: w.stop_libvirt("bravo"),
+    "enable-startup-probes": lambda w: setattr(w.state, "startup_probes", False),
+    "charlie is in maintenance": lambda w: setattr(w.state.hosts["charlie"], "maintenance", True),
+}
+
+
+@pytest.mark.parametrize("reason", OBSTACLES)
+def test_a_refused_adoption_changes_nothing(run, world, reason):
+    OBSTACLES[reason](world)
+    before = everything(world)
+    assert reason in run("adopt wiki --yes --allow-unchecked", REFUSED)
+    assert everything(world) == before
+
+
+@pytest.mark.parametrize(
+    ("words", "code"),
+    [
+        ("wiky", USAGE),
+        ("wiki --template none", USAGE),
+        ("wiki --needs none", USAGE),
+        ("wiki --timeout stop=soon", USAGE),
+        ("$(id)", REFUSED),
+        ("wiki --name web1", REFUSED),
+        ("wiki --name with-cache", REFUSED),
+        ("wiki --definition wiki.xml", REFUSED),
+        ("wiki --definition /etc/libvirt/vm/web1.xml", REFUSED),
+        ("wiki --agent ocf:pacemaker:Dummy", REFUSED),
+        ("wiki --from alpha", REFUSED),
+    ],
+)
+def test_bad_arguments_change_nothing(run, world, words, code):
+    before = everything(world)
+    run(f"adopt {words} --yes", code)
+    assert everything(world) == before
+
+
+def test_a_fixed_vm_migrates_and_keeps_its_transport_when_it_is_tuned(run, world):
+    guest = world.guest(BARE)
+    guest.dirty_rate_bytes_per_s = 1.2 * GiB
+    run(f"fix {BARE} --yes")
+    assert "nothing to do" in run(f"fix {BARE} --yes")
+    assert "auto-converge" in run(f"migrate {BARE} bravo --yes")
+    assert (guest.host, guest.sent_parameters) == ("bravo", {"migration_transport": "ssh"})
+
+
+def test_the_doctor_has_one_error_and_no_restart_for_a_missing_transport(run, world):
+    world.guest(BARE).allow_migrate = True
+    findings = json.loads(run("doctor --json", FAILED))["findings"]
+    (error,) = (each for each in findings if each["state"] == "wrong")
+    (fix,) = error["cures"]
+    world.execute(fix["argv"])
+    assert not fix["restarts"] and "LIVE" in run(f"migrate {BARE} bravo --yes")
+
+
+def test_no_migration_is_allowed_while_no_transport_works(run, world, monkeypatch):
+    usual, denied = probes.answer, ProbeResult(1, "", "error: Host key verification failed.")
+    monkeypatch.setattr(
+        probes, "answer", lambda *it: denied if it[2].name.startswith("transport") else usual(*it)
+    )
+    assert "left to you" in run(f"fix {BARE} --yes", FAILED)
+    guest = world.guest(BARE)
+    assert (guest.allow_migrate, guest.migration_parameters) == (False, {})
+
+
+def test_a_vm_that_its_group_would_restart_is_not_called_fit(run):
+    assert "mail-ip" in run("fix mail --yes", REFUSED)
+
+
+def test_a_release_names_the_dependents_first(run, world):
+    assert run("release api --yes").splitlines()[1].endswith("no longer will: cache")

@@ -1,0 +1,34 @@
+"""Adopting and fixing on the board."""
+
+from __future__ import annotations
+
+from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
+from support.app_operator import at_the_app
+from support.app_scene import confirm
+
+
+async def test_a_dim_card_is_adopted_and_keeps_the_cursor(journal: Journal) -> None:
+    backend = SimulatedBackend(3, 4, 1, 0, "by-hand")
+    async with at_the_app(backend, journal) as operator:
+        await operator.until_sees("· wiki")
+        await operator.pilot.click(offset=operator.at("· wiki"))
+        await operator.press("up", "down")
+        await operator.until_sees("I Adopt")
+        await operator.press("I")
+        await operator.until_sees("wiki keeps running on charlie")
+        await confirm(operator)
+        await operator.until(lambda: operator.board.selected_vm == "wiki", "a card of a VM")
+        await operator.until(lambda: not operator.controller.runner.under_way, "its end")
+        guest = backend.world.guest("wiki")
+        assert (guest.host, guest.boots, guest.maintenance) == ("charlie", 1, False)
+
+
+async def test_f_fixes_the_selected_vm(journal: Journal) -> None:
+    backend = SimulatedBackend(3, 10, 1, 0, "by-hand")
+    async with at_the_app(backend, journal) as operator:
+        operator.board.select("legacy-erp")
+        await operator.press("f")
+        await operator.until_sees("migration_transport=ssh on migrate_to")
+        await confirm(operator)
+        await operator.until(lambda: backend.world.guest("legacy-erp").allow_migrate, "the fix")

@@ -1,0 +1,114 @@
+"""What the simulated cluster does not have: templates, sets, tags, and real files."""
+
+from __future__ import annotations
+
+import subprocess
+
+import pytest
+from lxml import etree
+
+from backends.doctor.checks.resource.fixes import set_for_migrations
+from backends.doctor.resources import parse_configuration
+from backends.model import commands
+from backends.model.cluster import VM, Cluster, VMState
+from backends.model.errors import Refused
+from backends.operations.adoption.resource import Wishes, choose_names, draft_resource, list_needs
+from backends.operations.fixes.habits import list_peers
+from backends.pacemaker.agents import KNOWN
+from backends.pacemaker.cib.edits import edited, effective_commands
+from backends.pacemaker.cib.references import plan_removal
+from backends.pacemaker.cib.vm_settings import read_parameters, settings
+from backends.pacemaker.config.resolver import ResolvedConfig
+
+
+def parameters(owner: str, **values: str) -> str:
+    pairs = (f'<nvpair id="{owner}-{k}" name="{k}" value="{v}"/>' for k, v in values.items())
+    return f'<instance_attributes id="{owner}-p">{"".join(pairs)}</instance_attributes>'
+
+
+def vm(name: str) -> str:
+    own = parameters(name, config=f"/srv/{name}/domain.xml", force_stop="1", migration_user="kvm")
+    return f'<primitive id="vm_{name}" template="guest">{own}</primitive>'
+
+
+CIB = f"""<cib><configuration><resources>
+  <template id="guest" class="ocf" provider="seapath" type="VirtualDomain">
+    {parameters("guest", migration_transport="ssh")}
+    <operations><op id="guest-to" name="migrate_to" interval="0" timeout="7min"/></operations>
+  </template>
+  {vm("a")}<group id="g">{vm("b")}</group>{vm("c")}
+  <clone id="daemons"><primitive id="libvirtd" class="systemd" type="libvirtd"/></clone>
+  <clone id="mounts"><primitive id="fs" class="ocf" provider="heartbeat" type="Filesystem"/></clone>
+</resources><constraints>
+  <rsc_order id="o1" first="daemons" then="all"/><rsc_order id="o2" first="mounts" then="all"/>
+  <rsc_location id="l" rsc="one" node="alpha" score="5"/>
+  <rsc_order id="chain">
+    <resource_set id="s1"><resource_ref id="vm_a"/></resource_set>
+    <resource_set id="s2"><resource_ref id="g"/></resource_set>
+    <resource_set id="s3"><resource_ref id="vm_c"/></resource_set>
+  </rsc_order>
+</constraints><tags>
+  <tag id="all"><obj_ref id="vm_a"/><obj_ref id="vm_b"/></tag>
+  <tag id="one"><obj_ref id="vm_b"/></tag>
+</tags></configuration></cib>""".encode()
+
+
+def test_a_new_resource_follows_the_others_but_not_their_storage_or_their_risks():
+    cluster = Cluster(vms=tuple(VM(f"vm_{name}", VMState.RUNNING, name) for name in "abc"))
+    configuration = parse_configuration(CIB)
+    draft = choose_names(cluster, list_peers(cluster, configuration), "wiki", Wishes())
+    own = etree.fromstring(draft_resource(CIB, KNOWN, draft, "<domain/>").argv[-1])
+    assert dict(own.attrib) == {"id": "vm_wiki", "template": "guest"}
+    assert [each.get("value") for each in own.iter("nvpair")] == ["/srv/wiki/domain.xml", "kvm"]
+    assert own.find(".//op[@name='migrate_to']") is None
+    assert [e.purpose for e in list_needs(configuration, draft, ())] == [
+        "start vm_wiki after daemons"
+    ]
+
+
+def test_a_removal_leaves_no_reference_and_keeps_the_order_of_the_others():
+    removal = plan_removal(CIB, "vm_b")
+    after = edited(CIB, (*removal.detachments, *removal.deletions))
+    assert removal.dependents == ("vm_c",)
+    assert not [name for name in (b'"vm_b"', b'"g"', b'"one"', b'"s2"') if name in after]
+    assert {*parse_configuration(after).dependencies.ordered_after("vm_c")} == {
+        "vm_a",
+        "fs",
+        "libvirtd",
+    }
+
+
+def test_a_resource_whose_settings_another_shares_is_not_removed():
+    shared = CIB.replace(b'<group id="g">', b'<group id="g"><instance_attributes id-ref="a-p"/>')
+    with pytest.raises(Refused, match="g refers to a-p"):
+        plan_removal(shared, "vm_a")
+
+
+def test_parameters_on_migrate_to_count_for_the_doctor_and_for_tuning():
+    cib, values = CIB, [("migration_transport", "tls"), ("migration_transport", "tcp")]
+    for name, value in (*values, ("migrate_options", "--p2p")):
+        (fix,) = set_for_migrations(parse_configuration(cib).resources["vm_a"], name, value)
+        cib = edited(cib, [fix.command])
+        assert not fix.restarts and not effective_commands(cib, [fix.command])
+    own = parse_configuration(cib).resources["vm_a"]
+    assert own.parameters["migration_transport"] == "tcp"
+    assert own.operations["migrate_to"]["timeout"] == "7min"
+    primitive = next(ResolvedConfig(etree.fromstring(cib)).primitives())
+    read = read_parameters(primitive, primitive.parameters(), KNOWN)
+    assert settings(primitive, read).migrate_options == "--p2p"
+
+
+def test_a_definition_is_written_whole_or_not_at_all_and_replaces_nothing(tmp_path):
+    path, xml = tmp_path / "new $(folder)" / "wiki.xml", "<graphics passwd='hidden'/>"
+
+    def write(content: str, arrived: int | None = None) -> bool:
+        command = commands.create_definition(str(path), content, "alpha")
+        assert content not in str(command)
+        return (
+            subprocess.run(command.argv, input=command.stdin[:arrived], text=True).returncode == 0
+        )
+
+    assert not write(xml, arrived=5) and not path.exists()
+    assert write(xml) and write(xml) and not write("<other/>")
+    assert (path.read_text(), path.stat().st_mode & 0o777) == (xml, 0o600)
+    assert [*path.parent.iterdir()] == [path]

@@ -1,0 +1,69 @@
+"""Puts a domain under Pacemaker, makes a VM fit to migrate, or releases it."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from functools import partial
+
+from msgspec import Struct
+
+from backends.model.cluster import Cluster
+from backends.model.replace import replace
+from backends.operations.adoption.release import propose_release
+from backends.operations.core.proposal import AnyProposal, Context
+from backends.operations.fixes.fit import propose_fit
+from tui.action import ActionSpec, Scope
+from tui.actions.services import Services
+from tui.dialogs.content import Confirmation
+from tui.dialogs.proposal import proposal_dialog
+from tui.session.runner import running_action
+from widgets.base.selection import Selection
+
+
+class Setup(Struct, frozen=True):
+    spec: ActionSpec
+    propose: Callable[[Context, str], Awaitable[AnyProposal]]
+
+
+async def _propose_adoption(context: Context, domain: str) -> AnyProposal:
+    # Imported here, so that the board appears before the doctor is loaded.
+    from backends.operations.adoption.proposal import propose_adoption
+    from backends.operations.adoption.resource import Wishes
+
+    return await propose_adoption(context, domain, Wishes())
+
+
+_FIX = ActionSpec("fix", "Fix", "Set what the VM lacks to migrate live", Scope.VM, "f")
+_ADOPT = ActionSpec("adopt", "Adopt", "Put the domain under Pacemaker (import)", Scope.DOMAIN, "I")
+_RELEASE = ActionSpec(
+    "release", "Release", "Take the VM out of Pacemaker; its guest runs on", Scope.VM
+)
+SETUPS = (
+    Setup(_FIX, propose_fit),
+    Setup(_ADOPT, _propose_adoption),
+    Setup(_RELEASE, propose_release),
+)
+
+
+class SetupAction:
+    def __init__(self, setup: Setup, services: Services) -> None:
+        self._spec, self._propose = setup.spec, setup.propose
+        self._runner, self._queue, self._doctor = services.runner, services.queue, services.doctor
+
+    def suits(self, cluster: Cluster, chosen: Selection) -> bool:
+        return self.objection(chosen) is None
+
+    def objection(self, chosen: Selection) -> str | None:
+        return None if self._spec.about.of(chosen) else f"Select a {self._spec.about.value} first."
+
+    def begin(self, chosen: Selection) -> None:
+        if name := self._spec.about.of(chosen):
+            self._runner.propose(f"{self._spec.label} {name}", partial(self._make, name))
+
+    async def _make(self, name: str, _variant: int) -> Confirmation:
+        self._queue.require_free(alone=True)
+        return proposal_dialog(await self._propose(self._runner.context, name), self._start)
+
+    def _start(self, proposal: AnyProposal) -> None:
+        action = replace(running_action(proposal), vms=(proposal.name,))
+        self._runner.start(proposal, self._doctor.examine, action)

@@ -1,0 +1,113 @@
+"""`vmferry adopt`: put a domain under Pacemaker."""
+
+from __future__ import annotations
+
+import re
+from functools import partial
+from typing import Any
+
+import click
+
+from backends.doctor.uris import TRANSPORTS
+from backends.model.names import find_vm
+from backends.model.replace import replace
+from backends.operations.adoption.proposal import propose_adoption
+from backends.operations.adoption.resource import Wishes
+from backends.operations.fixes.habits import TIMEOUTS
+from tui.cli.completion import names_of
+from tui.cli.formats.proposal import actions_document
+from tui.cli.options import Command
+from tui.cli.runner.options import ChangeOptions, takes_harmless_options
+from tui.cli.runner.run import Invocation, invoke
+from tui.cli.runner.subject import vm_subject
+from tui.cli.session import Session
+
+
+def _parse_timeouts(
+    _ctx: click.Context, _option: click.Parameter, given: tuple[str, ...]
+) -> dict[str, str]:
+    timeouts = {}
+    for each in given:
+        if not (found := re.fullmatch(rf"({'|'.join(TIMEOUTS)})=([1-9][0-9]{{0,5}})s?", each)):
+            raise click.BadParameter(f"write it like stop=300, for {', '.join(TIMEOUTS)}")
+        timeouts[found[1]] = f"{found[2]}s"
+    return timeouts
+
+
+@click.command(
+    cls=Command,
+    short_help="Put a libvirt domain under Pacemaker while it runs.",
+    examples={
+        "vmferry adopt wiki --dry-run": "Show the resource that wiki would get",
+        "vmferry adopt wiki --like web1": "Adopt it with the settings of web1; asks first",
+    },
+)
+@click.argument("domain")
+@click.option("--name", metavar="NAME", help="The name of the resource.")
+@click.option("--like", metavar="VM", shell_complete=names_of("vms"), help="Follow this VM alone.")
+@click.option("--agent", metavar="AGENT", help="Use this agent, and no template.")
+@click.option("--template", metavar="NAME", help="Use this resource template.")
+@click.option(
+    "--transport",
+    type=click.Choice(sorted(TRANSPORTS)),
+    metavar="NAME",
+    help="Its migration_transport, such as ssh.",
+)
+@click.option(
+    "--timeout",
+    "timeouts",
+    metavar="OP=SECONDS",
+    multiple=True,
+    callback=_parse_timeouts,
+    help="The timeout of an operation. May be repeated.",
+)
+@click.option("--definition", metavar="PATH", help="The file for its XML, on the nodes.")
+@click.option(
+    "--needs",
+    metavar="RESOURCE",
+    multiple=True,
+    help="Run it after and with this, instead of what vmferry finds. May be repeated.",
+)
+@click.option(
+    "--from",
+    "node",
+    metavar="NODE",
+    shell_complete=names_of("nodes"),
+    help="Whose definition counts, if it is shut off.",
+)
+@takes_harmless_options
+def adopt(session: Session, given: ChangeOptions, domain: str, **options: Any) -> int:
+    """Create a resource for DOMAIN. Its guest keeps running where it is, or stays shut off.
+
+    The resource follows the other VMs, and gets constraints on the storage of its disks. Its
+    definition is written on the nodes, and libvirt's autostart is turned off. Shows the plan and
+    asks first.
+    """
+    wishes = Wishes(**options)
+    if wishes.agent and wishes.template:
+        raise click.UsageError("a template names its agent: give --agent or --template")
+    return invoke(session, given, "adopt", partial(_adopt, domain, wishes))
+
+
+async def _adopt(domain: str, wishes: Wishes, cli: Invocation) -> None:
+    if wishes.like:
+        wishes = replace(wishes, like=find_vm(cli.backend.cluster, wishes.like).id)
+    await cli.prepare()
+    for vm in cli.backend.cluster.vms:
+        if vm.domain == domain and vm.managed and not vm.maintenance:
+            cli.report_needless(
+                vm_subject(cli.backend, vm.id), f"Pacemaker has {domain} as {vm.id}"
+            )
+            return
+    proposal = await propose_adoption(cli.context, domain, wishes)
+    plan = proposal.plan
+    document = {
+        "vm": proposal.name,
+        "domain": domain,
+        "node": plan.intent.node,
+        "definition": plan.path,
+        "limits": [{"node": node, "why": why} for node, why in plan.limits],
+        "obstacle": plan.obstacle,
+    }
+    subject = vm_subject(cli.backend, proposal.name)
+    await cli.offer(proposal, document | actions_document(proposal), subject)

@@ -1,0 +1,63 @@
+"""`vmferry fix`: make a VM fit to migrate."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import click
+
+from backends.guest import name_at
+from backends.model.errors import WorkflowFailed
+from backends.model.names import find_vm
+from backends.operations.fixes.fit import propose_fit
+from tui.cli.completion import names_of
+from tui.cli.formats.proposal import actions_document
+from tui.cli.options import Command
+from tui.cli.runner.options import ChangeOptions, takes_harmless_options
+from tui.cli.runner.run import Invocation, invoke
+from tui.cli.runner.subject import vm_subject
+from tui.cli.session import Session
+
+
+@click.command(
+    cls=Command,
+    short_help="Make a VM fit to migrate live, without a restart.",
+    examples={
+        "vmferry fix web1 --dry-run": "Show what web1 lacks",
+        "vmferry fix web1": "Set it; asks first",
+    },
+)
+@click.argument("vm", shell_complete=names_of("vms"))
+@takes_harmless_options
+def fix(session: Session, given: ChangeOptions, vm: str) -> int:
+    """Set what VM lacks in the cluster's configuration to migrate live.
+
+    That is allow-migrate, a transport that is seen to work, timeouts, and constraints on its
+    storage. Nothing is restarted, and undo takes it back. What has to be done on the nodes is only
+    named.
+    """
+    return invoke(session, given, "fix", partial(_fix, vm))
+
+
+async def _fix(typed: str, cli: Invocation) -> None:
+    vm = find_vm(cli.backend.cluster, await name_at(cli.backend, typed)).id
+    await cli.prepare()
+    proposal, subject = await propose_fit(cli.context, vm), vm_subject(cli.backend, vm)
+    plan = proposal.plan
+    if not (plan.intent.edits or plan.obstacle):
+        for remark in plan.remaining:
+            cli.printer.print_text(remark.text)
+        cli.report_needless(subject, f"{vm} lacks nothing in the configuration")
+        return
+
+    def require_fit() -> None:
+        if plan.obstacle:
+            raise WorkflowFailed(
+                f"{vm} is not fit yet", fix="mend what the plan names, and fix it again"
+            )
+
+    remaining = [each.text for each in plan.remaining]
+    document = {"vm": vm, "obstacle": plan.obstacle, "remaining": remaining}
+    await cli.offer(
+        proposal, document | actions_document(proposal), subject, require_complete=require_fit
+    )

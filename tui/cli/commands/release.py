@@ -1,0 +1,49 @@
+"""`vmferry release`: take a VM out of Pacemaker."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import click
+
+from backends.guest import name_at
+from backends.model.names import find_vm
+from backends.operations.adoption.release import propose_release
+from tui.cli.completion import names_of
+from tui.cli.formats.proposal import actions_document
+from tui.cli.options import Command
+from tui.cli.runner.options import ChangeOptions, takes_harmless_options
+from tui.cli.runner.run import Invocation, invoke
+from tui.cli.runner.subject import vm_subject
+from tui.cli.session import Session
+
+
+@click.command(
+    cls=Command,
+    short_help="Take a VM out of Pacemaker; its guest runs on.",
+    examples={
+        "vmferry release web1 --dry-run": "Show what depends on web1, and what would go",
+        "vmferry release web1": "Leave web1 to libvirt; asks first",
+    },
+)
+@click.argument("vm", shell_complete=names_of("vms"))
+@takes_harmless_options
+def release(session: Session, given: ChangeOptions, vm: str) -> int:
+    """Delete the resource of VM and its constraints, and let its guest run on.
+
+    libvirt on its node keeps it as a defined domain. Names what depends on it, and asks first.
+    """
+    return invoke(session, given, "release", partial(_release, vm))
+
+
+async def _release(typed: str, cli: Invocation) -> None:
+    vm = find_vm(cli.backend.cluster, await name_at(cli.backend, typed)).id
+    await cli.prepare()
+    subject = vm_subject(cli.backend, vm)
+    if cli.backend.cluster.vm(vm) is None:
+        cli.report_needless(subject, f"{vm} has been released")
+        return
+    proposal = await propose_release(cli.context, vm)
+    intent, dependents = proposal.plan.intent, proposal.plan.removal.dependents
+    document = {"vm": vm, "domain": intent.domain, "node": intent.node, "dependents": dependents}
+    await cli.offer(proposal, document | actions_document(proposal), subject)
