@@ -22,7 +22,7 @@ TIME = found[0] if (found := commit()) else datetime.now(UTC)
 MAINTAINER = (
     os.environ.get("DIST_MAINTAINER") or f"{PROJECT['authors'][0]['name']} <root@localhost>"
 )
-URL = os.environ.get("DIST_URL")
+URL, KEY = os.environ.get("DIST_URL"), os.environ.get("DIST_KEY")
 DOC = "usr/share/doc/vmferry"
 HOME = "opt/vmferry"
 """Where the packages install the tree."""
@@ -31,6 +31,7 @@ TOOLS = {
     "xz": "Debian's package xz-utils",
     "dpkg-deb": "Debian's package dpkg",
     "rpmbuild": "Debian's package rpm",
+    **({"gpg": "Debian's package gnupg", "rpmsign": "Debian's package rpm"} if KEY else {}),
 }
 SUMMARY = "Live migration of virtual machines in Pacemaker clusters"
 DESCRIPTION = textwrap.fill(
@@ -56,10 +57,17 @@ def main() -> None:
     assemble(prefix, next(DIST.glob("*.whl")), tree)
     for write in (write_archive, write_deb, write_rpm):
         write(tree)
+    for path in sorted(DIST.iterdir()):
+        print(f"{path.stat().st_size / 1e6:5.1f} MB  dist/{path.name}")
+    write_checksums()
+
+
+def write_checksums() -> None:
+    """Their signature vouches for every file."""
     names = sorted(path.name for path in DIST.iterdir())
     (DIST / "SHA256SUMS").write_text(run("sha256sum", *names, cwd=DIST))
-    for name in names:
-        print(f"{(DIST / name).stat().st_size / 1e6:5.1f} MB  dist/{name}")
+    if KEY:
+        run("gpg", "--local-user", KEY, "--armor", "--detach-sign", DIST / "SHA256SUMS")
 
 
 def write_archive(tree: Path) -> None:
@@ -141,7 +149,11 @@ cp -al '{root}/.' %buildroot
 - {CHANGES}
 """)
     run("rpmbuild", "-bb", "--define", f"_topdir {spec.parent}", spec)
-    shutil.move(next(spec.parent.glob("RPMS/*/*.rpm")), DIST)
+    package = next(spec.parent.glob("RPMS/*/*.rpm"))
+    if KEY:
+        macros = (f"--define=__gpg {shutil.which('gpg')}", f"--define=_gpg_name {KEY}")
+        run("rpmsign", *macros, "--addsign", package)
+    shutil.move(package, DIST)
 
 
 def _stage(tree: Path, root: Path, link: str) -> list[str]:

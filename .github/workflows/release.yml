@@ -18,7 +18,7 @@ jobs:
     steps:
       - run: >
           apt-get update && apt-get install -y --no-install-recommends
-          ca-certificates git make python3-venv rpm xz-utils
+          ca-certificates git gnupg make python3-venv rpm xz-utils
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
@@ -27,10 +27,18 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - name: Import the signing key, if the repository has one
+        if: vars.DIST_KEY
+        run: printenv SECRET | gpg --batch --import
+        env:
+          SECRET: ${{ secrets.DIST_SECRET_KEY }}
       - run: make dist
         env:
           DIST_JOBS: 4
-          DIST_MAINTAINER: ${{ vars.DIST_MAINTAINER }}
+          DIST_KEY: ${{ vars.DIST_KEY }}
+          DIST_MAINTAINER: >-
+            ${{ vars.DIST_MAINTAINER
+            || format('{0} <{1}+{0}@users.noreply.github.com>', github.actor, github.actor_id) }}
           DIST_URL: ${{ github.server_url }}/${{ github.repository }}
       - name: Require the tag's release and commit in the version
         run: ls "dist/vmferry-${GITHUB_REF_NAME#v}+"*".g$(git rev-parse HEAD | cut -c 1-8)-"*.whl

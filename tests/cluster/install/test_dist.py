@@ -1,9 +1,12 @@
 """What `make dist` has built, in roots without Python or a compiler, and in the lab's network."""
 
+import os
 import re
 import shutil
 import sys
+from functools import partial
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import pytest
 
@@ -22,7 +25,7 @@ ENTER = 'for each in dev proc; do mount --rbind /$each "$0/$each"; done; exec ch
 @pytest.fixture(scope="module")
 def tools(tmp_path_factory):
     log = tmp_path_factory.mktemp("apt") / "log"
-    outside_the_lab(packages.install, log, ("lintian", "rpmlint", "strace"))
+    outside_the_lab(packages.install, log, ("gnupg", "lintian", "rpmlint", "strace"))
 
 
 @pytest.fixture(scope="module")
@@ -41,8 +44,23 @@ def test_the_deb_on_debian_13(debian, settled_lab):
     assert debian.run("sh", "-c", "command -v python3 || command -v cc").stdout == ""
     assert "complete" in debian.run("cat", "/usr/share/bash-completion/completions/vmferry").stdout
     assert debian.run("/opt/vmferry/libexec/python", "-c", "import libvirt").returncode == 0
+    assert debian.run("vmferry", "status", "alpha").stderr == ""
     migrate_with_progress(settled_lab, debian.command("vmferry"), "charlie", "alpha")
     open_board(debian.command("vmferry"))
+
+
+SIGN = """
+import asyncssh, sys
+key = asyncssh.read_private_key(sys.argv[1], "passphrase")
+assert key.convert_to_public().verify(b"data", key.sign(b"data", key.sig_algorithms[0]))
+"""
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("kind", ["ed25519", "ecdsa", "rsa", "rsa -m PEM", "rsa -m PKCS8"])
+def test_the_bundled_libraries_use_each_kind_of_key(tmp_path, kind):
+    call("ssh-keygen", "-q", "-N", "passphrase", "-f", tmp_path / "id", "-t", *kind.split())
+    call(next(ROOT.glob("build/vmferry-*/libexec/python")), "-IBc", SIGN, tmp_path / "id")
 
 
 def test_the_archive_with_nothing_but_glibc_2_28_and_a_shell(tools, settled_lab, tmp_path):
@@ -111,19 +129,47 @@ BUNDLING = {
     *("script-not-executable", "non-executable-script", "binary-or-shlib-calls-gethostbyname"),
     *("library-not-linked-against-libc", "shared-library-lacks-prerequisites"),
 }
-PUBLISHER = {
-    *("bogus-mail-host", "bogus-mail-host-in-debian-changelog", "root-in-contact"),
-    *("no-url-tag", "no-signature"),
-}
-"""What needs DIST_MAINTAINER, DIST_URL or a key."""
 DEBIANS_RPMLINT = {"invalid-license", "manpage-not-compressed", "no-manual-page-for-binary"}
 """It knows no licence, wants bzip2, and takes the section of a man page for its name."""
 
 
+PUBLISH = """
+import make, pathlib, sys
+tree = next(make.BUILD.glob("vmferry-*"))
+make.BUILD, make.DIST = (pathlib.Path(sys.argv[1], name) for name in ("build", "dist"))
+make.DIST.mkdir()
+make.write_deb(tree), make.write_rpm(tree), make.write_checksums()
+"""
+
+
+@pytest.fixture(scope="module")
+def publisher(tools):
+    """Runs a command in a folder with the packages of somebody who has an address and a key."""
+    with TemporaryDirectory(dir=ROOT / "build") as home, TemporaryDirectory() as keys:
+        address = "test@vmferry.test"
+        own = {"HOME": home, "GNUPGHOME": keys, "DIST_URL": "https://vmferry.test/"}
+        own |= {"DIST_MAINTAINER": f"Test <{address}>", "DIST_KEY": address}
+        run = partial(call, environment=os.environ | own)
+        run("gpg", "--batch", "--passphrase=", "--quick-generate-key", address, "rsa2048", "sign")
+        try:
+            run("gpg", "--armor", "--output", f"{home}/key", "--export")
+            run("rpm", "--import", f"{home}/key")  # Debian's rpm has its database in HOME
+            run(sys.executable, "-c", PUBLISH, home, cwd=ROOT / "packaging")
+            yield partial(run, cwd=f"{home}/dist")
+        finally:
+            run("gpgconf", "--kill", "gpg-agent")
+
+
 @pytest.mark.root
-@pytest.mark.parametrize(("linter", "pattern"), [("lintian", "*.deb"), ("rpmlint", "*.rpm")])
-def test_linters_object_only_to_what_is_known(tools, linter, pattern):
-    output = call(linter, built(pattern), check=False)
+def test_the_signed_checksums_fit_the_signed_packages(publisher):
+    publisher("gpg", "--verify", "SHA256SUMS.asc", "SHA256SUMS")
+    assert publisher("sha256sum", "--check", "SHA256SUMS").count(": OK") == 2
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("command", ["lintian *.deb", "rpmlint *.rpm"])
+def test_linters_object_only_to_the_bundling(publisher, command):
+    output = publisher("sh", "-c", command, check=False)
     tags = set(re.findall(r"\b[EW]: (?:vmferry: )?(\S+)", output))
     assert tags & BUNDLING, output
-    assert not tags - BUNDLING - PUBLISHER - DEBIANS_RPMLINT
+    assert not tags - BUNDLING - DEBIANS_RPMLINT
