@@ -22,9 +22,10 @@ class Redraw(Message, bubble=False):
 
 @dataclass
 class Finished(Message, bubble=False):
-    """An action has ended well."""
+    """An action has ended without a failure."""
 
     text: str
+    is_whole: bool = True
 
 
 @dataclass

@@ -17,8 +17,8 @@ from widgets.base.text import escape_control
 
 _ERROR_S = 40.0
 """How long an error is shown, in seconds."""
-_DONE = "Done"
-"""Notices with this title are shown in the message line, where they cover no card."""
+_DONE, _PARTLY = "Done", ("Partly done", "Partly undone")
+"""Notices with these titles are shown in the message line, where they cover no card."""
 Severity = Literal["information", "warning", "error"]
 T = TypeVar("T")
 
@@ -124,8 +124,12 @@ class ScreenInterface:
         text = "\n".join(map(escape_control, text.split("\n")))
         if title == _DONE:
             self._screen.post_message(Finished(text))
-            return
-        self._screen.notify(text, title=title, severity=severity, timeout=timeout_s, markup=False)
+        elif title in _PARTLY:
+            self._screen.post_message(Finished(f"{title}: {text}", is_whole=False))
+        else:
+            self._screen.notify(
+                text, title=title, severity=severity, timeout=timeout_s, markup=False
+            )
 
     def redraw(self) -> None:
         self._screen.post_message(Redraw())

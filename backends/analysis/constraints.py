@@ -13,6 +13,8 @@ from collections.abc import Collection, Iterable, Iterator
 from backends.model import commands
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, VMState
 from backends.model.plan import Command
+from backends.model.record import Life
+from backends.model.replace import replace
 
 SEAPATH = "ocf:seapath:VirtualDomain"
 NOT_INSTALLED_RC = 5
@@ -58,6 +60,17 @@ def left_over(vm: VM) -> tuple[Constraint, ...]:
     if vm.state is VMState.MIGRATING:
         return ()
     return tuple(c for c in vm.constraints if why_on_purpose(vm, c) is None and not c.node_left)
+
+
+def still_moved(cluster: Cluster) -> frozenset[str]:
+    """The VMs whose preference an operation has set that still runs, and will remove it."""
+    running = (Life.RUNNING, Life.NOT_ASKED)
+    return frozenset(r.resource for r in cluster.records if r.prefers and r.life in running)
+
+
+def without_preference(vm: VM) -> VM:
+    """How one of these is shown: that constraint is no leftover."""
+    return replace(vm, constraints=tuple(c for c in vm.constraints if c.kind is ConstraintKind.BAN))
 
 
 def deliberate_bans(vm: VM) -> dict[str, Constraint]:

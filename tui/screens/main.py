@@ -286,7 +286,10 @@ class MainScreen(Screen[None]):
         self.go_to(Selection(vm=vm))
 
     def on_finished(self, event: messages.Finished) -> None:
-        self._answer(styled("✔ ", Tone.OK) + styled(event.text), _RESULT_S)
+        if event.is_whole:
+            self._answer(styled("✔ ", Tone.OK) + styled(event.text), _RESULT_S)
+        else:
+            self._answer(styled(f"⚠ {event.text}", Tone.WARN))
 
     def _answer(self, text: Content | None, for_s: float = _ANSWER_S) -> None:
         """Show the answer to a key for a while, in a line that covers nothing."""

@@ -8,6 +8,7 @@ from typing import TypeAlias
 
 from msgspec import Struct, field
 
+from backends.analysis.constraints import still_moved, without_preference
 from backends.analysis.health.problems import Assessment, Grade
 from backends.analysis.moves.forecast import Forecast
 from backends.analysis.moves.mobility import UNKNOWN, Mobility
@@ -90,7 +91,10 @@ def build_cards(
     cards_on: dict[str | None, list[Placed]] = {node.name: [] for node in cluster.nodes}
     cards_on[None] = []
     totals = dict.fromkeys(cards_on, 0)
+    moved = still_moved(cluster)
     vms = cluster.vms
+    if moved:
+        vms = tuple([without_preference(vm) if vm.id in moved else vm for vm in vms])
     for place in natural_order(tuple([vm.id for vm in vms])):
         vm = vms[place]
         home = vm.node if vm.node in cards_on else None

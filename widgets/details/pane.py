@@ -8,6 +8,7 @@ from textual.app import ComposeResult
 from textual.containers import VerticalScroll
 from textual.content import Content
 
+from backends.analysis.constraints import still_moved
 from backends.analysis.health.problems import Assessment, ProblemKind
 from backends.analysis.moves.forecast import Forecast, reboots_in_s
 from backends.analysis.moves.mobility import Mobility
@@ -147,7 +148,8 @@ def vm_lines(
         yield Content("")
         yield keyed("a", "recover it: its guest is not restarted")
     # A low window shows only the first lines, so problems come before facts.
-    if migration is None:
+    in_use = migration is not None or vm.id in still_moved(cluster)
+    if not in_use:
         yield from _constraints(cluster, vm, since)
     yield from problems_of(assessment.health.vms.get(vm.id, ()), _TOLD_BELOW)
     yield from failures_of(cluster, vm.id, None)
@@ -172,7 +174,7 @@ def vm_lines(
     yield from _live(vm, assessment.mobility_of(vm))
     yield from device_lines(assessment.report, vm.id)
     yield from chart
-    if migration is not None:
+    if in_use:
         yield from _constraints(cluster, vm, since, in_use=True)
     if vm.history:
         yield from heading("History")
@@ -317,7 +319,7 @@ def _constraints(
     yield from heading("Constraints" if in_use else "Constraints left by moves and bans")
     for constraint in vm.constraints:
         age = _age(since.get(constraint.id), cluster.taken_at)
-        yield styled(f"{CONSTRAINT_LEFT.glyph} {constraint.id}", Tone.WARN)
+        yield styled(f"{CONSTRAINT_LEFT.glyph} {constraint.id}", Tone.TEXT if in_use else Tone.WARN)
         yield styled(f"  {age}; {constraint_text(constraint)}", Tone.MUTED)
     if not in_use:
         yield keyed("c", "remove them (shows a preview first)")

@@ -8,7 +8,7 @@ from itertools import chain
 from math import inf
 from typing import NamedTuple
 
-from backends.analysis.constraints import SEAPATH, left_over
+from backends.analysis.constraints import SEAPATH, left_over, still_moved, without_preference
 from backends.analysis.health.causes import (
     QUORUM,
     Errors,
@@ -108,7 +108,9 @@ class HealthAssessor:
     ) -> Iterator[_Problems]:
         failures = _by_resource(cluster.failures)
         before, self._vms = self._vms, {}
+        moved = still_moved(cluster)
         for vm in cluster.vms:
+            vm = without_preference(vm) if vm.id in moved else vm
             mobility, fault = known.mobilities.get(vm.id), faults.get(vm.node or "", "")
             own, last = failures.pop(vm.id, ()), before.get(vm.id)
             texts = tuple(failure_text(each, known.errors) for each in own) if own else ()

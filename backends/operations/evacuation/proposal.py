@@ -146,7 +146,7 @@ def _effects(
     count = sum(not each.is_elsewhere for each in plan.vms)
     yield Remark(f"{count} VM{'s' * (count != 1)} on {node}: {_method(plan, way)}")
     vms = (
-        replace(e, why=f"{e.why} (the doctor has a fix)") if e.vm in fixable else e
+        replace(e, why=f"{e.why} (f or `vmferry fix` sets it)") if e.vm in fixable else e
         for e in plan.vms
     )
     for each in sorted(vms, key=lambda each: each.fate(way) is Outcome.LIVE):

@@ -248,6 +248,11 @@ async def test_who_would_be_rebooted_by_an_evacuation_needs_the_word(
         await operator.until_sees(f"legacy-erp was on {home} too, and stays where it is")
 
 
+def has_arrived(backend: SimulatedBackend) -> bool:
+    cluster = backend.cluster
+    return any(vm.constraints and not cluster.migration(vm.id) for vm in cluster.vms)
+
+
 async def test_without_the_word_the_others_move_and_that_is_a_good_end(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
@@ -257,10 +262,13 @@ async def test_without_the_word_the_others_move_and_that_is_a_good_end(
         await operator.press("e")
         await operator.until_sees("Move the others")
         await operator.until_sees("legacy-erp stays")
-        await operator.until_sees("the doctor has a fix")
+        await operator.until_sees("`vmferry fix`")
         await confirm(operator)
-        await operator.until_sees("legacy-erp stays on", step_s=STRIDE_S)
-        await operator.until_sees("Partly done")
+        await operator.until(lambda: has_arrived(backend), "the first arrival")
+        await operator.until(lambda: operator.main.cluster is backend.cluster, "drawn", step_s=0)
+        assert not operator.sees("⚑"), "the evacuation still needs that constraint"
+        await operator.until_sees("Partly done", step_s=STRIDE_S)
+        assert not operator.main.query("Toast"), "it would cover cards"
         assert operator.app.screen is operator.main, "no dialog that speaks of a failure"
         assert [vm.id for vm in backend.cluster.vms if vm.node == home] == ["legacy-erp"]
         assert boots(operator) == before
