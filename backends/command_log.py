@@ -12,7 +12,7 @@ from functools import partial
 from backends.aio.latest import Latest
 from backends.model.plan import Excerpt, SentCommand
 from backends.model.replace import replace
-from backends.pacemaker.secrets import masked
+from backends.pacemaker.secrets import masked, redact_xml
 
 EACH_BYTES = 16 << 10
 """How many bytes are kept of a command's stdin, stdout and stderr each: the beginning."""
@@ -98,4 +98,4 @@ def _kept(data: bytes | None) -> Excerpt | None:
     if len(head) < len(data) and head.rfind(b"<") > head.rfind(b">"):
         head = head[: head.rfind(b"<")]
     text = head.decode(errors="replace")
-    return Excerpt(partial(masked, text), len(text), len(data) - len(head))
+    return Excerpt(partial(redact_xml, text), len(text), len(data) - len(head))

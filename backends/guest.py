@@ -20,15 +20,13 @@ from backends.model.findings import NO_ANSWER, Probe
 from backends.model.guest import Traffic
 from backends.model.names import find_vm
 from backends.model.text import any_of, some_of
-from backends.pacemaker.secrets import REDACTED, masked
+from backends.pacemaker.secrets import redact_xml
 
 _VIRSH = ("virsh", "-q", "-c", "qemu:///system")
 _SOURCES = ("agent", "lease", "arp")
 _MARK = "vmferry-guest"
 _ADDRESS = re.compile(r"\sipv[46]\s+([0-9a-fA-F:.]+)")
 _COUNTER = re.compile(r"^\s*(?:block|net)\.\d+\.(rd|wr|rx|tx)\.bytes=(\d+)$", re.MULTILINE)
-_FREE_TEXT = re.compile(r"(<(entry|cookie)\b[^>]*(?<!/)>)[^<]*|(<qemu:\w+ [^>]*?value=')[^']*")
-"""Where sites pass credentials to a guest or to QEMU. libvirt hides only its own."""
 
 
 class Counters(Struct, frozen=True):
@@ -135,10 +133,6 @@ async def read_xml(backend: Backend, vm: VM) -> str:
     """
     text, _ = await _ask(backend, vm, "guest xml", "dumpxml")
     return redact_xml(text)
-
-
-def redact_xml(text: str) -> str:
-    return masked(_FREE_TEXT.sub(lambda match: f"{match[1] or match[3]}{REDACTED}", text))
 
 
 async def _ask(backend: Backend, vm: VM, name: str, *words: str) -> tuple[str, float]:

@@ -501,9 +501,9 @@ CREATE_FILE = (
 )
 
 
-def create_definition(path: str, xml: str, node: str) -> Command:
+def create_definition(path: str, xml: str, node: str, *, has_secrets: bool = False) -> Command:
     """The file appears whole or not at all, and replaces none. This succeeds if the file has that
     content afterwards, so several nodes may share it."""
-    mode = "600" if "passw" in xml.lower() else "644"
+    mode = "600" if has_secrets or "passw" in xml.lower() else "644"
     argv = ("sh", "-c", CREATE_FILE, "vmferry", path, mode, sha256(xml.encode()).hexdigest())
     return Command(argv, f"write the definition to {path} on {node}", node, stdin=xml)

@@ -51,5 +51,10 @@ def find_vm(cluster: Cluster, typed: str) -> VM:
     """Raises `Unknown`, also for the exact name of a resource that runs no VM."""
     if cluster.vm(typed) is None and cluster.resource(typed) is not None:
         raise Unknown(f"no VM {typed!r} in this cluster", fix="that is another kind of resource")
-    name = resolve(typed, vm_names(cluster), "VM")
+    names = vm_names(cluster)
+    for node in cluster.nodes if typed not in (*names, *names.values()) else ():
+        if any(each.name == typed for each in node.unmanaged_domains):
+            fix = f"it runs on {node.name} without a resource: `vmferry adopt {typed}` makes one"
+            raise Unknown(f"no VM {typed!r} in this cluster", fix=fix)
+    name = resolve(typed, names, "VM")
     return next(vm for vm in cluster.vms if vm.id == name)

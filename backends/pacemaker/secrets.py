@@ -51,6 +51,8 @@ _SIGNS = (
     *("privatekey", "private_key", "private key", "fence_", "ipmitool"),
 )
 """A text without any of these contains nothing that `_SPELT` finds."""
+_FREE_TEXT = re.compile(r"(<(entry|cookie)\b[^>]*(?<!/)>)[^<]*|(<qemu:\w+ [^>]*?value=')[^']*")
+"""Where sites pass credentials to a guest or to QEMU. libvirt hides only its own."""
 _NO_SECRET = frozenset({"passwd_script", "password_script"})
 """These name the program that provides the password, not the password."""
 _SHORTEST = 4
@@ -95,6 +97,11 @@ def masked(text: str) -> str:
     for spelt in _SPELT:
         text = spelt.sub(_redacted, text)
     return text
+
+
+def redact_xml(text: str) -> str:
+    """Like `masked`, for a text that may have the XML of a domain."""
+    return masked(_FREE_TEXT.sub(lambda match: f"{match[1] or match[3]}{REDACTED}", text))
 
 
 def _redacted(match: re.Match[str]) -> str:

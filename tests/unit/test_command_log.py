@@ -108,3 +108,9 @@ def test_a_command_is_kept_without_its_secrets_also_while_it_runs() -> None:
         running = log.sent
     for (sent,) in (running, log.sent):
         assert "--parameter-value ******" in sent.command
+
+
+def test_what_a_domain_passes_to_its_guest_is_not_shown() -> None:
+    log = CommandLog()
+    said(log, b"<sysinfo type='fwcfg'><entry name='opt/login'>hunter2</entry></sysinfo>")
+    assert "hunter2" not in log.sent[0].stdout.text

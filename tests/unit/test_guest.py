@@ -1,7 +1,8 @@
 """Addresses, rates and XML of a guest, from what virsh prints."""
 
-from backends.guest import Counters, measure_traffic, parse_addresses, redact_xml
+from backends.guest import Counters, measure_traffic, parse_addresses
 from backends.model.guest import Traffic
+from backends.pacemaker.secrets import redact_xml
 
 
 def test_only_addresses_that_others_can_reach_are_kept():

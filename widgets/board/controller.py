@@ -155,8 +155,17 @@ class BoardController:
     def lift_selected(self) -> None:
         """Start a drag of the marked VMs, or of the selected one."""
         vm = self.selection.to_take()
-        if vm is not None and not self.session.dragging:
+        if vm is None:
+            self.complain()
+        elif not self.session.dragging:
             self.lift(self.sources_with(vm, complain=True))
+
+    def complain(self) -> None:
+        """Post why the selected card cannot be moved."""
+        if (domain := self.selection.domain) is not None:
+            reason = f"{domain} has no resource, so Pacemaker cannot move it. I adopts it."
+            self._say(messages.Unmovable(domain, reason))
+        self.sources(filter(None, [self.selection.vm]), complain=True)
 
     def aim(self, way: Direction) -> Position | None:
         """Aim at the neighbouring column."""

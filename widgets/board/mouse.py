@@ -86,6 +86,7 @@ class Mouse:
     def _take(self, event: events.MouseDown, hit: Hit, at: Offset) -> Position | None:
         column = self._viewport().scene.columns[hit.column]
         if hit.card in column.domains:
+            self._board.capture_mouse()
             return self._controller.go((hit.column, hit.card))
         card = column.cards[hit.card] if hit.card is not None else None
         if card is not None and card.arriving:
@@ -112,8 +113,7 @@ class Mouse:
             return
         event.stop()
         if self._controller.session.resting:
-            # The press was on a VM that cannot be moved.
-            self._controller.sources(filter(None, [self._controller.selection.vm]), complain=True)
+            self._controller.complain()  # the press was on a card that cannot be moved
             self.let_go()
             return
         at, _ = self._over(event)

@@ -19,6 +19,7 @@ from backends.model.text import all_of, some_of
 from backends.operations.adoption.resource import Draft
 from backends.operations.adoption.survey import Presence, identify
 from backends.operations.fixes.fitting import Fitting
+from backends.pacemaker.secrets import redact_xml
 
 _LIBVIRTS_OWN = "/etc/libvirt/qemu"
 _TO_START = (Topic.STORAGE, Topic.DEVICES, Topic.CPU)
@@ -34,7 +35,7 @@ def find_home(cluster: Cluster, draft: Draft, found: Mapping[str, Presence]) -> 
         raise Refused(what, fix="two copies of a guest destroy its disk: end one of them")
     if not known:
         others = some_of([each.name for node in cluster.nodes for each in node.unmanaged_domains])
-        fix = f"without a resource: {others}" if others else "see `virsh list --all`"
+        fix = f"these run without a resource: {others}" if others else "see `virsh list --all`"
         raise Unknown(f"no node has a domain {domain!r}", fix=fix)
     if len({*map(identify, known.values())}) > 1:
         what = f"{all_of(known)} have different domains with the name {domain}"
@@ -112,4 +113,5 @@ def list_files(
                 f"{path} is on {mount.id}, which {home} has not mounted", fix="use --definition"
             )
         nodes = [node for node in nodes if node in mounted]
-    return tuple(commands.create_definition(path, xml, node) for node in nodes)
+    has_secrets = redact_xml(xml) != xml
+    return tuple(commands.create_definition(path, xml, n, has_secrets=has_secrets) for n in nodes)

@@ -39,10 +39,8 @@ from backends.pacemaker.xml import truth
 
 _STICKINESS = "10000"
 """More than usual preferences, and less than the INFINITY of a move."""
-_RISKS = (
-    "if Pacemaker's probes do not find the guest as planned, the resource is removed again",
-    "from now on Pacemaker starts it from the file: use neither `virsh start` nor `virsh edit`",
-)
+_RISKS = ("if Pacemaker's probes do not find the guest as planned, the resource is removed again",)
+_BY_HAND = "from now on Pacemaker starts it from that file: no `virsh start`, no `virsh edit`"
 
 
 async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Proposal[Adoption]:
@@ -108,7 +106,7 @@ async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Pro
             *map(Remark, _describe_nodes(plan)),
             *fitting.remaining,
         ),
-        warnings=fitting.warnings,
+        warnings=(*fitting.warnings, _BY_HAND),
         not_checked=(
             *(f"whether {n} runs {domain}, or starts it at boot" for n in away),
             *fitting.not_checked,

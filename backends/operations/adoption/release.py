@@ -142,7 +142,8 @@ def _describe_plan(plan: Release, path: str) -> Iterator[Remark]:
     state = "keeps running" if intent.is_running else "stays shut off"
     yield Remark(f"{intent.domain} {state} on {intent.node}", Level.GOOD)
     if not plan.definition:
-        yield Remark(f"libvirt on {intent.node} keeps the definition that it has")
+        unused = f", and does not read {path}" if path else ""
+        yield Remark(f"libvirt on {intent.node} keeps the definition that it has{unused}")
     yield from (Remark(each.purpose) for each in (*plan.definition, *plan.removal.detachments))
     yield Remark(f"delete the resource {intent.name}{f'; {path} stays' if path else ''}")
 

@@ -10,6 +10,7 @@ from lxml import etree
 from backends.clusters.simulated import SimulatedBackend, World, cib, probes
 from backends.clusters.simulated.state import GiB
 from backends.model.findings import ProbeResult
+from backends.model.replace import replace
 
 DONE, FAILED, USAGE, REFUSED = 0, 1, 2, 4
 FILE, BARE = "/etc/libvirt/vm/wiki.xml", "legacy-erp"
@@ -92,6 +93,25 @@ def test_options_override_the_habits(run, world):
     assert (guest.stop_timeout_s, guest.migrate_to_timeout_s, guest.on_fail) == (30, 300, "block")
     assert guest.parameters.items() >= {("config", "/srv/w.xml"), ("migration_transport", "tcp")}
     assert [*world.state.rules] == ["vm_wiki-after-shared-storage", "vm_wiki-with-shared-storage"]
+
+
+def test_a_domain_that_is_taken_for_a_vm_leads_to_adopt(run):
+    assert "`vmferry adopt wiki`" in run("move wiki alpha", USAGE)
+
+
+@pytest.mark.parametrize(
+    ("part", "mode"),
+    [("", "644"), ("<sysinfo type='fwcfg'><entry name='opt/x'>hunter2</entry></sysinfo>", "600")],
+)
+def test_only_root_reads_a_definition_that_may_have_credentials(run, monkeypatch, part, mode):
+    def answer(*asked):
+        usual = usual_answer(*asked)
+        return replace(usual, stdout=usual.stdout.replace("</domain>", f"{part}</domain>"))
+
+    usual_answer = probes.answer
+    monkeypatch.setattr(probes, "answer", answer)
+    said = run("adopt wiki --dry-run")
+    assert f"{FILE} {mode} " in said and "hunter2" not in said
 
 
 def test_a_domain_that_is_shut_off_stays_so(run, world):

@@ -24,6 +24,17 @@ async def test_a_dim_card_is_adopted_and_keeps_the_cursor(journal: Journal) -> N
         assert (guest.host, guest.boots, guest.maintenance) == ("charlie", 1, False)
 
 
+async def test_a_dim_card_says_why_it_cannot_be_moved(journal: Journal) -> None:
+    async with at_the_app(SimulatedBackend(3, 4, 1, 0, "by-hand"), journal) as operator:
+        await operator.until_sees("· wiki")
+        await operator.drag("· wiki", "alpha")
+        await operator.until_sees("wiki has no resource")
+        operator.app.clear_notifications()
+        await operator.until(lambda: not operator.sees("wiki has no resource"), "no notice")
+        await operator.press("m")
+        await operator.until_sees("wiki has no resource")
+
+
 async def test_f_fixes_the_selected_vm(journal: Journal) -> None:
     backend = SimulatedBackend(3, 10, 1, 0, "by-hand")
     async with at_the_app(backend, journal) as operator:

@@ -95,9 +95,8 @@ async def _adopt(domain: str, wishes: Wishes, cli: Invocation) -> None:
     await cli.prepare()
     for vm in cli.backend.cluster.vms:
         if vm.domain == domain and vm.managed and not vm.maintenance:
-            cli.report_needless(
-                vm_subject(cli.backend, vm.id), f"Pacemaker has {domain} as {vm.id}"
-            )
+            said = f"the domain {domain} has the resource {vm.id} already"
+            cli.report_needless(vm_subject(cli.backend, vm.id), said)
             return
     proposal = await propose_adoption(cli.context, domain, wishes)
     plan = proposal.plan
