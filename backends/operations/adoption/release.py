@@ -46,6 +46,7 @@ _ALONE = (
     "nothing starts, restarts or moves it afterwards: libvirt's autostart is not turned on, and a "
     "standby takes away the storage that Pacemaker provides"
 )
+_FINAL = "this cannot be undone: `adopt` makes a new resource, without its settings and constraints"
 
 
 class Release(Struct, frozen=True):
@@ -94,7 +95,7 @@ async def propose_release(
         actions=actions,
         version=cluster.version,
         effects=(*_describe_plan(plan, path), *describe_actions(cluster, actions)),
-        warnings=(_ALONE,),
+        warnings=(_ALONE, _FINAL),
         refusal=why_harmful(cluster, actions),
         dead=intent.consented,
     )
