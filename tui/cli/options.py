@@ -94,7 +94,7 @@ _EVERYWHERE = (
     _file("--known-hosts", "Use FILE instead of ~/.ssh/known_hosts."),
     _file("--identity", "Private key to log in with."),
     _option("--user", metavar="NAME", help="User to log in as."),
-    _option("--sudo", is_flag=True, help="Run commands on the nodes with `sudo -n`."),
+    _option("--sudo", is_flag=True, help="Run commands on the nodes through sudo."),
     _option(
         "--timeout-factor",
         type=click.IntRange(1, 100),
