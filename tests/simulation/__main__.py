@@ -46,9 +46,10 @@ def _short(seed: int) -> Result:
 
 
 def _report(results: Iterable[Result]) -> int:
-    began, codes, cases = time.monotonic(), [], defaultdict(list)
+    began, codes, combined, cases = time.monotonic(), [], 0, defaultdict(list)
     for result in results:
         codes.append(result.code)
+        combined += len(result.case.strikes) > 1
         for complaint in result.complaints:
             kind = (result.case.operation, complaint)
             if kind not in cases:
@@ -57,7 +58,8 @@ def _report(results: Iterable[Result]) -> int:
     print(*_summary(cases), sep="\n")
     failed = len({case for some in cases.values() for case in some})
     print(
-        f"{len(codes)} runs in {time.monotonic() - began:.0f} s: {failed} with complaints, "
+        f"{len(codes)} runs in {time.monotonic() - began:.0f} s, {combined} with several "
+        f"disturbances: {failed} with complaints, "
         f"{codes.count(REFUSED) / max(1, len(codes)):.0%} refused"
     )
     return bool(failed or not codes)
@@ -65,8 +67,8 @@ def _report(results: Iterable[Result]) -> int:
 
 def _summary(cases: dict[tuple[str, str], list[Case]]) -> Iterator[str]:
     for (operation, complaint), some in cases.items():
-        strikes = ("+".join(f"{name}@{at}" for name, at in case.strikes) for case in some[:6])
-        yield f"{len(some):4} × {operation}: {complaint} [{' '.join(strikes)}]"
+        strikes = (str(case).replace(f" {operation}", "") for case in some[:4])
+        yield f"{len(some):4} × {operation}: {complaint} [{' | '.join(strikes)}]"
 
 
 if __name__ == "__main__":

@@ -3,37 +3,45 @@
 from __future__ import annotations
 
 import random
+from functools import cache
+from operator import itemgetter
 
 from simulation.operations import OPERATIONS
 from simulation.trial import Case, Result, run
 
+_LATER_BY = 12
+"""About as many moments as a recovery has."""
+
+
+@cache
+def _moments(operation: str) -> list[tuple[str, int]]:
+    return run(Case(0, operation)).possible
+
 
 def singles(operation: str) -> list[Case]:
     """The operation undisturbed, and with each disturbance at each moment at which it fits."""
-    calm = Case(0, operation)
-    return [calm, *(calm._replace(strikes=(strike,)) for strike in run(calm).possible)]
+    return [Case(0, operation), *(Case(0, operation, (each,)) for each in _moments(operation))]
 
 
 def seeded(seed: int) -> Result:
-    """Up to three disturbances on a generated cluster. Each is drawn from the moments of the run
-    with the earlier ones, so it also meets what vmferry does about those. The first complaint ends
-    it."""
+    """Two to four disturbances on a generated cluster. Some come later than the undisturbed
+    operation would last, so they meet what vmferry does about the first."""
     chance = random.Random(seed)
-    result = run(Case(seed, chance.choice(sorted(OPERATIONS))))
-    for _ in range(chance.choice((2, 2, 3))):
-        strikes = result.case.strikes
-        later = [each for each in result.possible if not strikes or each[1] > strikes[-1][1]]
-        if result.complaints or not later:
-            break
-        name = chance.choice(sorted({name for name, _ in later}))
-        strike = chance.choice([each for each in later if each[0] == name])
-        result = run(result.case._replace(strikes=(*strikes, strike)))
-    return result
+    operation = chance.choice(sorted(OPERATIONS))
+    possible = _moments(operation)
+    kinds = sorted({name for name, _ in possible})
+    strikes = [
+        chance.choice([each for each in possible if each[0] == kind])
+        for kind in chance.choices(kinds, k=chance.choice((2, 3, 3, 4)))
+    ]
+    first, *others = sorted(strikes, key=itemgetter(1))
+    later = ((name, at + chance.choice((0, chance.randint(0, _LATER_BY)))) for name, at in others)
+    return run(Case(seed, operation, (first, *later)))
 
 
 def shortened(result: Result) -> Result:
     """Without the disturbances that the complaint does not need."""
-    for strike in result.case.strikes[:-1]:
+    for strike in result.case.strikes:
         others = tuple(each for each in result.case.strikes if each != strike)
         shorter = run(result.case._replace(strikes=others))
         if shorter.complaints == result.complaints:

@@ -22,7 +22,7 @@ from simulation import checkers, clusters
 from simulation.disturbances import BACK_AFTER_S, DISTURBANCES, Blame, Disturbance, Moment
 from simulation.operations import OPERATIONS
 from simulation.processes import Operator, Process, own_machines
-from simulation.witness import Harm, Witness, doings, is_changing, settings
+from simulation.witness import Harm, Witness, doings, is_changing
 from support.virtual_clock import run_virtually
 
 EPOCH = 1_800_000_000.0
@@ -62,6 +62,8 @@ class Result:
 
 
 def run(case: Case) -> Result:
+    """A disturbance that does not fit at its moment comes at the next one at which it does. The
+    result's case has the moments at which they came."""
     with TemporaryDirectory(prefix="vmferry-simulation-") as home, own_machines(Path(home)):
         trial = Trial(case, Path(home))
         return run_virtually(trial.run(), trial.state.now)
@@ -69,7 +71,8 @@ def run(case: Case) -> Result:
 
 class Trial:
     def __init__(self, case: Case, home: Path) -> None:
-        self.case, self.operation, self.result = case, OPERATIONS[case.operation], Result(case)
+        self.case, self.operation = case, OPERATIONS[case.operation]
+        self.result, self._due = Result(case._replace(strikes=())), list(case.strikes)
         self.world, self.roles = clusters.build(case.seed, EPOCH)
         self.operation.setup(self.world, self.roles)
         self.state = self.world.state
@@ -114,7 +117,7 @@ class Trial:
     async def _operate(self, limit: asyncio.Timeout) -> None:
         if self.operation.earlier:
             await self.start(self.operator, self.operation.earlier).ended.wait()
-        self._before = settings(self.state)
+        self._before = self.witness.settings()
         self.excused = self.witness.foresee()
         self.main = self.start(self.operator, self.operation.line)
         await self._all_ended()
@@ -145,7 +148,7 @@ class Trial:
             self._complain(checkers.of_leftovers(self, left, check))
 
     def _leftovers(self) -> set[str]:
-        changed = settings(self.state) ^ self._before
+        changed = self.witness.settings() ^ self._before
         return {each for each in changed - self.theirs if not self.is_purpose(each)}
 
     def is_purpose(self, setting: str) -> bool:
@@ -202,10 +205,14 @@ class Trial:
         self._note(f"@{self._moment} {text}")
         fitting = [name for name, each in DISTURBANCES.items() if each.fits(self, moment)]
         self.result.possible += ((name, self._moment) for name in fitting)
-        for name, at in self.case.strikes:
-            if at == self._moment and DISTURBANCES[name].fits(self, moment):
+        for name, at in self._due:
+            if at <= self._moment and name in fitting:
+                self._due.remove((name, at))
+                case = self.result.case
+                self.result.case = case._replace(strikes=(*case.strikes, (name, self._moment)))
                 self._note(f"!! {name}")
                 self._strike(DISTURBANCES[name])
+                break
 
     def _strike(self, disturbance: Disturbance) -> None:
         self.struck = True
@@ -286,10 +293,10 @@ class Trial:
     def executing(self, process: Process) -> Iterator[None]:
         if process.ended.is_set():
             raise asyncio.CancelledError
-        before = settings(self.state)
+        before = self.witness.settings()
         yield
         self._look()
-        if (after := settings(self.state)) != before:
+        if (after := self.witness.settings()) != before:
             self.changed_by[process] ^= before ^ after
             self._complain(checkers.of_write(self, process, before, after))
         if self.state.now <= self._blind_until:
@@ -316,10 +323,10 @@ class Trial:
 
     @contextmanager
     def colleague_edits(self) -> Iterator[None]:
-        before = settings(self.state)
+        before = self.witness.settings()
         yield
         self._has_foreign_copies = True
-        self.theirs |= before ^ settings(self.state)
+        self.theirs |= before ^ self.witness.settings()
 
 
 class _WatchedWorld:

@@ -4,10 +4,7 @@ from __future__ import annotations
 
 import random
 from collections import deque
-from functools import lru_cache
 from typing import NamedTuple
-
-from lxml import etree
 
 from backends.clusters.simulated import World, cib, scheduler
 from backends.clusters.simulated.state import Guest, Stage, State
@@ -43,6 +40,7 @@ class Witness:
         """Whether a node or a VM has failed, or a VM was in maintenance during its migration."""
         self._lives = {guest.id: _life(state, guest) for guest in state.all_guests.values()}
         self._recent: deque[tuple[float, set[tuple[str, str | None]]]] = deque()
+        self._settings: tuple[int, set[str]] = (-1, set())
 
     def look(self) -> None:
         state = self.state
@@ -68,6 +66,17 @@ class Witness:
         )
         while self._recent[0][0] < state.now - _REMEMBERED_S:
             self._recent.popleft()
+
+    def settings(self) -> set[str]:
+        """The configuration, an element on each line. Sets are known by what is in them."""
+        if self._settings[0] != self.state.version.epoch:
+            lines = {
+                " ".join((each.tag, *(f"{key}={value}" for key, value in sorted(each.items()))))
+                for each in cib.configuration_element(self.state).iter()
+                if each.attrib and not (each.tag.endswith(("_attributes", "_set")) and len(each))
+            }
+            self._settings = self.state.version.epoch, lines
+        return self._settings[1]
 
     def was_just_on(self, vm: str, node: str) -> bool:
         return any((vm, node) in places for _, places in self._recent)
@@ -98,22 +107,6 @@ def is_changing(state: State) -> bool:
 def copying(state: State) -> list[Guest]:
     guests = state.guests.values()
     return [each for each in guests if each.activity and each.activity.stage is Stage.MIGRATE_TO]
-
-
-def settings(state: State) -> set[str]:
-    """The configuration, an element on each line. Sets are known by what is in them."""
-    written = cib.cib(state)
-    return set(_elements(written[written.index(b"<configuration") : written.index(b"<status")]))
-
-
-@lru_cache(256)
-def _elements(xml: bytes) -> set[str]:
-    configuration = etree.fromstring(xml)
-    return {
-        " ".join((element.tag, *(f"{key}={value}" for key, value in sorted(element.items()))))
-        for element in configuration.iter()
-        if element.attrib and not (element.tag.endswith(("_attributes", "_set")) and len(element))
-    }
 
 
 def doings(state: State) -> set[str]:

@@ -82,7 +82,13 @@ FENCE_PASSWORD = "S1mulated-not-to-be-seen"
 def cib(state: State) -> bytes:
     """The CIB of this cluster, as `cibadmin --query` would print it."""
     root = etree.Element("cib", _head(state))
-    configuration = etree.SubElement(root, "configuration")
+    root.append(configuration_element(state))
+    status(root, state)
+    return etree.tostring(root)
+
+
+def configuration_element(state: State) -> etree._Element:
+    configuration = etree.Element("configuration")
     options = etree.SubElement(configuration, "crm_config")
     limit = {} if state.migration_limit is None else {"migration-limit": str(state.migration_limit)}
     resting = {"maintenance-mode": "true"} if state.maintenance else {}
@@ -117,8 +123,7 @@ def cib(state: State) -> bytes:
         if is_valid_in_xml(location.vm):
             _location(constraints, location)
     constraints.extend(map(etree.fromstring, state.rules.values()))
-    status(root, state)
-    return etree.tostring(root)
+    return configuration
 
 
 def _head(state: State) -> dict[str, str]:
