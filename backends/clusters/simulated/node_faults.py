@@ -129,9 +129,18 @@ def step(state: State) -> None:
             _fenced(state, host)
         elif host.pending:
             host.next_at, host.pending = None, False
+            _probe_all(state, host)
             state.happened()
         elif not host.alive and not host.unclean:
             boot(state, host.name)
+
+
+def _probe_all(state: State, host: Host) -> None:
+    """A node that joins is probed for each VM of which it has no history."""
+    for guest in state.guests.values() if state.startup_probes else ():
+        is_known = any(node == host.name for node, _ in guest.history)
+        if guest.is_probed and not is_known and host.name not in guest.runs_on:
+            op_history.record_result(state, guest, host.name, "monitor", op_history.NOT_RUNNING)
 
 
 def _fail_fencing(state: State, host: Host) -> None:

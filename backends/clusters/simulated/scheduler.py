@@ -238,9 +238,11 @@ def _best(
 
 
 def _is_unrunnable(state: State, targets: Mapping[str, str | None], vm: str) -> bool:
-    """A blocked VM cannot be recovered, so Pacemaker stops what is ordered after it."""
+    """A blocked VM cannot be recovered, and a stopped one that Pacemaker does not manage is not
+    started. So Pacemaker stops what is ordered after them."""
     first = state.guests[vm]
-    return targets.get(vm) is None or (first.blocked and not first.maintenance)
+    stays_down = first.host is None and (first.maintenance or not first.managed)
+    return targets.get(vm) is None or stays_down or (first.blocked and not first.maintenance)
 
 
 def _action(state: State, guest: Guest, here: str | None, there: str | None) -> Action | None:

@@ -72,8 +72,13 @@ class SnapshotBuilder:
 
     def paint(self, state: State) -> Cluster:
         """The current cluster state. Empties `State.touched` and `State.new_loads`."""
-        if state.pacemaker_stale is not None and self._last is not None:
-            return self._frozen(state, self._last)
+        silence = state.pacemaker_stale
+        if not any(host.online for host in state.hosts.values()):
+            since = max(host.lost_at for host in state.hosts.values())
+            silence = silence or StaleSource("pacemaker", None, since, "no route to host")
+        if silence is not None and self._last is not None:
+            # Keep Pacemaker's last state, and add which sources are stale.
+            return replace(self._last, stale=(silence, *_stale(state)), taken_at=state.now)
         guests = state.guests.values() if state.touched else ()
         apart = {guest.id for guest in guests if guest.apart_from in state.touched}
         for vm in state.touched | apart if self._vms else state.guests:
@@ -116,12 +121,6 @@ class SnapshotBuilder:
         )
         self._last = cluster
         return cluster
-
-    def _frozen(self, state: State, last: Cluster) -> Cluster:
-        """While Pacemaker does not answer, keep its last state, and add which sources are stale."""
-        stale = (state.pacemaker_stale, *_stale(state))
-        seen = tuple(entry for entry in stale if entry is not None)
-        return replace(last, stale=seen, taken_at=state.now)
 
     def _paint_nodes(self, state: State) -> tuple[Node, ...]:
         memory, work = dict.fromkeys(state.hosts, 0), dict.fromkeys(state.hosts, 0)
