@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from backends.analysis.op_history import Call, operation_key, ran_on_before
 from backends.analysis.preconditions import unprotected
-from backends.model.cluster import VM, Cluster, ConstraintKind, Phase, VMState
+from backends.model.cluster import LOST, VM, Cluster, ConstraintKind, Phase, VMState
 
 SETTLED_S = 5.0
 """A VM that is at rest for this long is left where it is, even if nothing proves how it came there:
@@ -53,14 +53,25 @@ def is_preferred_on(vm: VM, node: str) -> bool:
 
 def called_off(vm: VM, target: str) -> bool:
     """Whether the VM is at rest on another node, and no constraint asks for the move any more."""
+    return _rests_elsewhere(vm, target) and not is_preferred_on(vm, target)
+
+
+def _rests_elsewhere(vm: VM, target: str) -> bool:
     at_rest = vm.state in (VMState.RUNNING, VMState.PAUSED) and not vm.maintenance
     elsewhere = len(vm.nodes) == 1 and vm.node != target
-    return (
-        elsewhere
-        and at_rest
-        and not is_preferred_on(vm, target)
-        and not any(op.pending for op in vm.history)
-    )
+    return elsewhere and at_rest and not any(op.pending for op in vm.history)
+
+
+def why_closed(cluster: Cluster, vm: VM, target: str) -> str | None:
+    """Why the target does not take the VM now. The constraint of the move would wait for it, and
+    cause a migration that nobody has checked, and nobody protects."""
+    node = cluster.node(target)
+    if node is None or node.state in LOST:
+        return f"{target} has left the cluster"
+    if node.standby or node.maintenance:
+        return f"{target} is in {'standby' if node.standby else 'maintenance mode'}"
+    is_banned = any(c.kind is ConstraintKind.BAN and c.node == target for c in vm.constraints)
+    return f"{vm.id} is banned from {target}" if is_banned else None
 
 
 def outcome_so_far(
@@ -126,4 +137,6 @@ def judge_move(
             return MoveOutcome.FORGOTTEN
         if is_copied and observation.is_endangered:
             return MoveOutcome.ENDANGERED
+    if migration is None and _rests_elsewhere(vm, target) and why_closed(cluster, vm, target):
+        return MoveOutcome.CALLED_OFF
     return MoveOutcome.CALLED_OFF if is_settled and called_off(vm, target) else outcome

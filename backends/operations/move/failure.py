@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from backends.analysis.moves.outcome import MoveOutcome
+from backends.analysis.moves.outcome import MoveOutcome, why_closed
 from backends.analysis.op_history import runs_on_after_failure
 from backends.analysis.states import standing_text
 from backends.journal.intents import MoveIntent
@@ -61,7 +61,8 @@ def failed_move(
             what = f"somebody else has moved it since: {now}"
             fix = "nothing is left to do"
         case MoveOutcome.CALLED_OFF:
-            what = f"the move was called off: {now}"
+            cause = why_closed(cluster, vm, intent.target) if vm is not None else None
+            what = f"the move was called off{f', since {cause}' if cause else ''}: {now}"
             fix = "nothing is left to do"
         case _:
             what = f"the move {end.value}: {now}"
