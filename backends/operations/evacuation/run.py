@@ -8,7 +8,7 @@ from backends.analysis.constraints import removable
 from backends.analysis.op_history import calls
 from backends.journal.intents import EvacuationIntent, Evacuee, UnstandbyIntent
 from backends.journal.store import Journal
-from backends.model.cluster import Cluster
+from backends.model.cluster import Cluster, ConstraintKind
 from backends.model.errors import Refused, VmferryError
 from backends.model.plan import Verdict
 from backends.model.replace import replace
@@ -154,7 +154,8 @@ def _left_of_the_last(
     for evacuee in last_evacuees(journal, cluster, plan.node):
         vm = cluster.vm(evacuee.vm)
         if vm is not None and vm.id not in here and has_move_constraint(vm, evacuee.target):
-            yield replace(evacuee, reboot=False, calls=calls(vm))
+            own = (each for each in vm.constraints if each.kind is ConstraintKind.PREFER)
+            yield replace(evacuee, reboot=False, calls=calls(vm), removed=(*evacuee.removed, *own))
 
 
 async def finish_evacuation(run: Run, intent: EvacuationIntent) -> None:

@@ -36,6 +36,7 @@ from backends.operations.core.steps import (
 )
 from backends.operations.evacuation.rules import (
     EvacuatedVM,
+    EvacuationWay,
     active_resources,
     describe_leftovers,
     on_node,
@@ -219,7 +220,7 @@ async def _remove_constraints(run: Run, intent: EvacuationIntent, vms: Collectio
 
 def _vms_with_move_constraint(cluster: Cluster, intent: EvacuationIntent) -> list[str]:
     """The VMs that still have the constraint of their move, and are neither migrating nor
-    blocked."""
+    blocked. A plain standby sets none: one that was not there before it is a colleague's."""
     return [
         evacuee.vm
         for evacuee in intent.evacuees
@@ -227,6 +228,7 @@ def _vms_with_move_constraint(cluster: Cluster, intent: EvacuationIntent) -> lis
         and vm.state is not VMState.BLOCKED
         and cluster.migration(vm.id) is None
         and has_move_constraint(vm, evacuee.target)
+        and (intent.way != EvacuationWay.STANDBY or {*vm.constraints} & {*evacuee.removed})
     ]
 
 
