@@ -16,6 +16,7 @@ BLIND_S = 1.0
 """What has happened this recently, vmferry cannot know."""
 REFUSED = 4
 _IS_ON = re.compile(r"\b(\w+) (?:is|is running|runs|stays) on (\w+)\b")
+_KEEPS_RUNNING_ON = re.compile(r"\bof (\w+) to \w+ failed[^;]* keeps running on (\w+)")
 _KEEPS_RUNNING = re.compile(r"^(\w+)\b[^;]*; its guest (?:keeps running|was not restarted)")
 
 
@@ -31,7 +32,9 @@ def of_write(trial: Trial, process: Process, before: set[str], after: set[str]) 
             yield f"{process} changed the configuration during the copy of {guest.id}"
     ids = {_id(each) for each in after}
     for each in sorted(before & trial.theirs - after):
-        is_purpose = process.words[0] in ("abort", "clear") or trial.is_purpose(each)
+        was_there = each in trial.planned_on.get(process, ())
+        is_shown = was_there and _id(each) in str(process.events("plan"))
+        is_purpose = process.words[0] in ("abort", "clear") or trial.is_purpose(each) or is_shown
         if _id(each) not in ids and not is_purpose and not _has_failed_move(trial, each):
             yield f"{process} removed a colleague's {_id(each)}"
 
@@ -60,7 +63,7 @@ def of_exit(trial: Trial, process: Process) -> Iterator[str]:
             yield f"{process} failed undisturbed: {line}"
     if process.words[0] == "check":
         return
-    for vm, node in _IS_ON.findall(line):
+    for vm, node in (*_IS_ON.findall(line), *_KEEPS_RUNNING_ON.findall(line)):
         if (
             vm in state.all_guests
             and node in state.hosts

@@ -87,7 +87,7 @@ def _dies(role: str) -> Disturbance:
     def strike(trial: Trial) -> None:
         node = _node(trial, role)
         trial.world.kill(node)
-        asyncio.get_running_loop().call_later(BACK_AFTER_S, trial.world.boot, node)
+        asyncio.get_running_loop().call_later(BACK_AFTER_S, trial.boot, node)
 
     def fits(trial: Trial, moment: Moment) -> bool:
         is_new = role != "dc" or _node(trial, role) not in (trial.roles.source, trial.roles.target)

@@ -50,6 +50,13 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "171 restart replica-lures@3",
         "76 migrate-again hand-overtakes@5 hand-edits-other@7",
         "10 rolling-reboot hand-standby@31",
+        "65 migrate hand-bans-it@9 target-silent@11",
+        "82 clear copy-stalls@6 hand-bans-it@11 target-silent@13",
+        "92 migrate target-dies@3 replica-stale@5",
+        "150 undo hand-bans-it@3 copy-stalls@6",
+        "275 unstandby source-dies@9 target-dies@16",
+        "375 evacuate-standby hand-moves-other@3",
+        "491 migrate-busy source-silent@4 replica-lures@13 hand-overtakes@15",
     ],
 )
 def test_what_a_longer_search_has_found_stays_mended(case: str) -> None:

@@ -82,6 +82,8 @@ class Trial:
         self.main: Process | None = None
         self.began: dict[Process, float] = {}
         self.changed_by: dict[Process, set[str]] = defaultdict(set)
+        self.planned_on: dict[Process, set[str]] = {}
+        """The settings when it had shown its plan."""
         self.theirs: set[str] = set()
         """The settings that were made or removed by hand."""
         self.excused: set[Harm] = set()
@@ -93,7 +95,7 @@ class Trial:
         self._moment = 0
         self._doings: set[str] = set()
         self._blind_until = 0.0
-        self._has_plan = self._is_lost = False
+        self._is_lost = False
         self._successor: Operator | None = None
 
     # The course of a run
@@ -122,11 +124,14 @@ class Trial:
         self.main = self.start(self.operator, self.operation.line)
         await self._all_ended()
         self.result.code = self.main.code
-        while self._successor is self.operator:
+        while True:
+            if self._successor is not self.operator:
+                await self._rest()
+            if self._successor is not self.operator:
+                break
             self._successor = None
             self.start(self.operator, self.operation.goes_on or "clear {stopped}")
             await self._all_ended()
-        await self._rest()
         if not self._leftovers():
             return
         limit.reschedule(limit.when() + MUCH_LATER_S)
@@ -265,9 +270,10 @@ class Trial:
         return self._connections[-1]
 
     def notice_plan(self, process: Process) -> None:
-        if process is self.main and not self._has_plan and '"plan"' in process.output["stdout"]:
-            self._has_plan = True
-            self._reach(Moment.PLANNED, "the plan is shown")
+        if process not in self.planned_on and '"plan"' in process.output["stdout"]:
+            self.planned_on[process] = self.witness.settings()
+            if process is self.main:
+                self._reach(Moment.PLANNED, "the plan is shown")
 
     async def send(self, process: Process, command: Command, writer: Writer) -> CommandResult:
         def pass_moment(moment: Moment, text: str) -> None:
@@ -313,6 +319,14 @@ class Trial:
         if (process := self._own()) is not None:
             process.interrupt()
             self._successor = successor
+
+    def boot(self, node: str) -> None:
+        """What its return causes is vmferry's fault only if that has left something behind."""
+        if not any(host.alive for host in self.state.hosts.values()):
+            self._successor = self._successor or self.operator  # it may have given up
+        self.world.boot(node)
+        if not self._leftovers() or self._successor is self.colleague:
+            self.excused |= self.witness.foresee()
 
     def lose_connection(self) -> None:
         self._is_lost = True

@@ -63,12 +63,15 @@ SHOWN_WITHIN_S = 15.0
 PROBED_WITHIN_S = 30.0
 _ATTEMPTS = 40
 """Agents and cleanups change the configuration too, so a write often comes too late."""
+_AGAIN_AFTER_S = 1.0
+"""The cluster state may not show yet that the node which took the command is lost."""
 
 Commands = Command | Callable[[Cluster], Iterable[Command]]
 """A function is asked again whenever the cluster has changed. Of several commands, all but the
 last have to be edits."""
-Check = Callable[[], Awaitable[None]]
-"""Raises if the write may not be made in the present state."""
+Check = Callable[[], Awaitable[Sequence[Action] | None]]
+"""Raises if the write may not be made in the present state. It may return what Pacemaker will do
+after it."""
 TakenBack = Callable[[Cluster], Iterable[Record]]
 _NO_SAFEGUARDS = Safeguards()
 
@@ -140,6 +143,14 @@ class Run(Struct, frozen=True):
         if (unknown := await self.backend.require_permission(commands)) is not None:
             self.say(Stage.PREPARING, unknown)
 
+    def has_sent(self, command: Command) -> bool:
+        """Whether this operator has sent it since the entry began."""
+        notes = (
+            note for note in self.journal.notes(self.cluster) if note.at >= self.entry.intent.at
+        )
+        sent = (each for note in notes for each in (note.command, *note.edits))
+        return any(f"{each} ".startswith(f"{command} ") for each in sent)
+
     # Changing
 
     async def change(
@@ -194,13 +205,14 @@ class Run(Struct, frozen=True):
         self, commands: Commands, stage: Stage, *, check: Check | None = None
     ) -> None:
         """Journal and send at once. Only for what cannot wait: the steps of a rescue, which
-        simulates them itself, and the end of a hold. Raises what `Writer.send` raises."""
+        simulates them itself, and the end of a hold. The migrations that `check` foresees get their
+        safeguards. Raises what `Writer.send` raises."""
         for _ in range(_ATTEMPTS):
             editor, wanted = await self._open_editor(), _list(commands, self.cluster)
-            if check is not None:
-                await check()
+            actions = (await check() if check is not None else None) or ()
+            guards = await choose_safeguards(self.backend, self.safeguards, wanted, actions)
             with suppress(Outdated):
-                return await self._write(editor, wanted, (), (), stage)
+                return await self._write(editor, wanted, guards, (), stage)
             await self.backend.refresh()
         raise _restless()
 
@@ -321,6 +333,7 @@ class Run(Struct, frozen=True):
             if (await self.backend.wait_for_answer()).stale_pacemaker() is not None:
                 raise
             self.say(stage, f"trying again: {error}")
+            await asyncio.sleep(_AGAIN_AFTER_S)
             raise Outdated(error.what) from error
 
     async def _patch(

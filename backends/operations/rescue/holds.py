@@ -109,7 +109,7 @@ async def locate_bystanders(
 
 async def end_holds(run: Run, intent: RescueIntent) -> None:
     """End each hold whose end stops no guest, and wait for the migrations that follow."""
-    while any([await _end_hold(run, intent, hold) for hold in _remaining_holds(run)]):
+    while any([await _end_hold(run, intent, hold) for hold in remaining_holds(run)]):
         pass
 
 
@@ -137,7 +137,7 @@ async def _end_hold(run: Run, intent: RescueIntent, hold: Hold) -> bool:
 def require_no_holds(run: Run, intent: RescueIntent, problem: str | None = None) -> None:
     """Raises `WorkflowFailed`, which names what is left in maintenance. `problem`: why the rescued
     VM is, too."""
-    holds = _remaining_holds(run)
+    holds = remaining_holds(run)
     if not holds:
         return
     names = all_of(hold.resource for hold in holds)
@@ -150,7 +150,7 @@ def require_no_holds(run: Run, intent: RescueIntent, problem: str | None = None)
     )
 
 
-def _remaining_holds(run: Run) -> list[Hold]:
+def remaining_holds(run: Run) -> list[Hold]:
     return [hold for hold in recorded_holds(run.entry) if not _is_released(hold, run.cluster)]
 
 

@@ -31,7 +31,7 @@ from backends.operations.core.steps import (
 )
 from backends.operations.rescue.absence import is_absent
 from backends.operations.rescue.location import FENCED_WITHIN_S
-from backends.operations.rescue.run import rescue, steps
+from backends.operations.rescue.run import list_causes, rescue, steps
 from backends.operations.rescue.steps import RescueMode
 
 
@@ -81,6 +81,7 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
             # While Pacemaker deals with a lost node, its stops may look like the recovery's.
             await _wait_for_failover(run, vm.id)
             await rescue(part, vm.id, RescueMode.RECOVER, unasked=True)
+        await settled(backend, [vm.id])  # after a failed arrival it may migrate on
     except VmferryError as error:
         if blocking_migration(require_vm(backend.cluster, vm.id)) is not None:
             return WorkflowFailed(
@@ -89,10 +90,12 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
             )
         lost = ", and its guest has died" if died else ""
         return WorkflowFailed(f"{what}{lost}: {error.text}", fix=error.fix or why)
-    node = require_vm(backend.cluster, vm.id).node
+    if blocking_migration(now := require_vm(backend.cluster, vm.id)) is not None:
+        return WorkflowFailed(f"{what}, and so did the next one", fix=why)
     held = f"; to keep it there, vmferry had to {anchor.purpose}" if anchor is not None else ""
     return WorkflowFailed(
-        f"{what}: its guest keeps running on {node}, and Pacemaker manages it again{held}", fix=why
+        f"{what}: its guest keeps running on {now.node}, and Pacemaker manages it again{held}",
+        fix=why,
     )
 
 
@@ -108,7 +111,7 @@ async def _choose_anchor(run: Run, vm: VM, source: str) -> Command | None:
     """The command after which the recovered VM stays on its source; `None` if it does anyway.
     Raises `Refused` if there is none."""
     backend, cluster = run.backend, run.cluster
-    recovery = steps(cluster, vm, RescueMode.RECOVER)
+    recovery = steps(cluster, vm, RescueMode.RECOVER, earlier=list_causes(run, vm))
 
     def leaves(action: Action) -> bool:
         return action.resource == vm.id and action.target != source
@@ -127,14 +130,12 @@ async def _choose_anchor(run: Run, vm: VM, source: str) -> Command | None:
 
 def _list_retractions(run: Run, vm: str, source: str) -> Iterator[Command]:
     """A standby or a ban is only taken back if this operation has set it."""
-    cluster, began = run.cluster, run.entry.intent.at
-    notes = (note for note in run.journal.notes(cluster) if note.at >= began)
-    sent = [f"{command} " for note in notes for command in (note.command, *note.edits)]
+    cluster = run.cluster
     node, bans = require_node(cluster, source), require_vm(cluster, vm).constraints
     lift_ban = replace(commands.clear_move(vm, source), purpose=f"lift its ban from {source}")
     for is_in_force, cause, anchor in (
         (node.standby, commands.standby(source, on=True), commands.delete_standby(source)),
         (any(ban.node == source for ban in bans), commands.ban(vm, source), lift_ban),
     ):
-        if is_in_force and any(command.startswith(f"{cause} ") for command in sent):
+        if is_in_force and run.has_sent(cause):
             yield anchor

@@ -17,7 +17,6 @@ from functools import partial
 
 from msgspec import Struct
 
-from backends.analysis.constraints import clear_command
 from backends.analysis.op_history import calls, failed_migration
 from backends.analysis.preconditions import NEEDED, Need, Workflow, unmet, why_unsupported
 from backends.analysis.states import state_text
@@ -27,7 +26,15 @@ from backends.journal.intents import EvacuationIntent, MoveIntent, RescueIntent
 from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.change import Hold
-from backends.model.cluster import VM, Cluster, ConstraintKind, NodeState, Phase, VMState
+from backends.model.cluster import (
+    VM,
+    Cluster,
+    Constraint,
+    ConstraintKind,
+    NodeState,
+    Phase,
+    VMState,
+)
 from backends.model.errors import Refused, VmferryError
 from backends.model.plan import Action, Command
 from backends.model.record import ABANDONED_AFTER_S, Life
@@ -46,8 +53,12 @@ from backends.operations.rescue.steps import (
     RescueMode,
     find_guard,
     finish_rescue,
+    list_clearing,
     rests,
 )
+
+Causes = tuple[Constraint, ...] | None
+"""The constraints that a rescue removes. `None`: all that a plan shows."""
 
 
 def objection(backend: Backend, vm: VM, way: RescueMode) -> str | None:
@@ -127,17 +138,27 @@ def make_intent(cluster: Cluster, vm: VM, way: RescueMode) -> RescueIntent:
     )
 
 
+def list_causes(run: Run, vm: VM) -> tuple[Constraint, ...]:
+    """What a rescue that nobody was asked about may remove: the preference for the target, with
+    which the VM would migrate again, and a ban from the source if that is the operation's own."""
+    intent = make_intent(run.cluster, vm, RescueMode.RECOVER)
+    causes = {(ConstraintKind.PREFER, intent.target)}
+    if intent.source is not None and run.has_sent(commands.ban(vm.id, intent.source)):
+        causes.add((ConstraintKind.BAN, intent.source))
+    return tuple(each for each in vm.constraints if (each.kind, each.node) in causes)
+
+
 def steps(
-    cluster: Cluster, vm: VM, way: RescueMode, holds: Sequence[Hold] = ()
+    cluster: Cluster, vm: VM, way: RescueMode, holds: Sequence[Hold] = (), earlier: Causes = None
 ) -> tuple[Command, ...]:
     """The commands that will be sent, in order, to be shown to the operator."""
-    intent = make_intent(cluster, vm, way)
+    intent = replace(make_intent(cluster, vm, way), earlier=earlier)
     abort = commands.abort_job(vm.domain or vm.id, intent.source or "")
     if way is RescueMode.CUT:
         return (abort,)
     inner = (
         *([abort] if way is RescueMode.ABORT else ()),
-        *(() if intent.keep else [clear_command(vm, intent.target)]),
+        *list_clearing(intent, cluster),
         *probe_commands(cluster, vm),
     )
     return (
@@ -162,13 +183,15 @@ class RescuePlan(Struct, frozen=True):
     objection: str | None = None
 
 
-async def plan_rescue(backend: Backend, vm: VM, way: RescueMode) -> RescuePlan:
+async def plan_rescue(
+    backend: Backend, vm: VM, way: RescueMode, earlier: Causes = None
+) -> RescuePlan:
     """The commands of a rescue, with those that keep bystanders running, and what they cause.
 
     Raises what `Backend.simulate` raises.
     """
     cluster = backend.cluster
-    commands_with = partial(steps, cluster, vm, way)
+    commands_with = partial(steps, cluster, vm, way, earlier=earlier)
     if way is RescueMode.CUT:
         return RescuePlan(commands_with())
     bystanders = await find_bystanders(backend, vm.id, commands_with)
@@ -194,8 +217,8 @@ async def rescue(
     """Abort, guard or recover one VM. It ends on its source or its target, without a restart.
 
     `confirmed`: the VMs whose guests may be stopped by that, or have ended. `keep`: a guard leaves
-    the constraints of the VM. `unasked`: no plan has shown them, so only those go that would make
-    it migrate again. Raises `Refused` before anything was sent; `WorkflowFailed`, with the state of
+    the constraints of the VM. `unasked`: no plan has shown them, so only those of `list_causes`
+    go. Raises `Refused` before anything was sent; `WorkflowFailed`, with the state of
     the VM, afterwards.
     """
     backend, run = run.backend, run.about(vm_id)
@@ -216,7 +239,8 @@ async def rescue(
             "maintenance mode until that has ended",
             fix=f"if that vmferry has just died, try again in {ABANDONED_AFTER_S:.0f} s",
         )
-    plan = await plan_rescue(backend, vm, way)
+    earlier = list_causes(run, vm) if unasked else None
+    plan = await plan_rescue(backend, vm, way, earlier)
     if plan.objection is not None:
         raise Refused(plan.objection)
     if unconfirmed := [name for name in plan.stopped if name not in confirmed]:
@@ -226,11 +250,7 @@ async def rescue(
         )
     await run.require_permission(plan.commands)
     accepted = (*plan.stopped, *([vm_id] if vm_id in confirmed else ()))
-    intent = replace(intent, confirmed=accepted, keep=keep or intent.keep)
-    if unasked:
-        causes = {(ConstraintKind.BAN, intent.source), (ConstraintKind.PREFER, intent.target)}
-        earlier = tuple(each for each in vm.constraints if (each.kind, each.node) in causes)
-        intent = replace(intent, earlier=earlier)
+    intent = replace(intent, confirmed=accepted, keep=keep or intent.keep, earlier=earlier)
     with run.begin(intent) as part:
         record_holds(part.entry, plan.held)
         await finish_rescue(part, replace(intent, at=part.entry.intent.at))

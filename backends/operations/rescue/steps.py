@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from enum import StrEnum
 from functools import partial
 from weakref import WeakKeyDictionary
@@ -42,6 +42,7 @@ from backends.operations.rescue.holds import (
     hold_bystanders,
     locate_bystanders,
     recorded_holds,
+    remaining_holds,
     require_no_holds,
 )
 from backends.operations.rescue.jobs import end_copy
@@ -144,7 +145,7 @@ async def _carry_out(run: Run, intent: RescueIntent, fenced_before: Collection[F
         )
     try:
         is_guarded = partial(require_maintenance, run.backend, name)
-        await run.during_copy(partial(_clearing, intent), Stage.CLEARING, check=is_guarded)
+        await run.during_copy(partial(list_clearing, intent), Stage.CLEARING, check=is_guarded)
         async with _PROBING.setdefault(run.backend, asyncio.Lock()):
             await hold_bystanders(run, intent)
             ends = intent.kind in (RescueMode.ABORT, RescueMode.RECOVER)
@@ -157,7 +158,7 @@ async def _carry_out(run: Run, intent: RescueIntent, fenced_before: Collection[F
         await _report_ended_maintenance(run, intent)
 
 
-def _clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
+def list_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
     vm = require_vm(cluster, intent.vm)
     if intent.keep or _wanted_elsewhere(vm, intent.target):
         return []
@@ -190,22 +191,30 @@ async def _release(run: Run, intent: RescueIntent) -> None:
     if await _is_moved_by_group(run.backend, found, command):
         await run.during_copy(commands.for_good(commands.clear(found.group or "")), Stage.CLEARING)
 
-    async def simulate() -> None:
-        planned[:] = await _require_harmless(run, intent, command)
+    async def simulate() -> Sequence[Action]:
+        actions = await _require_harmless(run, intent, command)
+        planned[:] = (action for action in actions if action.resource == vm)
+        return actions
 
+    is_holding = bool(remaining_holds(run))  # what is held from now on is for the next migration
     await run.during_copy(command, Stage.RELEASING, check=simulate)
     too_late = _came_too_late(intent, found)
     if too_late and planned:
         await settled(run.backend, [vm])
     now = await run.until_vm(
         vm,
-        lambda vm: vm.own_maintenance == before and rests(vm),
+        lambda vm: vm.own_maintenance == before and (rests(vm) or _is_blocked(vm)),
         "it to settle outside maintenance mode",
         within_s=ENDED_WITHIN_S if planned else RELEASED_WITHIN_S,
         idle=True,
     )
-    await end_holds(run, intent)
-    require_no_holds(run, intent)
+    if is_holding:
+        await end_holds(run, intent)
+        require_no_holds(run, intent)
+    if _is_blocked(now):
+        run.entry.close("blocked again")
+        what = f"{vm} was recovered, but its next migration failed too"
+        raise WorkflowFailed(what, fix=f"`vmferry why {vm}` shows the cause")
     was_restarted = any(note.was_restarted for note in run.entry.notes)
     if vm in intent.confirmed and found.node is None:
         text = f"the guest of {vm} had ended; Pacemaker manages it again: {standing_text(now)}"
@@ -228,6 +237,10 @@ async def _release(run: Run, intent: RescueIntent) -> None:
     run.say(Stage.DONE, text)
 
 
+def _is_blocked(vm: VM) -> bool:
+    return vm.state is VMState.BLOCKED and not vm.maintenance and not is_pending(vm)
+
+
 def _ran(intent: RescueIntent) -> bool:
     return intent.source is not None
 
@@ -244,8 +257,8 @@ async def _is_moved_by_group(backend: Backend, vm: VM, release: Command) -> bool
     return calm and not stopped_guests(backend.cluster, predicted)
 
 
-async def _require_harmless(run: Run, intent: RescueIntent, release: Command) -> list[Action]:
-    """What Pacemaker does to the VM after its release. Raises `WorkflowFailed`, and closes the
+async def _require_harmless(run: Run, intent: RescueIntent, release: Command) -> Sequence[Action]:
+    """What Pacemaker does after the release of the VM. Raises `WorkflowFailed`, and closes the
     entry, if the VM has to stay in maintenance."""
     vm = require_vm(run.cluster, intent.vm)
     predicted = await run.backend.simulate([release])
@@ -262,7 +275,7 @@ async def _require_harmless(run: Run, intent: RescueIntent, release: Command) ->
             if not names:
                 moved = [action.resource for action in effects]
                 await replace(run, doomed=moved, unchecked=moved).require_live(effects)
-                return planned
+                return predicted
         except Refused as error:
             why, when = f"move it, and {error.what}", "fix the cause, then"
     require_no_holds(run, intent, f"{vm.id} stays in maintenance mode")
