@@ -36,6 +36,7 @@ class BoardController:
             # On a VM, the cursor would leave with it, and the next key would hit another node.
             self.selection = self.selection.at(self.selection.node, None)
         self._emptied = assessment.emptied
+        self._follow_release(cluster)
         self._model.show(cluster, assessment)
         if self.selection.marked:
             self.selection = self.selection.among({vm.id for vm in cluster.vms})
@@ -44,6 +45,15 @@ class BoardController:
             self.feed(drag.Changed(sources, self._model.scene.nodes))
             self.session = self.session.seen_in(cluster)
         self._follow(before)
+
+    def _follow_release(self, cluster: Cluster) -> None:
+        """The cursor stays on a guest whose resource is gone."""
+        name = self.selection.vm
+        if name is not None and cluster.vm(name) is None and (vm := self._model.cluster.vm(name)):
+            nodes = (n for n in cluster.nodes for d in n.unmanaged_domains if d.name == vm.domain)
+            node = next((each.name for each in nodes), next(iter(vm.found_on), None))
+            if node is not None:
+                self.selection = self.selection.at(node, None, vm.domain)
 
     def filter(self, text: str) -> Position | None:
         """Hide cards that lack a part of the text; the cursor goes to one that is left."""

@@ -50,6 +50,7 @@ from backends.model.cluster import (
     VMState,
 )
 from backends.model.findings import Code, Report, State
+from backends.model.record import Life
 from backends.model.replace import replace
 from backends.model.text import all_of, duration_text
 
@@ -130,11 +131,8 @@ class HealthAssessor:
             if node.name not in known.rebooting:
                 yield tuple(_of_node(cluster, node))
         problems = self._of_resources[1]
-        yield (
-            tuple(_while_rescued(each, known.rescued) for each in problems)
-            if known.rescued
-            else problems
-        )
+        rescued = {*known.rescued, *_list_unprobed(cluster)}
+        yield tuple(_while_rescued(each, rescued) for each in problems) if rescued else problems
         yield tuple(_of_copies(cluster, known.forecasts))
         yield tuple(judge_leftovers(cluster))
         faulty = frozenset(name for name, fault in faults.items() if fault)
@@ -149,6 +147,14 @@ def _is_same_for_vms(known: HealthInputs, last: HealthInputs | None) -> bool:
     if last is None or known.mobilities is not last.mobilities:
         return False
     return (known.errors, known.down_since) == (last.errors, last.down_since)
+
+
+def _list_unprobed(cluster: Cluster) -> Iterator[str]:
+    """VMs that count as stopped only while an operation holds them, as adopt and release do."""
+    for each in cluster.records:
+        vm = cluster.vm(each.resource) if each.maintenance and each.life is Life.RUNNING else None
+        if vm is not None and not vm.nodes and len(vm.found_on) == 1:
+            yield vm.id
 
 
 def _while_rescued(problem: Problem, rescued: Collection[str]) -> Problem:

@@ -4,8 +4,26 @@ from __future__ import annotations
 
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
-from support.app_operator import at_the_app
+from support.app_operator import Operator, at_the_app
 from support.app_scene import confirm
+
+
+async def until_done_without_alarm(operator: Operator) -> None:
+    def is_done() -> bool:
+        assert "✖" not in operator.lines()[0]
+        return not operator.controller.runner.under_way
+
+    await operator.until(is_done, "its end", step_s=0.3)
+
+
+async def test_a_released_vm_keeps_the_cursor(journal: Journal) -> None:
+    async with at_the_app(SimulatedBackend(3, 4, 1, 0, "calm"), journal) as operator:
+        operator.board.select("web2")
+        operator.controller.begin("release", operator.board.selection)
+        await operator.until_sees("cannot be undone")
+        await confirm(operator)
+        await until_done_without_alarm(operator)
+        await operator.until(lambda: operator.board.selection.domain == "web2", "on its dim card")
 
 
 async def test_a_dim_card_is_adopted_and_keeps_the_cursor(journal: Journal) -> None:
@@ -18,8 +36,8 @@ async def test_a_dim_card_is_adopted_and_keeps_the_cursor(journal: Journal) -> N
         await operator.press("I")
         await operator.until_sees("wiki keeps running on charlie")
         await confirm(operator)
+        await until_done_without_alarm(operator)
         await operator.until(lambda: operator.board.selected_vm == "wiki", "a card of a VM")
-        await operator.until(lambda: not operator.controller.runner.under_way, "its end")
         guest = backend.world.guest("wiki")
         assert (guest.host, guest.boots, guest.maintenance) == ("charlie", 1, False)
 
