@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from backends.model.findings import Code, Finding, State
+from backends.model.findings import Code, Finding, State, Topic
 from backends.model.replace import replace
 
+_BELOW_A_MOUNT = (Code.ISCSI, Code.GROUP_MISSING, Code.LOCK_MANAGER)
 _CAUSES = {
     Code.UNREACHABLE: (Code.DAEMON, Code.NO_TLS, Code.CERTIFICATES, Code.LISTENER, Code.NAME),
     Code.LISTENER: (Code.DAEMON, Code.NO_TLS),
-    Code.DISK_MISSING: (Code.ISCSI, Code.GROUP_MISSING),
+    Code.GROUP_MISSING: (Code.ISCSI,),
+    Code.NOT_MOUNTED: _BELOW_A_MOUNT,
+    Code.DISK_MISSING: (*_BELOW_A_MOUNT, Code.VOLUME_EXCLUSIVE, Code.NOT_MOUNTED),
 }
 """What may explain a finding, the deepest cause first."""
 
@@ -31,8 +34,8 @@ def link_causes(findings: Sequence[Finding]) -> Iterator[Finding]:
 def _explains(cause: Finding, finding: Finding) -> bool:
     """Whether it is on the way of all migrations that the finding affects, for all its VMs."""
     vms = (finding.vm,) if finding.vm else finding.concerns
-    return (
-        bool(finding.paths)
-        and (not cause.concerns or {*vms} <= {*cause.concerns})
-        and all(cause.is_between(way.source or "", way.target or "") for way in finding.paths)
-    )
+    if cause.concerns and not {*vms} <= {*cause.concerns}:
+        return False
+    if not finding.paths:
+        return finding.topic is Topic.STORAGE and finding.node == cause.node
+    return all(cause.is_between(way.source or "", way.target or "") for way in finding.paths)

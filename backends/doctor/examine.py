@@ -182,7 +182,7 @@ def _with_own_hypervisor(context: CheckContext, probe: Probe) -> Probe:
 
 
 def judge(context: CheckContext, checks: Sequence[Check] = CHECKS) -> Report:
-    """The findings of all checks, the worst first, then in the order of topics. Pure."""
+    """The findings of all checks, the worst first, and causes before what follows. Pure."""
     late = {
         node: names
         for node, facts in context.facts.items()
@@ -194,7 +194,7 @@ def judge(context: CheckContext, checks: Sequence[Check] = CHECKS) -> Report:
     weighed = weigh(context, relevant(context, drop_unneeded_tls(results), everywhere))
     linked = list(link_causes(weighed))
     findings = [*_absent(context), *keep_protective_bans(context.cluster, linked)]
-    findings.sort(key=lambda finding: (finding.state.rank, finding.topic.rank))
+    findings.sort(key=lambda each: (each.state.rank, each.cause is not None, each.topic.rank))
     families = {node: family for node in context.nodes if (family := context.family(node))}
     answered = [facts.answered_at for facts in context.facts.values() if facts.error is None]
     answered_at = max(answered, default=None)

@@ -6,7 +6,7 @@ import pytest
 
 from machines.faults import FAULTS
 from machines.snapshots import start
-from machines.workstation import guest_survives, problems, vmferry
+from machines.workstation import USUAL_MONITOR, guest_survives, problems, vmferry
 
 pytestmark = pytest.mark.root
 
@@ -56,11 +56,13 @@ def of_storage(rack):
 @pytest.mark.parametrize("profile", ["lvmlockd", "ocfs2", "drbd"])
 def test_the_advice_repairs_the_storage_below_a_running_guest(profile):
     with start(profile) as rack, guest_survives(rack, ends_on=rack.alpha):
+        if profile == "drbd":
+            rack.alpha.run(f"{USUAL_MONITOR}; {SETTLE}")
         for fault in FAULTS[profile]:
             fault.cause(rack)
         paste(rack, of_storage(rack))
         if profile == "drbd":
-            rack.bravo.wait_until("grep UpToDate/UpToDate /proc/drbd")
+            rack.bravo.wait_until("grep 'Primary/Primary ds:UpToDate/UpToDate' /proc/drbd")
         assert of_storage(rack) == []
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from machines.journals import assert_logs_complete
 from machines.snapshots import start
-from machines.workstation import guest_survives, vmferry
+from machines.workstation import USUAL_MONITOR, guest_survives, vmferry
 
 pytestmark = pytest.mark.root
 
@@ -15,8 +15,6 @@ FAILING_AGENT = (
     "HA_LOGFACILITY=daemon OCF_ROOT=/usr/lib/ocf OCF_RESOURCE_INSTANCE=web "
     "OCF_RESKEY_config=/missing /usr/lib/ocf/resource.d/heartbeat/VirtualDomain start"
 )
-USUAL_MONITOR = """cibadmin --modify --xml-text '<op id="drbd-monitor-600" interval="31s"/>'"""
-"""A replica is promoted only after a monitor, and the profiles have few to spare the machines."""
 
 
 def boot_ids(rack):

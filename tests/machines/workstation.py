@@ -16,6 +16,8 @@ from machines.machine import PATIENCE_S, Machine
 from machines.rack import Rack
 
 CONSOLE = "/var/log/libvirt/console.log"
+USUAL_MONITOR = """cibadmin --modify --xml-text '<op id="drbd-monitor-600" interval="31s"/>'"""
+"""A replica is promoted only after a monitor, and the profiles have few to spare the machines."""
 
 
 def command(rack: Rack, *words: str) -> list[str]:

@@ -15,7 +15,7 @@ from backends.doctor.context import CheckContext
 from backends.doctor.probes import unanswered
 from backends.doctor.resources import Resource
 from backends.model.errors import BadAnswer
-from backends.model.findings import Effect, Finding, Fix, Probe, ProbeResult, State, Topic
+from backends.model.findings import Code, Effect, Finding, Fix, Probe, ProbeResult, State, Topic
 from backends.model.replace import replace
 
 MOUNTS = Probe.of(
@@ -167,9 +167,10 @@ def _of_mount(
         why = "a guest with a disk on it cannot run on this node"
         seen = f"{mount.fstype} is not mounted on {mount.target}"
         if resource := managed_mounts(context).get(mount.target):
-            yield _wrong(node, seen, why, Fix(fixes.probe_again(resource, node)))
+            advice: tuple[Fix, ...] = (Fix(fixes.probe_again(resource, node)),)
         else:
-            yield _wrong(node, seen, why, *_create_mount(context, mount, device))
+            advice = _create_mount(context, mount, device)
+        yield _wrong(node, seen, why, *advice, code=Code.NOT_MOUNTED)
     elif mount.fstype == "gfs2":
         yield from _withdrawn(context, node, mount.target)
 
@@ -200,7 +201,7 @@ def _withdrawn(context: CheckContext, node: str, target: str) -> Iterator[Findin
         if target in targets or not targets:
             why = "all I/O on it fails until the storage is repaired and it is mounted again"
             fix = Fix(("journalctl -k | grep -i gfs2",))
-            yield _wrong(node, f"gfs2 {name} has withdrawn", why, fix)
+            yield _wrong(node, f"gfs2 {name} has withdrawn", why, fix, code=None)
 
 
 def _of_dlm(context: CheckContext, node: str) -> Iterator[Finding]:
@@ -244,7 +245,9 @@ def _create_mount(context: CheckContext, mount: Mount, device: str | None) -> tu
     return (Fix(tuple(lines)),)
 
 
-def _wrong(node: str, seen: str, why: str, *advice: Fix) -> Finding:
+def _wrong(
+    node: str, seen: str, why: str, *advice: Fix, code: Code | None = Code.LOCK_MANAGER
+) -> Finding:
     return Finding(
         Topic.STORAGE,
         "file system",
@@ -254,4 +257,5 @@ def _wrong(node: str, seen: str, why: str, *advice: Fix) -> Finding:
         node,
         fixes=advice,
         effect=Effect.SENDING_FAILS,
+        code=code,
     )

@@ -389,7 +389,8 @@ def _of_peer(context: CheckContext, node: str, peer: answers.Peer, use: _Use) ->
             seen, passes, code = f"{seen}: a split brain", False, Code.SPLIT_BRAIN
             why = "both sides count as current: the changes of one have to be discarded"
             in_use = {vm.node for vm, _ in context.vms if vm.id in use.vms}
-            advice = drbd_fixes.resolve_split_brain(sides, in_use)
+            managing = _managing(context, resource.name)
+            advice = drbd_fixes.resolve_split_brain(sides, in_use, next(iter(managing), None))
         yield _finding(
             State.WRONG,
             seen,

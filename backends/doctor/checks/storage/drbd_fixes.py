@@ -7,6 +7,8 @@ from collections.abc import Collection, Mapping
 
 from backends.doctor.checks.storage.drbd_config import View
 from backends.doctor.checks.storage.drbd_status import Peer
+from backends.doctor.checks.storage.fixes import probe_again
+from backends.doctor.resources import Resource
 from backends.model.findings import Fix
 
 
@@ -59,7 +61,7 @@ def reconnect(view: View, peer: Peer) -> Fix:
 
 
 def resolve_split_brain(
-    sides: Mapping[str, View], in_use: Collection[str | None]
+    sides: Mapping[str, View], in_use: Collection[str | None], managing: Resource | None
 ) -> tuple[Fix, ...]:
     """Discard the side without guests. If both have guests, no command keeps all data."""
     idle = [node for node in sides if node not in in_use]
@@ -77,4 +79,8 @@ def resolve_split_brain(
         f"# This discards what {victim} wrote since the split. The guests run on {survivor}.",
         " && ".join(f"drbdadm {verb} {name}" for verb in ("secondary", *disconnect, discard)),
     )
-    return Fix(lines, node=victim), Fix((f"drbdadm adjust {name}",), node=survivor)
+    advice = Fix(lines, node=victim), Fix((f"drbdadm adjust {name}",), node=survivor)
+    if managing is None or view.resource.role != "Primary":
+        return advice
+    # Pacemaker would go on taking it for promoted, and send a guest there.
+    return (*advice, Fix(probe_again(managing, victim)[-1:], node=victim))

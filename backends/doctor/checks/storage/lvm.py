@@ -12,7 +12,17 @@ from backends.doctor.checks.storage.paths import own_file_system
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import decode, unanswered
 from backends.model.errors import BadAnswer
-from backends.model.findings import Code, Effect, Family, Finding, Fix, Probe, State, Topic
+from backends.model.findings import (
+    Code,
+    Effect,
+    Family,
+    Finding,
+    Fix,
+    MigrationPath,
+    Probe,
+    State,
+    Topic,
+)
 from backends.model.replace import replace
 
 # LVM before 2.03 does not have all these fields, and fails if it is asked for one that it lacks.
@@ -34,6 +44,7 @@ LOCKS = Probe("storage lvm locks", "lvmlockctl --info")
 every active volume as `active exclusively`: LVM 2.03 always, 2.02 in groups that are not clustered
 (`_lvactiveexclusively_disp`, lib/report)."""
 
+_ACTIVATE = "ocf:heartbeat:LVM-activate"
 _Users = dict[tuple[str, str], list[str]]
 """The VMs on each logical volume, by (group, volume)."""
 
@@ -191,6 +202,7 @@ def _of_node(node: str, name: str, view: View) -> Finding | None:
                 Fix((f"vgchange --lock-start {group}", f"vgchange -asy {group}")),
             ),
             effect=Effect.SENDING_FAILS,
+            code=Code.LOCK_MANAGER,
         )
     return Finding(
         Topic.STORAGE,
@@ -229,12 +241,15 @@ def _exclusive(context: CheckContext, node: str, used: _Users, view: View) -> It
             continue
         if volume.lv_uuid in locked if group.shared else volume.lv_active_exclusively:
             vms = used[volume.vg_name, volume.lv_name]
-            yield _failing(_exclusively_active(node, volume, group), vms)
+            yield _failing(_exclusively_active(context, node, volume, group), vms)
 
 
-def _exclusively_active(node: str, volume: Volume, group: Group) -> Finding:
+def _exclusively_active(context: CheckContext, node: str, volume: Volume, group: Group) -> Finding:
     name = shlex.quote(f"{volume.vg_name}/{volume.lv_name}")
-    agent = ("vg_access_mode=lvmlockd activation_mode=shared",) if group.shared else ()
+    agents = (each.parameters for each in context.configuration.of_agent(_ACTIVATE))
+    modes = {each.get("activation_mode") for each in agents if each.get("vgname") == group.name}
+    is_lasting = group.shared and modes != {"shared"}
+    agent = ("vg_access_mode=lvmlockd activation_mode=shared",) if is_lasting else ()
     return Finding(
         Topic.STORAGE,
         "lvm",
@@ -247,6 +262,8 @@ def _exclusively_active(node: str, volume: Volume, group: Group) -> Finding:
             *([Fix(agent, "the parameters of its LVM-activate resource")] if agent else []),
         ),
         effect=Effect.SENDING_FAILS,
+        paths=(MigrationPath(),),  # no other node can activate it
+        code=Code.VOLUME_EXCLUSIVE,
         live_only=True,
     )
 

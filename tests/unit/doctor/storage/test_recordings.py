@@ -5,7 +5,9 @@ import re
 import pytest
 
 from backends.doctor.checks.storage import locking, suite
-from backends.model.findings import State
+from backends.doctor.examine import judge
+from backends.doctor.text import group_findings
+from backends.model.findings import State, Topic
 from backends.model.replace import replace
 from backends.pacemaker.cib.dependencies import Dependencies
 from machines.faults import FAULTS
@@ -79,6 +81,22 @@ def test_of_a_split_brain_the_side_without_the_guest_is_discarded():
     assert {node for node, line in lines if "--discard-my-data" in line} == {"bravo"}
     assert not [line for _, line in lines if "drbdadm disconnect" in line], "it is StandAlone"
     assert not any(line == "drbdadm connect r0" for _, line in lines)
+    assert ("bravo", "crm_resource --refresh --resource drbd-clone --node bravo") in lines
+
+
+@pytest.mark.parametrize(
+    ("profile", "state", "node", "line"),
+    [
+        ("lvmlockd", "exclusive", "alpha", "lvchange -asy vg-san/web-disk"),
+        ("ocfs2", "offline", "bravo", "systemctl enable o2cb.service"),
+    ],
+)
+def test_the_lowest_layer_is_mended_first(profile, state, node, line):
+    report = judge(replay(profile, state), [suite.CHECK])
+    errors = [each for each in report.findings if each.topic is Topic.STORAGE and each.hinders]
+    assert (errors[0].node, errors[0].fixes[0].lines[0]) == (node, line)
+    assert [group[0] for group in group_findings(errors)] == errors[:1]
+    assert len(errors) > 1
 
 
 def test_a_mount_is_advised_by_a_name_that_holds_on_every_node():
