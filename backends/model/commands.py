@@ -89,7 +89,7 @@ def move_together(places: Mapping[str, str]) -> Command:
 def moves(places: Mapping[str, str], *, keep: bool = False) -> Command:
     """The edit that moves these VMs. `keep`: the constraints stay afterwards."""
     command = move(*next(iter(places.items()))) if len(places) == 1 else move_together(places)
-    return for_good(command) if keep else for_now(command)
+    return replace(command, edit=Edit(lasts=keep, moves=tuple(places)))
 
 
 def clear_node_history(vm: str, node: str) -> Command:

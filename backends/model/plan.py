@@ -22,6 +22,8 @@ class Edit(Struct, frozen=True):
     """The resource for whose sake a meta attribute is set."""
     write: str | None = None
     """Neighbours with the same name here are one write, and are never sent one by one."""
+    moves: tuple[str, ...] = ()
+    """The VMs that it is to move, whatever their stickiness."""
 
 
 class Command(Struct, frozen=True, omit_defaults=True):

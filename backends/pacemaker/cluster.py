@@ -6,7 +6,6 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from backends.analysis.op_history import only_possible_node, runs_on_after_failure
-from backends.model import commands
 from backends.model.cluster import (
     LOST,
     VM,
@@ -320,15 +319,12 @@ def _find_group_obstacles(
 def _find_stickiness_obstacles(
     vm: VMResource, node: str | None, states: Mapping[str, NodeState]
 ) -> Iterator[Obstacle]:
-    """A stickiness of INFINITY keeps the VM on its node: a preference has the same score, and
-    cannot outweigh it."""
-    if node is not None and vm.stickiness >= INFINITY:
-        lower = "set a lower one"
-        if vm.group is None:
-            lower += f" first, with {commands.set_meta(vm.id, 'resource-stickiness', '1000')}"
+    """A stickiness of INFINITY keeps a group on its node: a preference has the same score, and
+    cannot outweigh it. That of a single VM is lowered by its move."""
+    if node is not None and vm.group is not None and vm.stickiness >= INFINITY:
         why = (
-            f"its resource-stickiness is INFINITY, which no preference outweighs: {lower}, or put "
-            f"{node} into standby"
+            f"the resource-stickiness of {vm.group} is INFINITY, which no preference outweighs: "
+            f"set a lower one, or put {node} into standby"
         )
         yield from (Obstacle(other, why) for other in states if other != node)
 

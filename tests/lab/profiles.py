@@ -39,11 +39,6 @@ class Profile:
     def __str__(self) -> str:
         return self.name
 
-    @property
-    def moves(self) -> bool:
-        """Whether a preference can move a VM: it weighs no more than a stickiness of INFINITY."""
-        return self.resources.get("resource-stickiness") != "INFINITY"
-
 
 ADVISED = {"start": "90s", "stop": "90s", "migrate_to": "120s", "migrate_from": "60s"}
 """By the agent: `pcs resource create` writes them into each resource."""

@@ -23,7 +23,6 @@ from backends.operations.move.proposal import plan_of, propose_move
 from backends.operations.resume import find_interrupted
 from backends.operations.runner import run_proposal
 
-_OPEN_EPOCHS = 'source epoch="EPOCH"/><target epoch="EPOCH+1"'
 Workflow = Callable[..., Awaitable[None]]
 
 
@@ -87,7 +86,6 @@ def written_as_planned(backend: Backend) -> list[str]:
 
 
 def as_planned(command: str) -> str:
-    command = re.sub(r'source epoch="\d+"/><target epoch="\d+"', _OPEN_EPOCHS, command)
     command = re.sub(r'(vmferry-since" value=")[^"]*', r"\1TIME", command)
     return re.sub(r'(vmferry-[^"&]*?-|vmferry-run" value=")[0-9a-f]{8}\b', r"\1RUN", command)
 

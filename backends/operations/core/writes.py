@@ -1,6 +1,7 @@
 """The exact commands of a plan: its edits as the writes that `Run` will make of them. Pure.
 
-Three words in them are only known when they are sent: EPOCH, RUN and TIME.
+Each can be run as it is. A patch names the epoch that the commands before it lead to, and its
+records have RUN and TIME for the id and the time of the operation.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ def list_writes(
 ) -> tuple[Command, ...]:
     """`drafted`: the commands of the operation itself. `clears_at_once`: whether it removes the
     constraints of several moves in one write. Raises `BadAnswer`."""
-    editor = Editor(cib, new_owner(_RUN, "TIME"), is_sent=False)
+    editor = Editor(cib, new_owner(_RUN, "TIME"))
     moved = {vm for command in drafted for vm in _name_moved(command)}
     beside = [each for each in actions if each.resource not in moved]
     by_itself = [each.resource for each in beside if each.kind is ActionKind.MIGRATE]
@@ -75,7 +76,13 @@ def list_writes(
                 exact += write(guard(by_itself))
                 by_itself = []
             exact.append(first)
+            editor.writes += _changes_configuration(first)
     return (*exact, *write((), own()))
+
+
+def _changes_configuration(command: Command) -> bool:
+    is_of_cib = command.argv[0] in ("cibadmin", "crm_attribute", "crm_resource", "crm_standby")
+    return is_of_cib and command.node is None and not commands.probed_by([command])
 
 
 def _group(drafted: Sequence[Command], *, clears_at_once: bool) -> Iterator[list[Command]]:

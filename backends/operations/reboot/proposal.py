@@ -152,9 +152,10 @@ def _draft(
         forecast=(plan.duration_text,) if plan.duration_text else (),
         warnings=tuple(warning for each in evacuations for warning in each.warnings),
         steps=tuple(
-            f"{each.node}: {move.vm} moves live → {move.node}, and back"
+            f"{each.node}: {vm.vm} moves live → {vm.goes_to(WAY)}, and back"
             for each in evacuations
-            for move in each.moves
+            for vm in each.vms
+            if vm.fate(WAY) is Outcome.LIVE
         ),
         stopped=plan.stopped,
         requested=plan.stopped,

@@ -20,7 +20,7 @@ async def unprotecting(backend: Backend, entry: JournalEntry) -> tuple[Command, 
     """What `unprotect` would send."""
     if not (records := _list_records(entry)):
         return ()
-    editor = Editor(await backend.configuration(), new_owner(""), is_sent=False)
+    editor = Editor(await backend.configuration(), new_owner(""))
     return tuple(filter(None, [editor.write((), records)]))
 
 

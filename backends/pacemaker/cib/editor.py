@@ -19,6 +19,7 @@ from backends.model.record import CREATED, PARAMETERS, Record, Setting
 from backends.model.replace import replace
 from backends.pacemaker.cib import patches, records
 from backends.pacemaker.cib.edits import apply_commands, merge_into
+from backends.pacemaker.cib.stickiness import LOWERED, STICKINESS, find_stuck
 from backends.pacemaker.xml import parse
 
 _RESOURCES = ("primitive", "group", "clone", "master", "bundle")
@@ -28,13 +29,14 @@ EXPIRY = "failure-timeout"
 
 class Editor:
     """A copy of the CIB, which each write changes. `owner`: an empty record of the operation.
-    Without `is_sent`, the epochs are left open. Raises `BadAnswer`."""
+    Raises `BadAnswer`."""
 
-    def __init__(self, cib: bytes, owner: Record, *, is_sent: bool = True) -> None:
+    def __init__(self, cib: bytes, owner: Record) -> None:
         self._root = parse(cib, "cibadmin")
         self.epoch = int(self._root.get("epoch", "0"))
         self._owner = owner
-        self._epochs = (str(self.epoch), str(self.epoch + 1)) if is_sent else ("EPOCH", "EPOCH+1")
+        self.writes = 0
+        """How often the configuration has changed since: the next patch is for that epoch."""
         self._resources = self._list_resources()
         self._before: dict[str, etree._Element] = {}
 
@@ -61,9 +63,11 @@ class Editor:
         try:
             for edit in edits:
                 self._apply(edit, constraints, {*unrecorded})
+            moved = {vm for edit in edits if edit.edit for vm in edit.edit.moves}
+            lowered = [*map(self._lower_stickiness, find_stuck(self._root, moved - {*unrecorded}))]
         except ValueError as error:
             raise BadAnswer(str(error)) from error
-        purposes = [edit.purpose for edit in edits]
+        purposes = [*(edit.purpose for edit in edits), *lowered]
         for record in taken_back:
             if self._take_back(record):
                 purposes.append(f"restore the migration settings of {record.resource}")
@@ -77,7 +81,8 @@ class Editor:
         if not changes:
             return None
         purpose = "; ".join(dict.fromkeys(purposes)) or "remove the record of an operation"
-        return commands.patch(patches.format_patch(changes, *self._epochs), purpose)
+        self.writes += 1
+        return commands.patch(patches.format_patch(changes, self.epoch + self.writes - 1), purpose)
 
     def _open(self, name: str) -> etree._Element:
         """The resource, to be changed."""
@@ -105,12 +110,18 @@ class Editor:
                 self._resources = self._list_resources()
             case _:
                 old = {*constraints}
-                apply_commands(self._root, [edit])
+                apply_commands(self._root, [replace(edit, edit=None)])
                 for each in sorted(old ^ {*constraints}, key=lambda each: each not in old):
                     vm = each.get("rsc", "")
                     is_move = each.get("id") == f"cli-prefer-{vm}" and vm in self._resources
                     if is_move and vm not in unrecorded:
                         self._note_move(vm, None if lasts or each in old else each.get("node"))
+
+    def _lower_stickiness(self, primitive: etree._Element) -> str:
+        """Returns that in words."""
+        vm = primitive.get("id", "")
+        self._set(self._open(vm), Setting(STICKINESS, LOWERED), lasts=False)
+        return f"lower the {STICKINESS} of {vm} for this move"
 
     def _note_move(self, vm: str, target: str | None) -> None:
         """A move also takes over the protection that the VM has from another operation."""
@@ -210,7 +221,7 @@ def _reaches_anywhere(edit: Command) -> bool:
 
 
 def _is_safeguard(setting: Setting) -> bool:
-    return setting.operation is not None or setting.name == EXPIRY
+    return setting.operation is not None or setting.name in (EXPIRY, STICKINESS)
 
 
 def _find_operation(resource: etree._Element, name: str | None) -> etree._Element | None:

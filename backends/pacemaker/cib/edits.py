@@ -15,6 +15,7 @@ from backends.model.errors import BadAnswer
 from backends.model.plan import Command
 from backends.pacemaker.cib.locations import is_cli_constraint, node_of
 from backends.pacemaker.cib.patches import apply_patch
+from backends.pacemaker.cib.stickiness import lower_stickiness
 from backends.pacemaker.config.node_attributes import names_of_nodes
 from backends.pacemaker.xml import number, parse
 
@@ -25,6 +26,7 @@ _ACTIVE = ("0", "8")
 def apply_commands(cib: etree._Element, commands: Iterable[Command]) -> None:
     """Apply the commands to this copy of a CIB. Raises `ValueError` for an unknown command."""
     for command in commands:
+        lower_stickiness(cib, command.edit.moves if command.edit else ())
         match command.argv:
             case ("crm_resource", "--move", "--resource", vm, "--node", node, *_lifetime):
                 _move(cib, vm, node)

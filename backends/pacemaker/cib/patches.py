@@ -58,12 +58,12 @@ def _change(operation: str, path: str) -> etree._Element:
     return etree.Element("change", operation=operation, path=path)
 
 
-def format_patch(changes: Iterable[etree._Element], source: str, target: str) -> str:
-    """`source` and `target`: the epochs before and after."""
+def format_patch(changes: Iterable[etree._Element], epoch: int) -> str:
+    """`epoch`: that of the configuration to which it applies."""
     patch = etree.Element("diff", format="2")
     version = etree.SubElement(patch, "version")
-    etree.SubElement(version, "source", epoch=source)
-    etree.SubElement(version, "target", epoch=target)
+    etree.SubElement(version, "source", epoch=str(epoch))
+    etree.SubElement(version, "target", epoch=str(epoch + 1))
     patch.extend(changes)
     return etree.tostring(patch, encoding="unicode").replace("'", "&apos;")  # for the shell
 

@@ -22,6 +22,7 @@ from backends.model.shell import TEMPORARY_DIRECTORY
 from backends.pacemaker import xml_repair
 from backends.pacemaker.cib.edits import apply_commands
 from backends.pacemaker.cib.locations import is_cli_constraint
+from backends.pacemaker.cib.stickiness import lower_stickiness
 from backends.pacemaker.xml import cib_version, errors_of, flag, parse
 
 _MARK = "vmferry-constraints"
@@ -143,7 +144,7 @@ def moves_question(cib: bytes, vms: Sequence[str], kept: Collection[str] = ()) -
 
 
 def without_earlier_moves(cib: bytes, vms: Sequence[str], kept: Collection[str]) -> etree._Element:
-    """The CIB without the constraints that a move of these VMs removes. Raises `BadAnswer`."""
+    """The CIB without what a move of these VMs takes out of its way. Raises `BadAnswer`."""
     root = parse(cib, "cibadmin")
     constraints = root.find("configuration/constraints")
     if constraints is None:
@@ -152,6 +153,7 @@ def without_earlier_moves(cib: bytes, vms: Sequence[str], kept: Collection[str])
         name = location.get("id", "")
         if location.get("rsc") in vms and is_cli_constraint(name) and name not in kept:
             constraints.remove(location)
+    lower_stickiness(root, vms)
     return root
 
 

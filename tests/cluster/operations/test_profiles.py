@@ -23,7 +23,7 @@ from lab.cib import preferred_node
 from lab.fixture import settle
 from lab.pace import held
 from lab.profiles import PROFILES, Profile
-from support.engine.acting import clear, move, moving, propose, rescue
+from support.engine.acting import clear, moving, propose, rescue
 from support.engine.aftermath import Aftermath
 from support.engine.copies import is_copying
 from support.engine.fixtures import Connect
@@ -145,9 +145,9 @@ IN_EVERY_RUN = {
 
 
 def scenarios(mishaps: Sequence[Mishap | None]) -> list[ParameterSet]:
-    """Each of these with each profile in which a VM can be moved."""
+    """Each of these with each profile."""
     found = []
-    for profile in (each for each in PROFILES if each.moves):
+    for profile in PROFILES:
         for mishap in mishaps:
             marks = [pytest.mark.xdist_group(profile.name)]
             if mishap is None or IN_EVERY_RUN.get(profile.name) is not mishap:
@@ -216,17 +216,6 @@ async def test_vmferry_dies_during_the_copy(
         # With little stickiness it goes home again, and stays protected until it is there.
         assert found(backend, "web2").node == (returns_to or TARGET)
     aftermath.check_harm(set(), Cause.WARNED)
-
-
-@pytest.mark.profile
-@pytest.mark.parametrize("profile", [each for each in PROFILES if not each.moves], indirect=True)
-async def test_a_vm_that_no_preference_moves_is_left_alone(
-    connect: Connect, aftermath: Aftermath, settled_lab: Lab, journal: Journal
-) -> None:
-    async with connect(TARGET) as backend:
-        with pytest.raises(Refused, match="web2"):
-            await move(backend, "web2", TARGET, journal)
-    aftermath.check()
 
 
 async def is_warned(backend: Backend, vm: str, node: str, mishap: Mishap, journal: Journal) -> bool:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from lxml import etree
 
+from backends.pacemaker.cib.stickiness import lower_stickiness
 from support.options.recorded_cluster import Tools
 
 SCRIPT = r"""
@@ -110,6 +111,7 @@ def _told_to_move(cib: bytes, vm: str, node: str) -> bytes:
     etree.SubElement(
         constraints, "rsc_location", id="the-move", rsc=vm, node=node, score="INFINITY"
     )
+    lower_stickiness(root, [vm])
     etree.indent(root)
     return etree.tostring(root)
 

@@ -18,12 +18,10 @@ from support.pacemaker.cibs import cib
 BLOCK = {"on-fail": "block"}
 
 
-def judged(
-    to: dict[str, str], arriving: dict[str, str] = BLOCK, meta: dict[str, str] | None = None
-) -> Finding:
+def judged(to: dict[str, str], arriving: dict[str, str] = BLOCK) -> Finding:
     own = resource(
         operations={"migrate_to": to, "migrate_from": arriving},
-        meta={"allow-migrate": "true", **(meta or {})},
+        meta={"allow-migrate": "true"},
     )
     return only(on_fail.judge, make(vms=[(vm(), own)]), "on-fail")
 
@@ -55,8 +53,7 @@ def test_both_halves_of_a_migration_must_block() -> None:
 
 
 def test_a_block_that_runs_out_is_told() -> None:
-    assert judged(BLOCK, meta={"failure-timeout": "60s"}).state is State.WARNING
-    finding = only(on_fail.judge, context(cib(TEMPLATE, op_defaults=DEFAULT)), "on-fail")
+    finding = only(on_fail.judge, context(cib(TEMPLATE, op_defaults=DEFAULT)), "failure-timeout")
     assert finding.state is State.WARNING and "failure-timeout is 60 s" in finding.seen
     assert len(finding.fixes) == 1
 
@@ -94,15 +91,15 @@ def test_a_fix_keeps_all_that_a_template_has_set(tmp_path: Path) -> None:
     file = tmp_path / "cib.xml"
     file.write_bytes(cib(TEMPLATE))
     environment = {**os.environ, "CIB_file": str(file)}
-    for _ in ("on-fail", "failure-timeout"):
-        for fix in only(on_fail.judge, context(file.read_bytes()), "on-fail").fixes:
+    for check in ("on-fail", "failure-timeout"):
+        for fix in only(on_fail.judge, context(file.read_bytes()), check).fixes:
             assert fix.command is not None
             subprocess.run(fix.command.argv, env=environment, check=True, capture_output=True)
     after = context(file.read_bytes())
     operations = after.configuration.resources["web1"].operations
     assert operations["migrate_to"]["timeout"] == "180s"
     assert operations["migrate_from"]["timeout"] == "70s"
-    assert only(on_fail.judge, after, "on-fail").state is State.OK
+    assert [each.state for each in on_fail.judge(after)] == [State.OK]
 
 
 @pytest.mark.parametrize(("value", "count"), [("fence", 1), ("standby", 1), ("restart", 0)])

@@ -11,10 +11,11 @@ from lxml import etree
 from backends.analysis.moves.mobility import MobilityKind
 from backends.doctor.mobility import assess_mobility
 from backends.history.why.placement import explain_placement
-from backends.model import commands
 from backends.model.errors import Refused
 from backends.model.findings import Report
-from backends.model.plan import ActionKind, VerdictKind
+from backends.model.plan import Command, VerdictKind
+from backends.operations.core.safeguards import Safeguards
+from backends.operations.core.writes import list_writes
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.rescue.run import plan_rescue
 from backends.operations.rescue.steps import RescueMode
@@ -159,18 +160,47 @@ async def test_an_abort_names_the_guests_that_had_made_room_and_would_be_stopped
         assert (await plan_rescue(backend, moving, RescueMode.ABORT)).stopped == ("vm2",)
 
 
-async def test_what_is_advised_against_a_stickiness_of_infinity_lets_the_vm_move(
-    tools: Tools,
+STICKY = {"resource-stickiness": "INFINITY"}
+LENT = (
+    '<template id="lent" class="ocf" provider="heartbeat" type="VirtualDomain">'
+    f"{nvpairs('meta_attributes', 'lent', LIVE | STICKY)}</template>"
+    '<primitive id="vm1" template="lent"/>'
+)
+
+
+@pytest.mark.parametrize(
+    ("resources", "defaults"),
+    [(vm("vm1", LIVE), STICKY), (vm("vm1", LIVE | STICKY), {}), (LENT, {})],
+    ids=["defaults", "own", "template"],
+)
+async def test_the_commands_of_a_plan_move_a_vm_with_a_stickiness_of_infinity(
+    tools: Tools, resources: str, defaults: dict[str, str]
 ) -> None:
-    sticky = nvpairs("meta_attributes", "sticky", {"resource-stickiness": "INFINITY"})
+    """They are run as they stand in the plan, and leave nothing behind."""
     status = node(1, "alpha", "vm1") + node(2, "bravo", others=("vm1",))
-    data = cib(vm("vm1", LIVE), status=status, rsc_defaults=sticky, schema=tools.schema)
+    sticky = nvpairs("meta_attributes", "sticky", defaults)
+    data = cib(resources, status=status, rsc_defaults=sticky, schema=tools.schema)
     async with RecordedCluster(tools, data) as backend:
-        refused = (await backend.preview(["vm1"], ["bravo"]))["bravo"]
-        lower = commands.set_meta("vm1", "resource-stickiness", "1000")
-        assert refused.kind is VerdictKind.REFUSED and str(lower) in refused.reasons[0]
-        (moved,) = await backend.simulate([lower, commands.move("vm1", "bravo")])
-        assert (moved.kind, moved.target) == (ActionKind.MIGRATE, "bravo")
+        plan = await backend.plan(["vm1"], "bravo")
+        assert plan.verdict.kind is VerdictKind.LIVE
+        actions = await backend.simulate(plan.commands[:1])
+        assert actions == plan.verdict.actions
+        given = (data, backend.cluster, plan.commands, actions, Safeguards(), ())
+    there, back = list_writes(*given, clears_at_once=False)
+
+    def after(command: Command, before: bytes) -> bytes:
+        done = tools.run("sh", "-c", f"{command} && cibadmin --query", cib=before)
+        assert done.exit_status == 0, done.stderr
+        return done.stdout
+
+    def configuration(text: bytes) -> list[object]:
+        found = etree.fromstring(text).iterfind("configuration//*")
+        return [(each.tag, dict(each.attrib)) for each in found]
+
+    moving = after(there, data)
+    async with RecordedCluster(tools, moving) as backend:
+        assert await backend.simulate(()) == actions
+    assert configuration(after(back, moving)) == configuration(data)
 
 
 async def test_a_vm_that_waits_for_what_is_stopped_says_so(tools: Tools) -> None:

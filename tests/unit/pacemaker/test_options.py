@@ -77,12 +77,12 @@ def test_on_fail_is_read_of_both_halves_of_a_migration() -> None:
     assert not vm1(cib(vm("vm1"), status=status())).blocks_on_failure
 
 
-def test_a_stickiness_of_infinity_is_named_where_it_keeps_a_vm() -> None:
+def test_a_stickiness_of_infinity_is_named_where_it_keeps_a_group() -> None:
     sticky = nvpairs("meta_attributes", "sticky", {"resource-stickiness": "INFINITY"})
-    cluster = shown(cib(vm("vm1"), rsc_defaults=sticky, status=status()))
+    cluster = shown(cib(f'<group id="g">{vm("vm1")}</group>', rsc_defaults=sticky, status=status()))
     found = assess_move(cluster, ("vm1",), "bravo", Prediction(()))
     assert found.kind is VerdictKind.REFUSED
-    assert "resource-stickiness is INFINITY" in found.reasons[0]
+    assert "resource-stickiness of g is INFINITY" in found.reasons[0]
     assert "depends on" not in found.reasons[0]
 
 

@@ -27,6 +27,7 @@ from backends.pacemaker.config.options import on_fail
 from backends.pacemaker.dates import parse_interval
 
 _CHECK = "on-fail"
+_EXPIRY = "failure-timeout"
 _BLOCK = "block"
 _Consequence = tuple[State, str]
 _OF_BOTH: Mapping[str, _Consequence] = {
@@ -78,7 +79,10 @@ def judge(context: CheckContext) -> Iterator[Finding]:
                 effect=Effect.NONE,
             )
         elif resource.allow_migrate is not False:
-            yield _judge_vm(vm.id, resource, fencing=context.configuration.fences)
+            finding = _judge_vm(vm.id, resource, fencing=context.configuration.fences)
+            yield finding
+            if finding.state is State.OK:
+                yield from _judge_expiry(vm.id, resource)
     for record in list_leftovers(context.cluster):
         yield Finding(
             Topic.RESOURCE,
@@ -127,7 +131,7 @@ def _judge_vm(vm: str, resource: Resource, *, fencing: bool | None) -> Finding:
     else:
         seen = f"on-fail is {', '.join(f'{said} for {name}' for name, said in told.items())}"
     if not found:
-        return _judge_duration(vm, resource, seen)
+        return Finding(Topic.RESOURCE, _CHECK, State.OK, seen, vm=vm)
     state, why = min(found.values(), key=lambda each: each[0].rank)
     fixes = _block(resource, found)
     return Finding(Topic.RESOURCE, _CHECK, state, seen, why, vm=vm, fixes=fixes, effect=Effect.NONE)
@@ -144,22 +148,20 @@ def _block(resource: Resource, names: Iterable[str]) -> tuple[Fix, ...]:
     )
 
 
-def _judge_duration(vm: str, resource: Resource, seen: str) -> Finding:
-    """Whether failures of both operations stay blocked until somebody has looked at them."""
-    expires_s = parse_interval(resource.meta.get("failure-timeout"))
-    if not expires_s:
-        return Finding(Topic.RESOURCE, _CHECK, State.OK, seen, vm=vm)
-    return Finding(
-        Topic.RESOURCE,
-        _CHECK,
-        State.WARNING,
-        f"{seen}, but failure-timeout is {expires_s:.0f} s",
-        "that long after a failed migration began, Pacemaker migrates or restarts the guest; "
-        "vmferry switches it off for its own moves",
-        vm=vm,
-        fixes=Fix.of(commands.set_meta(resource.id, "failure-timeout", "0")),
-        effect=Effect.NONE,
-    )
+def _judge_expiry(vm: str, resource: Resource) -> Iterator[Finding]:
+    """Whether a failed migration stays blocked until somebody has looked at it."""
+    if expires_s := parse_interval(resource.meta.get(_EXPIRY)):
+        yield Finding(
+            Topic.RESOURCE,
+            _EXPIRY,
+            State.WARNING,
+            f"{_EXPIRY} is {expires_s:.0f} s",
+            "a failed migration stays blocked only for that long, then Pacemaker migrates or "
+            "restarts the guest; vmferry switches it off for its own moves",
+            vm=vm,
+            fixes=Fix.of(commands.set_meta(resource.id, _EXPIRY, "0")),
+            effect=Effect.NONE,
+        )
 
 
-CHECK = Check(Topic.RESOURCE, _CHECK, judge, in_plan=("on-fail",))
+CHECK = Check(Topic.RESOURCE, _CHECK, judge, in_plan=(_CHECK, _EXPIRY))
