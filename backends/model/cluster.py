@@ -149,6 +149,7 @@ class Obstacle(msgspec.Struct, frozen=True):
     reason: str
     needs: str | None = None
     """The resource that would have to run there first."""
+    is_of_ticket: bool = False
 
 
 class ConstraintKind(StrEnum):

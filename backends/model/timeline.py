@@ -82,6 +82,8 @@ class Entry(Struct, frozen=True):
     """The outage that the event began, ended or was part of."""
     error: OperationError | None = None
     """Of a failed operation. `text` quotes it."""
+    is_of_migration: bool = False
+    """Whether it changes the operations `migrate_to` or `migrate_from`."""
 
     @property
     def worst(self) -> Severity:

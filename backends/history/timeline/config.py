@@ -11,6 +11,7 @@ from msgspec import Struct
 from backends.history.inputs.transition import TransitionInput
 from backends.history.timeline.patch import Change, Part, Step, section
 from backends.model.cluster import Constraint, ConstraintKind
+from backends.model.replace import replace
 from backends.model.timeline import Entry, Severity
 from backends.pacemaker.cib import records
 from backends.pacemaker.cib.locations import is_cli_constraint
@@ -224,15 +225,19 @@ class _Configurations(Struct, frozen=True):
         if old is None or new is None:
             return
         phrases: dict[str, list[str]] = {}
+        tuned: set[str] = set()
         around = {e.get("id") for e in new.iter(*_OWNERS) if _ids(e) & vms.keys()}
         for (owner, kind, name), was, now in _different(_settings(old), _settings(new)):
             if not self._is_told_otherwise(kind, name, of_vm=owner in around):
                 what = name if kind == "option" and " of " in name else f"{kind} {name}"
                 phrases.setdefault(owner, []).append(f"its {what} was {_set(was, now)}")
+                if name.endswith((" of migrate_to", " of migrate_from")):
+                    tuned.add(owner)
         for owner, said in phrases.items():
             vm = owner if owner in vms else None
             text = f"the configuration of {owner} was changed: {_join_phrases(said)}"
-            yield self.change(text, part, vm=vm)
+            change = self.change(text, part, vm=vm)
+            yield replace(change, entry=replace(change.entry, is_of_migration=owner in tuned))
 
     def _is_told_otherwise(self, kind: str, name: str, *, of_vm: bool) -> bool:
         """`of_vm`: whether it is a setting of a VM or of what contains one. Some of these have

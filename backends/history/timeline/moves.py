@@ -41,4 +41,4 @@ def _is_step(entry: Entry, migration: Entry) -> bool:
 
 def is_safeguard(entry: Entry) -> bool:
     """Whether it changes the operations of a migration, as vmferry does before and after a move."""
-    return entry.kind == "configuration" and " of migrate_" in entry.text and not entry.effects
+    return entry.is_of_migration and not entry.effects

@@ -160,4 +160,4 @@ def _no_room(vm: str, newest: TransitionInput) -> Iterator[Remainder]:
 
 
 def _misses_ticket(vm: str, newest: TransitionInput) -> bool:
-    return any("ticket" in each.reason for each in newest.cib.obstacles.on_nodes.get(vm, ()))
+    return any(each.is_of_ticket for each in newest.cib.obstacles.on_nodes.get(vm, ()))

@@ -27,7 +27,8 @@ from backends.operations.fixes.habits import list_peers, usual_options, usual_ti
 from backends.pacemaker.cib.edits import edited
 from backends.pacemaker.cib.reversal import ALLOW_MIGRATE
 
-_TIMEOUTS = ("timeout of migrate_to", "timeout of migrate_from", "timeout of stop")
+_TIMEOUTS = (Code.MIGRATION_TIMEOUT, Code.ARRIVAL_TIMEOUT, Code.STOP_TIMEOUT)
+_OF_DISKS = (Code.DISKS, Code.DISK_MISSING, Code.DISK_DIFFERS, Code.CACHE)
 _MOST_ADVICE = 3
 
 
@@ -60,11 +61,9 @@ async def plan_fitting(backend: Backend, cib: bytes, vm: VM, like: str | None = 
     context, report = await examine(*allow, *timeouts)
 
     found = report.affecting(vm.id)
-    timeouts += _fixes(each for each in found if each.check in _TIMEOUTS)
-    constraints = _fixes(each for each in found if each.check in ("order", "colocation"))
-    transport = _fixes(
-        each for each in found if each.check == TRANSPORT or each.code is Code.NO_TLS
-    )
+    timeouts += _fixes(each for each in found if each.code in _TIMEOUTS)
+    constraints = _fixes(each for each in found if each.code in (Code.ORDER, Code.COLOCATION))
+    transport = _fixes(each for each in found if each.code in (Code.TRANSPORT, Code.NO_TLS))
     options = _usual_options(own, peers, found) if allow or transport else []
     if (
         any(fix.command for each in found if each.state is State.WRONG for fix in each.fixes)
@@ -112,7 +111,7 @@ def _usual_options(
 ) -> list[Command]:
     """`--unsafe` turns libvirt's check of the disks off, so the doctor's has to have passed."""
     options = usual_options(peers)
-    are_shared = {each.state for each in found if each.check in ("disks", "cache")} == {State.OK}
+    are_shared = {each.state for each in found if each.code in _OF_DISKS} == {State.OK}
     if (
         not options
         or "migrate_options" in own.parameters

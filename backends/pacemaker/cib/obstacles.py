@@ -85,7 +85,7 @@ def obstacles(
         *_inherited_bans(configured, members),
         *failures.obstacles(configured, ended),
         *(
-            (vm, Obstacle(node, why))
+            (vm, Obstacle(node, why, is_of_ticket=True))
             for vm, why in missing_tickets(root, members)
             for node in nodes
         ),

@@ -19,6 +19,7 @@ from support.app_operator import at_the_app
 
 MOMENTS_S = ((3, 9), (11, 33), (36, 100))
 GENERATED = 12
+RECOVERS_WITHIN_S = 600
 
 
 @dataclass(frozen=True)
@@ -79,7 +80,7 @@ def test_all_say_the_same(vmferry, tmp_path, scenario, seed):
         status = json.loads(ask("status", "--moves", "--json").out)
         down = compare_with_world(status, case.backend().world.state)
         compare_check(ask, status, down)
-        survives = compare_audit_and_doctor(ask, status)
+        survives = compare_audit_and_doctor(ask, status, case, draw)
         for vm in {*draw.sample(sorted(down), min(1, len(down))), draw.choice(status["vms"])["id"]}:
             compare_why_and_preview(ask, status, vm)
         if case is on_the_board:
@@ -117,14 +118,34 @@ def compare_check(ask, status, down):
         assert ended.out.startswith(f"CRITICAL - demo: {problems[0]['text']}")
 
 
-def compare_audit_and_doctor(ask, status):
+def compare_audit_and_doctor(ask, status, case, draw):
     """Returns whether the cluster can lose any node."""
     audit = ask("audit", "--json")
     survives = audit.code == 0 and json.loads(audit.out)["survives"]
     assert status["cluster"]["quorum"] or not survives
+    losses = json.loads(audit.out or "{}").get("losses", ())
+    if survived := [each for each in losses if each["survived"]]:
+        compare_loss(draw.choice(survived)["nodes"], case.backend().world)
     if json.loads(ask("doctor", "--json").out)["counts"]["wrong"]:
         assert status["problems"], "the doctor finds an error, and nothing is wrong"
     return survives
+
+
+def compare_loss(nodes, world):
+    """The audit has said that the cluster survives it."""
+
+    def running():
+        state = world.state
+        return {g.id for g in state.guests.values() if g.host and state.hosts[g.host].alive}
+
+    before = running()
+    for node in nodes:
+        world.kill(node)
+    for _ in range(RECOVERS_WITHIN_S // 5):
+        world.advance(5)
+        if before <= running():
+            return
+    pytest.fail(f"without {nodes}, {before - running()} stay down")
 
 
 def compare_why_and_preview(ask, status, name):
@@ -141,6 +162,8 @@ def compare_why_and_preview(ask, status, name):
     plans = [json.loads(ask("preview", "--json", "--", name, node).out) for node in targets]
     live = [p for p in plans if p["verdict"].startswith("LIVE") and not p["expected_failures"]]
     assert vm["moves"].startswith("live") == bool(live), (vm, [p["reasons"] for p in plans])
+    checklist = ask("doctor", f"--vm={name}").out
+    assert checklist.startswith(f"{name}: can migrate live") == bool(live), checklist
 
 
 async def compare_board(backend, journal, status, survives):

@@ -22,7 +22,14 @@ def test_the_end_of_the_protection_is_part_of_the_move():
     entries = [
         Entry(10, "prefer", Severity.NEUTRAL, "", "web1", who=own, effects=(migrated,)),
         Entry(17, "cleared", Severity.NEUTRAL, "", "web1", "bravo"),
-        Entry(18, "configuration", Severity.NEUTRAL, "on-fail of migrate_to was removed", "web1"),
+        Entry(
+            18,
+            "configuration",
+            Severity.NEUTRAL,
+            "on-fail was removed",
+            "web1",
+            is_of_migration=True,
+        ),
     ]
     assert [each.kind for each in fold_moves(entries)] == ["migrated"]
     assert chain_of(entries, "web1")[-1] == migrated

@@ -55,7 +55,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
                 vm=vm,
                 fixes=_switch(context.configuration.resources[vm], way or {TRANSPORT: SSH}),
                 effect=Effect.SENDING_FAILS,
-                code=None if said else Code.NO_TLS,
+                code=Code.TRANSPORT if said else Code.NO_TLS,
             )
 
 
@@ -63,7 +63,7 @@ def drop_unneeded_tls(findings: Sequence[Finding]) -> Iterator[Finding]:
     """Nobody has to set TLS up for VMs that can do without it."""
     spared = {each.vm for each in findings if each.code is Code.NO_TLS and each.vm}
     for each in findings:
-        if each.check == TRANSPORT and each.vm in spared and each.state is State.OK:
+        if each.code is Code.TRANSPORT and each.vm in spared and each.state is State.OK:
             continue
         if each.code not in _OF_TLS or spared.isdisjoint(each.concerns):
             yield each

@@ -98,7 +98,9 @@ def _judge_transport(vm: VM, resource: Resource) -> Iterator[Finding]:
     transport = transport_of(remote_uri(resource, "node"))
     if transport in TRANSPORTS:
         seen = f"migration_transport is {said}" if said else "migration_transport is not set: TLS"
-        yield Finding(Topic.RESOURCE, "migration_transport", State.OK, seen, vm=vm.id)
+        yield Finding(
+            Topic.RESOURCE, "migration_transport", State.OK, seen, vm=vm.id, code=Code.TRANSPORT
+        )
 
 
 def _judge_role(vm: VM, resource: Resource) -> Iterator[Finding]:

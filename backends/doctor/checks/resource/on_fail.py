@@ -55,7 +55,11 @@ _CONSEQUENCES: Mapping[str, Mapping[str, _Consequence]] = {
         ),
     },
 }
-_REBOOTS = (State.WARNING, "a migration that fails or takes too long reboots the guest")
+_REBOOTS = (
+    State.WARNING,
+    "a migration that fails or takes too long reboots the guest, unless vmferry has begun it: "
+    "that sets block for the time of its own moves",
+)
 
 
 _HARMS_OTHERS = {

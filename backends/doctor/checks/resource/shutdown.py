@@ -15,7 +15,7 @@ from backends.doctor.checks.resource.fixes import set_operation
 from backends.doctor.context import CheckContext
 from backends.doctor.resources import Resource
 from backends.model import commands
-from backends.model.findings import Finding, Fix, State, Topic
+from backends.model.findings import Code, Finding, Fix, State, Topic
 from backends.model.replace import replace
 from backends.pacemaker.agents import ALTEEVE_SERVER, KNOWN
 from backends.pacemaker.config.options import shutdown_limit_s, timeout_s
@@ -62,7 +62,8 @@ def _judge_stop(resource: Resource) -> Iterator[Finding]:
             yield Finding(Topic.RESOURCE, check, State.OK, seen)
         else:
             fixes = set_operation(resource, "stop", timeout=f"{ADVISED_S:.0f}s")
-            yield Finding(Topic.RESOURCE, check, State.WARNING, seen, _LOST, fixes=fixes)
+            short = Finding(Topic.RESOURCE, check, State.WARNING, seen, _LOST, fixes=fixes)
+            yield replace(short, code=Code.STOP_TIMEOUT)
 
 
 def _judge_mode(resource: Resource) -> Iterator[Finding]:

@@ -185,6 +185,7 @@ def _judge_migrate_from(vm: VM, resource: Resource) -> Iterator[Finding]:
             f"unless the guest runs on the target{awaited} within that time, it is rebooted",
             vm=vm.id,
             fixes=set_operation(resource, "migrate_from", timeout="60s"),
+            code=Code.ARRIVAL_TIMEOUT,
         )
 
 

@@ -67,6 +67,7 @@ def _of_need(
             "after a boot it may start too early, and in a standby its storage may be taken away "
             "while it still runs",
             fixes=_unless_grouped(dependent, provider, order(dependent, provider)),
+            code=Code.ORDER,
         )
     if not _is_colocated(configuration, dependent, provider):
         role = "its promoted instance" if provider.promotable else "it"

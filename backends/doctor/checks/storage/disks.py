@@ -319,6 +319,7 @@ def _of_cache(
         vm=vm.id,
         fixes=(Fix((f"<driver name='qemu' cache='none'/>  (of {disk.target})",), resource.config),),
         effect=Effect.SENDING_FAILS if refused else None,
+        code=Code.CACHE,
     )
 
 
