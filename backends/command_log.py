@@ -3,6 +3,7 @@ secrets."""
 
 from __future__ import annotations
 
+import logging
 import time
 from collections import deque
 from collections.abc import AsyncIterator, Iterator
@@ -19,6 +20,16 @@ EACH_BYTES = 16 << 10
 ALL_CHARS = 2 << 20
 """How many characters are kept for all commands together. Beyond this, the oldest commands lose
 their input and output."""
+
+
+@contextmanager
+def timed(node: str, what: str) -> Iterator[None]:
+    """Write to the log of `--log` how long a node was waited for."""
+    started = time.monotonic()
+    try:
+        yield
+    finally:
+        logging.getLogger("waited").debug("%.3f s %s: %r", time.monotonic() - started, node, what)
 
 
 class CommandLog:
@@ -49,7 +60,8 @@ class CommandLog:
         recorder = Recorder()
         started = time.monotonic()
         try:
-            yield recorder
+            with timed(node, entry.command):
+                yield recorder
         finally:
             done = replace(
                 entry,

@@ -23,9 +23,9 @@ def environment(home: Path) -> dict[str, str]:
 
 
 @contextmanager
-def board(ssh_config: Path, home: Path) -> Iterator[Terminal]:
+def board(ssh_config: Path, home: Path, *options: str) -> Iterator[Terminal]:
     """The board on the lab, from its first numbers on."""
-    argv = [str(VMFERRY), "--ssh-config", str(ssh_config), "alpha"]
+    argv = [str(VMFERRY), *options, "--ssh-config", str(ssh_config), "alpha"]
     with Terminal(argv, environment(home)) as terminal:
         terminal.until(lambda text: "web1" in text and "cpu" in text, "the board")
         terminal.until(lambda text: "? %" not in text, "its numbers")

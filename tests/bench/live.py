@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import statistics
-import sys
 import tempfile
 import threading
 import time
@@ -14,8 +13,8 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 
-from bench import changes, far, logs, migrations, past, verdicts, wire
-from bench.board import VMFERRY, board, command_s
+from bench import changes, far, logs, migrations, past, verdicts, waits, wire
+from bench.board import board
 from bench.result_row import Row
 from lab import Lab
 from lab.cib import MONITOR_S
@@ -44,7 +43,7 @@ def rows(parts: Sequence[str], rest_s: float) -> Iterator[Row]:
     """Those of `PARTS`, one after the other on one lab."""
     with a_lab() as lab, a_home() as home:
         if "cold" in parts:
-            yield from cold(lab, home)
+            yield from waits.queries(lab, home)
         if "verdicts" in parts:
             yield verdicts.on_the_lab(lab)
         if "glass" in parts:
@@ -69,7 +68,7 @@ def rows(parts: Sequence[str], rest_s: float) -> Iterator[Row]:
         if "forecast" in parts:
             yield from migrations.forecasts(lab, home)
         if "arrival" in parts:
-            yield from migrations.arrival(lab, home)
+            yield from waits.operations(lab, home)
 
 
 @contextmanager
@@ -91,30 +90,6 @@ def a_lab() -> Iterator[Lab]:
 def a_home() -> Iterator[Path]:
     with tempfile.TemporaryDirectory() as home:
         yield Path(home)
-
-
-def cold(lab: Lab, home: Path) -> Iterator[Row]:
-    """From nothing to the whole picture, and to the doctor's report, each beside one ssh command.
-
-    Of all that the doctor asks of a node, `virsh capabilities` takes the longest.
-    """
-    ssh = ["ssh", "-F", str(lab.ssh_config), "alpha"]
-    ours = ["--json", "--ssh-config", str(lab.ssh_config), "alpha"]
-
-    load = [sys.executable, "-c", "import asyncssh"]
-    loading = statistics.median(command_s(load, home) for _ in range(5))
-    limit = f"of it Python with asyncssh alone takes {loading:.2g} s to load"
-    for command, beside, times, wanted in (
-        ("status", ["crm_mon", "-1", "--output-as=xml"], 9, "2 times it"),
-        ("doctor", ["virsh", "-c", "qemu:///system", "capabilities"], 5, "4 times it"),
-    ):
-        pairs = [
-            (command_s([*ssh, *beside], home), command_s([str(VMFERRY), command, *ours], home))
-            for _ in range(times)
-        ]
-        theirs, took = (statistics.median(each) for each in zip(*pairs, strict=True))
-        what, other = f"{command} --json, cold", f"ssh alpha {beside[0]}"
-        yield Row(what, took, "s", other, theirs, wanted, limit)
 
 
 def glass(lab: Lab, terminal: Terminal) -> Row:

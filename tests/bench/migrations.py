@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 import json
-import statistics
 import subprocess
 from collections.abc import Iterator
-from functools import partial
 from pathlib import Path
 
 from bench.board import VMFERRY, environment
-from bench.result_row import Row, timed_s
+from bench.result_row import Row
 from lab import Lab
 from lab.pace import dirtying
-from support.terminal import Terminal
 
 LOADS = ((0.0, 30), (3.0, 100), (6.0, 60), (8.0, 20))
 """Of web2: the MiB that it writes in a second, and of how many."""
@@ -56,22 +53,3 @@ def _command(lab: Lab, vm: str) -> list[str]:
 
 def _next_node(lab: Lab, vm: str) -> str:
     return lab.nodes[(lab.nodes.index(lab.where(vm)) + 1) % len(lab.nodes)]
-
-
-def arrival(lab: Lab, home: Path) -> Iterator[Row]:
-    """In turns with Pacemaker's own tools, which leave their constraint behind."""
-    arrived, ended, theirs = [], [], []
-    for _ in range(PAIRS):
-        with Terminal(_command(lab, "web2"), environment(home)) as terminal:
-            terminal.until_writes("[y/N]")
-            terminal.type("y\r")
-            arrived.append(timed_s(partial(terminal.until_writes, ": moved live")))
-            ended.append(arrived[-1] + timed_s(partial(terminal.until_writes, ", paused ")))
-            terminal.end()
-        move = f"crm_resource --move -r web2 -N {_next_node(lab, 'web2')} && crm_resource --wait"
-        theirs.append(timed_s(partial(lab.run, "alpha", "sh", "-c", move)))
-        lab.run("alpha", "crm_resource", "--clear", "-r", "web2")
-    lab.reset()
-    beside = "crm_resource --move and --wait", statistics.median(theirs)
-    yield Row("from Enter to the arrival", statistics.median(arrived), "s", *beside, "2 s more")
-    yield Row("and to the result, after the closing check", statistics.median(ended), "s", *beside)

@@ -19,6 +19,7 @@ import libvirt
 
 from backends.aio.worker import WorkerThread
 from backends.clusters.hypervisor.event_loop import run_event_loop
+from backends.command_log import timed
 from backends.model.errors import NotPermitted, Unreachable, VmferryError
 
 T = TypeVar("T")
@@ -117,7 +118,8 @@ class LibvirtConnection:
 
         if self._closing is not None:
             raise self._gone()
-        return await self._thread.call(guarded)
+        with timed(self._node, "libvirt"):
+            return await self._thread.call(guarded)
 
     def _begin_closing(self) -> asyncio.Future[None]:
         if self._closing is None:

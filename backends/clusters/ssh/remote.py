@@ -28,7 +28,7 @@ from backends.clusters.ssh.login import Address, Login
 from backends.clusters.ssh.relay import local_socket
 from backends.clusters.ssh.shell import open_local, open_remote
 from backends.clusters.ssh.timeouts import Lifetime
-from backends.command_log import CommandLog
+from backends.command_log import CommandLog, timed
 from backends.model.errors import (
     HostKeyChanged,
     HostUnknown,
@@ -244,7 +244,8 @@ class SshHost(Host):
         limit_s = 4 * self._login.connect_timeout_s
         try:
             async with self._login.credentials.timeout(limit_s):
-                return await self._try()
+                with timed(self.name, "login"):
+                    return await self._try()
         except TimeoutError:
             raise Unreachable(
                 f"no connection was made within {limit_s:g} s",
