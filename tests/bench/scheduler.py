@@ -12,6 +12,7 @@ import statistics
 import subprocess
 import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
+from functools import cached_property
 from types import SimpleNamespace
 from typing import Any
 
@@ -65,7 +66,7 @@ class PaperBackend(LiveBackend):
         self._states.close()
         await self.node.close()
 
-    @property
+    @cached_property
     def _questions(self) -> Queries:
         async def active_host() -> LocalHost:
             return self.node
@@ -80,8 +81,13 @@ def rows() -> Iterator[Row]:
         yield from asyncio.run(_verdicts(node_count, vm_count))
     yield from asyncio.run(_verdicts(*UNEASY, balanced, ", balanced"))
     yield from asyncio.run(_verdicts(*UNEASY, with_failed_start, ", one failed start"))
+    yield from asyncio.run(_verdicts(*UNEASY, _without_stickiness, ", no stickiness"))
     yield asyncio.run(_evacuation(*EVACUATED))
     yield asyncio.run(_explanation(*EXPLAINED))
+
+
+def _without_stickiness(node_count: int, vm_count: int) -> bytes:
+    return at_rest(node_count, vm_count).replace(b'value="100"', b'value="0"')
 
 
 async def _verdicts(
@@ -135,8 +141,8 @@ async def _beside_single(
     wanted: str = "",
 ) -> Row:
     ours, singles = [], []
-    async with PaperBackend(cib) as backend:
-        for _ in range(rounds):
+    for _ in range(rounds):
+        async with PaperBackend(cib) as backend:  # a new one remembers no answer
             singles.append(_single_s(cib))
             started = time.monotonic()
             await work(backend)

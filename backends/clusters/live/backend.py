@@ -95,6 +95,7 @@ class LiveBackend(Backend):
         )
         self._watchers: dict[str, Watcher] = {}
         self._wants_events = False
+        vars(self).pop("_questions", None)  # it has the pool of an earlier attempt
         self._tasks: list[asyncio.Task[None]] = []
         if not self._read_only:
             self.writer = LiveWriter(self._host_pool, self._pacemaker_watcher)
@@ -108,7 +109,7 @@ class LiveBackend(Backend):
 
         return node_history(lambda: self._host_pool, self.agents)
 
-    @property
+    @cached_property
     def _questions(self) -> Queries:
         from backends.clusters.live.queries import Queries
 

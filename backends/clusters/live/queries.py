@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import time
+from collections import defaultdict
 from collections.abc import AsyncGenerator, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
@@ -36,6 +38,43 @@ DOCTOR_GRACE_S = 5.0
 
 T = TypeVar("T")
 
+_READS_CLOCK = (
+    b"date_expression",
+    b"failure-timeout",
+    b"shutdown-lock",
+    b"reconnect_interval",
+    b"node-pending-timeout",
+)
+_MOST_ANSWERS = 32
+
+
+class _Answers:
+    """What the scheduler has said since the CIB last changed. It would say the same again, unless
+    the configuration makes it read the clock."""
+
+    def __init__(self, cib: bytes) -> None:
+        self.cib = cib
+        self._known: dict[bytes, CommandResult] = {}
+        self._asking: dict[bytes, asyncio.Lock] = defaultdict(asyncio.Lock)
+
+    @property
+    def is_full(self) -> bool:
+        return len(self._asking) >= _MOST_ANSWERS
+
+    async def ask(self, host: Host, argv: Sequence[str], stdin: bytes) -> CommandResult:
+        if (key := await run_in_thread(_identify, argv, stdin)) is None:
+            return await _ask_scheduler(host, argv, stdin)
+        async with self._asking[key]:
+            answer = self._known.get(key) or await _ask_scheduler(host, argv, stdin)
+            if answer.stdout.rstrip().endswith((b"#vmferry 0", b"</cib>")):
+                self._known[key] = answer
+            return answer
+
+
+def _identify(argv: Sequence[str], stdin: bytes) -> bytes | None:
+    is_timed = any(word in stdin for word in _READS_CLOCK)
+    return None if is_timed else hashlib.sha256(repr(argv).encode() + stdin).digest()
+
 
 class Queries:
     """The scheduler gets the CIB that was read last, so that its answer is of a known version."""
@@ -43,6 +82,13 @@ class Queries:
     def __init__(self, host_pool: HostPool, watcher: PacemakerWatcher) -> None:
         self._host_pool = host_pool
         self._pacemaker_watcher = watcher
+        self._answers = _Answers(b"")
+
+    def _recall(self) -> _Answers:
+        cib = self._pacemaker_watcher.reading.cib_text
+        if cib != self._answers.cib or self._answers.is_full:
+            self._answers = _Answers(cib)
+        return self._answers
 
     async def predict_each(
         self, vms: Sequence[str], nodes: Sequence[str], kept: Collection[str]
@@ -143,17 +189,17 @@ class Queries:
 
     async def simulate(self, commands: Sequence[Command]) -> tuple[Action, ...]:
         host = await self._pacemaker_watcher.active_host()
-        cib = self._pacemaker_watcher.reading.cib_text
-        argv, stdin = await run_in_thread(moves.commands_request, cib, commands)
-        answer = await _ask_scheduler(host, argv, stdin)
+        answers = self._recall()
+        argv, stdin = await run_in_thread(moves.commands_request, answers.cib, commands)
+        answer = await answers.ask(host, argv, stdin)
         return await run_in_thread(
             moves.parse_single, answer.stdout, answer.stderr, answer.exit_status
         )
 
     async def simulate_states(self, steps: Sequence[Sequence[Command]]) -> tuple[Transition, ...]:
         host = await self._pacemaker_watcher.active_host()
-        run = partial(_ask_scheduler, host)
-        return await simulate_states(self._pacemaker_watcher.reading.cib_text, steps, run)
+        answers = self._recall()
+        return await simulate_states(answers.cib, steps, partial(answers.ask, host))
 
     async def simulate_failures(
         self, commands: Sequence[Command], failures: Sequence[FailedOperation]

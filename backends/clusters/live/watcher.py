@@ -123,7 +123,14 @@ class PacemakerWatcher:
     async def read_now(self) -> None:
         """Read at once. Raises what `active_host` and `fetch_state` raise."""
         host = await self.active_host()
-        self._publish(host, await self._read(host))
+        is_due = self._changed.is_set()
+        self._changed.clear()  # this read covers it
+        try:
+            self._publish(host, await self._read(host))
+        except BaseException:
+            if is_due:
+                self._changed.set()
+            raise
         self._read_if_outdated()
 
     async def run(self) -> None:
@@ -210,6 +217,8 @@ class PacemakerWatcher:
         while True:
             await self._changed.wait()
             await asyncio.sleep(COALESCE_S)
+            if not self._changed.is_set():
+                continue
             self._changed.clear()
             started = time.monotonic()
             self._publish(host, reading := await self._read(host))

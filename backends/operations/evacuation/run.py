@@ -37,6 +37,7 @@ from backends.operations.evacuation.steps import (
     moved_by,
     still_there,
     to_standby,
+    wait_for_copies,
 )
 from backends.operations.move.queue import MoveQueue, within
 
@@ -115,7 +116,7 @@ class Evacuation:
                 await queue.run(run.report)
             except VmferryError as failure:
                 await give_up(run, intent, queue.state.stopped or "", failure)
-        await run.wait_for_migrations()
+        await wait_for_copies(run, Stage.PREPARING)
         remaining = still_there(run.cluster, node, staying)
         arrivals = [
             f"{vm.id} has migrated onto {node} to make room"

@@ -31,6 +31,7 @@ from backends.operations.core.run import Run
 from backends.operations.core.steps import (
     Progress,
     Stage,
+    has_no_migration,
     is_busy,
     require_vm,
 )
@@ -178,12 +179,18 @@ def _standing(cluster: Cluster, evacuee: Evacuee, vm: VM, node: str) -> MoveOutc
 async def clear(run: Run, intent: EvacuationIntent) -> None:
     """Remove the constraints of the moves, except where that would bring a VM back to the node or
     harm a guest."""
-    await run.wait_for_migrations(Stage.CLEARING)
+    await wait_for_copies(run, Stage.CLEARING)
     vms = _vms_with_move_constraint(run.cluster, intent)
     if vms and await _remove_constraints(run, intent, vms) and len(vms) > 1:
         for vm in vms:
             await _remove_constraints(run, intent, [vm])
-    await run.wait_for_migrations(Stage.CLEARING)
+    await wait_for_copies(run, Stage.CLEARING)
+
+
+async def wait_for_copies(run: Run, stage: Stage) -> None:
+    """For those that the state shows. It is not read anew: each change does that itself."""
+    if not has_no_migration(run.cluster):
+        await run.wait_for_migrations(stage)
 
 
 async def _remove_constraints(run: Run, intent: EvacuationIntent, vms: Collection[str]) -> bool:

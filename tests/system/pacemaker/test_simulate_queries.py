@@ -119,6 +119,18 @@ class TestPredictions:
         asked = queries(fifty(), hosts)
         assert not asyncio.run(asked.predict_separately(["vm0", "vm7"], NODES[1:], ()))
 
+    @pytest.mark.parametrize(("name", "asked"), [("priority", 1), ("failure-timeout", 3)])
+    async def test_an_answer_holds_until_the_cib_changes_unless_time_matters(self, name, asked):
+        host = ThisMachine()
+        scheduler = queries(
+            fifty(rsc_defaults=nvpairs("meta_attributes", "m", {name: "9"})), {"alpha": host}
+        )
+        first, second = await asyncio.gather(scheduler.simulate(()), scheduler.simulate(()))
+        assert first and first == second == await scheduler.simulate(())
+        assert len(host.received) == asked
+        scheduler._pacemaker_watcher.reading.cib_text = fifty(rsc_defaults=STICKY)
+        assert await scheduler.simulate(()) == ()
+
 
 SLOW = """\
 #!/bin/sh

@@ -1,0 +1,26 @@
+"""How much vmferry asks of a real cluster. `make bench` shows where the time goes."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+import pytest
+
+from cluster.live.test_command_line import vmferry
+from support.timeline import read_waits
+
+WITH_TIME = ("libvirt", "state", "memory")
+"""These are repeated as time passes."""
+ALWAYS = Counter({"login": 3, "members": 1, "sh -c": 1})
+
+
+@pytest.mark.parametrize(
+    ("command", "probes", "scheduler"),
+    [("status", 0, 0), ("check", 6, 9), ("evacuate alpha --dry-run", 12, 16)],
+)
+def test_a_command_asks_no_more_than_it_has_to(settled_lab, tmp_path, command, probes, scheduler):
+    log = tmp_path / "log"
+    done = vmferry(settled_lab, *command.split(), f"--log={log}", state=tmp_path)
+    assert done.returncode in (0, 1), done.stderr
+    counts = Counter(wait.kind for wait in read_waits(log) if wait.kind not in WITH_TIME)
+    assert ALWAYS <= counts <= ALWAYS + Counter(probes=probes, scheduler=scheduler)

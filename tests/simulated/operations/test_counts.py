@@ -1,0 +1,39 @@
+"""How often an operation waits for its cluster. Each of these is a round trip or more."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+import pytest
+
+from backends.operations.core.proposal import Context
+from backends.operations.evacuation.proposal import propose_evacuation
+from backends.operations.move.proposal import propose_move
+from support.workflow_helpers import confirm_and_run, written
+
+QUESTIONS = ("refresh", "predict", "simulate_states", "examine")
+
+
+@pytest.mark.parametrize(
+    ("propose", "arguments", "most"),
+    [
+        (propose_move, (["web1"], "bravo"), (11, 1, 2, 4, 2)),
+        (propose_evacuation, ("charlie",), (23, 4, 6, 9, 7)),
+    ],
+)
+async def test_the_counts_after_enter_do_not_grow(backend, journal, propose, arguments, most):
+    proposal = await propose(Context(backend, journal), *arguments)
+    counts = Counter()
+
+    def count(name, ask):
+        def counted(*given):
+            counts[name] += 1
+            return ask(*given)
+
+        setattr(backend, name, counted)
+
+    for name in QUESTIONS:
+        count(name, getattr(backend, name))
+    await confirm_and_run(proposal)
+    counts["writes"] = len(written(backend))
+    assert counts <= Counter(dict(zip((*QUESTIONS, "writes"), most, strict=True)))
