@@ -12,6 +12,8 @@ QEMU_PAUSE_MS = 300
 DEFAULT_MAX_PAUSE_MS = 500
 LONGEST_PAUSE_MS = 2_000_000
 """QEMU refuses a higher `downtime-limit`."""
+USUAL_ROUTE = "%n"
+"""A route is the host to which the memory is sent, with this for the name of the target."""
 
 
 class MigrationPolicy(Struct, frozen=True):
@@ -44,6 +46,11 @@ class Estimate(Struct, frozen=True):
     dirty_rate_bytes_per_s: int | None = None
     link_bytes_per_s: int | None = None
     resident_bytes: int | None = None
+    may_stall: bool = False
+    option: str | None = None
+    """Of `virsh migrate`: the one that rules out a forecast."""
+    is_timed: bool = False
+    """Whether it rests on earlier migrations."""
 
 
 class MigrationResult(Struct, frozen=True):
@@ -59,6 +66,7 @@ class MigrationResult(Struct, frozen=True):
     speed_limit_bytes_per_s: int | None = None
     resident_bytes: int | None = None
     """Of its QEMU process on the target."""
+    route: str = USUAL_ROUTE
 
     def __str__(self) -> str:
         duration = f"{self.duration_s:.1f} s" if self.duration_s < 3 else span_text(self.duration_s)

@@ -37,8 +37,14 @@ class VMSettings(Struct, frozen=True):
     migrate_options: str | None = None
     """Its options for `virsh migrate`; `None` if parameters on `migrate_to` cannot reliably
     override them."""
-    migrateuri: str | None = None
+    route: Options = ()
+    """Those of its parameters that decide which way its memory takes."""
     forgets_failures: bool = False
     """Whether it has a `failure-timeout`, which also ends a block."""
     blocks_for_now: bool = False
     """Whether its `on-fail=block` is only that of an operation of vmferry."""
+
+    @property
+    def options_of_virsh(self) -> str:
+        """Also those that cannot be overridden."""
+        return self.migrate_options or dict(self.route).get("migrate_options", "")

@@ -194,7 +194,7 @@ def _outlook(offer: DropVerdict, estimates: Sequence[Estimate]) -> list[Span]:
     if offer.verdict is not None and offer.verdict.reboots:
         count = len(offer.verdict.reboots)
         return [("a guest stops" if count == 1 else f"{count} guests stop", Tone.BAD)]
-    if any(each.duration_s is None and each.first_pass_s for each in estimates):
+    if any(each.may_stall for each in estimates):
         return [("may not finish", Tone.WARN)]
     durations = [each.duration_s for each in estimates if each.duration_s is not None]
     if not durations or len(durations) < len(estimates):

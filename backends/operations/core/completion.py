@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from functools import partial
 from itertools import chain
 
 from backends.aio.threads import run_in_thread
 from backends.analysis.constraints import list_bans
 from backends.analysis.hosts import why_start_fails
+from backends.analysis.moves.estimate import range_text
 from backends.analysis.moves.risks import automatic_protection, failed_stops, risks, unknown_libvirt
 from backends.analysis.moves.verdict import make_plan
 from backends.analysis.preconditions import unprotected
@@ -26,6 +27,7 @@ from backends.model.findings import Code, Doubt, Finding, Report
 from backends.model.plan import ActionKind, Command, Verdict, VerdictKind
 from backends.model.record import describe_settings
 from backends.model.replace import replace
+from backends.model.text import some_of
 from backends.operations.core.facts import Judgement, find_moves, judge_actions
 from backends.operations.core.proposal import AnyProposal, Context, Level, P, Proposal, Remark
 from backends.operations.core.protection import with_on_fail_block
@@ -168,7 +170,7 @@ async def _add_safeguards(draft: Proposal[P]) -> Proposal[P]:
     context, backend = draft.context, draft.context.backend
     live = [action for action in draft.actions if action.resource not in draft.stopped]
     safeguards = await plan_safeguards(
-        backend, context.journal, live, context.policy, draft.protected
+        backend, context.journal, live, context.policy, draft.protected, draft.at_once
     )
     try:
         commands = await _list_writes(draft, safeguards)
@@ -181,14 +183,25 @@ async def _add_safeguards(draft: Proposal[P]) -> Proposal[P]:
     # The notes of many VMs would hide the warnings.
     shown = len(safeguards.notes) if len(safeguards.vms) == 1 else 0
     later = [_TUNED_LATER] if draft.in_turns and safeguards.vms else []
+    draft = replace(draft, safeguards=safeguards, commands=commands)
     return replace(
         draft,
-        safeguards=safeguards,
-        commands=commands,
-        forecast=(*draft.forecast, *safeguards.notes[:shown]),
+        forecast=(*draft.forecast, *safeguards.notes[:shown], *_describe_total(draft)),
         risks=(*draft.risks, *safeguards.notes[shown:], *safeguards.routine, *later),
         warnings=(*draft.warnings, *safeguards.warnings, *chain.from_iterable(failures)),
     )
+
+
+def _describe_total(proposal: AnyProposal) -> Iterator[str]:
+    forecasts = proposal.safeguards.forecasts
+    if len(forecasts) < (1 if proposal.in_turns else 2):
+        return
+    if proposal.duration_s is None:
+        missing = some_of([each.vm for each in forecasts if each.duration_s is None])
+        yield f"not known how long the migrations take: no forecast for {missing}"
+    else:
+        rest = ", there and back, plus the reboots" if proposal.in_turns else ""
+        yield f"the migrations take {range_text(proposal.duration_s)}{rest}"
 
 
 _TUNED_LATER = "in its turn, each migration gets a timeout and options that fit its guest then"

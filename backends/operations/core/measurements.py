@@ -20,8 +20,8 @@ from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model.cluster import VM
 from backends.model.commands import LIBVIRT_URI, VIRSH
-from backends.model.findings import NO_ANSWER, Probe
-from backends.model.migration import Estimate, MigrationPolicy, MigrationResult
+from backends.model.findings import NO_ANSWER, Facts, Probe
+from backends.model.migration import USUAL_ROUTE, Estimate, MigrationPolicy, MigrationResult
 
 Trip = tuple[VM, str]
 """A running VM and its target."""
@@ -54,66 +54,84 @@ _MEASURED = 2
 
 
 SAMPLE_HOLDS_S = 30.0
-_samples: WeakKeyDictionary[Backend, dict[tuple[str, ...], tuple[float, GuestSample]]] = (
+_samples: WeakKeyDictionary[Backend, dict[tuple[str, ...], tuple[float, Facts]]] = (
     WeakKeyDictionary()
 )
 """With the time of each. A plan that is made again, as a dialog does for each of its choices, thus
 neither waits nor differs."""
+_LINKS = "link speeds"
 
 
 async def estimate_migrations(
-    backend: Backend, journal: Journal, trips: Sequence[Trip], policy: MigrationPolicy
+    backend: Backend,
+    journal: Journal,
+    trips: Sequence[Trip],
+    policy: MigrationPolicy,
+    limit: int | None = None,
 ) -> tuple[Estimate, ...]:
-    """The forecast for each trip. It takes a second to sample the dirty rates; a read-only backend
-    does without them."""
-    oldest = time.monotonic() - SAMPLE_HOLDS_S
-    samples = {key: each for key, each in _samples.get(backend, {}).items() if each[0] > oldest}
-    missing = [trip for trip in trips if _key(*trip) not in samples]
-    for trip, sample in zip(missing, await _sample_guests(backend, missing), strict=True):
-        samples[_key(*trip)] = time.monotonic(), sample
-    _samples[backend] = samples
+    """The forecast for each trip. `limit`: how many may leave a node at once, if not as usual."""
+    samples = await sample_guests(backend, [vm for vm, _ in trips])
     earlier, leaving = journal.results.read(backend.cluster), Counter(vm.node for vm, _ in trips)
     return tuple(
         estimate_migration(
             vm,
             target,
-            samples[_key(vm, target)][1],
+            _read_sample(samples[vm.id], vm, target),
             earlier,
             pause_budget_ms(vm, policy),
-            sharing=min(leaving[vm.node], max(1, at_once(backend.cluster))),
+            sharing=min(leaving[vm.node], max(1, limit or at_once(backend.cluster))),
         )
         for vm, target in trips
     )
 
 
-def _key(vm: VM, target: str) -> tuple[str, ...]:
-    return vm.id, vm.state, vm.node or "", target
-
-
-async def _sample_guests(backend: Backend, trips: Sequence[Trip]) -> list[GuestSample]:
+async def sample_guests(backend: Backend, vms: Sequence[VM]) -> dict[str, Facts]:
+    """What its node says about each VM. It takes a second to sample the dirty rates; a read-only
+    backend does without them."""
     # Imported here, so that the board appears before the doctor is loaded.
-    from backends.doctor.checks.resource.timeouts import link_bytes_per_s, link_probe
+    from backends.doctor.checks.resource.timeouts import link_probe
 
-    links = link_probe({target for _, target in trips})
+    oldest = time.monotonic() - SAMPLE_HOLDS_S
+    samples = {key: each for key, each in _samples.get(backend, {}).items() if each[0] > oldest}
+    missing = [vm for vm in vms if _key(vm) not in samples]
+    ways = {vm.settings.route: vm for vm in missing}.values()
+    links = link_probe({_find_host(vm, node.name) for vm in ways for node in backend.cluster.nodes})
     facts = await backend.examine(
         {
-            node: (links, _guest_probe(backend, [vm for vm, _ in trips if vm.node == node]))
-            for node in {vm.node or "" for vm, _ in trips}
+            node: (links, _guest_probe(backend, [vm for vm in missing if vm.node == node]))
+            for node in {vm.node or "" for vm in missing}
         }
     )
-    samples = []
-    for vm, target in trips:
-        outputs = facts[vm.node or ""].outputs
-        stats = _parse_domstats(outputs.get(_GUESTS, NO_ANSWER).stdout, vm.domain or vm.id)
-        is_measured = stats.get("dirtyrate.calc_status") == _MEASURED
-        dirty_mib = stats.get("dirtyrate.megabytes_per_second") if is_measured else None
-        sample = GuestSample(
-            None if dirty_mib is None else dirty_mib << 20,
-            stats.get("balloon.rss", 0) << 10 or None,
-            link_bytes_per_s(outputs.get(links.name, NO_ANSWER).stdout).get(target),
-        )
-        samples.append(sample)
-    return samples
+    samples |= {_key(vm): (time.monotonic(), facts[vm.node or ""]) for vm in missing}
+    _samples[backend] = samples
+    return {vm.id: samples[_key(vm)][1] for vm in vms}
+
+
+def _key(vm: VM) -> tuple[str, ...]:
+    return vm.id, vm.domain or vm.id, vm.state, vm.node or ""
+
+
+def _find_host(vm: VM, target: str) -> str:
+    """The host to which the agent sends the memory."""
+    from backends.doctor.resources import Resource
+    from backends.doctor.uris import host_of, memory_host, remote_uri
+
+    resource = Resource(vm.id, "", dict(vm.settings.route))
+    return memory_host(resource, target) or host_of(remote_uri(resource, target))
+
+
+def _read_sample(facts: Facts, vm: VM, target: str) -> GuestSample:
+    from backends.doctor.checks.resource.timeouts import link_bytes_per_s
+
+    stats = _parse_domstats(facts.outputs.get(_GUESTS, NO_ANSWER).stdout, vm.domain or vm.id)
+    is_measured = stats.get("dirtyrate.calc_status") == _MEASURED
+    dirty_mib = stats.get("dirtyrate.megabytes_per_second") if is_measured else None
+    return GuestSample(
+        None if dirty_mib is None else dirty_mib << 20,
+        stats.get("balloon.rss", 0) << 10 or None,
+        link_bytes_per_s(facts.outputs.get(_LINKS, NO_ANSWER).stdout).get(_find_host(vm, target)),
+        _find_host(vm, USUAL_ROUTE),
+    )
 
 
 def _guest_probe(backend: Backend, vms: Sequence[VM]) -> Probe:
@@ -156,6 +174,7 @@ async def record_result(
         passes=stats.get("memory_iteration"),
         speed_limit_bytes_per_s=speed_limit_bytes_per_s(vm),
         resident_bytes=stats.get("balloon.rss", 0) << 10 or None,
+        route=_find_host(vm, USUAL_ROUTE),
     )
     journal.results.add(backend.cluster, result)
     return result

@@ -97,6 +97,8 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     facts: Judgement = _NO_FACTS
     in_turns: bool = False
     """Whether it reads facts and sets safeguards for each of its parts, when that is due."""
+    at_once: int | None = None
+    """How many VMs may leave a node at the same time, if not as many as usual."""
     audited: PlannedMoves | None = None
     """What the audit is asked about; `None` if it has no say."""
     version: CibVersion | None = None
@@ -136,6 +138,12 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     """What may be typed to consent."""
     fallback: Proposal[P] | None = None
     """The part of it that stops no guest."""
+
+    @property
+    def duration_s(self) -> tuple[float, float] | None:
+        """The forecast for all its live migrations. After each turn, the VMs come back."""
+        total_s, ways = self.safeguards.total_s, 2 if self.in_turns else 1
+        return total_s and (ways * total_s[0], ways * total_s[1])
 
     @property
     def full_consent(self) -> Consent:

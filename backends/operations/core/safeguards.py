@@ -14,11 +14,13 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from msgspec import Struct
 
+from backends.analysis.moves.batches import at_once, needs_own_batch
 from backends.analysis.moves.convergence import first_pause_ms, pause_budget_ms
 from backends.analysis.moves.estimate import (
     AUTO_CONVERGE,
     PARALLEL,
     estimate_text,
+    estimate_total_s,
     fit_options,
     fit_timeout_s,
 )
@@ -74,6 +76,8 @@ class Safeguards(Struct, frozen=True):
     may_hold: bool = True
     """Whether this login may put the dependents into maintenance."""
     forecasts: tuple[Estimate, ...] = ()
+    total_s: tuple[float, float] | None = None
+    """From the first move to the last arrival."""
     notes: tuple[str, ...] = ()
     routine: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
@@ -105,9 +109,10 @@ async def plan_safeguards(
     actions: Sequence[Action],
     policy: MigrationPolicy = DEFAULT_POLICY,
     for_good: Collection[str] = (),
+    limit: int | None = None,
 ) -> Safeguards:
     """The safeguards for the live migrations among these actions. `for_good`: the VMs that keep
-    `on-fail=block`."""
+    `on-fail=block`. `limit`: how many may leave a node at once, if not as usual."""
     cluster = backend.cluster
     trips = _find_trips(cluster, actions)
     if not trips:
@@ -117,7 +122,7 @@ async def plan_safeguards(
         trips = _find_trips(cluster, actions)
     vms = [vm for vm, _ in trips]
     forecasts, (denied, doubt), dependents = await asyncio.gather(
-        estimate_migrations(backend, journal, trips, policy),
+        estimate_migrations(backend, journal, trips, policy, limit),
         _ask_permissions(backend, vms),
         find_dependents(backend, [vm.id for vm in vms]),
     )
@@ -139,7 +144,9 @@ async def plan_safeguards(
         planned.append(safeguard)
     exposed = [vm.id for vm in vms if not _blocks_anyway(vm) and vm.id not in permanent]
     at_risk = {vm: obstacles[vm] for vm in exposed if vm in obstacles and policy.protect}
-    doubtful = [each for each in forecasts if each.first_pass_s and each.duration_s is None]
+    doubtful = [each for each in forecasts if each.may_stall or each.option]
+    blocking = with_on_fail_block(cluster, [each.vm for each in planned if each.protect])
+    alone = {vm.id for vm in blocking.vms if needs_own_batch(vm)}
     protection = tuple(_describe_protection(planned, exposed))
     return Safeguards(
         vms=tuple(planned),
@@ -148,6 +155,7 @@ async def plan_safeguards(
         may_be_denied=doubt is not None,
         may_hold=await _may_hold(backend, {name for each in dependents.values() for name in each}),
         forecasts=forecasts,
+        total_s=estimate_total_s(forecasts, alone, limit or at_once(cluster)),
         notes=(
             *_summarize([each for each in forecasts if each not in doubtful]),
             *_describe_tuning(planned),

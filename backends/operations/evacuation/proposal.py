@@ -6,16 +6,19 @@ import asyncio
 from collections.abc import Callable, Iterator
 from functools import partial
 
+from backends.aio.race import cancel
 from backends.analysis.moves.batches import needs_own_batch
 from backends.journal.intents import EvacuationIntent
 from backends.model import commands
 from backends.model.audit import PlannedMoves, Shutdown
 from backends.model.cluster import Cluster
+from backends.model.errors import Refused
 from backends.model.findings import Code
 from backends.model.replace import replace
-from backends.model.text import all_of, bytes_text, span_text
+from backends.model.text import all_of, bytes_text
 from backends.operations.core.completion import advise, complete, expect_protection, with_report
 from backends.operations.core.marks import why_reserved
+from backends.operations.core.measurements import sample_guests
 from backends.operations.core.proposal import Context, Level, Proposal, Remark
 from backends.operations.core.run import Run
 from backends.operations.core.spec import OperationSpec, Order, PastAction
@@ -25,7 +28,7 @@ from backends.operations.core.steps import (
     require_node,
     require_vm,
 )
-from backends.operations.evacuation.plan import plan_evacuation, without_harmful_moves
+from backends.operations.evacuation.plan import objection, plan_evacuation, without_harmful_moves
 from backends.operations.evacuation.rules import (
     EvacuatedVM,
     EvacuationPlan,
@@ -33,6 +36,7 @@ from backends.operations.evacuation.rules import (
     Load,
     Outcome,
     describe_strays,
+    on_node,
 )
 from backends.operations.evacuation.run import Evacuation, finish_evacuation
 from backends.operations.evacuation.steps import describe_remaining
@@ -58,9 +62,20 @@ async def propose_evacuation(
 ) -> Proposal[EvacuationPlan]:
     """`on_queue` is given the queue of moves before it runs. Raises what `plan_evacuation`
     raises."""
-    context = await with_report(context)
-    plan = await plan_evacuation(context.backend, node, context.report, protect=protect)
-    shutdown = await _judge_shutdown(context, node)
+    backend = context.backend
+    if reason := objection(await backend.wait_for_answer(), node):
+        raise Refused(reason, where=node)
+    able = [vm for vm in on_node(backend.cluster, node) if vm.live_migration.possible]
+    sampling = asyncio.create_task(sample_guests(backend, able))  # for the forecast, meanwhile
+    try:
+        context = await with_report(context)
+        plan, shutdown = await asyncio.gather(
+            plan_evacuation(backend, node, context.report, protect=protect),
+            _judge_shutdown(context, node),
+        )
+        await sampling
+    finally:
+        await cancel(sampling)
     reserved = why_reserved(require_node(context.backend.cluster, node))
     warnings = filter(None, (reserved, _why_stay_up(node, shutdown), *shutdown.warnings))
     plan = replace(plan, warnings=(*plan.warnings, *warnings), objections=shutdown.against_standby)
@@ -123,7 +138,7 @@ def _draft(
         audited=PlannedMoves(targets, sent),
         version=plan.version,
         effects=tuple(_effects(context, plan, way, is_whole=is_whole)),
-        forecast=(f"the live migrations take about {span_text(plan.eta_s)}",) if plan.eta_s else (),
+        at_once=plan.at_once,
         warnings=(
             *(f"{text}: the node will not be empty" for text in describe_strays(cluster, node)),
             *plan.warnings,

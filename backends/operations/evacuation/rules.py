@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from enum import StrEnum
-from statistics import median
 
 from msgspec import Struct
 
@@ -13,7 +12,7 @@ from backends.analysis.constraints import clear_command
 from backends.analysis.health.sightings import describe_sighting
 from backends.analysis.hosts import why_no_libvirt, why_start_fails
 from backends.analysis.moves.batches import at_once, batches, needs_own_batch
-from backends.analysis.moves.queue import OVERHEAD_S, Move
+from backends.analysis.moves.queue import Move
 from backends.analysis.moves.risks import automatic_protection, risks
 from backends.analysis.moves.verdict import free_memory_bytes, ordinary_memory_bytes
 from backends.analysis.op_history import ran_on_before
@@ -108,8 +107,6 @@ class EvacuationPlan(Struct, frozen=True):
     """What may go wrong VM by VM."""
     standby_risks: tuple[str, ...] = ()
     """What may go wrong by standby."""
-    eta_s: float | None = None
-    """Duration of the live moves, from earlier measurements; `None` if there are none."""
     version: CibVersion | None = None
     at_once: int = 1
     protections: tuple[Command, ...] = ()
@@ -270,7 +267,6 @@ def make_evacuation_plan(
         by_standby=tuple(standby),
         also=tuple(action for action in standby if cluster.vm(action.resource) is None),
         free_bytes=tuple((n.name, free_memory_bytes(n)) for n in cluster.nodes if n.name != node),
-        eta_s=_eta_s(cluster, [vm for vm in vms if vm.id in targets]),
         version=cluster.version,
         at_once=at_once(cluster),
         warnings=tuple(_what_a_stop_ends_in(cluster, node)) if vms else (),
@@ -354,28 +350,3 @@ def _fate(action: Action) -> Outcome:
     if action.kind is ActionKind.STOP:
         return Outcome.STOP
     return Outcome.REBOOT if action.kind in INTERRUPTING else Outcome.STAY
-
-
-def _eta_s(cluster: Cluster, vms: Sequence[VM]) -> float | None:
-    """The sum for all VMs, each at the rate of its own migrations in the operation history. Without
-    any, the median rate of the others counts, up to its speed limit; or that limit alone. `None` if
-    a size or rate is unknown."""
-    measured = [rate for vm in cluster.vms for rate in _measured_bytes_per_s(vm)]
-    usual = median(measured) if measured else None
-    times = []
-    for vm in vms:
-        guessed = min(filter(None, (usual, vm.migration_speed_bytes_per_s)), default=None)
-        rate = median(own) if (own := _measured_bytes_per_s(vm)) else guessed
-        if not vm.memory_bytes or not rate:
-            return None
-        times.append(vm.memory_bytes / rate + OVERHEAD_S)
-    return float(round(sum(times)))
-
-
-def _measured_bytes_per_s(vm: VM) -> list[float]:
-    return [
-        1000 * vm.memory_bytes / operation.exec_ms
-        for operation in vm.history
-        if operation.task == "migrate_to" and operation.succeeded
-        if vm.memory_bytes and operation.exec_ms
-    ]

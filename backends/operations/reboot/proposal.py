@@ -149,7 +149,6 @@ def _draft(
         main_commands=tuple(command for command in plan.commands if command.node),
         actions=tuple(action for each in evacuations for action in each.actions(WAY, standby=True)),
         effects=tuple(_effects(plan)),
-        forecast=(plan.duration_text,) if plan.duration_text else (),
         warnings=tuple(warning for each in evacuations for warning in each.warnings),
         steps=tuple(
             f"{each.node}: {vm.vm} moves live → {vm.goes_to(WAY)}, and back"

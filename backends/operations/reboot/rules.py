@@ -22,7 +22,6 @@ from backends.model.cluster import VM, Cluster, NodeKind, NodeState
 from backends.model.plan import Command
 from backends.model.reboot import Problem, RollingReboot
 from backends.model.replace import replace
-from backends.model.text import span_text
 from backends.operations.change.vms import start_step, stop_step
 from backends.operations.evacuation.rules import EvacuationPlan, EvacuationWay, Outcome, on_node
 
@@ -71,26 +70,6 @@ class RollingRebootPlan(Struct, frozen=True):
         """All commands, in their order."""
         turns = (command for turn in self.turns for command in turn.commands)
         return (*self.marks, *turns, *self.last)
-
-    @property
-    def eta_s(self) -> float | None:
-        """How long the migrations take, there and back; `None` if that is not known."""
-        etas = [turn.evacuation.eta_s for turn in self.turns]
-        known = [eta for eta in etas if eta is not None]
-        return 2.0 * sum(known) if len(known) == len(etas) else None
-
-    @property
-    def duration_text(self) -> str | None:
-        """`None` if no VM migrates."""
-        if self.eta_s is None:
-            return (
-                "not known how long it takes in all: no migration was timed, or a size is missing"
-            )
-        if not self.eta_s:
-            return None
-        return (
-            f"the migrations take about {span_text(self.eta_s)}, there and back, plus the reboots"
-        )
 
 
 def why_needs_shell(command: Sequence[str]) -> str | None:

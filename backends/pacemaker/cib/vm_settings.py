@@ -15,6 +15,7 @@ from backends.pacemaker.dates import parse_interval
 from backends.pacemaker.xml import number
 
 MAINTENANCE = "maintenance"
+_ROUTE = ("migrate_options", "migrateuri", "migration_network_suffix", "remoteuri")
 _OF_MIGRATIONS = ("migrat", "remoteuri")
 _ATTRIBUTES = frozenset({"timeout", "on-fail", "enabled", "record-pending", "role", "start-delay"})
 """The attributes that `resources.rng` allows on an operation, in addition to its name and
@@ -49,7 +50,7 @@ def settings(primitive: Primitive, parameters: Values) -> VMSettings:
         migrate_from=own_operation(primitive, "migrate_from"),
         migration_downtime_ms=max(0, number(parameters.get("migration_downtime")) or 0) or None,
         migrate_options=parameters.get("migrate_options", "") if is_tunable else None,
-        migrateuri=parameters.get("migrateuri"),
+        route=tuple((name, parameters[name]) for name in _ROUTE if parameters.get(name)),
         forgets_failures=bool(parse_interval(primitive.meta().get("failure-timeout"))),
         blocks_for_now=any(
             setting.name == "on-fail"

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator, Sequence
 
 import pytest
 
-from backends.analysis.moves.queue import OVERHEAD_S, Move
+from backends.analysis.moves.queue import Move
 from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.state import GiB, MiB
 from backends.doctor import examine
@@ -21,13 +21,13 @@ from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.evacuation.rules import EvacuationWay
 from backends.operations.reboot.failback import ReturnOfVMs
 from backends.operations.reboot.plan import plan_rolling_reboot
+from backends.operations.reboot.proposal import propose_reboot
 from support.operations.acts import continue_reboot, go_on, move, rolling_reboot
 from support.operations.scene import boots, configured, left_behind, living, place, rebooted
 from support.workflow_helpers import (
     carry_out,
     confirm_and_run,
     failure_of,
-    found,
 )
 
 VM = "db-primary"
@@ -138,14 +138,14 @@ async def test_a_target_that_has_become_full_is_refused_and_the_next_plan_has_an
     assert [(load.node != full, load.fits) for load in plan.loads(way)] == [(True, True)]
 
 
-async def test_the_time_of_the_plan_is_measured_and_a_speed_limit_does_not_shorten_it(
+async def test_the_forecast_of_a_rolling_reboot_is_that_of_its_moves_there_and_back(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
-    plan = await plan_rolling_reboot(backend, ["charlie"])
-    assert plan.eta_s is None and "not known how long" in plan.duration_text
-    for guest in backend.world.state.guests.values():
-        guest.migration_speed_bytes_per_s = 100 * GiB
-    await carry_out(rolling_reboot, backend, plan, journal)
-    history = [op for vm, _ in plan.reboot.targets for op in found(backend, vm).history]
-    took_s = sum(op.exec_ms / 1000 + OVERHEAD_S for op in history if op.task == "migrate_to")
-    assert (await plan_rolling_reboot(backend, ["charlie"])).eta_s == 2 * round(took_s)
+    context = Context(backend, journal)
+    evacuation = await propose_evacuation(context, "charlie")
+    reboot = await propose_reboot(context, await plan_rolling_reboot(backend, ["charlie"]))
+    assert reboot.safeguards.forecasts == evacuation.safeguards.forecasts
+    assert reboot.duration_s == tuple(2 * each for each in evacuation.duration_s)
+    copies_s = [each.duration_s[0] for each in reboot.safeguards.forecasts]
+    assert reboot.duration_s[0] > 2 * max(copies_s)
+    assert "there and back" in reboot.forecast[-1]

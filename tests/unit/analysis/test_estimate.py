@@ -4,12 +4,21 @@ from __future__ import annotations
 
 import pytest
 
-from backends.analysis.moves.estimate import GuestSample, estimate_migration, fit_options
+from backends.analysis.moves.estimate import (
+    GuestSample,
+    estimate_migration,
+    estimate_text,
+    fit_options,
+)
+from backends.clusters.simulated import SimulatedBackend
+from backends.journal.store import Journal
 from backends.model.cluster import VM, VMState
 from backends.model.errors import BadConfiguration
+from backends.model.findings import Facts, ProbeResult
 from backends.model.migration import MigrationPolicy, MigrationResult, parse_pause_ms
 from backends.model.replace import replace
 from backends.model.vm_settings import VMSettings
+from backends.operations.core.measurements import estimate_migrations
 from tui.cli.config import Options, resolve
 
 GiB = 1 << 30
@@ -39,19 +48,75 @@ def test_options_are_added_only_where_they_help_and_fit(own, link_gib, dirty_gib
 
 
 def test_a_copy_over_rdma_gets_no_parallel_streams():
-    vm = replace(large_vm(), settings=VMSettings(migrate_options="", migrateuri="rdma://%n"))
+    settings = VMSettings(migrate_options="", route=(("migrateuri", "rdma://%n"),))
+    vm = replace(large_vm(), settings=settings)
     estimate = estimate_migration(vm, "bravo", GuestSample(0, link_bytes_per_s=12 * GiB), [], 500)
     assert fit_options(vm, estimate) == ()
 
 
 @pytest.mark.parametrize(
-    ("source", "limit", "counts"),
-    [("bravo", None, True), ("bravo", GiB // 10, False), ("delta", None, False)],
+    ("limit", "route", "counts"), [(None, "%n", True), (GiB // 10, "%n", False), (None, "x", False)]
 )
-def test_only_an_unlimited_copy_between_the_same_nodes_measures_the_link(source, limit, counts):
-    slow = MigrationResult("web", source, "alpha", 100, 10 * GiB, speed_limit_bytes_per_s=limit)
+def test_only_an_unlimited_copy_over_the_same_route_measures_the_link(limit, route, counts):
+    slow = MigrationResult("web", "bravo", "alpha", 100, 10 * GiB, None, None, limit, None, route)
     estimate = estimate_migration(large_vm(), "bravo", GuestSample(0, None, GiB), [slow], 500)
-    assert (estimate.duration_s[0] > 1000) is counts
+    assert (estimate.duration_s[1] > 2560) is estimate.is_timed is counts
+
+
+def test_the_range_narrows_with_what_is_known():
+    def copy(vm, source):
+        return MigrationResult(vm, source, "alpha", 400, 200 * GiB)
+
+    other, near, own = copy("web", "delta"), copy("web", "bravo"), copy("db", "bravo")
+    sample, widths = GuestSample(0, None, GiB), []
+    for earlier in ([], [other], [near], [own], [own] * 5):
+        least, most = estimate_migration(large_vm(), "bravo", sample, earlier, 500).duration_s
+        assert least < 400 < most
+        widths.append(most / least)
+    assert widths == sorted(set(widths), reverse=True) and widths[-1] < 2
+
+
+@pytest.mark.parametrize(
+    ("options", "link", "reason"),
+    [
+        ("", None, "its link tells no speed"),
+        ("--copy-storage-all", GiB, "copies its disks"),
+        ("--timeout 5", GiB, "may suspend it"),
+        ("--timeout=5 --postcopy --timeout-postcopy", GiB, "before its memory is there"),
+        ("--timeout 9000", GiB, None),
+        ("--bandwidth 20", None, None),
+    ],
+)
+def test_without_a_basis_there_is_no_number(options, link, reason):
+    estimate = estimate_migration(large_vm(options), "bravo", GuestSample(0, None, link), [], 500)
+    assert (estimate.duration_s is None) is (estimate.pause_ms is None) is (reason is not None)
+    assert (reason or "db takes") in estimate_text(estimate)
+
+
+@pytest.mark.parametrize(
+    ("parameters", "host"),
+    [
+        ({}, "bravo"),
+        ({"migration_network_suffix": "-fast"}, "bravo-fast"),
+        ({"migrateuri": "tcp://%n.san"}, "bravo.san"),
+        (
+            {"migrate_options": "--tunnelled", "remoteuri": "qemu://%n.adm/system"},
+            "bravo.adm",
+        ),
+    ],
+)
+async def test_the_link_is_that_of_the_migration_network(parameters, host, tmp_path):
+    async def examine(probes):
+        assert host in probes["alpha"][0].script
+        said = ProbeResult(0, f"bravo 100\n{host} 8000\n")
+        return {"alpha": Facts("alpha", {"link speeds": said})}
+
+    async with SimulatedBackend(speed=0) as backend:
+        backend.examine = examine
+        vm = replace(large_vm(), settings=VMSettings(route=tuple(parameters.items())))
+        trips, policy = [(vm, "bravo")], MigrationPolicy()
+        [estimate] = await estimate_migrations(backend, Journal(tmp_path), trips, policy)
+    assert estimate.link_bytes_per_s == 10**9
 
 
 @pytest.mark.parametrize("budget_ms", [5, 500, 2000])
@@ -64,15 +129,15 @@ def test_the_forecast_pause_agrees_with_the_budget(budget_ms, dirty):
 def test_a_tiny_copy_does_not_measure_the_link():
     tiny = MigrationResult("web", "bravo", "alpha", 8, GiB // 500)
     estimate = estimate_migration(large_vm(), "bravo", GuestSample(0, None, GiB), [tiny], 500)
-    assert estimate.duration_s[1] < 400
+    assert not estimate.is_timed
 
 
 @pytest.mark.parametrize("resident_gib", [30, 60, 200])
 def test_the_forecast_follows_the_memory_in_use_since_the_last_migration(resident_gib):
     last = MigrationResult("db", "bravo", "alpha", 50, 50 * GiB, resident_bytes=60 * GiB)
     sample = GuestSample(0, resident_gib * GiB)
-    least, most = estimate_migration(large_vm(), "bravo", sample, [last], 500).duration_s
-    assert least < resident_gib - 10 < most <= 2 * least
+    least, most = estimate_migration(large_vm(), "bravo", sample, [last] * 5, 500).duration_s
+    assert least < resident_gib - 10 < most <= 2.5 * least
 
 
 @pytest.mark.parametrize("text", ["", "0", "-1", "1.5", "2 ticks", "nan", "3000s"])

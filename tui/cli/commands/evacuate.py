@@ -20,7 +20,7 @@ from backends.operations.evacuation.rules import (
 )
 from tui.cli.completion import names_of
 from tui.cli.formats.cluster import action_document
-from tui.cli.formats.proposal import actions_document
+from tui.cli.formats.proposal import actions_document, eta_document
 from tui.cli.options import Command
 from tui.cli.runner.consent import first_choice
 from tui.cli.runner.options import ChangeOptions, takes_change_options
@@ -90,7 +90,7 @@ async def _evacuate(
     subject = node_subject(backend, node, [each.vm for each in proposal.plan.vms])
     await cli.offer(
         proposal,
-        _document(shown.plan, way) | actions_document(shown),
+        _document(shown.plan, way) | actions_document(shown) | eta_document(shown),
         replace(subject, words=partial(_standing_words, backend, node)),
         left_behind=lambda _: (
             f"interrupted: running migrations continue, but no other VM leaves {node}; "
@@ -130,7 +130,6 @@ def _document(plan: EvacuationPlan, way: EvacuationWay) -> dict[str, object]:
             {"node": load.node, "needed_bytes": load.needed_bytes, "free_bytes": load.free_bytes}
             for load in plan.loads(way)
         ],
-        "eta_s": plan.eta_s,
     }
 
 

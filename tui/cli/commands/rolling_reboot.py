@@ -31,6 +31,7 @@ from backends.operations.reboot.readiness import Examination, find_problems
 from backends.operations.reboot.rules import RollingRebootPlan
 from tui.cli.completion import names_of
 from tui.cli.context import takes_session
+from tui.cli.formats.proposal import eta_document
 from tui.cli.formats.reboot import plan_document
 from tui.cli.options import DRY_RUN, Command
 from tui.cli.output import say
@@ -259,7 +260,7 @@ async def _offer(cli: Invocation, proposal: RebootProposal) -> None:
         if plan.left_out and unfinished_reboot(journal, backend.cluster) is None:
             raise WorkflowFailed(f"not rebooted, as planned: {', '.join(plan.left_out)}")
 
-    document, subject = plan_document(plan), _subject(backend, journal)
+    document, subject = plan_document(plan) | eta_document(proposal), _subject(backend, journal)
     await cli.offer(
         proposal, document, subject, left_behind=_left_behind, require_complete=require_all
     )

@@ -90,5 +90,12 @@ def move_document(proposal: MoveProposal) -> dict[str, object]:
     return document
 
 
+def eta_document(proposal: AnyProposal) -> dict[str, object]:
+    if proposal.duration_s is None:
+        is_idle = proposal.refusal is None and not proposal.safeguards.forecasts
+        return {"eta_s": 0.0 if is_idle else None}
+    return {"eta_s": float(round(sum(proposal.duration_s) / 2))}
+
+
 def actions_document(proposal: AnyProposal) -> dict[str, object]:
     return {"actions": list(map(action_document, proposal.actions))}

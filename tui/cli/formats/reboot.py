@@ -30,5 +30,4 @@ def plan_document(plan: RollingRebootPlan) -> dict[str, object]:
         ],
         "later": list(plan.later),
         "problems": [each.text for each in plan.problems],
-        "eta_s": plan.eta_s,
     }
