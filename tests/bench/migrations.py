@@ -1,55 +1,78 @@
-"""How good the forecast of a migration is, and what vmferry adds to its duration."""
+"""How good the forecast of a migration is. Do not tune it on these: they judge it.
+
+`python -m bench.migrations PROFILE` adds three on the real machines.
+"""
 
 from __future__ import annotations
 
 import json
 import subprocess
+import sys
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from bench.board import VMFERRY, environment
 from bench.result_row import Row
 from lab import Lab
 from lab.pace import dirtying
+from machines.snapshots import start
 
-LOADS = ((0.0, 30), (3.0, 100), (6.0, 60), (8.0, 20))
-"""Of web2: the MiB that it writes in a second, and of how many."""
-ROUND = ("web2", "web2", "web2", "web1", "app1")
-"""Limited to 22 and 14 MiB/s, and not at all."""
-PAIRS = 5
+VM = "app1"
+"""It has no speed limit."""
+SITES = {
+    None: ((0, 300, 512, 2), (20, 1500, 2048, 3), (2, 200, 2048, 2)),
+    400: ((10, 600, 1024, 4), (0, 900, 2048, 2)),
+    100: ((3, 150, 256, 4),),
+}
+"""By the Mbit/s that the line carries, though its links say 10,000. Of each guest: the MiB that it
+writes in a second, of how many, its memory, and how often it migrates."""
 
 
 def forecasts(lab: Lab, home: Path) -> Iterator[Row]:
-    """Twenty migrations, from a vmferry that has not seen any."""
-    measured = []
-    for load in LOADS:
-        with dirtying(lab, "web2", *load):
-            measured += [_migrate(lab, home / "forecasts", vm) for vm in ROUND]
+    """Each site has a vmferry that has not seen any migration."""
+    hits = []
+    for mbit_per_s, guests in SITES.items():
+        for *guest, times in guests:
+            with dirtying(lab, VM, *guest), _limited(lab, mbit_per_s):
+                for _ in range(times):
+                    target = lab.nodes[lab.nodes.index(lab.where(VM)) - 1]
+                    words = (VM, target, f"--ssh-config={lab.ssh_config}", "alpha")
+                    forecast, real_s = migrate(home / str(mbit_per_s), *words)
+                    hits.append(bool(forecast) and forecast[0] <= real_s <= forecast[1])
+                    what = f"{guest[2]} MiB over {mbit_per_s or 'unlimited'} Mbit/s"
+                    yield Row(what, real_s, "s", wanted=str(forecast or "no forecast"))
     lab.reset()
-    hits = [(least, most) for least, real, most in measured if least <= real <= most]
-    narrow = sum(most <= 2 * least for least, most in hits)
-    every = "; ".join(f"{real:.1f} s for {least:g}–{most:g}" for least, real, most in measured)
-    unit = f"of {len(measured)}"
-    yield Row("durations within their forecast", len(hits), unit, limit=every)
-    yield Row("and with an upper end of at most twice the lower", narrow, unit, wanted="16")
+    yield Row("durations within their forecast", sum(hits), f"of {len(hits)}", wanted="9 of 10")
 
 
-def _migrate(lab: Lab, home: Path, vm: str) -> tuple[float, float, float]:
-    """The lower end of the forecast, the real duration, and the upper end."""
-    argv = [*_command(lab, vm), "--yes", "--json"]
+def migrate(home: Path, *words: str) -> tuple[list[float] | None, float]:
+    """The forecast, and the real duration."""
+    argv = [str(VMFERRY), "migrate", *words, "--yes", "--json"]
     done = subprocess.run(argv, env=environment(home), capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     documents = [json.loads(line) for line in done.stdout.splitlines()]
     [forecast] = next(each["forecasts"] for each in documents if "forecasts" in each)
     result = next(each["result"] for each in documents if each.get("result"))
-    least, most = forecast["duration_s"] or (0, 0)
-    return least, result["duration_s"], most
+    return forecast["duration_s"], result["duration_s"]
 
 
-def _command(lab: Lab, vm: str) -> list[str]:
-    target = _next_node(lab, vm)
-    return [str(VMFERRY), "migrate", vm, target, f"--ssh-config={lab.ssh_config}", "alpha"]
+@contextmanager
+def _limited(lab: Lab, mbit_per_s: int | None) -> Iterator[None]:
+    """By the kernel, where neither libvirt nor vmferry looks."""
+    nodes = lab.nodes if mbit_per_s else ()
+    for node in nodes:
+        limit = f"tbf rate {mbit_per_s}mbit burst 256kb latency 20ms"
+        lab.run(node, *f"tc qdisc add dev eth0 root {limit}".split())
+    try:
+        yield
+    finally:
+        for node in nodes:
+            lab.run(node, "tc", "qdisc", "del", "dev", "eth0", "root")
 
 
-def _next_node(lab: Lab, vm: str) -> str:
-    return lab.nodes[(lab.nodes.index(lab.where(vm)) + 1) % len(lab.nodes)]
+if __name__ == "__main__":
+    with start(sys.argv[1]) as rack:
+        for node in ("bravo", "alpha", "bravo"):
+            measured = migrate(rack.directory, "web", node, f"--ssh-config={rack.ssh_config}", node)
+            print("forecast: {}, real: {} s".format(*measured), flush=True)

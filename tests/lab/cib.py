@@ -30,6 +30,7 @@ class VM:
     migration_mib_per_s: int = 0
     after_clone: bool = False
     group: str = ""
+    memory_mib: int = MEMORY_MIB
 
     @property
     def domain_name(self) -> str:
@@ -59,7 +60,7 @@ def domain_xml(vm: VM) -> str:
         domain=vm.domain_name,
         uuid=uuid.uuid5(uuid.NAMESPACE_DNS, f"lab-{vm.name}"),
         mac=f"52:54:00:4c:41:{[each.name for each in VMS].index(vm.name) + 1:02x}",
-        memory_mib=MEMORY_MIB,
+        memory_mib=vm.memory_mib,
         dirty_mib_per_s=vm.dirty_mib_per_s,
         buffer_mib=vm.buffer_mib,
     )

@@ -8,7 +8,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import asdict
 from typing import TYPE_CHECKING
 
-from lab.cib import VM, VMS, domain_xml
+from lab.cib import MEMORY_MIB, VM, VMS, domain_xml
 from lab.system import LabError
 
 if TYPE_CHECKING:
@@ -76,10 +76,13 @@ def hurried(lab: Lab) -> Iterator[None]:
 
 
 @contextmanager
-def dirtying(lab: Lab, name: str, mib_per_s: float, buffer_mib: int) -> Iterator[None]:
+def dirtying(
+    lab: Lab, name: str, mib_per_s: float, buffer_mib: int, memory_mib: int = MEMORY_MIB
+) -> Iterator[None]:
     """The VM has another guest meanwhile, which writes a buffer of this size at this rate."""
     usual = next(vm for vm in VMS if vm.name == name)
-    _restart_as(lab, VM(**asdict(usual) | {"dirty_mib_per_s": mib_per_s, "buffer_mib": buffer_mib}))
+    changes = {"dirty_mib_per_s": mib_per_s, "buffer_mib": buffer_mib, "memory_mib": memory_mib}
+    _restart_as(lab, VM(**asdict(usual) | changes))
     try:
         yield
     finally:
