@@ -169,7 +169,7 @@ async def prove_fencing(run: Run, node: str, plan: FenceTest) -> None:
     backend, report = run.backend, run.report
     await run.require_permission(plan.commands)
     await wait_until_dispensable(backend, node, report)
-    if (reason := objection(backend.cluster, node)) is not None:
+    if (reason := objection(await backend.wait_for_answer(), node)) is not None:
         raise Refused(reason, where=node)
     await require_empty(backend, node)
     before = await boot_id(backend, node)

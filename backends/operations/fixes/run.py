@@ -141,7 +141,7 @@ async def _confirmed(
 ) -> tuple[str, ...]:
     """The VMs whose guests the fix stops, with the operator's confirmation. Raises `Refused` if
     that is missing, if a migration is running, or if the prediction has changed."""
-    cluster = backend.cluster
+    cluster = await backend.wait_for_answer()
     if silent := cluster.stale_pacemaker():
         raise Refused(f"Pacemaker does not answer on any node: {silent.reason}")
     if cluster.migrations:

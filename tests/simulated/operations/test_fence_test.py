@@ -12,8 +12,9 @@ from backends.clusters.simulated import SimulatedBackend, node_faults
 from backends.clusters.simulated.state import FenceDevice
 from backends.journal.store import Journal
 from backends.model import commands
-from backends.model.cluster import Fencing
+from backends.model.cluster import Fencing, StaleSource
 from backends.model.errors import Refused, TimedOut, WorkflowFailed
+from backends.operations import fence_test
 from backends.operations.core.proposal import Context
 from backends.operations.fence_test import last_fencings, plan_fence_test, propose_fence_test
 from support.operations.acts import end_standby
@@ -44,6 +45,22 @@ async def test_a_device_that_works_passes_and_the_audit_knows_since_when(
     assert (rebooted(backend, guests), unfinished(journal)) == (set(), [])
     fenced = await last_fencings(backend, journal)
     assert [node for node, at in fenced.items() if at] == ["charlie"]
+
+
+async def test_a_late_answer_after_the_last_check_is_waited_for(
+    backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    state, check = backend.world.state, fence_test.wait_until_dispensable
+
+    async def check_and_fall_behind(*args: object) -> None:
+        await check(*args)
+        state.pacemaker_stale = StaleSource("pacemaker", None, state.now, "slow", late=True)
+        await until(lambda: backend.cluster.stale_pacemaker(), "the delay")
+        asyncio.get_running_loop().call_later(30, setattr, state, "pacemaker_stale", None)
+
+    monkeypatch.setattr(fence_test, "wait_until_dispensable", check_and_fall_behind)
+    reports = await confirm_and_run(await propose_fence_test(Context(backend, journal), "charlie"))
+    assert "has cut the power to charlie" in reports[-1].text
 
 
 @pytest.mark.parametrize(
