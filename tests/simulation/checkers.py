@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 BLIND_S = 1.0
 """What has happened this recently, vmferry cannot know."""
-REFUSED = 4
+CRITICAL, REFUSED = 2, 4
 _IS_ON = re.compile(r"\b(\w+) (?:is|is running|runs|stays) on (\w+)\b")
 _KEEPS_RUNNING_ON = re.compile(r"\bof (\w+) to \w+ failed[^;]* keeps running on (\w+)")
 _KEEPS_RUNNING = re.compile(r"^(\w+)\b[^;]*; its guest (?:keeps running|was not restarted)")
@@ -111,7 +111,8 @@ def of_leftovers(trial: Trial, left: set[str], check: Process) -> Iterator[str]:
     for guest in trial.state.guests.values():
         is_held = guest.blocked or guest.maintenance
         is_down = not guest.runs_on and guest.target_role != "Stopped"
-        if is_down and is_held and guest.id in concerned:
+        is_told = trial.awaits_colleague and check.code == CRITICAL and guest.id in said
+        if is_down and is_held and guest.id in concerned and not is_told:
             yield f"what is left keeps {guest.id} down"
 
 

@@ -137,7 +137,8 @@ class Trial:
         limit.reschedule(limit.when() + MUCH_LATER_S)
         await self._skip(MUCH_LATER_S)
         await self._ask_check()
-        if self._successor is self.colleague:
+        if self.awaits_colleague:
+            self._successor = None
             for guest in self.state.guests.values():
                 for verb in ("abort", "clear"):
                     is_due = verb == "clear" or guest.blocked or guest.maintenance
@@ -145,6 +146,11 @@ class Trial:
                         await self.start(self.colleague, f"{verb} {guest.id}").ended.wait()
             await self._rest()
             await self._ask_check()
+
+    @property
+    def awaits_colleague(self) -> bool:
+        """Whether vmferry is gone for good, and nobody has taken back what it has left."""
+        return self._successor is self.colleague
 
     async def _ask_check(self) -> None:
         if left := self._leftovers():
@@ -325,7 +331,7 @@ class Trial:
         if not any(host.alive for host in self.state.hosts.values()):
             self._successor = self._successor or self.operator  # it may have given up
         self.world.boot(node)
-        if not self._leftovers() or self._successor is self.colleague:
+        if not self._leftovers() or self.awaits_colleague:
             self.excused |= self.witness.foresee()
 
     def lose_connection(self) -> None:

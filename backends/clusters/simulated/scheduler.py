@@ -206,6 +206,8 @@ def _best(
     targets: Mapping[str, str | None],
     usage: _NodeUsage,
 ) -> str | None:
+    if guest.maintenance or not guest.managed:
+        return here
     if has_to_stop(state, guest) or any(_is_unrunnable(state, targets, vm) for vm in guest.after):
         usage.move(guest, here, None)
         return None
@@ -238,11 +240,9 @@ def _best(
 
 
 def _is_unrunnable(state: State, targets: Mapping[str, str | None], vm: str) -> bool:
-    """A blocked VM cannot be recovered, and a stopped one that Pacemaker does not manage is not
-    started. So Pacemaker stops what is ordered after them."""
+    """A blocked VM cannot be recovered, so Pacemaker stops what is ordered after it."""
     first = state.guests[vm]
-    stays_down = first.host is None and (first.maintenance or not first.managed)
-    return targets.get(vm) is None or stays_down or (first.blocked and not first.maintenance)
+    return targets.get(vm) is None or (first.blocked and not first.maintenance)
 
 
 def _action(state: State, guest: Guest, here: str | None, there: str | None) -> Action | None:

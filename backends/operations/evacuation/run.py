@@ -169,7 +169,7 @@ async def finish_evacuation(run: Run, intent: EvacuationIntent) -> None:
     known = run.cluster.node(intent.node)
     if known is None or known.standby:
         await _finish(run, intent)
-    elif not moved_by(run.cluster, intent):
+    elif not moved_by(run, intent):
         run.entry.close("nothing had moved")
         run.say(Stage.DONE, f"{intent.node}: no VM had moved, nothing is left to do")
     else:

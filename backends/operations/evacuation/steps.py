@@ -11,6 +11,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import aclosing
+from itertools import chain
 from typing import NoReturn
 
 from backends.aio.limits import stretch
@@ -20,12 +21,14 @@ from backends.analysis.op_history import calls
 from backends.analysis.preconditions import unprotected
 from backends.analysis.states import standing_text, state_text
 from backends.backend import ticking
-from backends.journal.intents import EvacuationIntent, Evacuee
+from backends.journal.format import Note
+from backends.journal.intents import EvacuationIntent, Evacuee, MoveIntent
 from backends.model import commands
 from backends.model.cluster import LOST, VM, Cluster, ConstraintKind, VMState
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.plan import Command
 from backends.model.record import Record
+from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.core.run import Run
 from backends.operations.core.steps import (
@@ -37,7 +40,6 @@ from backends.operations.core.steps import (
 )
 from backends.operations.evacuation.rules import (
     EvacuatedVM,
-    EvacuationWay,
     active_resources,
     describe_leftovers,
     on_node,
@@ -78,7 +80,7 @@ async def give_up(
     await clear(run, intent)
     run.entry.close(f"given up: {why}")
     node, cluster = intent.node, run.cluster
-    held = _vms_with_move_constraint(cluster, intent)
+    held = _vms_with_move_constraint(run, intent)
     stay = [vm.id for vm in on_node(cluster, node)]
     cause = f"{why}: {failure}" if failure is not None else why
     still = f"{_names(stay)} on it" if stay else "nothing on it"
@@ -180,7 +182,7 @@ async def clear(run: Run, intent: EvacuationIntent) -> None:
     """Remove the constraints of the moves, except where that would bring a VM back to the node or
     harm a guest."""
     await wait_for_copies(run, Stage.CLEARING)
-    vms = _vms_with_move_constraint(run.cluster, intent)
+    vms = _vms_with_move_constraint(run, intent)
     if vms and await _remove_constraints(run, intent, vms) and len(vms) > 1:
         for vm in vms:
             await _remove_constraints(run, intent, [vm])
@@ -198,7 +200,7 @@ async def _remove_constraints(run: Run, intent: EvacuationIntent, vms: Collectio
     have to stay."""
 
     def list_edits(cluster: Cluster) -> list[Command]:
-        own = {*_vms_with_move_constraint(cluster, intent)} & {*vms}
+        own = {*_vms_with_move_constraint(run, intent)} & {*vms}
         return [
             edit
             for each in intent.evacuees
@@ -225,27 +227,46 @@ async def _remove_constraints(run: Run, intent: EvacuationIntent, vms: Collectio
     return False
 
 
-def _vms_with_move_constraint(cluster: Cluster, intent: EvacuationIntent) -> list[str]:
+def _vms_with_move_constraint(run: Run, intent: EvacuationIntent) -> list[str]:
     """The VMs that still have the constraint of their move, and are neither migrating nor
-    blocked. A plain standby sets none: one that was not there before it is a colleague's."""
+    blocked."""
     return [
         evacuee.vm
         for evacuee in intent.evacuees
-        if (vm := cluster.vm(evacuee.vm)) is not None
+        if (vm := run.cluster.vm(evacuee.vm)) is not None
         and vm.state is not VMState.BLOCKED
-        and cluster.migration(vm.id) is None
+        and run.cluster.migration(vm.id) is None
         and has_move_constraint(vm, evacuee.target)
-        and (intent.way != EvacuationWay.STANDBY or {*vm.constraints} & {*evacuee.removed})
+        and (
+            has_move_constraint(replace(vm, constraints=evacuee.removed), evacuee.target)
+            or _has_moved(run, vm.id)
+        )
     ]
 
 
-def moved_by(cluster: Cluster, intent: EvacuationIntent) -> bool:
+def _has_moved(run: Run, vm: str) -> bool:
+    """A colleague may have chosen the same target. Only the journal knows the moves of an earlier
+    version, or of a login that may write no record."""
+    if any(each.resource == vm and each.prefers for each in run.records):
+        return True
+    sent = (
+        move
+        for move, lines in run.journal.finished_entries(run.cluster)
+        if any(isinstance(each, Note) and each.stage == Stage.MOVING for each in lines)
+    )
+    begun = (move for _, move in run.journal.unfinished(run.cluster))
+    return any(
+        isinstance(move, MoveIntent) and move.vm == vm and move.at >= run.entry.intent.at
+        for move in chain(begun, sent)
+    )
+
+
+def moved_by(run: Run, intent: EvacuationIntent) -> bool:
     """Whether any VM has left the node since the evacuation began, or is kept away by a
     constraint."""
-    node = intent.node
-    vms = [vm for vm in (cluster.vm(evacuee.vm) for evacuee in intent.evacuees) if vm]
-    return bool(_vms_with_move_constraint(cluster, intent)) or any(
-        node not in vm.nodes for vm in vms
+    vms = filter(None, (run.cluster.vm(evacuee.vm) for evacuee in intent.evacuees))
+    return any(intent.node not in vm.nodes for vm in vms) or bool(
+        _vms_with_move_constraint(run, intent)
     )
 
 
@@ -283,9 +304,7 @@ def close_and_report(run: Run, intent: EvacuationIntent) -> None:
         for vm in on_node(cluster, node)
         if vm.id not in {evacuee.vm for evacuee in intent.evacuees}
     ]
-    wrong += [
-        f"the constraint of {vm} remains" for vm in _vms_with_move_constraint(cluster, intent)
-    ]
+    wrong += [f"the constraint of {vm} remains" for vm in _vms_with_move_constraint(run, intent)]
     wrong += describe_leftovers(cluster, node)
     known = cluster.node(node)
     if known is not None and known.state in LOST:
