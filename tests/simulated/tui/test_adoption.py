@@ -53,6 +53,16 @@ async def test_a_dim_card_says_why_it_cannot_be_moved(journal: Journal) -> None:
         await operator.until_sees("wiki has no resource")
 
 
+async def test_the_palette_adopts_the_selected_domain(journal: Journal) -> None:
+    async with at_the_app(SimulatedBackend(3, 4, 1, 0, "by-hand"), journal) as operator:
+        await operator.until_sees("· wiki")
+        await operator.pilot.click(offset=operator.at("· wiki"))
+        await operator.press("colon", *"adopt")
+        await operator.until_sees("Adopt: wiki")
+        await operator.press("enter")
+        await operator.until_sees("wiki keeps running on charlie")
+
+
 async def test_f_fixes_the_selected_vm(journal: Journal) -> None:
     backend = SimulatedBackend(3, 10, 1, 0, "by-hand")
     async with at_the_app(backend, journal) as operator:
