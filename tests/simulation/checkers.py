@@ -16,6 +16,7 @@ BLIND_S = 1.0
 """What has happened this recently, vmferry cannot know."""
 CRITICAL, REFUSED = 2, 4
 _IS_ON = re.compile(r"\b(\w+) (?:is|is running|runs|stays) on (\w+)\b")
+_STANDBY = re.compile(r"\b(\w+) is (not )?in standby(?:, but| and|, and)")
 _KEEPS_RUNNING_ON = re.compile(r"\bof (\w+) to \w+ failed[^;]* keeps running on (\w+)")
 _KEEPS_RUNNING = re.compile(r"^(\w+)\b[^;]*; its guest (?:keeps running|was not restarted)")
 
@@ -63,6 +64,10 @@ def of_exit(trial: Trial, process: Process) -> Iterator[str]:
             yield f"{process} failed undisturbed: {line}"
     if process.words[0] == "check":
         return
+    line = line.partition("; before that, ")[0]
+    for node, negation in _STANDBY.findall(line):
+        if node in state.hosts and state.hosts[node].stands_by == bool(negation):
+            yield f"{process} says that {node} is {negation}in standby"
     for vm, node in (*_IS_ON.findall(line), *_KEEPS_RUNNING_ON.findall(line)):
         if (
             vm in state.all_guests

@@ -58,6 +58,7 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "375 evacuate-standby hand-moves-other@3",
         "491 migrate-busy source-silent@4 replica-lures@13 hand-overtakes@15",
         "950 evacuate hand-moves-it@1",
+        "1060 evacuate-standby copy-fails@7",
     ],
 )
 def test_what_a_longer_search_has_found_stays_mended(case: str) -> None:

@@ -206,7 +206,7 @@ def _best(
     targets: Mapping[str, str | None],
     usage: _NodeUsage,
 ) -> str | None:
-    if guest.maintenance or not guest.managed:
+    if guest.maintenance or guest.blocked or not guest.managed:
         return here
     if has_to_stop(state, guest) or any(_is_unrunnable(state, targets, vm) for vm in guest.after):
         usage.move(guest, here, None)

@@ -108,6 +108,8 @@ async def _steer(run: Run, *, winds_up: bool = True) -> AsyncIterator[None]:
     pilots = [Pilot(run, each) for each in run.safeguards.vms]
     tasks = [asyncio.create_task(pilot.follow()) for pilot in pilots]
     errors: list[VmferryError] = []
+    recovered: dict[str, VmferryError] = {}
+    left: list[VmferryError] = []
     try:
         try:
             yield
@@ -115,15 +117,18 @@ async def _steer(run: Run, *, winds_up: bool = True) -> AsyncIterator[None]:
             errors.append(error)
         try:
             if winds_up and (pilots or run.records or _is_supervision(run)):
-                errors += await _wind_up(run, pilots)
+                await _wind_up(run, pilots, recovered)
         except VmferryError as error:
-            errors.append(error)
+            left.append(error)
         for task in tasks:
             if task.done() and not isinstance(task.exception(), VmferryError):
                 task.result()
     finally:
         await cancel(*tasks)
-    if errors := [*(error for pilot in pilots for error in pilot.list_errors()), *errors]:
+    if recovered:  # what the operation has said of the cluster may no longer be true
+        errors = [WorkflowFailed(f"before that, {each.text}", fix=each.fix) for each in errors]
+    steered = (error for pilot in pilots for error in pilot.list_errors())
+    if errors := [*steered, *recovered.values(), *errors, *left]:
         raise _join(errors)
 
 
@@ -138,10 +143,9 @@ def _join(errors: Sequence[VmferryError]) -> VmferryError:
     return WorkflowFailed("; ".join(error.text for error in errors), fix="; ".join(fixes) or None)
 
 
-async def _wind_up(run: Run, pilots: Sequence[Pilot]) -> list[VmferryError]:
-    """Wait for the last migration, recover what is blocked, and take the records back. Returns the
-    failures that the operation has not seen."""
-    errors: dict[str, VmferryError] = {}
+async def _wind_up(run: Run, pilots: Sequence[Pilot], recovered: dict[str, VmferryError]) -> None:
+    """Wait for the last migration, recover what is blocked, and take the records back. `recovered`
+    gets the failures that the operation has not seen. Raises `WorkflowFailed` if any stays."""
     if not _is_supervision(run):
         run = replace(run, entries=())  # its entry has been closed
     for attempt in range(_RECOVERIES + 1):
@@ -160,15 +164,14 @@ async def _wind_up(run: Run, pilots: Sequence[Pilot]) -> list[VmferryError]:
             break
         for vm in (require_vm(run.cluster, name) for name in blocked):
             if failed := blocking_migration(vm):
-                errors[vm.id] = await recover(run, vm, failed)
+                recovered[vm.id] = await recover(run, vm, failed)
     await _take_back(run)
     if left := [each for each in run.records if each.settings and _is_safeguard_left(each)]:
         what = "; ".join(f"{each.resource} keeps {describe_settings(each)}" for each in left)
         fix = f"`vmferry clear {left[0].cause}` takes that back once it is safe"
-        return [*errors.values(), WorkflowFailed(what, fix=fix)]
+        raise WorkflowFailed(what, fix=fix)
     if run.entries and not any(_needs_block(run.cluster, each) for each in _old_records(run)):
         run.entry.close("taken back")
-    return [*errors.values()]
 
 
 def _is_taken(run: Run, vm: str) -> bool:
