@@ -23,9 +23,6 @@ from backends.operations.reboot.proposal import RebootProposal
 from backends.operations.reboot.rules import in_order
 from tui.session.runner import ActionRunner, RunningAction
 
-_LOOK_S = 0.01
-"""Between two turns the cluster is examined, which takes far longer than this."""
-
 
 class RebootState(Struct, frozen=True):
     """How far a rolling reboot has come."""
@@ -65,7 +62,8 @@ class RebootService:
     def __init__(self, runner: ActionRunner) -> None:
         self._runner = runner
         self._action: RunningAction | None = None
-        self._stop = asyncio.Event()
+        self._running: asyncio.Task[None] | None = None
+        self._stops = False
         self._entry: tuple[str, tuple[Path, RollingReboot] | None] = ("", None)
         """The mark on the nodes, and its entry if it is this operator's."""
         self._notes: tuple[int, tuple[Note, ...]] = (0, ())
@@ -78,7 +76,7 @@ class RebootService:
 
     @property
     def is_stopping(self) -> bool:
-        return self.action is not None and self._stop.is_set()
+        return self.action is not None and self._stops
 
     def state(self, cluster: Cluster) -> RebootState | None:
         """`None` if no node is marked, or if somebody else has marked them."""
@@ -111,15 +109,15 @@ class RebootService:
         async def carry_out(completed: RebootProposal, run: Run) -> None:
             def report_keys(progress: Progress) -> None:
                 run.report(replace(progress, text=_with_keys(progress.text)))
+                self._stop_if_between_turns()
 
-            running = asyncio.ensure_future(
+            self._running = running = asyncio.ensure_future(
                 proposal.run(completed, replace(run, report=report_keys))
             )
-            stopping = asyncio.create_task(self._stop_between_turns(running))
             try:
                 await asyncio.wait([running])
             finally:
-                await cancel(stopping, running)
+                await cancel(running)
             if running.cancelled():
                 run.say(Stage.DONE, "the rolling reboot is stopped; Z continues it")
             elif (error := running.exception()) is not None:
@@ -127,7 +125,7 @@ class RebootService:
                     error.fix = _with_keys(error.fix)
                 raise error
 
-        self._stop.clear()
+        self._stops = False
         failed = "The rolling reboot has stopped"
         self._action = RunningAction(
             (), proposal.doing, failed, whole_node=True, reboots_nodes=True
@@ -136,18 +134,17 @@ class RebootService:
 
     def stop_after_node(self) -> None:
         """Let the current node have its whole turn, and begin no other."""
-        self._stop.set()
+        self._stops = True
+        self._stop_if_between_turns()
         self._runner.ui.redraw()
 
-    async def _stop_between_turns(self, running: asyncio.Future[None]) -> None:
-        """Until the journal has the next turn, nothing is sent and nothing is half done."""
-        await self._stop.wait()
-        while True:
+    def _stop_if_between_turns(self) -> None:
+        """Until the journal has the next turn, nothing is sent and nothing is half done. Each turn
+        reports before that."""
+        if self._stops and self._running is not None and not self._running.cancelling():
             state = self.state(self._runner.backend.cluster)
             if state is not None and state.is_between_turns and state.done:
-                running.cancel()
-                return
-            await asyncio.sleep(_LOOK_S)
+                self._running.cancel()
 
 
 def _with_keys(text: str) -> str:
