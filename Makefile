@@ -23,7 +23,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 help:
 	@echo 'make demo         the board on a simulated cluster'
-	@echo 'make test         the tests that need no cluster and no root'
+	@echo 'make test         the tests that need no cluster and no root; THOROUGH=1'
 	@echo 'make test-simulation  every operation, disturbed at every moment; SEEDS=1-1000, REPLAY='
 	@echo 'make test-system  the tests with sshd, terminals and the tools of Pacemaker (root)'
 	@echo 'make test-lab     the tests on a real cluster made of namespaces (root);'
@@ -49,12 +49,15 @@ help:
 demo: $(STAMP)
 	@$(BIN)/vmferry demo
 
-# More workers than cores, since tests often wait. On the lab, each worker has a cluster of its own.
-PYTEST := $(BIN)/pytest -n $(JOBS) --dist loadfile --no-loadscope-reorder --durations=20 --durations-min=20
-
+# These tests hardly wait, and each worker imports them all: one for each core is enough.
+test: JOBS = $(shell nproc)
 test: $(STAMP)
-	VMFERRY_TEST_PATIENCE=$${VMFERRY_TEST_PATIENCE:-60} \
-	  $(PYTEST) -m 'not lab' tests/unit tests/simulated tests/simulation tests/contract
+	VMFERRY_TEST_PATIENCE=$${VMFERRY_TEST_PATIENCE:-60} VMFERRY_TEST_QUICK=$(if $(THOROUGH),,1) \
+	  $(BIN)/pytest -n $(JOBS) --maxprocesses 8 --dist worksteal \
+	  -m 'not lab' tests/unit tests/simulated tests/simulation tests/contract
+
+# More workers than cores, since these often wait. On the lab, each worker has a cluster of its own.
+PYTEST := $(BIN)/pytest -n $(JOBS) --dist loadfile --no-loadscope-reorder --durations=20 --durations-min=20
 
 test-simulation: $(STAMP)
 	@PYTHONPATH=tests $(BIN)/python -m simulation --jobs $$(nproc) \

@@ -2,21 +2,38 @@
 
 import gc
 import signal
+from unittest.mock import patch
 
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
 
+import support.virtual_clock  # noqa: F401  before anything that keeps a clock for itself
+from support.sizes import IS_QUICK, sized
 from tui.cli.startup import THRESHOLD
 
 # Properties are never judged by the clock: this machine may be busy. They are seeded.
 settings.register_profile(
-    "unhurried", deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow]
+    "unhurried",
+    deadline=None,
+    derandomize=True,
+    suppress_health_check=[HealthCheck.too_slow],
+    max_examples=sized(100, quick=30),
 )
 settings.load_profile("unhurried")
+if IS_QUICK:
+    # Hypothesis would read the source of each loaded module, for constants to try. That takes
+    # seconds, and makes the examples of a test depend on what its worker has run before.
+    patch.object(providers, "_get_local_constants", providers.Constants).start()
 
 # With Python's default the garbage collector takes a fifth of the CPU time of the tests.
 gc.set_threshold(THRESHOLD)
 
 pytest_plugins = ["lab.fixture", "support.engine.tally"]
+
+
+def pytest_collection_finish() -> None:
+    """The collector need not examine the modules and the tests again and again."""
+    gc.freeze()
 
 
 def pytest_configure() -> None:

@@ -25,6 +25,7 @@ from backends.pacemaker.cib.parser import parse_cib
 from backends.pacemaker.cib.patches import apply_patch
 from support.operations.scene import boots, left_behind, living, typed
 from support.paths import TESTS
+from support.virtual_clock import virtually
 from support.workflow_helpers import carry_out, confirm_and_run
 
 SAMPLES = TESTS / "samples" / "journals-of-the-lab"
@@ -68,6 +69,7 @@ def rebuild(folder: Path) -> SimulatedBackend:
 @pytest.mark.parametrize(
     "case", sorted(path.name for path in SAMPLES.glob("*-*ed") if "closed" not in path.name)
 )
+@virtually
 async def test_an_interrupted_one_is_finished(case: str, tmp_path: Path) -> None:
     journal = Journal(shutil.copytree(SAMPLES / case, tmp_path / "acts"))
     async with living(rebuild(SAMPLES / case)) as backend:

@@ -26,6 +26,7 @@ from backends.operations.fixes.deferred import waiting
 from backends.operations.resume import find_interrupted, resume
 from support.operations.scene import boots, left_behind, living, rebooted
 from support.paths import TESTS
+from support.virtual_clock import virtually
 from support.waiting import until
 from support.workflow_helpers import carry_out
 
@@ -118,13 +119,14 @@ def remember(backend: SimulatedBackend, vm: str, calls: Sequence[Sequence[Any]])
 
 @pytest.mark.parametrize("last_was_sent", [True, False], ids=["sent", "not sent"])
 @pytest.mark.parametrize("case", CASES)
+@virtually
 async def test_it_is_finished_and_leaves_nothing_behind(
     case: str, last_was_sent: bool, tmp_path: Path
 ) -> None:
     shutil.copytree(SAMPLES / case, tmp_path / "acts")
     journal = Journal(tmp_path / "acts")
     cluster = as_it_was(case, last_was_sent=last_was_sent)
-    async with asyncio.timeout(40), living(cluster) as backend:
+    async with asyncio.timeout(3600), living(cluster) as backend:
         before, others = boots(backend), set(left_behind(backend))
         found = find_interrupted(backend, journal)
         assert found.left_alone == ()
@@ -139,5 +141,5 @@ async def test_it_is_finished_and_leaves_nothing_behind(
         nothing_was_sent = not any(note.get("command") for note in notes)
         expected = others if nothing_was_sent else set()
         # Pacemaker may still be moving VMs back to a node whose standby has ended.
-        await until(lambda: set(left_behind(backend)) <= expected, "nothing is left", within_s=20)
+        await until(lambda: set(left_behind(backend)) <= expected, "nothing is left", within_s=600)
         assert rebooted(backend, before) <= {"legacy-erp"}

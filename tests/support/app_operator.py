@@ -78,6 +78,8 @@ class Operator:
         raise AssertionError(f"no {text!r} on the screen:\n" + "\n".join(self.lines()))
 
     async def press(self, *keys: str) -> None:
+        if self.app.screen_stack[1:]:
+            self.lines()  # a dialog takes no answer before it was drawn
         with suppress(WaitForScreenTimeout):  # a busy machine: what comes of it is waited for
             await self.pilot.press(*keys)
 

@@ -157,5 +157,5 @@ class Table:
         assert answer is not None, proposal
         answer.then()
         assert self.runner.under_way
-        await until(lambda: not self.runner.under_way, "it at its end")
+        await until(lambda: not self.runner.under_way, "it at its end", within_s=3600)
         return proposal

@@ -6,7 +6,9 @@ import asyncio
 import time
 from collections.abc import Callable, Coroutine
 from contextlib import ExitStack
+from functools import partial, wraps
 from itertools import count
+from types import SimpleNamespace
 from typing import Any, TypeVar
 from unittest.mock import patch
 
@@ -17,6 +19,12 @@ T = TypeVar("T")
 
 _UPTIME_S = 100_000.0
 """Code may take 0 for "long ago", as it is on a real machine."""
+
+# Modules that are imported after this one follow a `VirtualLoop` even if they keep a clock for
+# themselves, as `from time import monotonic` and a default argument do.
+_CLOCKS = SimpleNamespace(time=time.time, monotonic=time.monotonic)
+time.time = partial(lambda: _CLOCKS.time())
+time.monotonic = partial(lambda: _CLOCKS.monotonic())
 
 
 class VirtualLoop(LoopTimeEventLoop, asyncio.SelectorEventLoop):
@@ -31,8 +39,13 @@ class VirtualLoop(LoopTimeEventLoop, asyncio.SelectorEventLoop):
         # No two readings are equal, as on a real machine: journals are sorted by them.
         base = count(time.time() if epoch is None else epoch, 1e-6)
         self._patches = ExitStack()
-        self._patches.enter_context(patch("time.time", lambda: next(base) + self.time()))
-        self._patches.enter_context(patch("time.monotonic", lambda: _UPTIME_S + self.time()))
+        self._patches.enter_context(
+            patch.multiple(
+                _CLOCKS,
+                time=lambda: next(base) + self.time(),
+                monotonic=lambda: _UPTIME_S + self.time(),
+            )
+        )
 
     def run_in_executor(self, executor: Any, func: Callable[..., Any], *args: Any) -> Any:
         """Without a thread, whose end would depend on the machine. The work takes no time."""
@@ -60,7 +73,22 @@ def run_virtually(work: Coroutine[Any, Any, T], epoch: float | None = None) -> T
         return runner.run(work)
 
 
+def virtually(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., None]:
+    """Runs an async test on a `VirtualLoop`, in a folder whose other tests need real time."""
+
+    @wraps(test)
+    def run(**arguments: Any) -> None:
+        run_virtually(test(**arguments))
+
+    return run
+
+
 @pytest.fixture(autouse=True)
 def virtual_clock(monkeypatch: pytest.MonkeyPatch) -> None:
     """For code that makes its own loop, as the command line does."""
     monkeypatch.setattr(asyncio, "run", run_virtually)
+
+
+def pytest_asyncio_loop_factories() -> dict[str, type[VirtualLoop]]:
+    """The async tests below a conftest.py that imports this run on a `VirtualLoop`."""
+    return {"virtual": VirtualLoop}

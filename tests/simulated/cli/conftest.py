@@ -1,6 +1,5 @@
-"""The fixtures of this folder. Its command lines run on a virtual clock."""
+"""The fixtures of this folder."""
 
 from support.cli.fixtures import home, vmferry
-from support.virtual_clock import virtual_clock
 
-__all__ = ["home", "virtual_clock", "vmferry"]
+__all__ = ["home", "vmferry"]

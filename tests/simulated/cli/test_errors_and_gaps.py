@@ -34,6 +34,6 @@ def test_without_the_records_of_the_dc_nothing_is_claimed(vmferry):
 
 
 def test_a_lost_node_has_all_its_casualties_the_worst_first(vmferry):
-    night = SimulatedBackend(4, 24, 1, 0, "night")
+    night = SimulatedBackend(4, 9, 1, 0, "night")
     down = json.loads(vmferry("why", "bravo", "--json", on=night).out)["casualties"]
     assert down[0]["vm"] == "web1" and len({each["vm"] for each in down}) == len(down) > 1

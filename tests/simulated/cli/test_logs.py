@@ -14,7 +14,7 @@ from support.cli.schema import LogLineSchema
 
 @pytest.fixture
 def night() -> SimulatedBackend:
-    return SimulatedBackend(4, 24, 1, 0, "night")
+    return SimulatedBackend(4, 9, 1, 0, "night")
 
 
 def test_it_merges_the_logs_of_all_nodes(vmferry: Vmferry, night: SimulatedBackend) -> None:

@@ -16,10 +16,11 @@ from backends.clusters.simulated.state import FenceDevice
 from backends.journal.store import Journal
 from backends.model import commands
 from support.app_operator import at_the_app
+from support.sizes import sized
 
 MOMENTS_S = ((3, 9), (11, 33), (36, 100))
-GENERATED = 12
 RECOVERS_WITHIN_S = 600
+GENERATED = sized(12, quick=2)
 
 
 @dataclass(frozen=True)
@@ -69,7 +70,7 @@ def test_all_say_the_same(vmferry, tmp_path, scenario, seed):
     draw = random.Random(f"moments {scenario} {seed}")
     cases = [Case(scenario, seed, draw.randint(*span)) for span in MOMENTS_S]
     on_the_board = draw.choice(cases)
-    for case in cases:
+    for case in sized(cases, quick=[on_the_board]):
 
         def ask(*words, case=case):
             return vmferry(*words, on=case.backend())

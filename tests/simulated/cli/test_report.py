@@ -27,7 +27,7 @@ from unit.journal.test_store import as_somebody_else
 def test_it_holds_the_state_what_happened_and_why_the_doctor_and_what_was_sent(
     vmferry: Callable[..., Ended], tmp_path: Path
 ) -> None:
-    backend = SimulatedBackend(4, 24, 1, 100, "night")
+    backend = SimulatedBackend(4, 9, 1, 100, "night")
     sent_at = backend.world.state.now - 60
     act = Journal.default().create_entry(
         MoveIntent(cluster="demo", vm="web2", source="delta", target="alpha", at=sent_at)

@@ -17,7 +17,7 @@ from support.cli.schema import SinceSchema, WhySchema
 
 @pytest.fixture
 def night() -> ClusterHistory:
-    return SimulatedBackend(4, 24, 1, 0, "night").record
+    return SimulatedBackend(4, 9, 1, 0, "night").record
 
 
 def test_since_tells_the_night_worst_first(
@@ -64,7 +64,7 @@ def test_why_of_a_stranger_is_refused(vmferry: Callable[..., Ended], night: Clus
 def test_why_of_now_begins_with_the_outage_and_what_still_stands_in_the_way(
     vmferry: Callable[..., Ended],
 ) -> None:
-    backend = SimulatedBackend(4, 24, 1, 100, "night")
+    backend = SimulatedBackend(4, 9, 1, 100, "night")
     ended = vmferry("why", "web1", on=backend)
     assert ended.code == 0
     first, second = ended.out.splitlines()[:2]

@@ -11,6 +11,7 @@ from backends.model import commands
 from backends.model.cluster import HypervisorState, NodeState, Phase, VMState
 from backends.model.errors import BadConfiguration, CommandFailed, Unreachable
 from backends.model.plan import Command
+from support.sizes import sized
 
 
 async def test_the_demo_is_alive_within_five_seconds() -> None:
@@ -23,7 +24,7 @@ async def test_the_demo_is_alive_within_five_seconds() -> None:
 
 
 @pytest.mark.parametrize("scenario", SCENARIOS)
-@pytest.mark.parametrize(("nodes", "vms"), [(1, 0), (2, 3), (4, 16), (9, 40)])
+@pytest.mark.parametrize(("nodes", "vms"), [(1, 0), (2, 3), (4, 16), *sized([(9, 40)], quick=[])])
 async def test_every_scenario_runs_in_a_cluster_of_any_size(
     scenario: str, nodes: int, vms: int
 ) -> None:

@@ -16,6 +16,7 @@ from backends.clusters.simulated.state import Guest
 from backends.history.inputs.pe_files import PeFile
 from backends.model.cluster import Cluster, VMState
 from backends.model.plan import ActionKind, VerdictKind
+from support.sizes import sized
 
 NODES = ("alpha", "bravo", "charlie", "delta")
 VMS = tuple(World.of().state.guests)
@@ -104,7 +105,7 @@ def _lost(cluster: Cluster) -> set[str]:
     return {node.name for node in cluster.nodes if node.unclean or node.state.value == "offline"}
 
 
-@settings(max_examples=60)
+@settings(max_examples=sized(60, quick=15))
 @given(events=events)
 def test_every_vm_comes_back_once_all_is_repaired(
     events: list[tuple[Sequence[str], float]],
@@ -124,7 +125,7 @@ def test_every_vm_comes_back_once_all_is_repaired(
         assert len(vm.nodes) == (0 if stopped else 1)
 
 
-@settings(max_examples=40)
+@settings(max_examples=sized(40, quick=10))
 @given(events=events)
 def test_a_state_built_from_the_one_before_equals_one_built_anew(
     events: list[tuple[Sequence[str], float]],
@@ -136,7 +137,7 @@ def test_a_state_built_from_the_one_before_equals_one_built_anew(
         assert world.cluster() == SnapshotBuilder().paint(world.state)
 
 
-@settings(max_examples=25)
+@settings(max_examples=sized(25, quick=10))
 @given(events=events, seed=st.integers(0, 1000), cut=st.floats(0.1, 3.0))
 def test_the_same_seed_and_commands_give_the_same_states_however_time_is_cut(
     events: list[tuple[Sequence[str], float]], seed: int, cut: float
@@ -154,7 +155,7 @@ def test_the_same_seed_and_commands_give_the_same_states_however_time_is_cut(
         assert one.cluster() == other.cluster()
 
 
-@settings(max_examples=80)
+@settings(max_examples=sized(80, quick=20))
 @given(before=st.lists(commands, max_size=4), vm=vms, node=nodes)
 def test_what_is_predicted_is_what_happens(before: list[Sequence[str]], vm: str, node: str) -> None:
     world = World.of()

@@ -20,7 +20,7 @@ from support.history.witness import as_seen
 
 @pytest.fixture
 def night() -> SimulatedBackend:
-    return SimulatedBackend(4, 24, 1, 0, "night")
+    return SimulatedBackend(4, 9, 1, 0, "night")
 
 
 @pytest.fixture

@@ -1,10 +1,5 @@
-"""The fixtures of this folder. Its tests run on a virtual clock."""
+"""The fixtures of this folder."""
 
 from support.operations.fixtures import backend, journal
-from support.virtual_clock import VirtualLoop
 
 __all__ = ["backend", "journal"]
-
-
-def pytest_asyncio_loop_factories():
-    return {"virtual": VirtualLoop}

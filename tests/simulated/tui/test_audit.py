@@ -111,7 +111,8 @@ async def test_the_mark_follows_memory_fencing_and_acts_during_a_migration(
         await turns("✔ can lose any node")
         for node in ("alpha", "charlie"):
             world.execute(("crm_resource", "--ban", "--resource", "web2", "--node", node))
-        await turns("cannot lose bravo: web2")
+        await turns("cannot lose bravo")
+        assert "web2" in operator.lines()[0]
         assert backend.cluster.migrations
 
 

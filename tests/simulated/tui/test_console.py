@@ -80,7 +80,7 @@ async def test_a_flood_is_taken_to_its_end(backend: SimulatedBackend, journal: J
         await operator.until_sees("line 19999")
         await operator.press("pageup")
         console._terminal.receive(b"\r\n" * 3 + b"newest")
-        await operator.until(lambda: not console._terminal._waiting, "interpreted")
+        await operator.until(lambda: not console._terminal._waiting, "interpreted", step_s=0)
         assert not operator.sees("newest"), "who has scrolled up can read on"
         await operator.press("end")
         await operator.until_sees("newest")

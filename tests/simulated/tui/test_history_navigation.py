@@ -18,7 +18,7 @@ from widgets.tables.timeline import Timeline
 
 @pytest.fixture
 async def operator(journal: Journal) -> AsyncIterator[Operator]:
-    backend = SimulatedBackend(4, 24, 1, 0, "night")
+    backend = SimulatedBackend(4, 9, 1, 0, "night")
     async with at_the_app(backend, journal, (140, 44)) as operator:
         operator.step_s = 0.0
         yield operator
@@ -244,7 +244,7 @@ async def test_why_begins_with_the_state_and_the_outage_that_a_caller_means(
 ) -> None:
     """`/web1` Enter `w`: whether it runs, from when to when it did not, because of whom, and what
     to press."""
-    async with at_the_app(SimulatedBackend(4, 24, 1, 0, "night"), journal) as operator:
+    async with at_the_app(SimulatedBackend(4, 9, 1, 0, "night"), journal) as operator:
         await operator.press("slash", *"web1", "enter")
         assert operator.sees("⚑"), "the bans are on its card, whoever set them"
         await operator.press("w")
@@ -290,7 +290,7 @@ async def test_why_tells_of_a_pause_that_only_the_board_has_seen(journal: Journa
 
 
 async def test_old_events_are_explained_only_when_their_list_is_opened(journal, monkeypatch):
-    backend, asked = SimulatedBackend(4, 24, 1, 0, "night"), set()
+    backend, asked = SimulatedBackend(4, 9, 1, 0, "night"), set()
     decided = backend.record.decided
 
     async def noted(each):

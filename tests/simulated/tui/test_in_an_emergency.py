@@ -16,7 +16,8 @@ from tui.screens.controller import Controller
 
 
 def small(scenario, journal):
-    return at_the_app(SimulatedBackend(4, 16, 1, 0, scenario), journal, size=(80, 24))
+    vms = 9 if scenario == "night" else 16  # its history is read, and grows with their square
+    return at_the_app(SimulatedBackend(4, vms, 1, 0, scenario), journal, size=(80, 24))
 
 
 async def test_no_view_calls_a_node_online_while_pacemaker_is_silent(backend, journal):
@@ -375,7 +376,7 @@ async def test_keys_lead_from_one_incident_of_the_night_to_the_next(journal):
 
 
 async def test_bans_that_leave_one_node_are_not_defended_with_a_wrong_reason(journal):
-    async with at_the_app(SimulatedBackend(4, 24, 1, 0, "night"), journal) as operator:
+    async with at_the_app(SimulatedBackend(4, 9, 1, 0, "night"), journal) as operator:
         operator.board.select("web1")
         await operator.press("c")
         await operator.until_sees("web1 can run only on bravo: it is banned from alpha")

@@ -58,7 +58,7 @@ async def test_it_teaches_the_drag_the_menu_and_what_a_stopped_vm_needs(journal)
 
 
 async def test_no_name_of_a_tab_or_a_page_is_cut_at_80_columns(journal) -> None:
-    async with at_the_app(SimulatedBackend(4, 24, 1, 0, "night"), journal, (80, 24)) as operator:
+    async with at_the_app(SimulatedBackend(4, 9, 1, 0, "night"), journal, (80, 24)) as operator:
         await operator.until_sees("History(")
         for tab in Tab:
             await operator.press(tab.value)

@@ -9,6 +9,7 @@ from backends.journal.store import Journal
 from backends.model.cluster import NodeState
 from support.app_operator import at_the_app, keys_of_view
 from support.app_scene import arrived, boots, colleague_moves, until_copying
+from support.sizes import sized
 from tui.views.registry import VIEWS
 from widgets.board import Board
 
@@ -32,8 +33,8 @@ async def test_the_sickest_thing_and_its_reason_take_two_keys(
             assert operator.main.selection.node == worst.node
 
 
-async def test_any_vm_of_two_thousand_takes_its_name_and_one_key(journal: Journal) -> None:
-    backend = SimulatedBackend(32, 2000, 1, 0, "calm")
+async def test_any_vm_of_a_large_cluster_takes_its_name_and_one_key(journal: Journal) -> None:
+    backend = SimulatedBackend(32, sized(2000, quick=200), 1, 0, "calm")
     async with at_the_app(backend, journal) as operator:
         names = sorted(vm.id for vm in operator.main.cluster.vms)
         for name in (names[0], names[len(names) // 2], names[-1], min(names, key=len)):

@@ -44,7 +44,7 @@ async def test_new_lines_appear_and_no_reader_is_left_when_it_is_closed(
 
 
 async def test_from_an_event_to_the_lines_around_it_and_back(journal: Journal) -> None:
-    backend = SimulatedBackend(4, 24, 1, 0, "night")
+    backend = SimulatedBackend(4, 9, 1, 0, "night")
     async with at_the_app(backend, journal, size=(140, 40)) as operator:
         await operator.open("timeline")
         table = operator.main.query_one(Timeline)
@@ -79,7 +79,7 @@ async def test_the_logs_of_a_vm_and_then_all(backend: SimulatedBackend, journal:
 
 
 async def test_after_a_quiet_time_earlier_lines_are_offered(journal: Journal) -> None:
-    async with at_the_app(SimulatedBackend(4, 24, 1, 0, "night"), journal) as operator:
+    async with at_the_app(SimulatedBackend(4, 9, 1, 0, "night"), journal) as operator:
         await operator.open("logs")
         await operator.until_sees("Press - to read further back")
         await operator.press("minus", "minus", "minus")
@@ -87,7 +87,7 @@ async def test_after_a_quiet_time_earlier_lines_are_offered(journal: Journal) ->
 
 
 async def test_the_logs_of_a_rebooted_vm_open_at_its_incident(journal: Journal) -> None:
-    async with at_the_app(SimulatedBackend(4, 24, 1, 0, "night"), journal) as operator:
+    async with at_the_app(SimulatedBackend(4, 9, 1, 0, "night"), journal) as operator:
         await operator.until_sees("REBOOTED")
         operator.board.select("web1")
         await operator.press("L")
@@ -167,7 +167,7 @@ async def test_a_lost_node_leads_to_the_lines_around_its_loss(
 
 
 async def test_the_past_has_logs_too(journal: Journal) -> None:
-    backend = SimulatedBackend(4, 24, 1, 0, "night")
+    backend = SimulatedBackend(4, 9, 1, 0, "night")
     async with at_the_app(backend, journal, size=(140, 40)) as operator:
         await operator.press("left_square_bracket")
         await operator.until(lambda: isinstance(operator.app.screen, MainScreen)

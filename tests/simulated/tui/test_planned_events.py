@@ -37,6 +37,7 @@ async def notified(backend: Backend, journal: Journal) -> AsyncIterator[list]:
         await until(
             lambda: events.unread or any("as planned" in e.text for e in events.log.events),
             "a bad event",
+            within_s=3600,
         )
     finally:
         await cancel(following)
@@ -45,7 +46,9 @@ async def notified(backend: Backend, journal: Journal) -> AsyncIterator[list]:
 async def empty(backend: Backend, node: str) -> None:
     backend.world.execute(commands.standby(node, on=True).argv)
     await until(
-        lambda: not running_on(backend, node) and not backend.world.state.busy, "it is empty"
+        lambda: not running_on(backend, node) and not backend.world.state.busy,
+        "it is empty",
+        within_s=3600,
     )
     await backend.refresh()
 

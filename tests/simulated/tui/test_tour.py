@@ -49,7 +49,7 @@ async def test_it_reaches_the_plan_even_if_it_is_faster_than_the_screen(journal)
     def shows_plan(app):
         return bool(app.screen.query("#confirm:focus"))
 
-    async with touring(journal, (80, 24), shows_plan, rest_s=0) as operator:
+    async with touring(journal, (80, 24), shows_plan, rest_s=0.001) as operator:
         await operator.until_sees("Move web1 to charlie")
 
 

@@ -47,7 +47,7 @@ async def test_a_filter_does_not_hide_the_problem_that_is_gone_to(journal):
 
 
 async def test_an_event_of_the_past_brings_its_vm_into_sight(journal):
-    backend = SimulatedBackend(4, 24, 1, 0, "night")
+    backend = SimulatedBackend(4, 9, 1, 0, "night")
     async with at_the_app(backend, journal, size=(80, 24)) as operator:
         await operator.press("4")
         await operator.until_sees("bravo is back")

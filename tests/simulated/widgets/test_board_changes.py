@@ -11,6 +11,8 @@ from support.board_app import Hands, assessment, on_board
 from support.sample_clusters import make_cluster, migrating, node, vm, with_node, with_vm
 from widgets.board import Board
 
+pytestmark = pytest.mark.painted
+
 
 def seen(hands: Hands) -> list[str]:
     """The screen as the compositor has it: what a stale repaint would leave behind shows here."""

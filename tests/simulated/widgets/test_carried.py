@@ -9,6 +9,8 @@ from backends.model.plan import Verdict, VerdictKind
 from support.board_app import Hands, on_board
 from support.sample_clusters import make_cluster
 
+pytestmark = pytest.mark.painted
+
 LIVE = Verdict(("web01",), "node02", VerdictKind.LIVE)
 
 

@@ -14,20 +14,17 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.clusters.simulated.world import TICK_S
 from backends.model.cluster import VMState
 from backends.model.plan import Command
-from support.virtual_clock import VirtualLoop
 from support.workflow_helpers import found
 
 
 @asynccontextmanager
 async def living(cluster: SimulatedBackend) -> AsyncIterator[SimulatedBackend]:
-    """Connected to a cluster whose time flies, but no step of it is left out."""
-
-    step_s = TICK_S if isinstance(asyncio.get_running_loop(), VirtualLoop) else 0.002
+    """Connected to a cluster whose time is that of the virtual clock, step by step."""
 
     async def let_time_pass() -> None:
         while True:
             await cluster.advance(TICK_S)
-            await asyncio.sleep(step_s)
+            await asyncio.sleep(TICK_S)
 
     async with cluster:
         time = asyncio.create_task(let_time_pass())

@@ -12,6 +12,7 @@ from backends.operations.evacuation.plan import adjust_evacuation, plan_evacuati
 from backends.operations.evacuation.rules import EvacuatedVM, EvacuationPlan, EvacuationWay, Outcome
 from support.doctor.cases import vm
 from support.faulty_cluster import Faulty
+from support.virtual_clock import virtually
 
 VM_BY_VM, STANDBY = EvacuationWay.VM_BY_VM, EvacuationWay.STANDBY
 REFUSED = Finding(
@@ -68,6 +69,7 @@ def test_an_old_word_is_told_with_its_age() -> None:
     assert plan.warnings == ("the doctor examined the cluster 15 minutes ago",)
 
 
+@virtually
 async def test_a_node_is_emptied_past_a_target_that_cannot_be_reached() -> None:
     async with Faulty() as backend:
         alone = await plan_evacuation(backend, "alpha")

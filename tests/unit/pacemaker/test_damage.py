@@ -25,6 +25,7 @@ from backends.pacemaker.status import parse_status
 from support.pacemaker.actions import parse_actions
 from support.pacemaker.cibs import answer, cib, op, sample, vm
 from support.pacemaker.mutations import mutated
+from support.sizes import sized
 
 Parser = Callable[[bytes], object]
 ANSWERS: list[tuple[Parser, bytes]] = [
@@ -36,7 +37,7 @@ ANSWERS: list[tuple[Parser, bytes]] = [
     (parse_actions, sample("simulate-sim")),
 ]
 PARSERS = [parse_status, parse_cib, parse_actions]
-MUTATED = int(os.environ.get("VMFERRY_TEST_MUTATIONS", "300"))
+MUTATED = int(os.environ.get("VMFERRY_TEST_MUTATIONS", sized(300, quick=50)))
 """How many mutated answers are tried; a hundred thousand take some minutes."""
 NASTY = st.sampled_from([b'"', b"<", b">", b"&", b"&#0;", b"]]>", b"\x00", b"\xff", b"\x1b[2J"])
 
@@ -168,7 +169,7 @@ def test_no_answer_takes_twenty_times_its_size(
     tmp_path: Path, kind: str, data: bytes, element: bytes, damage: str
 ) -> None:
     """libxml2 alone takes thirteen times that of crm_mon's answer."""
-    data = grown(data, element, 8 << 20)
+    data = grown(data, element, sized(8 << 20, quick=1 << 20))
     match damage:
         case "cut":
             data = data[: len(data) * 9 // 10]
@@ -194,7 +195,7 @@ def test_no_answer_takes_twenty_times_its_size(
 )
 @pytest.mark.parametrize("before", ["", '<cib a="ü'])
 def test_nor_does_one_of_which_every_letter_must_be_mended(before: str, part: bytes) -> None:
-    data = before.encode() + part * (40_000 // len(part)) + b'">'
+    data = before.encode() + part * (sized(40_000, quick=15_000) // len(part)) + b'">'
     assert taken(parse_cib, data) <= 10 * len(data) + ALWAYS_TAKEN
 
 
@@ -300,7 +301,7 @@ def test_names_pass_through_literally(name: str) -> None:
 )
 def test_megabytes_of_the_same_are_refused_like_anything_else(part: str) -> None:
     """In a time that grows with their size, not with its square: else this never ends."""
-    much = part.encode() * ((1 << 20) // len(part.encode()))
+    much = part.encode() * (sized(1 << 20, quick=1 << 17) // len(part.encode()))
     for data in (
         b'<crm_mon><nodes x="' + much,
         b'<crm_mon a="\xc3\xbc & "' + much + b'"></crm_mon>',

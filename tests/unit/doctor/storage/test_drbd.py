@@ -31,6 +31,7 @@ from backends.operations.evacuation.rules import EvacuationWay
 from support.operations.acts import confirm, planned_move
 from support.storage.cases import Outputs, answer, bad, context, disk, places
 from support.storage.replicas import BELOW, DISK, on_drbd, split
+from support.virtual_clock import virtually
 from support.workflow_helpers import confirm_and_run, written
 
 
@@ -309,6 +310,7 @@ def test_a_peer_of_9_may_have_a_full_host_name() -> None:
 
 
 @pytest.mark.parametrize("vm", ["web1", "mail"], ids=["live", "with a reboot"])
+@virtually
 async def test_a_move_is_refused_if_the_link_broke_after_the_examination(vm, tmp_path) -> None:
     async with SimulatedBackend(speed=500, scenario="calm") as backend:
         plan = await backend.plan([vm], "bravo")
@@ -322,6 +324,7 @@ async def test_a_move_is_refused_if_the_link_broke_after_the_examination(vm, tmp
         assert adjust_verdict(backend.cluster, plan.verdict, old).kind is VerdictKind.REFUSED
 
 
+@virtually
 async def test_only_an_answer_of_drbd_lifts_the_refusal() -> None:
     async with SimulatedBackend(speed=500, scenario="calm") as backend:
         plan = await backend.plan(["web1"], "bravo")
@@ -336,6 +339,7 @@ async def test_only_an_answer_of_drbd_lifts_the_refusal() -> None:
 
 @pytest.mark.parametrize("examined", [True, False])
 @pytest.mark.parametrize("way", list(EvacuationWay))
+@virtually
 async def test_no_evacuation_restarts_a_guest_on_a_stale_replica(way, examined, tmp_path) -> None:
     async with SimulatedBackend(speed=500, scenario="calm") as backend:
         on_drbd(backend, "mail", split("alpha") if examined else answer("proc-drbd-8.4"))

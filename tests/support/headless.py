@@ -1,0 +1,52 @@
+"""Spares Textual the work that no test looks at. All that is replaced here is private to it."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+from textual._compositor import Compositor
+from textual.css.model import RuleSet
+from textual.css.stylesheet import Stylesheet
+from textual.pilot import Pilot
+
+_FRAMES_S = 0.05
+"""Three frames: a change, its layout, and what is called after that."""
+_INSTANT_S = 0.001
+
+_parse_rules = Stylesheet._parse_rules
+_parsed: dict[object, list[RuleSet]] = {}
+
+
+def _parse_once(sheet: Stylesheet, *source: object, **options: object) -> list[RuleSet]:
+    key = (*source, *options.items(), *sheet._variables.values())
+    if key not in _parsed:
+        _parsed[key] = _parse_rules(sheet, *source, **options)
+    return _parsed[key]
+
+
+def _paint_nothing(compositor: Compositor, *_: object, **__: object) -> None:
+    compositor._dirty_regions.clear()
+
+
+async def _until_idle(*_: float) -> None:
+    """Virtual time passes only while nothing is left to do. Textual would watch the processor."""
+    await asyncio.sleep(_FRAMES_S)
+
+
+async def _until_received(_pilot: Pilot[None]) -> bool:
+    """Textual would send a message to each widget, and wait for it."""
+    await asyncio.sleep(_INSTANT_S)
+    return True
+
+
+@pytest.fixture(autouse=True)
+def headless(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    """For apps on a virtual clock. Widgets are laid out as usual, but drawn only when a test reads
+    the screen, unless it is marked `painted`."""
+    monkeypatch.setattr(Stylesheet, "_parse_rules", _parse_once)
+    monkeypatch.setattr("textual.pilot.wait_for_idle", _until_idle)
+    monkeypatch.setattr("textual.app.wait_for_idle", _until_idle)
+    monkeypatch.setattr(Pilot, "_wait_for_screen", _until_received)
+    if not request.node.get_closest_marker("painted"):
+        monkeypatch.setattr(Compositor, "render_update", _paint_nothing)
