@@ -199,7 +199,7 @@ async def _release(run: Run, intent: RescueIntent) -> None:
     is_holding = bool(remaining_holds(run))  # what is held from now on is for the next migration
     await run.during_copy(command, Stage.RELEASING, check=simulate)
     too_late = _came_too_late(intent, found)
-    if too_late and planned:
+    if planned and (too_late or found.node is None):  # until that begins, it seems to rest
         await settled(run.backend, [vm])
     now = await run.until_vm(
         vm,
