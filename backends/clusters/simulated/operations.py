@@ -40,6 +40,9 @@ def settle(state: State) -> None:
     for guest in state.guests.values():
         if guest.is_new and guest.activity is None:
             probe(state, guest)
+        if guest.has_died and guest.host and not (guest.maintenance or state.maintenance):
+            guest.failed = True  # its monitor runs again
+            state.touch(guest)
     wanted = {a.resource: a for a in scheduler.decide(state, scheduler.present(state))}
     for guest in [state.guests[vm] for vm in state.busy]:
         activity = guest.activity
@@ -220,8 +223,8 @@ def _broken(state: State, guest: Guest, copy: PreCopy, source: str, target: str)
 
 def _arrive(state: State, guest: Guest, activity: Activity) -> None:
     """Continue after a successful migrate_to. If the scheduler no longer wants the VM on the
-    target, for example because the constraint is gone, the VM is stopped on both nodes and started
-    again."""
+    target, for example because the constraint is gone, or if it may no longer migrate, the VM is
+    stopped on both nodes and started again."""
     source, target = activity.source, activity.target
     if source is None or target is None:
         return
@@ -233,7 +236,7 @@ def _arrive(state: State, guest: Guest, activity: Activity) -> None:
         return
     placement = scheduler.present(state)
     asked = replace(placement, places={**placement.places, guest.id: source})
-    if scheduler.place(state, asked)[guest.id] == target:
+    if guest.allow_migrate and scheduler.place(state, asked)[guest.id] == target:
         _enter(state, guest, activity, Stage.MIGRATE_FROM, _MIGRATE_FROM_S)
     else:
         guest.failed, guest.half_on = True, source
@@ -271,18 +274,25 @@ def leave_failed(state: State, guest: Guest, task: str, migration: Action) -> No
 
 def _stopped_on_source(state: State, guest: Guest, source: str, target: str) -> None:
     """End a migration. If the stop fails, the source is fenced, with all guests there."""
-    fails = guest.fails_next == "stop"
-    if fails:
-        guest.fails_next = None
-        why = f"{guest.domain}: libvirt did not answer"
-        op_history.record_result(state, guest, source, "stop", 1, _TIMED_OUT, why)
-    else:
+    fails = guest.fails_next == "stop" or _cannot_stop(state, source)
+    if not fails:
         op_history.record_result(state, guest, source, "stop")
     op_history.monitored(state, guest, target)
     state.engage(guest, None)
     if fails:
-        guest.failed, guest.half_on = True, source
-        node_faults.kill(state, source)
+        guest.failed, guest.half_on, guest.fails_next = True, source, None
+        _fail_stop(state, guest, source)
+
+
+def _cannot_stop(state: State, node: str) -> bool:
+    """Without libvirt, the agent's stop fails, also where no guest runs."""
+    return state.hosts[node].alive and state.hosts[node].libvirt_down is not None
+
+
+def _fail_stop(state: State, guest: Guest, node: str) -> None:
+    why = f"{guest.domain}: libvirt did not answer"
+    op_history.record_result(state, guest, node, "stop", 1, _TIMED_OUT, why)
+    node_faults.kill(state, node)
 
 
 def complete_failed_migrate_to(state: State, guest: Guest) -> None:
@@ -294,6 +304,11 @@ def complete_failed_migrate_to(state: State, guest: Guest) -> None:
 
 
 def _stopped(state: State, guest: Guest, activity: Activity, source: str) -> None:
+    if guest.half_on is not None and _cannot_stop(state, guest.half_on):
+        _fail_stop(state, guest, guest.half_on)
+    if _cannot_stop(state, source):
+        _fail_stop(state, guest, source)
+        return
     op_history.record_result(state, guest, source, "stop")
     guest.host, guest.paused, guest.failed, guest.half_on = None, False, False, None
     target = activity.target
@@ -310,7 +325,7 @@ def _start(state: State, guest: Guest, activity: Activity) -> None:
         state.touch(guest)
         return
     activity.source = None
-    guest.host, guest.boots = target, guest.boots + 1
+    guest.host, guest.boots, guest.has_died = target, guest.boots + 1, False
     guest.started_with = guest.parameters
     _enter(state, guest, activity, Stage.START, state.random.uniform(2.0, 4.0))
 
@@ -386,6 +401,8 @@ def _probed(state: State, guest: Guest) -> None:
     if guest.is_new and len(guest.found_on) == 1:
         find_moved_guest(state, guest)
     guest.is_new = False
+    if guest.has_died:
+        guest.host = None
     if guest.host is not None:
         op_history.record_result(state, guest, guest.host, "monitor")
         op_history.monitored(state, guest, guest.host)

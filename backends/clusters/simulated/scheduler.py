@@ -14,8 +14,8 @@ from backends.model.plan import Action, ActionKind
 
 INFINITY = 1_000_000
 _CHANGED = "its configuration was changed"
-_ENDS_THE_GUEST = frozenset(
-    {ActionKind.MOVE, ActionKind.RESTART, ActionKind.STOP, ActionKind.RECOVER}
+_RESTARTS_DEPENDENTS = frozenset(
+    {ActionKind.MOVE, ActionKind.RESTART, ActionKind.STOP, ActionKind.RECOVER, ActionKind.START}
 )
 
 
@@ -86,6 +86,7 @@ def under_way(state: State, placement: Placement) -> list[Action]:
         if (activity := guest.activity) is not None
         and activity.in_flight
         and activity.target == targets[guest.id]
+        and guest.allow_migrate
         and guest.managed
         and not guest.maintenance
     ]
@@ -278,9 +279,8 @@ def _dependents(state: State) -> Iterator[Guest]:
 
 
 def _cascade(state: State, placement: Placement, guest: Guest, actions: dict[str, Action]) -> None:
-    cause = next(
-        (vm for vm in guest.after if vm in actions and actions[vm].kind in _ENDS_THE_GUEST), None
-    )
+    acted_on = (vm for vm in guest.after if vm in actions)
+    cause = next((vm for vm in acted_on if actions[vm].kind in _RESTARTS_DEPENDENTS), None)
     here = placement.places[guest.id]
     if cause is None or here is None or not is_free(state, guest, here):
         return

@@ -191,6 +191,9 @@ class Guest(Struct):
     found_on: tuple[str, ...] = ()
     """Where it really runs after `virsh migrate` or `virsh start`. Until a probe finds it, `host`
     is only what Pacemaker has recorded."""
+    has_died: bool = False
+    """Its domain has ended without a stop. Until a stop or a probe, `host` is only what Pacemaker
+    has recorded."""
     paused: bool = False
     failed: bool = False
     blocked: bool = False
@@ -213,7 +216,7 @@ class Guest(Struct):
     @property
     def runs_on(self) -> tuple[str, ...]:
         """Whatever Pacemaker knows."""
-        return self.found_on or ((self.host,) if self.host else ())
+        return self.found_on or ((self.host,) if self.host and not self.has_died else ())
 
     @property
     def sent_parameters(self) -> dict[str, str]:
@@ -357,7 +360,9 @@ class State(Struct):
 
     def on(self, node: str) -> Iterator[Guest]:
         """The VMs whose domain is there."""
-        return (guest for guest in self.guests.values() if guest.host == node)
+        return (
+            guest for guest in self.guests.values() if guest.host == node and not guest.has_died
+        )
 
     @property
     def all_guests(self) -> dict[str, Guest]:

@@ -31,6 +31,7 @@ def copy_for_commands(original: State) -> State:
     state = original.kept()
     for guest in state.guests.values():
         guest.job = None  # aborts are sent only after other jobs have ended
+        guest.has_died = False  # no prediction knows what a probe will find
         if guest.activity is not None and guest.activity.stage is Stage.START:
             guest.host = guest.activity.target
             state.engage(guest, None)

@@ -23,7 +23,7 @@ def virsh(state: State, words: list[str], node: str | None) -> CommandResult:
     verb, name, *arguments = words
     guest = next((g for g in state.all_guests.values() if name in (g.domain, g.id)), None)
     where = (guest.host or next(iter(guest.found_on), None)) if guest is not None else None
-    if guest is None or where is None or node not in (None, where):
+    if guest is None or guest.has_died or where is None or node not in (None, where):
         return _no(f"failed to get domain '{name}'")
     host = state.hosts[where]
     if not host.alive or host.libvirt_down is not None:
@@ -62,13 +62,15 @@ def _abort(state: State, guest: Guest, _arguments: list[str]) -> CommandResult:
 
 
 def _destroy(state: State, guest: Guest, _arguments: list[str]) -> CommandResult:
-    """End the domain. If Pacemaker is not stopping it, its next monitor fails."""
+    """End the domain. If Pacemaker is not stopping it, its copy or its next monitor fails."""
     if guest.activity is not None and guest.activity.stage is Stage.STOP:
         guest.activity.left_s = 0.0
     elif guest.host is None or not guest.is_probed or guest.id not in state.guests:
         guest.host, guest.found_on = None, ()
     else:
-        guest.failed, state.unsettled = True, True
+        guest.has_died = state.unsettled = True
+        guest.failed |= not (guest.maintenance or state.maintenance)
+        operations.fail_migration(state, guest, 1, 4, f"{guest.domain}: live migration failed: 1")
     return CommandResult(0, f"Domain '{guest.domain}' destroyed\n".encode())
 
 

@@ -139,9 +139,9 @@ def test_a_silent_libvirt_takes_its_numbers_away_and_nothing_else(world: World) 
 
 
 def test_a_vm_that_cannot_start_where_libvirt_is_down_starts_elsewhere(world: World) -> None:
-    world.stop_libvirt("bravo")
     world.execute(("crm_resource", "--move", "-r", "legacy-erp", "-N", "alpha"))
     world.advance(30)
+    world.stop_libvirt("bravo")
     world.execute(("crm_resource", "--move", "-r", "legacy-erp", "-N", "bravo"))
     world.advance(30)
     vm = world.cluster().vm("legacy-erp")

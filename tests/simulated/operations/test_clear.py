@@ -155,8 +155,7 @@ async def test_a_move_leaves_its_constraint_where_its_removal_would_restart_the_
     plan, before = await planned_move(backend, VM, away, journal), boots(backend)
 
     def change(progress: Progress) -> None:
-        if progress.migration is not None:
-            guest = backend.world.guest(VM)
+        if (guest := backend.world.guest(VM)).host == away:
             guest.allow_migrate, guest.preferences = False, {home: 500}
 
     error = await failure_of(confirm(plan, change))
