@@ -10,10 +10,11 @@ import pytest
 
 from backends.model.replace import replace
 from lab import VMS, Lab, reset
-from lab.cib import domain_xml
+from lab.cib import VM, domain_xml
 from search.oracle import read_log
 from support.engine.acting import modify
 from support.engine.aftermath import configuration
+from support.engine.copies import exact_configuration
 from support.engine.operator import DONE, FAILED, REFUSED, Operator
 from support.waiting import PATIENCE_S
 
@@ -27,6 +28,8 @@ BARE = f"""<resources><primitive id="wiki" class="ocf" provider="heartbeat" type
     <op id="wiki-monitor" name="monitor" interval="60s" timeout="30s"/>
   </operations>
 </primitive></resources>"""  # noqa: E501
+IDLE = replace(VMS[0], dirty_mib_per_s=0.0, buffer_mib=1)
+BUSY = replace(VMS[0], dirty_mib_per_s=36.0, buffer_mib=40)
 
 
 @pytest.fixture
@@ -46,8 +49,10 @@ def site(settled_lab: Lab) -> Iterator[Lab]:
         lab.run(node, "rm", "-rf", DISK, FILE, LOCAL_DISK, BY_HAND, "/etc/libvirt/vms")
 
 
-def define(lab: Lab, node: str = "charlie", disk: str = DISK, *, start: bool = True) -> None:
-    xml = domain_xml(replace(VMS[0], dirty_mib_per_s=0.0, buffer_mib=1)).replace("web1", "wiki")
+def define(
+    lab: Lab, node: str = "charlie", disk: str = DISK, *, start: bool = True, like: VM = IDLE
+) -> None:
+    xml = domain_xml(like).replace("web1", "wiki")
     xml = re.sub(r"<uuid>\w{8}", "<uuid>00000000", xml).replace(":41:01", ":41:77")
     lab.run(node, "tee", BY_HAND, stdin=xml.replace(DISK, disk))
     lab.run(node, "truncate", "--size=8M", disk)
@@ -103,6 +108,32 @@ def test_a_bare_vm_is_fixed_and_then_migrates_also_for_a_standby(
         site.wait(site.cluster.is_idle, PATIENCE_S, "the cluster at rest")
         operator.run("undo", "-n", "2", "--yes").expect(DONE)
     assert not [line for line in configuration(site) if "wiki" in line and "migrat" in line]
+
+
+@pytest.mark.variant
+def test_tuning_wins_over_the_parameters_of_migrate_to_and_is_taken_back(
+    site: Lab, operator: Operator
+) -> None:
+    def migration() -> str:
+        return site.run("alpha", "pgrep", "-af", "^virsh .*migrate --live", check=False)
+
+    define(site, "alpha", like=BUSY)
+    modify(site, BARE)
+    with one_boot(site):
+        operator.run("fix", "wiki", "--yes").expect(DONE)
+        [own] = site.cib().iterfind(".//primitive[@id='wiki']//op/instance_attributes")
+        modify(
+            site,
+            f"""<instance_attributes id="{own.get("id")}" score="1000">
+            <nvpair id="wiki-options" name="migrate_options" value="--unsafe"/>
+            <nvpair id="wiki-speed" name="migration_speed" value="22"/></instance_attributes>""",
+        )
+        before = exact_configuration(site)
+        with operator.running("migrate", "wiki", "charlie", "--yes") as move:
+            move.until(migration, "the copy")
+            assert "--unsafe --auto-converge wiki qemu+tcp://charlie/" in migration()
+            move.end().expect(DONE)
+    assert (listed(site), exact_configuration(site)) == (["charlie"], before)
 
 
 @pytest.mark.variant

@@ -5,6 +5,7 @@ import pytest
 from lab.pace import held, hurried
 from search.oracle import observe
 from support.engine.acting import foreign_move, modify
+from support.engine.aftermath import in_maintenance
 from support.engine.copies import Log, fail_copy, is_copying, order_after, rest, without_trace
 from support.engine.operator import DONE, FAILED
 from support.engine.tally import Cause
@@ -82,6 +83,7 @@ def test_the_failed_copy_of_a_companion_is_not_blamed_on_a_change(operator, afte
         with held(lab, "web1", "web2"):
             move.until(lambda: is_copying(lab, "web1") and is_copying(lab, "web2"), "both copies")
             fail_copy(lab, "web2")
+            move.until(lambda: in_maintenance(lab), "the guard of web1")
         with hurried(lab):
             ended = move.end().expect(FAILED)
         assert "the cluster changed" not in ended.said
@@ -101,6 +103,18 @@ def test_the_recovery_of_a_dead_guest_is_no_surprise(operator, aftermath, lab):
     ended = operator.run("abort", "web2", "--yes")
     assert "still runs" not in ended.said and "without your consent" not in ended.said
     ended.expect(DONE)
+    aftermath.expect_reboot("web2", Cause.POWER)
+    aftermath.check()
+
+
+@pytest.mark.variant
+def test_a_guest_that_powers_off_is_started_again_and_stops_nobody(operator, aftermath, lab):
+    modify(lab, order_after("web2", "app1"))
+    aftermath.begin()
+    with operator.running(*MIGRATE) as move, held(lab, "web2"):
+        move.until(lambda: is_copying(lab, "web2"), "the copy")
+        lab.run("alpha", "virsh", "shutdown", "web2")
+        move.end().expect(FAILED)
     aftermath.expect_reboot("web2", Cause.POWER)
     aftermath.check()
 
