@@ -10,7 +10,8 @@ from collections.abc import Collection
 
 from msgspec import Struct
 
-from backends.analysis.op_history import Call, operation_key
+from backends.analysis.moves.outcome import why_closed
+from backends.analysis.op_history import Call, failed_migration, operation_key
 from backends.backend import Backend
 from backends.model.cluster import LOST, VM, CibVersion, Cluster, Phase
 from backends.model.errors import VmferryError
@@ -97,7 +98,8 @@ class EndangeredCopies:
 
     async def find(self, vms: Collection[str]) -> frozenset[str]:
         """Those of these VMs that are being copied in vain. The result is empty if nothing has
-        changed since the scheduler was last asked, or if it cannot be asked now."""
+        changed since the scheduler was last asked. If it does not answer, a copy counts as in vain
+        if its target is closed or another migration has failed: a needless guard stops no guest."""
         cluster = self._backend.cluster
         copied = _copied(cluster, vms)
         if not copied or cluster.version == self._asked:
@@ -105,11 +107,21 @@ class EndangeredCopies:
         try:
             predicted = await self._backend.simulate(())
         except VmferryError:
-            return frozenset()  # the next cluster state asks again
+            return _list_suspects(self._backend.cluster, vms)  # the next state asks again
         self._asked = cluster.version
         arrive = {(a.resource, a.target) for a in predicted if a.kind is ActionKind.MIGRATE}
         still = copied & _copied(self._backend.cluster, vms)
         return frozenset(vm for vm, _ in still - arrive)
+
+
+def _list_suspects(cluster: Cluster, vms: Collection[str]) -> frozenset[str]:
+    has_failure = any(map(failed_migration, cluster.vms))
+    return frozenset(
+        vm.id
+        for name, target in _copied(cluster, vms)
+        if (vm := cluster.vm(name)) is not None and target is not None
+        if has_failure or why_closed(cluster, vm, target)
+    )
 
 
 def _copied(cluster: Cluster, vms: Collection[str]) -> set[tuple[str, str | None]]:

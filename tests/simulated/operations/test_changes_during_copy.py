@@ -9,6 +9,7 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model import commands
+from backends.model.errors import TimedOut
 from backends.operations.core.steps import Progress
 from backends.operations.evacuation.rules import EvacuationWay
 from backends.operations.rescue.hazards import EndangeredCopies
@@ -63,3 +64,24 @@ async def test_what_changes_by_no_configuration_is_asked_of_the_scheduler(
     backend.world.execute(commands.set_maintenance(VM).argv)
     await backend.refresh()
     assert await arrivals.find([VM]) == frozenset()
+
+
+async def test_without_the_scheduler_a_failure_beside_the_copy_counts_as_a_danger(
+    backend: SimulatedBackend, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def time_out(_: object) -> None:
+        raise TimedOut("the scheduler did not answer")
+
+    other = "web2"
+    backend.world.guest(other).on_fail = "block"
+    homes = {found(backend, vm).node for vm in (VM, other)}
+    target = next(node.name for node in backend.cluster.nodes if node.name not in homes)
+    for vm in (VM, other):
+        backend.world.execute(commands.move(vm, target).argv)
+    await until(lambda: sum(bool(m.percent) for m in backend.cluster.migrations) == 2, "copies")
+    monkeypatch.setattr(backend, "simulate", time_out)
+    arrivals = EndangeredCopies(backend)
+    assert await arrivals.find([VM]) == frozenset()
+    backend.world.execute(("virsh", "domjobabort", found(backend, other).domain))
+    await backend.refresh()
+    assert await arrivals.find([VM]) == {VM}
