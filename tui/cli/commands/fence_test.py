@@ -10,6 +10,7 @@ from backends.operations.core.steps import require_node
 from backends.operations.fence_test import propose_fence_test
 from tui.cli.completion import names_of
 from tui.cli.options import Command
+from tui.cli.output import say
 from tui.cli.runner.options import ChangeOptions, takes_change_options
 from tui.cli.runner.run import Invocation, invoke
 from tui.cli.runner.subject import node_subject
@@ -39,6 +40,7 @@ def fence_test(session: Session, given: ChangeOptions, node: str) -> int:
 async def _test(node: str, cli: Invocation) -> None:
     require_node(cli.backend.cluster, node)
     await cli.prepare()
+    say(f"checking whether {node} may lose its power", err=True)
     proposal, subject = await propose_fence_test(cli.context, node), node_subject(cli.backend, node)
     message = f"interrupted: nothing is proven. `vmferry status` shows whether {node} is back"
     await cli.offer(proposal, {"node": node}, subject, left_behind=lambda _: message)
