@@ -128,6 +128,7 @@ BUNDLING = {
     # Python and the libraries, as their projects make them:
     *("script-not-executable", "non-executable-script", "binary-or-shlib-calls-gethostbyname"),
     *("library-not-linked-against-libc", "shared-library-lacks-prerequisites"),
+    "unusual-interpreter",  # the first line of encodings/rot_13.py
 }
 DEBIANS_RPMLINT = {"invalid-license", "manpage-not-compressed", "no-manual-page-for-binary"}
 """It knows no licence, wants bzip2, and takes the section of a man page for its name."""
