@@ -59,9 +59,9 @@ REACTIONS = {
         "db1 rebooted, mail1 rebooted, blocked, bravo off",
     ),
     "dc-dies": (
-        lambda cluster: cluster.kill(DC),
-        "web2 on bravo, app1 rebooted, charlie off",
-        "web2 on bravo, app1 down, charlie off",
+        lambda cluster: cluster.lose_dc(),
+        f"{RECOVERED}, charlie off",
+        "web2 on bravo, app1 down, blocked, charlie off",
     ),
     "source-silent": (lambda cluster: cluster.stop_libvirt(SOURCE), SOURCE_LOST, "blocked"),
     "target-silent": (lambda cluster: cluster.stop_libvirt(TARGET), TARGET_LOST, "blocked"),

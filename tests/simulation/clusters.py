@@ -50,6 +50,8 @@ def build(seed: int, now: float) -> tuple[World, Roles]:
     world.live_through(iter([_SETTLED_S]))
     source = state.guests[VM].host or "alpha"
     others = [name for name in state.hosts if name != source]
+    if seed % 2 == 0:  # the first node is the DC, which would always be the source
+        state.hosts = {others[-1]: state.hosts[others[-1]], **state.hosts}
     return world, Roles(VM, source, others[0], others[-1])
 
 

@@ -20,6 +20,9 @@ def kill(state: State, node: str) -> None:
     host = state.hosts[node]
     if not host.alive:
         return
+    for guest in state.guests.values() if node == state.dc else ():
+        if guest.activity is not None and guest.activity.stage is Stage.MIGRATE_TO:
+            guest.activity.is_asked_again = True
     host.alive, host.online, host.pending, host.unclean = False, False, False, True
     host.lost_at = state.now
     state.fencing.insert(0, Fencing(node, "reboot", "pending"))

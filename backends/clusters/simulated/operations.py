@@ -234,6 +234,11 @@ def _arrive(state: State, guest: Guest, activity: Activity) -> None:
         activity.stage = Stage.HELD
     if not guest.managed or guest.maintenance or state.maintenance:
         return
+    if activity.is_asked_again:
+        why = f"{guest.domain}: migrate_to: Not active locally!"
+        _fail(state, guest, "migrate_to", 1, _FAILED, why)
+        guest.host, guest.half_on = target, source
+        return
     placement = scheduler.present(state)
     asked = replace(placement, places={**placement.places, guest.id: source})
     if guest.allow_migrate and scheduler.place(state, asked)[guest.id] == target:

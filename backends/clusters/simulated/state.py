@@ -73,6 +73,8 @@ class Activity(Struct):
     left_s: float
     copy: PreCopy | None = None
     rate_bytes_per_s: float = 0.0
+    is_asked_again: bool = False
+    """By a new DC, which does not know of this copy. That request fails when the copy has ended."""
 
     @property
     def in_flight(self) -> bool:

@@ -52,7 +52,8 @@ class Log:
 
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
-        self._sizes = {node: len(read_log(lab, node)) for node in lab.nodes}
+        powered = (name for name, node in lab.members.items() if node.init_pid)
+        self._sizes = {node: len(read_log(lab, node)) for node in powered}
 
     def find(self, pattern: str) -> list[str]:
         logs = (read_log(self._lab, node)[size:] for node, size in self._sizes.items())

@@ -13,7 +13,7 @@ from lab import VMS, Lab
 from lab.pace import DOMAINS, ENDLESS_MIB_PER_S, hurried
 from lab.reset import ADD
 from lab.system import LabError
-from support.engine.copies import epoch, is_copying, order_after
+from support.engine.copies import Log, epoch, is_copying, order_after
 from support.waiting import PATIENCE_S
 
 VM, DEPENDENT = "web2", "app1"
@@ -46,6 +46,12 @@ class RealTwin:
     def type(self, line: str) -> int:
         command = self._lab.members[SOURCE].command(*shlex.split(line))
         return subprocess.run(command, capture_output=True, timeout=PATIENCE_S).returncode
+
+    def lose_dc(self) -> None:
+        """Returns when its successor has taken up the migration."""
+        self.kill(DC)
+        log = Log(self._lab)
+        self._lab.wait(lambda: log.find("Initiating migrate_to"), PATIENCE_S, "the new DC acts")
 
     def epoch(self) -> int:
         return epoch(self._lab)
@@ -114,6 +120,9 @@ class SimulatedTwin:
 
     def type(self, line: str) -> int:
         return self._world.execute(shlex.split(line), SOURCE).exit_status
+
+    def lose_dc(self) -> None:
+        self.kill(DC)
 
     def epoch(self) -> int:
         return self._state.version.epoch
