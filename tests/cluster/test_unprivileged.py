@@ -3,15 +3,19 @@
 import json
 import subprocess
 import sys
+import sysconfig
+from pathlib import Path
 
 import pytest
 
 from lab.node import Node
 from lab.pace import held, hurried
+from lab.system import call
 from support.engine.acting import foreign_move, modify
 from support.engine.copies import is_copying, without_trace
 from support.engine.fixtures import aftermath, operator
 from support.install.main_job import migrate_with_progress
+from support.paths import ROOT
 from support.waiting import PATIENCE_S
 
 __all__ = ["aftermath", "operator"]
@@ -26,6 +30,15 @@ MAY_MOVE = """<configuration><acls>
 </acls></configuration>"""
 
 
+def bring_python(node):
+    """The command for the Python of these tests. A node of another release has another one."""
+    python = Path(sys.executable).resolve()
+    for path in (python, Path(sysconfig.get_path("stdlib"))):
+        if not (there := node.root / path.relative_to("/")).exists():
+            call("cp", "--archive", path, there)
+    return "env", f"PYTHONPATH={ROOT}:{sysconfig.get_path('purelib')}", str(python)
+
+
 @pytest.fixture
 def vmferry(settled_lab):
     settled_lab.run("alpha", "useradd", "--create-home", "--groups", "haclient,libvirt", "member")
@@ -33,7 +46,7 @@ def vmferry(settled_lab):
     config = "mkdir ~/.ssh; echo StrictHostKeyChecking accept-new >~/.ssh/config"
     login = ("setpriv", "--reuid=member", "--regid=member", "--init-groups", "--reset-env")
     settled_lab.run("alpha", *login, "sh", "-c", config)
-    yield [*login, sys.executable, "-m", "vmferry"]
+    yield [*login, *bring_python(settled_lab.members["alpha"]), "-m", "vmferry"]
     settled_lab.run("alpha", "chgrp", "root", SOCKET)
     settled_lab.run("alpha", "userdel", "--force", "--remove", "member")
 
