@@ -191,7 +191,7 @@ _LISTED = {
     ),
     "fence-test": Operation("fence-test {source}", _has_booted, setup=_typed(_STANDBY)),
     "confirm-fencing": Operation(
-        "confirm-fencing {source} --powered-off",
+        "confirm-fencing {source} --powered-off --allow-reboot",
         lambda s, r: not s.hosts[r.source].unclean,
         setup=_unfenced,
     ),
