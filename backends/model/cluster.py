@@ -275,6 +275,8 @@ class VM(msgspec.Struct, frozen=True):
     Pacemaker has recorded. Otherwise empty."""
     missing: bool = False
     """Whether libvirt on its node answers, and does not have its guest."""
+    is_stuck: bool = False
+    """Whether a move has to lower its stickiness, which is INFINITY."""
 
     @property
     def blocks_on_failure(self) -> bool:

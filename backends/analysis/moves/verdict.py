@@ -143,12 +143,17 @@ def assess_move(
         ),
         *shortages,
     )
+    lowered = (
+        f"the resource-stickiness of {vm.id} is INFINITY: the move lowers it for its own time"
+        for vm in map(cluster.vm, vms)
+        if vm is not None and vm.is_stuck
+    )
     also_rebooted = stopped_guests(cluster, (*others, *follows))
     return Verdict(
         vms,
         node,
         _kind(reboots, shortages, returning, reasons),
-        reasons,
+        (*reasons, *lowered),
         actions,
         reboots=tuple(dict.fromkeys((*reboots, *also_rebooted))),
         version=prediction.version,

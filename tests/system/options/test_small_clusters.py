@@ -182,7 +182,7 @@ async def test_the_commands_of_a_plan_move_a_vm_with_a_stickiness_of_infinity(
     data = cib(resources, status=status, rsc_defaults=sticky, schema=tools.schema)
     async with RecordedCluster(tools, data) as backend:
         plan = await backend.plan(["vm1"], "bravo")
-        assert plan.verdict.kind is VerdictKind.LIVE
+        assert plan.verdict.kind is VerdictKind.LIVE and "stickiness" in plan.verdict.reasons[0]
         actions = await backend.simulate(plan.commands[:1])
         assert actions == plan.verdict.actions
         given = (data, backend.cluster, plan.commands, actions, Safeguards(), ())
