@@ -114,8 +114,9 @@ def timeline(lab: Lab, home: Path, title: str) -> Iterator[str]:
     yield f"--log={log}"
     took_s, counts = time.time() - began, _count(lab) - before
     waits = read_waits(log)
+    sent = commands(waits)
     print(
-        f"{title}: {took_s:.2f} s; {len(commands(waits))} commands, {in_a_row(waits)} waits in a",
+        f"{title}: {took_s:.2f} s; {len(sent)} commands, {in_a_row(sent)} of them in a",
         f"row, {counts['processes']} processes on the nodes, {counts['writes']} writes of the",
         f"configuration, {counts['transitions']} transitions",
     )
