@@ -23,11 +23,12 @@ from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
 from backends.model import commands
-from backends.model.cluster import VM, Cluster, ConstraintKind, Fencing, VMState
+from backends.model.cluster import LOST, VM, Cluster, ConstraintKind, Fencing, VMState
 from backends.model.errors import ClusterStopped, Refused, TimedOut, Unreachable, WorkflowFailed
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
 from backends.model.replace import replace
+from backends.operations.core.facts import require_newest_data
 from backends.operations.core.run import SHOWN_WITHIN_S, Run
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
@@ -275,9 +276,15 @@ async def _require_harmless(run: Run, intent: RescueIntent, release: Command) ->
             if not names:
                 moved = [action.resource for action in effects]
                 await replace(run, doomed=moved, unchecked=moved).require_live(effects)
+                if vm.id not in run.unchecked and not _has_lost_source(run.cluster, intent):
+                    elsewhere = (action for action in planned if action.target != intent.source)
+                    await require_newest_data(run.backend, elsewhere)
                 return predicted
         except Refused as error:
-            why, when = f"move it, and {error.what}", "fix the cause, then"
+            why, when = (
+                f"{'move' if vm.node else 'start'} it, and {error.what}",
+                "fix the cause, then",
+            )
     require_no_holds(run, intent, f"{vm.id} stays in maintenance mode")
     run.entry.close(f"left in maintenance: {why}")
     raise WorkflowFailed(
@@ -285,6 +292,12 @@ async def _require_harmless(run: Run, intent: RescueIntent, release: Command) ->
         f"would immediately {why}",
         fix=f"{when} run: {release}",
     )
+
+
+def _has_lost_source(cluster: Cluster, intent: RescueIntent) -> bool:
+    """Then the guest is started wherever Pacemaker would have recovered it."""
+    source = cluster.node(intent.source or "")
+    return source is None or source.state in LOST
 
 
 def _came_too_late(intent: RescueIntent, vm: VM) -> bool:
