@@ -92,11 +92,16 @@ def of_guests(trial: Trial) -> Iterator[str]:
     """At the end."""
     consented = {vm for process in trial.began for vm in _consented(process)}
     warned = _warned_of(trial) & trial.witness.moved if trial.struck else set()
+    lost = {each.vm for each in trial.excused & trial.witness.harms.keys() if each.what == STOPPED}
+    # Pacemaker restarts these with the guest that they are ordered after.
+    following = {each.id for each in trial.state.guests.values() if lost.intersection(each.after)}
     for harm in trial.witness.harms:
         stop = Harm(harm.vm, STOPPED)
         if harm.what == CONDEMNED and stop in trial.excused | trial.witness.harms.keys():
             continue
-        is_accepted = harm.what in (STOPPED, CONDEMNED) and harm.vm in consented | warned
+        is_accepted = (
+            harm.what in (STOPPED, CONDEMNED) and harm.vm in consented | warned | following
+        )
         if not is_accepted and harm not in trial.excused:
             yield f"{harm.vm} {harm.what}"
 
@@ -116,7 +121,9 @@ def of_leftovers(trial: Trial, left: set[str], check: Process) -> Iterator[str]:
     for guest in trial.state.guests.values():
         is_held = guest.blocked or guest.maintenance
         is_down = not guest.runs_on and guest.target_role != "Stopped"
-        is_told = trial.awaits_colleague and check.code == CRITICAL and guest.id in said
+        is_spared = any(vm == guest.id for vm, _ in trial.witness.stale) and "newest data" in told
+        may_wait = trial.awaits_colleague or is_spared
+        is_told = may_wait and check.code == CRITICAL and guest.id in said
         if is_down and is_held and guest.id in concerned and not is_told:
             yield f"what is left keeps {guest.id} down"
 
