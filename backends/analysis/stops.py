@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from backends.analysis.hosts import why_cannot_host, why_no_libvirt
 from backends.analysis.op_history import places
-from backends.model.cluster import Cluster
+from backends.model.cluster import LOST, Cluster
 from backends.model.plan import Action, ActionKind
 from backends.model.text import all_of
 
@@ -37,6 +37,15 @@ def stopped_guests(cluster: Cluster, actions: Iterable[Action]) -> tuple[str, ..
         elif stops_guest(cluster, action):
             found[action.resource] = None
     return tuple(found)
+
+
+def why_fenced(cluster: Cluster, stopped: Collection[str]) -> str | None:
+    """A message if the stop of one of these guests would fail, and so cost all others there."""
+    lost = {node.name for node in cluster.nodes if node.state in LOST}
+    for vm in (each for each in cluster.vms if each.id in stopped and each.node not in lost):
+        if (down := why_no_libvirt(cluster, vm.node)) is not None:
+            return f"{down}: {vm.id} could not be shut down there, and the node would be fenced"
+    return None
 
 
 def why_migration_fails(cluster: Cluster, action: Action) -> str | None:

@@ -50,6 +50,8 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "171 restart replica-lures@3",
         "76 migrate-again hand-overtakes@5 hand-edits-other@7",
         "10 rolling-reboot hand-standby@31",
+        "0 confirm-fencing target-silent@1",
+        "168 rolling-reboot hand-edits-other@35",
         "20 unstandby guest-off@9 replica-lures@14",
         "65 migrate hand-bans-it@9 target-silent@11",
         "82 clear copy-stalls@6 hand-bans-it@11 target-silent@13",

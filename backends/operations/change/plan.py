@@ -7,8 +7,7 @@ from collections.abc import Sequence
 
 from msgspec import Struct
 
-from backends.analysis.hosts import why_no_libvirt
-from backends.analysis.stops import INTERRUPTING, stopped_guests
+from backends.analysis.stops import INTERRUPTING, stopped_guests, why_fenced
 from backends.backend import Backend
 from backends.model.change import Change, Hold, Outcome, Step
 from backends.model.cluster import VM, Cluster
@@ -52,7 +51,7 @@ async def predict_change(backend: Backend, change: Change) -> PredictedChange:
             cluster, change, actions if SPECS[change.kind].stops_guest else (*actions, *pending)
         )
         or _why_too_short(change, migrating)
-        or (_why_fenced(cluster, stopped) if SPECS[change.kind].stops_guest else None)
+        or why_fenced(cluster, stopped)
     )
     return PredictedChange(change, actions, stopped, objection)
 
@@ -117,10 +116,3 @@ def _why_too_short(change: Change, migrating: Sequence[VM]) -> str | None:
         f"the migration may take up to {span_text(needed_s)}. If the constraint expired before it "
         "finished, the guest would be restarted: choose a longer lifetime"
     )
-
-
-def _why_fenced(cluster: Cluster, stopped: Sequence[str]) -> str | None:
-    for vm in cluster.vms:
-        if vm.id in stopped and (down := why_no_libvirt(cluster, vm.node)) is not None:
-            return f"{down}: {vm.id} could not be shut down there, and the node would be fenced"
-    return None

@@ -71,7 +71,8 @@ def is_busy(cluster: Cluster) -> bool:
     """Whether any operation, migration or fencing is running. Pacemaker begins nothing new before
     it has ended, and a guest or a database may take minutes to stop."""
     fencing = any(event.status == "pending" for event in cluster.fencing)
-    return bool(cluster.busy_resources or cluster.migrations or fencing)
+    is_migrating = len(cluster.migrations) > len(list_stuck_migrations(cluster))
+    return bool(cluster.busy_resources or is_migrating or fencing)
 
 
 def has_no_migration(cluster: Cluster) -> bool:
@@ -81,7 +82,9 @@ def has_no_migration(cluster: Cluster) -> bool:
 
 def list_stuck_migrations(cluster: Cluster) -> list[str]:
     """The VMs whose migration nobody finishes: Pacemaker does not in maintenance mode."""
-    rescued = {each.resource for each in cluster.records if not each.is_abandoned}
+    rescued = {
+        each.resource for each in cluster.records if each.maintenance and not each.is_abandoned
+    }
     vms = filter(None, (cluster.vm(each.vm) for each in cluster.migrations))
     return [
         vm.id

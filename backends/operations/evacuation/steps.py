@@ -110,10 +110,9 @@ async def follow(run: Run, intent: EvacuationIntent) -> None:
     async with aclosing(ticking(backend)) as states:
         async for cluster in states:
             vms = [vm for vm in (cluster.vm(e.vm) for e in intent.evacuees) if vm is not None]
-            moving = [m for m in cluster.migrations if m.source == node]
             silent = cluster.stale_pacemaker() is not None
             now = [(vm.state, vm.nodes, vm.history) for vm in vms]
-            if seen != (seen := now) or moving or silent or is_busy(cluster):
+            if seen != (seen := now) or silent or is_busy(cluster):
                 quiet_since = time.monotonic()
             for vm in vms:
                 migration = cluster.migration(vm.id)
