@@ -6,6 +6,8 @@ VM arrive (`EndangeredCopies`).
 
 from __future__ import annotations
 
+import asyncio
+import time
 from collections.abc import Collection
 
 from msgspec import Struct
@@ -17,6 +19,7 @@ from backends.model.cluster import LOST, VM, CibVersion, Cluster, Phase
 from backends.model.errors import VmferryError
 from backends.model.plan import ActionKind
 
+ANSWERS_WITHIN_S = 10.0
 _GOING_ON = (Phase.COPYING, Phase.SWITCHING, Phase.STOPPING)
 
 
@@ -95,26 +98,46 @@ class EndangeredCopies:
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
         self._asked: CibVersion | None = None
+        self._unanswered_since: float | None = None
 
     async def find(self, vms: Collection[str]) -> frozenset[str]:
         """Those of these VMs that are being copied in vain. The result is empty if nothing has
-        changed since the scheduler was last asked. If it does not answer, a copy counts as in vain
-        if its target is closed or another migration has failed: a needless guard stops no guest."""
-        cluster = self._backend.cluster
+        changed since the scheduler was last asked."""
+        cluster, began = self._backend.cluster, time.monotonic()
         copied = _copied(cluster, vms)
         if not copied or cluster.version == self._asked:
+            self._unanswered_since = None
             return frozenset()
+        limit_s = self._backend.limit_s(ANSWERS_WITHIN_S)
         try:
-            predicted = await self._backend.simulate(())
-        except VmferryError:
-            return _list_suspects(self._backend.cluster, vms)  # the next state asks again
+            async with asyncio.timeout(limit_s if _list_suspects(cluster, vms) else None):
+                predicted = await self._backend.simulate(())
+        except (VmferryError, TimeoutError):
+            return self._assume_the_worst(vms, began, limit_s)
+        self._unanswered_since = None
         self._asked = cluster.version
         arrive = {(a.resource, a.target) for a in predicted if a.kind is ActionKind.MIGRATE}
         still = copied & _copied(self._backend.cluster, vms)
         return frozenset(vm for vm, _ in still - arrive)
 
+    def _assume_the_worst(
+        self, vms: Collection[str], asked_at: float, limit_s: float
+    ) -> frozenset[str]:
+        """A needless guard stops no guest. But if only the queried node was lost, another one
+        answers soon, so a copy that nothing speaks against gets `limit_s`."""
+        if self._unanswered_since is None:
+            self._unanswered_since = asked_at
+        cluster, is_over = (
+            self._backend.cluster,
+            time.monotonic() - self._unanswered_since >= limit_s,
+        )
+        if is_over and cluster.stale_pacemaker() is None:
+            return frozenset(vm for vm, _ in _copied(cluster, vms))
+        return _list_suspects(cluster, vms)
+
 
 def _list_suspects(cluster: Cluster, vms: Collection[str]) -> frozenset[str]:
+    """The copies whose target is closed, and all of them if another migration has failed."""
     has_failure = any(map(failed_migration, cluster.vms))
     return frozenset(
         vm.id

@@ -35,7 +35,7 @@ from backends.model.cluster import (
     Phase,
     VMState,
 )
-from backends.model.errors import Refused, VmferryError
+from backends.model.errors import Refused, TimedOut, VmferryError
 from backends.model.plan import Action, Command
 from backends.model.record import ABANDONED_AFTER_S, Life
 from backends.model.replace import replace
@@ -69,6 +69,8 @@ def objection(backend: Backend, vm: VM, way: RescueMode) -> str | None:
         return reason
     if cluster.stale_pacemaker() is not None:
         return "Pacemaker does not answer on any node"
+    if any(each.resource == vm.id and each.is_of_release for each in cluster.records):
+        return f"{vm.id} is half removed from the cluster: `vmferry release {vm.id}` finishes that"
     if way is RescueMode.RECOVER:
         failed = vm.state in (VMState.BLOCKED, VMState.FAILED) and failed_migration(vm)
         is_due = failed or is_left_in_maintenance(cluster, vm)
@@ -240,7 +242,12 @@ async def rescue(
             fix=f"if that vmferry has just died, try again in {ABANDONED_AFTER_S:.0f} s",
         )
     earlier = list_causes(run, vm) if unasked else None
-    plan = await plan_rescue(backend, vm, way, earlier)
+    try:
+        plan = await plan_rescue(backend, vm, way, earlier)
+    except TimedOut:
+        if way is not RescueMode.GUARD:
+            raise
+        plan = RescuePlan((commands.hold(vm_id, vm_id),))  # each later step asks for itself
     if plan.objection is not None:
         raise Refused(plan.objection)
     if unconfirmed := [name for name in plan.stopped if name not in confirmed]:

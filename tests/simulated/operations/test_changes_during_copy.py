@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator
 
 import pytest
@@ -9,13 +10,18 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal
 from backends.model import commands
+from backends.model.change import ChangeKind
 from backends.model.errors import TimedOut
+from backends.operations.change.proposal import propose_change
+from backends.operations.change.rules import plan_change
+from backends.operations.core.proposal import Context
 from backends.operations.core.steps import Progress
 from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.move.proposal import propose_move
 from backends.operations.rescue.hazards import EndangeredCopies
 from support.operations.acts import evacuate
 from support.waiting import until
-from support.workflow_helpers import cut_short, found, unfinished
+from support.workflow_helpers import confirm_and_run, cut_short, found, unfinished
 
 VM = "web1"
 
@@ -85,3 +91,36 @@ async def test_without_the_scheduler_a_failure_beside_the_copy_counts_as_a_dange
     backend.world.execute(("virsh", "domjobabort", found(backend, other).domain))
     await backend.refresh()
     assert await arrivals.find([VM]) == {VM}
+
+
+@pytest.mark.parametrize("operation", ["move", "ban"])
+async def test_a_copy_is_guarded_if_the_scheduler_stays_silent(
+    backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch, operation: str
+) -> None:
+    """Nothing else shows that a node attribute has closed the target."""
+
+    def silence(name: str) -> None:
+        ask = getattr(backend, name)
+
+        async def ask_unless_silent(*question: object) -> object:
+            if backend.cluster.migration(VM) and not found(backend, VM).maintenance:
+                await asyncio.sleep(1)
+                raise TimedOut("crm_simulate gave no answer")
+            return await ask(*question)
+
+        monkeypatch.setattr(backend, name, ask_unless_silent)
+
+    guest, context = backend.world.guest(VM), Context(backend, journal)
+    guest.memory_bytes, guest.migrate_to_timeout_s, boots = 64 << 30, 3600.0, guest.boots
+    home = guest.host
+    target = next(node.name for node in backend.cluster.nodes if node.name != home)
+    ban = plan_change(backend.cluster, ChangeKind.BAN, VM, home)
+    proposal = await (
+        propose_move(context, [VM], target) if operation == "move" else propose_change(context, ban)
+    )
+    silence("simulate")
+    silence("simulate_states")
+    running = asyncio.create_task(confirm_and_run(proposal))
+    await until(lambda: found(backend, VM).maintenance and backend.cluster.migration(VM), "a guard")
+    await running
+    assert guest.host != home and guest.boots == boots and not guest.maintenance
