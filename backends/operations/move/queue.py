@@ -5,10 +5,11 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Sequence
-from contextlib import AbstractAsyncContextManager, ExitStack, nullcontext
+from contextlib import AbstractAsyncContextManager, AsyncExitStack, ExitStack, nullcontext, suppress
 from itertools import takewhile
 
 from backends.aio.latest import Latest
+from backends.aio.race import cancel
 from backends.analysis.moves.batches import at_once, needs_own_batch
 from backends.analysis.moves.queue import ItemState, Move, QueueItem, QueueState, eta_s
 from backends.backend import Backend
@@ -23,6 +24,7 @@ from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
     Stage,
+    has_no_migration,
     require_vm,
 )
 from backends.operations.move.run import complete_migration
@@ -52,7 +54,8 @@ class MoveQueue:
 
     VMs move at the same time if the limit allows it, if no failure would restart them, and if the
     scheduler migrates them live together. All others move alone. The next moves begin when all of
-    these have ended, because Pacemaker begins nothing new before.
+    these have ended, because Pacemaker begins nothing new before. They are planned while the guests
+    of the last ones are being checked, and sent only if those are well.
 
     `advised`: adjusts a verdict to the doctor's findings. `run` carries out the moves, and `states`
     shows their progress. The other methods may be called at any time. Raises `Refused` if a VM is
@@ -75,6 +78,8 @@ class MoveQueue:
         self._report: ProgressCallback = lambda _: None
         self._changed = asyncio.Event()
         self._error: VmferryError | None = None
+        self._proof: asyncio.Task[None] | None = None
+        """The closing check of the last wave."""
         self._aborting: set[str] = set()
         """VMs whose running moves the operator aborts."""
         self._state = QueueState(self._items(moves), limit or at_once(backend.cluster))
@@ -185,38 +190,73 @@ class MoveQueue:
 
     async def _run_waves(self, run: Run, path: SafePath) -> None:
         """Carry out moves until the next one was confirmed separately."""
-        while not self._over:
-            self._changed.clear()
-            if not (due := self._state.wave()):
-                await self._changed.wait()
-            elif wave := [*takewhile(lambda item: self._paths[item.vm] is path, due)]:
-                self._put(replace(wave[0], state=ItemState.RUNNING, text=QUIET))
-                await self._carry_out(run, wave)
-            else:
-                break
+        try:
+            while not self._over:
+                self._changed.clear()
+                if not (due := self._state.wave()):
+                    await self._changed.wait()
+                elif wave := [*takewhile(lambda item: self._paths[item.vm] is path, due)]:
+                    self._put(replace(wave[0], state=ItemState.RUNNING, text=QUIET))
+                    await self._carry_out(run, wave)
+                else:
+                    break
+            await self._wait_for_proof()
+        finally:
+            await cancel(*filter(None, [self._proof]))
         if self._error is not None:
             raise self._error
 
     async def _carry_out(self, run: Run, wave: Sequence[QueueItem]) -> None:
         """Move the first of these VMs, and those of the others that can move at the same time."""
         try:
-            await run.about(wave[0].vm).wait_for_migrations()
-            if self._state.paused or self._state.stopped is not None:
-                self._put(wave[0])
+            plans = await self._plan_during_proof(run, wave)
+            if plans is None and not self._is_held_up:
+                await run.about(wave[0].vm).wait_for_migrations()
+            if self._is_held_up:
+                if self._waits(wave[0].vm):
+                    self._put(wave[0])
                 if self._state.stopped is not None:
                     self._change(self._state.with_none_waiting(self._state.stopped))
                 return
-            plans = await self._plans(run, wave)
-            going = [plan for plan in plans if self._waits(*plan.vms)]
-            if going:
-                async with self._check_guests(run, going):
+            plans = plans or await self._plans(run, wave)
+            if going := [plan for plan in plans if self._waits(*plan.vms)]:
+                async with AsyncExitStack() as check:
+                    await check.enter_async_context(self._check_guests(run, going))
                     await self._move(run, going)
+                    self._proof = asyncio.create_task(self._prove(check.pop_all()))
         except VmferryError as error:
             if not (running := self._state.having(ItemState.RUNNING)):
-                self._error = self._error or error
-                self._halt("the check of the guests has failed")
+                self._fail_check(error)
             for item in running:
                 self._fail(item.vm, error)
+
+    @property
+    def _is_held_up(self) -> bool:
+        return self._state.paused or self._state.stopped is not None
+
+    async def _plan_during_proof(self, run: Run, wave: Sequence[QueueItem]) -> list[Plan] | None:
+        """Returns when the proof has ended. `None` unless there are plans for the present state."""
+        plans = None
+        if self._proof is not None and not self._proof.done() and has_no_migration(run.cluster):
+            with suppress(VmferryError):  # the cluster may not have settled yet
+                plans = await self._plans(run, wave)
+        await self._wait_for_proof()
+        version = run.cluster.version
+        return plans if plans and all(each.verdict.version == version for each in plans) else None
+
+    async def _prove(self, check: AsyncExitStack) -> None:
+        try:
+            await check.aclose()
+        except VmferryError as error:
+            self._fail_check(error)
+
+    async def _wait_for_proof(self) -> None:
+        if self._proof is not None:
+            await self._proof
+
+    def _fail_check(self, error: VmferryError) -> None:
+        self._error = self._error or error
+        self._halt("the check of the guests has failed")
 
     def _check_guests(self, run: Run, plans: Sequence[Plan]) -> AbstractAsyncContextManager[None]:
         """The closing check between two waves. After the last, it is that of the operation."""

@@ -107,6 +107,28 @@ async def test_one_after_the_other_where_the_operator_says_so(
     assert most_at_once(await watching) == 1
 
 
+async def test_the_next_is_planned_during_the_proof_and_not_sent_if_that_fails(
+    backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    queue = await to_bravo(backend, journal, *SEVERAL, protect=True)
+    queue.set_limit(1)
+    planned, plan = [], backend.plan
+
+    async def note_plan(vms, *more, **options):
+        planned.extend(vms)
+        return await plan(vms, *more, **options)
+
+    async def find_a_copy(*_):
+        await until(lambda: SEVERAL[1] in planned, "the next plan")
+        return {SEVERAL[0]: "it runs twice"}
+
+    monkeypatch.setattr(backend, "plan", note_plan)
+    monkeypatch.setattr("backends.operations.core.closing.find_copies", find_a_copy)
+    assert "it runs twice" in str(await failure_of(carry_out(queue.run)))
+    assert [*states(queue).values()] == [ItemState.DONE, ItemState.SKIPPED, ItemState.SKIPPED]
+    assert [place(backend, vm) == "bravo" for vm in SEVERAL] == [True, False, False]
+
+
 async def test_whom_a_timeout_would_restart_goes_alone(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
