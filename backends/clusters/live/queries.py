@@ -27,6 +27,7 @@ from backends.pacemaker.scheduler import losses as simulate_losses
 from backends.pacemaker.scheduler import moves
 from backends.pacemaker.scheduler import scores as placement_scores
 from backends.pacemaker.scheduler.batch import MovesTogether, moves_together
+from backends.pacemaker.scheduler.probes import without_empty_probes
 
 SHARED_BY = 4
 """The number of nodes that share the simulations of one question. Each receives the whole CIB."""
@@ -107,6 +108,7 @@ class Queries:
         rest = [node for node in nodes if node not in found]
         if not rest:
             return
+        cib = await run_in_thread(without_empty_probes, cib)
         question = await run_in_thread(moves.moves_question, cib, vms, kept)
 
         def ask(by: Host, some: Sequence[str]) -> asyncio.Task[Mapping[str, Prediction]]:

@@ -1,6 +1,6 @@
 """The same for CIBs in a directory, such as `cts/scheduler/xml` of Pacemaker's sources.
 
-`make test-moves INPUTS=DIRECTORY` runs this file. It is no part of the other tests.
+`make test-lab SUITE=moves INPUTS=DIRECTORY` runs this file. It is no part of the other tests.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from lxml import etree
 
 from support.pacemaker.cibs import nvpairs
 from support.pacemaker.generated_clusters import Cluster
-from support.pacemaker.moves_with_less import same_with_less
+from support.pacemaker.moves_with_less import same_with_less, same_without_probes
 
 INPUTS = sorted(Path(os.environ["VMFERRY_SCHEDULER_INPUTS"]).glob("*.xml"))
 
@@ -38,3 +38,5 @@ def test_the_answer_with_less_is_the_answer_with_the_whole(path: Path, calmed: b
     for moving in (*((name,) for name in names[:4]), tuple(names[:2])):
         if moving:
             same_with_less(Cluster(text, moving, nodes, ()), path.name)
+    if names:
+        same_without_probes(Cluster(text, (names[0],), nodes[:3], ()), path.name)

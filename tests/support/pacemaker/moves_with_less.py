@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from backends.model.plan import Action, Prediction
 from backends.pacemaker.scheduler import moves
 from backends.pacemaker.scheduler.batch import moves_together
+from backends.pacemaker.scheduler.probes import without_empty_probes
 from support.pacemaker.generated_clusters import Cluster
 
 
@@ -35,7 +36,18 @@ def told(actions: Sequence[Action] | None) -> list[str]:
 
 def same_with_less(asked: Cluster, where: str) -> int:
     """Compares the answers. Returns the number of nodes for which a part was enough."""
-    less = with_a_part(asked)
+    return _compare(asked, with_a_part(asked), where)
+
+
+def same_without_probes(asked: Cluster, where: str) -> int:
+    """Likewise. Returns 0 if nothing can be left out."""
+    if (less := without_empty_probes(asked.cib)) == asked.cib:
+        return 0
+    lighter = Cluster(less, asked.vms, asked.nodes, asked.peculiarities)
+    return _compare(asked, with_the_whole(lighter, asked.nodes), where)
+
+
+def _compare(asked: Cluster, less: dict[str, Prediction], where: str) -> int:
     whole = with_the_whole(asked, list(less)) if less else {}
     for node, prediction in less.items():
         what = f"{where}, {asked.vms} to {node}, {asked.peculiarities}"

@@ -7,13 +7,14 @@ import os
 import pytest
 
 from backends.pacemaker.scheduler.batch import moves_together
+from backends.pacemaker.scheduler.probes import without_empty_probes
 from support.pacemaker import large_clusters
 from support.pacemaker.cibs import cib, history, nvpairs, op, vm
 from support.pacemaker.generated_clusters import Cluster, cluster
-from support.pacemaker.moves_with_less import run, same_with_less
+from support.pacemaker.moves_with_less import run, same_with_less, same_without_probes
 
 CLUSTERS = int(os.environ.get("VMFERRY_MOVE_CLUSTERS", "40"))
-"""So that `make test` ends in time; `make test-moves` asks about 5,000."""
+"""The suite `moves` asks about 5,000."""
 BATCH = 20
 
 pytestmark = [pytest.mark.lab, pytest.mark.usefixtures("tools")]
@@ -27,6 +28,20 @@ def test_the_answer_with_less_is_the_answer_with_the_whole(
     seeds = range(first, first + BATCH)
     answered = [same_with_less(cluster(seed, *always), f"seed {seed}") for seed in seeds]
     assert any(answered), "none of these clusters was answered with less"
+
+
+@pytest.mark.parametrize("first", range(0, CLUSTERS, BATCH))
+def test_empty_probes_change_no_answer(first: int) -> None:
+    seeds = range(first, first + BATCH)
+    answered = [same_without_probes(cluster(seed), f"seed {seed}") for seed in seeds]
+    assert any(answered), "all these clusters have kept their probes"
+
+
+def test_without_stickiness_the_scheduler_gets_no_empty_probes() -> None:
+    whole = large_clusters.at_rest(4, 24).replace(b'value="100"', b'value="0"')
+    assert b'rc-code="7"' not in without_empty_probes(whole)
+    asked = Cluster(whole, large_clusters.vms(1), large_clusters.nodes(4)[1:], ())
+    assert same_without_probes(asked, "no stickiness") == len(asked.nodes)
 
 
 @pytest.mark.parametrize("build", [large_clusters.balanced, large_clusters.with_failed_start])
