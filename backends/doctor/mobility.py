@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+
+from msgspec import Struct
 
 from backends.analysis.moves.mobility import (
     UNKNOWN,
@@ -17,7 +19,7 @@ from backends.analysis.moves.mobility import (
 from backends.backend import Backend
 from backends.doctor.advice import adjust_verdict
 from backends.model import commands
-from backends.model.cluster import Cluster, VMState
+from backends.model.cluster import CibVersion, Cluster, VMState
 from backends.model.findings import Report
 from backends.model.plan import Action, ActionKind, Verdict
 
@@ -26,23 +28,41 @@ SECOND_LOOKS_S = 5.0
 _AT_ONCE = 20
 
 
-async def assess_mobility(backend: Backend, report: Report) -> Mapping[str, Mobility]:
-    """How each VM could leave its node.
+class Standbys(Struct, frozen=True):
+    """What the standby of each node with VMs would cause."""
 
-    The scheduler is asked once for each node, about its standby. It is asked again for each VM that
-    would not migrate live then, because a VM may migrate alone when all VMs of its node cannot.
-    A VM that is starting has no answer yet: a move is refused, while a standby would wait for it.
-    Raises what `Backend.simulate` raises.
-    """
-    cluster = backend.cluster
+    version: CibVersion | None
+    actions: Mapping[str, Sequence[Action]]
+
+
+async def predict_standbys(backend: Backend) -> Standbys:
+    """Raises what `Backend.simulate` raises."""
+    cluster, actions = backend.cluster, {}
     anyway = {action.what for action in await backend.simulate(())}
-    found = {vm.id: from_configuration(vm) for vm in cluster.vms}
     for node in cluster.nodes:
         if node.can_host and any(vm.node == node.name for vm in cluster.vms):
             predicted = await backend.simulate([commands.standby(node.name, on=True)])
-            actions = [action for action in predicted if action.what not in anyway]
-            for vm, verdict in by_standby(cluster, node.name, actions).items():
-                found[vm] = mobility_of(cluster, verdict, report)
+            actions[node.name] = [action for action in predicted if action.what not in anyway]
+    return Standbys(cluster.version, actions)
+
+
+async def assess_mobility(
+    backend: Backend, report: Report, standbys: Standbys | None = None
+) -> Mapping[str, Mobility]:
+    """How each VM could leave its node.
+
+    The scheduler is asked once for each node, about its standby, unless `standbys` still hold. It
+    is asked again for each VM that would not migrate live then, because a VM may migrate alone when
+    all VMs of its node cannot. A VM that is starting has no answer yet: a move is refused, while a
+    standby would wait for it. Raises what `Backend.simulate` raises.
+    """
+    cluster = backend.cluster
+    if standbys is None or standbys.version != cluster.version:
+        standbys = await predict_standbys(backend)
+    found = {vm.id: from_configuration(vm) for vm in cluster.vms}
+    for node, actions in standbys.actions.items():
+        for vm, verdict in by_standby(cluster, node, actions).items():
+            found[vm] = mobility_of(cluster, verdict, report)
     found |= await _second_looks(backend, cluster, found, report)
     starting = (vm for vm in cluster.vms if vm.state is VMState.STARTING)
     return found | {vm.id: from_configuration(vm) for vm in starting}

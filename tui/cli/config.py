@@ -143,6 +143,8 @@ class Target(msgspec.Struct, frozen=True):
     policy: MigrationPolicy = DEFAULT_POLICY
     may_ask: bool = True
     """Whether a login may ask for a password on the terminal."""
+    is_brief: bool = False
+    """Whether the command ends with its first answer."""
 
     @property
     def title(self) -> str | None:

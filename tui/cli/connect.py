@@ -22,7 +22,11 @@ def connect_live(target: Target) -> Backend:
     if target.hosts:
         import_asyncssh()  # now, or it would block the event loop
     return LiveBackend(
-        target.hosts, _login(target), read_only=target.read_only, agents=Agents(target.agents)
+        target.hosts,
+        _login(target),
+        read_only=target.read_only,
+        is_brief=target.is_brief,
+        agents=Agents(target.agents),
     )
 
 

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 
+from backends.aio.race import cancel
 from backends.analysis.health.causes import Errors
 from backends.analysis.health.problems import Grade, Health, HealthInputs, Problem
 from backends.analysis.health.text import details, headline, step_text
@@ -67,12 +68,17 @@ async def _down_since(backend: Backend, cluster: Cluster, within_s: float) -> Ma
 async def with_moves(backend: Backend, known: HealthInputs) -> HealthInputs:
     """Add what the doctor finds, and how each VM could leave its node. Raises `VmferryError`."""
     from backends.doctor.examine import examine
-    from backends.doctor.mobility import assess_mobility
+    from backends.doctor.mobility import assess_mobility, predict_standbys
 
-    report = await examine(backend)
-    if backend.cluster.migrations:  # the scheduler would leave everything where it is
-        return replace(known, report=report)
-    return replace(known, report=report, mobilities=await assess_mobility(backend, report))
+    predicting = asyncio.create_task(predict_standbys(backend))
+    try:
+        report = await examine(backend)
+        if backend.cluster.migrations:  # the scheduler would leave everything where it is
+            return replace(known, report=report)
+        mobilities = await assess_mobility(backend, report, await predicting)
+    finally:
+        await cancel(predicting)
+    return replace(known, report=report, mobilities=mobilities)
 
 
 def tell(health: Health, causes: Iterable[Problem], now: float) -> None:

@@ -91,7 +91,9 @@ def first_memory_pause_s(position: int) -> float:
 class Watcher:
     """`changed` is called whenever `view` has been replaced. `wants_events` is asked after each
     sample until it is true: to subscribe and unsubscribe takes six round trips, which a one-off
-    query should not wait for. `position`: of this node among all that are watched."""
+    query should not wait for. `position`: of this node among all that are watched. `is_brief`: try
+    virsh first, which needs a third of the round trips of libvirt's protocol for the first numbers.
+    """
 
     def __init__(
         self,
@@ -100,8 +102,11 @@ class Watcher:
         changed: Callable[[], None],
         wants_events: Callable[[], bool] = lambda: True,
         position: int = 0,
+        *,
+        is_brief: bool = False,
     ) -> None:
         self._host = host
+        self._is_brief = is_brief
         self._node = node
         self._changed = changed
         self._wants_events = wants_events
@@ -175,6 +180,10 @@ class Watcher:
     async def run(self) -> None:
         """Watch until cancelled."""
         self._host.start_connecting()
+        if self._is_brief:
+            with suppress(VmferryError):  # the usual way says why
+                await self._connect()
+                await self._watch(None)
         client = await asyncio.to_thread(load_client)
         while True:
             try:
@@ -197,10 +206,7 @@ class Watcher:
         async with AsyncExitStack() as stack:
             client: LibvirtClient | VirshClient
             if library is None:
-                client = await stack.enter_async_context(
-                    VirshClient.start(self._host, self._node, self.wake)
-                )
-                await self._check_node()
+                client = await self._start_virsh(stack)
             else:
                 client = library(self._node, self.wake)
                 await self._open(client, stack)
@@ -209,6 +215,16 @@ class Watcher:
             finally:
                 self._client = None
                 await cancel(*self._jobs.values())
+
+    async def _start_virsh(self, stack: AsyncExitStack) -> VirshClient:
+        checking = asyncio.create_task(self._check_node())
+        try:
+            starting = VirshClient.start(self._host, self._node, self.wake)
+            client = await stack.enter_async_context(starting)
+            await checking
+            return client
+        finally:
+            await cancel(checking)
 
     async def _open(self, client: LibvirtClient, stack: AsyncExitStack) -> None:
         # On exit, in reverse order: close the connection, cut the socket if libvirt hangs, and

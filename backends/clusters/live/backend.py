@@ -52,7 +52,8 @@ _GONE_S = 0.1
 
 
 class LiveBackend(Backend):
-    """`hosts`: any nodes of the cluster, as ssh takes them; none means this machine."""
+    """`hosts`: any nodes of the cluster, as ssh takes them; none means this machine.
+    `is_brief`: for a query that ends with its first answer, and opens no console."""
 
     def __init__(
         self,
@@ -60,12 +61,14 @@ class LiveBackend(Backend):
         login: Login,
         *,
         read_only: bool = False,
+        is_brief: bool = False,
         agents: Agents = KNOWN,
     ) -> None:
         super().__init__(writer=None, agents=agents)
         self._hosts = tuple(hosts)
         self._login = login
         self._read_only = read_only
+        self._is_brief = is_brief
         self._connect()
         self._following: dict[str, asyncio.Task[None]] = {}
         self._progress: dict[str, Progress] = {}
@@ -129,7 +132,7 @@ class LiveBackend(Backend):
         await self._signs.give(run, is_running=is_running)
 
     async def open(self) -> None:
-        self._tasks.append(asyncio.create_task(asyncio.to_thread(_load)))
+        self._tasks.append(asyncio.create_task(asyncio.to_thread(self._load)))
         try:
             await self._host_pool.start_with(self._pacemaker_watcher.open)
         except BaseException:
@@ -138,6 +141,12 @@ class LiveBackend(Backend):
             raise
         listeners = (self._listen(), self._listen_to_libvirt(), self._signs.follow())
         self._tasks += map(asyncio.create_task, listeners)
+
+    def _load(self) -> None:
+        """Import what is needed once a node has answered, while waiting for that answer."""
+        load_parser()
+        if not self._is_brief:
+            load_client()
 
     async def _listen(self) -> None:
         """Watch for changes, but not at once: a one-off query has ended by then, and has started no
@@ -257,7 +266,12 @@ class LiveBackend(Backend):
         if node not in self._watchers:
             host = self._host_pool.host(node)
             self._watchers[node] = Watcher(
-                host, node, self._take_sample, lambda: self._wants_events, len(self._watchers)
+                host,
+                node,
+                self._take_sample,
+                lambda: self._wants_events,
+                len(self._watchers),
+                is_brief=self._is_brief,
             )
             self._tasks.append(asyncio.create_task(self._watchers[node].run()))
 
@@ -365,9 +379,3 @@ class LiveBackend(Backend):
         self._states.publish(replace(cluster, queried_node=queried_node, taken_at=time.time()))
         rest_s = min(REST_FACTOR * (time.monotonic() - began), LONGEST_REST_S)
         self._rested_at = asyncio.get_running_loop().time() + rest_s
-
-
-def _load() -> None:
-    """Import what is needed once a node has answered, while waiting for that answer."""
-    load_parser()
-    load_client()

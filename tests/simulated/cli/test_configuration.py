@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from backends.model.replace import replace
 from support.cli.fixtures import Vmferry
 from support.cli.still_backend import StillBackend
 from tui.cli.config import Target
@@ -37,7 +38,7 @@ def configured(home: Path) -> Path:
 def asked(vmferry: Vmferry, *args: str) -> Target:
     assert vmferry(*args, on=StillBackend()).code == 0
     assert vmferry.target is not None
-    return vmferry.target
+    return replace(vmferry.target, is_brief=False)
 
 
 def test_a_named_cluster_brings_its_hosts_and_login(

@@ -70,7 +70,7 @@ async def _check(session: Session, timeout_s: int, *, quick: bool) -> Result:
     name = session.options.cluster
     deadline = asyncio.get_running_loop().time() + timeout_s
     try:
-        target = replace(session.prepare(), read_only=True, may_ask=False)
+        target = replace(session.prepare(), read_only=True, may_ask=False, is_brief=True)
         name = target.title
         gaps = [error.text for error in hook_errors(target.hooks)]
         async with asyncio.timeout_at(deadline) as connecting, session.connect(target) as backend:

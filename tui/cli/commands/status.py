@@ -15,6 +15,7 @@ from backends.analysis.health.sightings import sighting_text
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.op_history import in_words_where
 from backends.model.cluster import VM, Cluster, Node, NodeState, StaleSource, VMState
+from backends.model.replace import replace
 from backends.model.text import UNKNOWN, bytes_text, clock_text, moment_text, percent_text
 from tui.cli.context import run, takes_hosts
 from tui.cli.formats.cluster import status_document
@@ -57,7 +58,8 @@ _MOVES = {MobilityKind.UNKNOWN: "not checked", MobilityKind.STAYS: UNKNOWN}
 @takes_hosts
 def status(session: Session, moves: bool, as_json: bool) -> int:
     """Show what is wrong now, then nodes, VMs and migrations, once."""
-    cluster, known = run(_query(session.connect(session.prepare()), moves=moves))
+    backend = session.connect(replace(session.prepare(), is_brief=True))
+    cluster, known = run(_query(backend, moves=moves))
     assessment = Assessment(judge_health(cluster, known), known.mobilities)
     if as_json:
         emit(status_document(cluster, assessment))
