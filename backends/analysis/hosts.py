@@ -43,6 +43,6 @@ def why_start_fails(cluster: Cluster, action: Action) -> str | None:
     starts = action.kind is not ActionKind.MIGRATE and cluster.vm(action.resource) is not None
     down = why_no_libvirt(cluster, action.target) if starts else None
     return down and (
-        f"the start of {action.resource} on {action.target} is expected to fail, so it stays down "
-        f"until Pacemaker has tried another node: {down}"
+        f"the start of {action.resource} on {action.target} is expected to fail, and Pacemaker "
+        f"then fences that node before it tries another: {down}"
     )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
 
-from backends.analysis.hosts import why_cannot_host, why_no_libvirt
+from backends.analysis.hosts import why_cannot_host, why_no_libvirt, why_start_fails
 from backends.analysis.op_history import places
 from backends.model.cluster import LOST, Cluster
 from backends.model.plan import Action, ActionKind
@@ -45,6 +45,19 @@ def why_fenced(cluster: Cluster, stopped: Collection[str]) -> str | None:
     for vm in (each for each in cluster.vms if each.id in stopped and each.node not in lost):
         if (down := why_no_libvirt(cluster, vm.node)) is not None:
             return f"{down}: {vm.id} could not be shut down there, and the node would be fenced"
+    return None
+
+
+def why_start_fences(cluster: Cluster, actions: Iterable[Action]) -> str | None:
+    """Without libvirt a start times out, and the stop after it fails. A node without guests may be
+    fenced for that."""
+    for action in actions:
+        guests = [vm.id for vm in cluster.vms if action.target in vm.nodes and not vm.missing]
+        if guests and why_start_fails(cluster, action):
+            return (
+                f"{why_no_libvirt(cluster, action.target)}: the start of {action.resource} would "
+                f"fail there, and the node would be fenced with {all_of(guests)}"
+            )
     return None
 
 

@@ -5,13 +5,12 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from backends.analysis.states import standing_text
-from backends.model.cluster import Cluster
 from backends.model.errors import Refused
 from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.core.closing import ClosingCheck
 from backends.operations.core.facts import confirm_facts
+from backends.operations.core.hindsight import bring_up_to_date
 from backends.operations.core.proposal import AnyProposal, Consent
 from backends.operations.core.run import Run, start_run
 from backends.operations.core.safeguards import Safeguards
@@ -39,18 +38,9 @@ async def run_proposal(proposal: AnyProposal, consent: Consent, report: Progress
     async with safe_path(proposal, consent, hold_result) as run:
         await proposal.run(proposal, run)
         has_ended = True
-    if result:
-        report(_bring_up_to_date(result.pop(), backend.cluster))
-
-
-def _bring_up_to_date(result: Progress, cluster: Cluster) -> Progress:
-    """The VM may have moved again while the operation was wound up."""
-    vm = cluster.vm(result.vm)
-    if vm is None or result.node in (None, vm.node):
-        return result
-    place = f"{vm.id} is on {vm.node}" if vm.node else standing_text(vm)
-    past = result.text.replace(f"{vm.id} is ", f"{vm.id} was ", 1)
-    return replace(result, text=f"{past}; now {place}")
+    for last in result:
+        text = bring_up_to_date(last.text, {last.vm: last.node}, backend.cluster)
+        report(replace(last, text=text))
 
 
 @asynccontextmanager

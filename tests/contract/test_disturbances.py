@@ -47,7 +47,7 @@ REACTIONS = {
     "copy-fails": (typed(ABORT), RECOVERED, "blocked"),
     "arrival-fails": (typed(), RECOVERED, "web2 on bravo, blocked"),
     "copy-stalls": (lambda cluster: cluster.rest(hurry=False), None, "blocked"),
-    "guest-off": (typed(f"virsh destroy {VM}"), RECOVERED, "web2 down, blocked"),
+    "guest-off": (lambda cluster: cluster.end_guest(), RECOVERED, "web2 down, blocked"),
     "source-dies": (
         lambda cluster: cluster.kill(SOURCE),
         SOURCE_LOST,

@@ -76,6 +76,13 @@ def hurried(lab: Lab) -> Iterator[None]:
 
 
 @contextmanager
+def restarted_libvirtd(lab: Lab, node: str) -> Iterator[None]:
+    """As systemd would. libvirtd 9.0 crashes at times if a guest ends during its copy."""
+    with _again_and_again(lambda: lab.members[node].has_libvirtd() or lab.start_libvirtd(node)):
+        yield
+
+
+@contextmanager
 def dirtying(
     lab: Lab, name: str, mib_per_s: float, buffer_mib: int, memory_mib: int = MEMORY_MIB
 ) -> Iterator[None]:
@@ -100,7 +107,7 @@ def _restart_as(lab: Lab, vm: VM) -> None:
 
 
 @contextmanager
-def _again_and_again(act: Callable[[], None]) -> Iterator[None]:
+def _again_and_again(act: Callable[[], object]) -> Iterator[None]:
     """Not done any more, nor still being done, when the block has ended."""
     ended = threading.Event()
 

@@ -122,7 +122,7 @@ def of_leftovers(trial: Trial, left: set[str], check: Process) -> Iterator[str]:
         is_held = guest.blocked or guest.maintenance
         is_down = not guest.runs_on and guest.target_role != "Stopped"
         is_spared = any(vm == guest.id for vm, _ in trial.witness.stale) and "newest data" in told
-        may_wait = trial.awaits_colleague or is_spared
+        may_wait = trial.awaits_colleague or is_spared or guest.id in trial.spared
         is_told = may_wait and check.code == CRITICAL and guest.id in said
         if is_down and is_held and guest.id in concerned and not is_told:
             yield f"what is left keeps {guest.id} down"

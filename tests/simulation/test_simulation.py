@@ -62,6 +62,16 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "491 migrate-busy source-silent@4 replica-lures@13 hand-overtakes@15",
         "950 evacuate hand-moves-it@1",
         "1060 evacuate-standby copy-fails@7",
+        "582 evacuate",
+        "889 refresh target-dies@3 replica-lures@5 guest-off@12",
+        "1718 migrate arrival-fails@4 replica-stale@6 guest-off@9",
+        "2342 move hand-moves-other@4 guest-off@7 replica-lures@14",
+        "2494 restart source-silent@5 target-silent@8",
+        "2527 refresh vmferry-moves-other@3 hand-edits-other@13",
+        "2712 unstandby copy-fails@8 guest-off@13",
+        "3770 evacuate dc-dies@4 source-dies@9",
+        "4666 adopt source-dies@11 killed-for-good@14",
+        "4857 rolling-reboot arrival-fails@6 hand-moves-it@23",
     ],
 )
 def test_what_a_longer_search_has_found_stays_mended(case: str) -> None:

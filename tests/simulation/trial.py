@@ -87,6 +87,8 @@ class Trial:
         self.theirs: set[str] = set()
         """The settings that were made or removed by hand."""
         self.excused: set[Harm] = set()
+        self.spared: set[str] = set()
+        """The VMs that a vmferry has left down while their start would have harmed a guest."""
         self.struck = self.was_reached = False
         self._connections: list[Connection] = []
         self._tasks: list[asyncio.Task[None]] = []
@@ -139,9 +141,10 @@ class Trial:
         await self._ask_check()
         if self.awaits_colleague:
             self._successor = None
-            for guest in self.state.guests.values():
-                for verb in ("abort", "clear"):
-                    is_due = verb == "clear" or guest.blocked or guest.maintenance
+            for guest in [*self.state.guests.values()]:
+                for verb in ("abort", "clear", "release"):
+                    is_held, is_released = guest.blocked or guest.maintenance, not guest.is_probed
+                    is_due = {"abort": is_held, "clear": True, "release": is_released}[verb]
                     if is_due and any(guest.id in each for each in self._leftovers()):
                         await self.start(self.colleague, f"{verb} {guest.id}").ended.wait()
             await self._rest()
@@ -267,9 +270,16 @@ class Trial:
                         self._note(f"{process.operator.name} reads: {said}")
                 self._note(f"{process} exits with {process.code}: {process.last_line}")
                 self._complain(checkers.of_exit(self, process))
+                self.spared.update(self._list_spared())
 
         self._tasks.append(asyncio.create_task(follow()))
         return process
+
+    def _list_spared(self) -> Iterator[str]:
+        for guest in self.state.guests.values():
+            is_held_down = guest.maintenance and not guest.runs_on
+            if is_held_down and self.witness.foresee(guest.id) - self.witness.foresee():
+                yield guest.id
 
     def _connect(self, process: Process) -> Connection:
         self._connections.append(Connection(self, process))
@@ -327,12 +337,14 @@ class Trial:
             self._successor = successor
 
     def boot(self, node: str) -> None:
-        """What its return causes is vmferry's fault only if that has left something behind."""
+        """What its return causes is vmferry's fault only if that has left a constraint, or
+        something on that VM."""
         if not any(host.alive for host in self.state.hosts.values()):
             self._successor = self._successor or self.operator  # it may have given up
         self.world.boot(node)
-        if not self._leftovers() or self.awaits_colleague:
-            self.excused |= self.witness.foresee()
+        left = "" if self.awaits_colleague else " ".join(self._leftovers())
+        if "rsc_location" not in left:
+            self.excused |= {harm for harm in self.witness.foresee() if harm.vm not in left}
 
     def lose_connection(self) -> None:
         self._is_lost = True

@@ -81,10 +81,13 @@ class Witness:
     def was_just_on(self, vm: str, node: str) -> bool:
         return any((vm, node) in places for _, places in self._recent)
 
-    def foresee(self) -> set[Harm]:
-        """What will have happened if nobody does anything more."""
+    def foresee(self, released: str | None = None) -> set[Harm]:
+        """What will have happened if nobody does anything more, but for the end of the maintenance
+        of this VM."""
         state = self.state.kept()
         state.random = random.Random(0)
+        if released is not None:
+            state.guests[released].maintenance, state.unsettled = False, True
         future, witness = World(state), Witness(state)
         witness.stale, witness._lives = self.stale, dict(self._lives)
         end = state.now + _FORESEEN_S

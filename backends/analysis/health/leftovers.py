@@ -57,8 +57,9 @@ def judge_leftovers(cluster: Cluster) -> Iterator[Problem]:
         vm = cluster.vm(record.resource) or cluster.vm(record.cause)
         when = " when its migration has ended" if cluster.migration(record.cause) else ""
         step = Step(f"take it back{when}", clear_command(record), "c")
+        keeps_down = record.maintenance is not None and vm is not None and vm.missing
         yield Problem(
-            Grade.WARNING,
+            Grade.ERROR if keeps_down else Grade.WARNING,
             ProblemKind.ABANDONED,
             describe_record(record, *others),
             vm.id if vm else None,

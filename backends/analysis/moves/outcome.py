@@ -123,7 +123,9 @@ def judge_move(
     """Whether the move has ended, needs a rescue, or is still under way. `before`: the VM's history
     when it was requested."""
     migration, is_settled = cluster.migration(vm.id), observation.quiet_s >= SETTLED_S
-    outcome = outcome_so_far(before, vm, target, in_flight=migration is not None or vm.maintenance)
+    outcome = outcome_so_far(before, vm, target, in_flight=migration is not None)
+    if vm.maintenance and not (is_settled and outcome is MoveOutcome.MOVED):
+        outcome = MoveOutcome.UNDERWAY
     if outcome is MoveOutcome.UNPROVEN and not is_settled:
         return MoveOutcome.UNDERWAY
     if outcome is not MoveOutcome.UNDERWAY:

@@ -210,7 +210,8 @@ def _cleanup(state: State, guest: Guest, options: dict[str, str]) -> CommandResu
     if node is not None and node != guest.host:
         operations.probe_on(state, guest, node)
         return CommandResult(OK)
-    if guest.activity is not None and guest.activity.stage is Stage.HELD:
+    stage = guest.activity.stage if guest.activity is not None else None
+    if stage is Stage.HELD or (stage is Stage.REQUESTED and guest.maintenance):
         state.engage(guest, None)
     if guest.activity is not None:
         return CommandResult(OK)

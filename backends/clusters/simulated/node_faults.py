@@ -176,6 +176,7 @@ def _fenced(state: State, host: Host) -> None:
             if guest.activity is None or guest.activity.stage is not Stage.PROBE:
                 state.engage(guest, None)  # the other nodes still answer a probe
             guest.host, guest.paused, guest.failed, guest.half_on = None, False, False, None
+            guest.blocked = False  # the failure goes with the node's history
         if guest.half_on == host.name:
             guest.half_on = None
             state.touch(guest)

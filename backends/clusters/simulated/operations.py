@@ -349,6 +349,7 @@ def _started(state: State, guest: Guest, target: str) -> None:
             state, guest, target, "start", 1, _FAILED, f"no libvirt on {target}"
         )
         guest.host, guest.cannot_start_on = None, guest.cannot_start_on | {target}
+        _fail_stop(state, guest, target)
     else:
         op_history.record_result(state, guest, target, "start")
         op_history.monitored(state, guest, target)

@@ -58,6 +58,7 @@ _PHASES = {
     Stage.MIGRATE_FROM: Phase.SWITCHING,
     Stage.STOP_SOURCE: Phase.STOPPING,
 }
+_AT_REST = (VMState.RUNNING, VMState.FAILED, VMState.BLOCKED)
 _LIVE = LiveMigration(True)
 _NOT_LIVE = LiveMigration(False, "allow-migrate is not set on it")
 
@@ -229,9 +230,12 @@ def vm_of(state: State, guest: Guest) -> VM:
     host = state.hosts[node] if node is not None else None
     seen = host is not None and host.alive and host.libvirt_down is None
     own = {"maintenance", "is-managed"} - guest.inherited
+    recorded = _vm_state(guest, host)
+    is_missing = seen and guest.has_died and recorded in _AT_REST
     return VM(
         id=guest.id,
-        state=_vm_state(guest, host),
+        state=VMState.UNKNOWN if is_missing and recorded is VMState.RUNNING else recorded,
+        missing=is_missing,
         domain=guest.domain,
         node=node,
         nodes=_nodes(guest, node),

@@ -17,6 +17,7 @@ from backends.model.errors import TimedOut, VmferryError, WorkflowFailed
 from backends.model.plan import Action
 from backends.model.text import some_of
 from backends.operations.core.copies import find_copies
+from backends.operations.core.hindsight import bring_up_to_date, list_places
 from backends.operations.core.steps import SETTLED_WITHIN_S, is_busy
 
 IDLE_S = 30.0
@@ -54,8 +55,10 @@ class ClosingCheck:
             await self.settle()
         except VmferryError as error:
             if isinstance(error, WorkflowFailed) and not self._backend.cluster.stale_pacemaker():
+                places = list_places(self._backend.cluster)
                 with suppress(VmferryError):
                     await self.settle()
+                error.what = bring_up_to_date(error.what, places, self._backend.cluster)
             texts = [*self._surprises().values()]
             if texts or isinstance(error, WorkflowFailed):
                 texts += await self._explain_failures()

@@ -12,6 +12,7 @@ from msgspec import Struct
 
 from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
 from backends.analysis.op_history import last_stopped_on
+from backends.analysis.stops import why_start_fences
 from backends.backend import Backend
 from backends.doctor.advice import (
     failures,
@@ -62,6 +63,8 @@ async def judge_actions(
         warnings, doubts = await rule_out_copies(backend, commands, actions)
     except Refused as error:
         return replace(judgement, refusal=str(error))
+    if (fenced := why_start_fences(backend.cluster, actions)) is not None:
+        return replace(judgement, refusal=fenced)
     doubts += await _check_starts(backend, actions)
     if moves:
         report = await _update_report(backend, moves, report, is_fresh=is_fresh)

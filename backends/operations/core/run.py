@@ -23,7 +23,7 @@ from backends.aio.threads import run_in_thread
 from backends.analysis.moves.batches import earlier_stays
 from backends.analysis.op_history import was_only_probed
 from backends.analysis.states import standing_text
-from backends.analysis.stops import stopped_guests, why_fenced
+from backends.analysis.stops import stopped_guests, why_fenced, why_start_fences
 from backends.backend import Backend, ticking
 from backends.journal.store import Intent, Journal, JournalEntry
 from backends.model import commands as build
@@ -238,7 +238,7 @@ class Run(Struct, frozen=True):
         stopped = stopped_guests(self.cluster, actions)
         if names := ", ".join(vm for vm in stopped if vm not in self.stoppable):
             raise Refused(f"Pacemaker would immediately stop {names}, which you did not confirm")
-        if (why := why_fenced(self.cluster, stopped)) is not None:
+        if why := why_fenced(self.cluster, stopped) or why_start_fences(self.cluster, actions):
             raise Refused(why, fix="start libvirt there first")
         await self.require_live(actions)
         return actions

@@ -69,8 +69,11 @@ RunWorkflow = Callable[[ProgressCallback], Awaitable[None]]
 
 def is_busy(cluster: Cluster) -> bool:
     """Whether any operation, migration or fencing is running. Pacemaker begins nothing new before
-    it has ended, and a guest or a database may take minutes to stop."""
-    fencing = any(event.status == "pending" for event in cluster.fencing)
+    it has ended, and a guest or a database may take minutes to stop. Without quorum, a fencing may
+    be pending for ever."""
+    fencing = cluster.quorum is not False and any(
+        event.status == "pending" for event in cluster.fencing
+    )
     is_migrating = len(cluster.migrations) > len(list_stuck_migrations(cluster))
     return bool(cluster.busy_resources or is_migrating or fencing)
 

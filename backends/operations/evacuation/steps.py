@@ -9,7 +9,7 @@ could go back to the node. Nothing is changed while a migration is running.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import aclosing
 from itertools import chain
 from typing import NoReturn
@@ -345,24 +345,27 @@ def describe_stopped_queue(cluster: Cluster, node: str) -> str:
     return f"{STOPPED}, with {here or 'nothing'} on {node}"
 
 
+def describe_kept(cluster: Cluster, targets: Mapping[str, str]) -> str:
+    """The end of a sentence, if any of these VMs still has the constraint of its move."""
+    held = [
+        vm.id for vm in cluster.vms if vm.id in targets and has_move_constraint(vm, targets[vm.id])
+    ]
+    if len(held) > 1:
+        return f"; the constraints of {_names(held)} remain, so that they do not move back"
+    return f"; the constraint of {held[0]} remains, so that it does not move back" if held else ""
+
+
 async def finish_partial(run: Run, intent: EvacuationIntent, stays: str) -> None:
     """End an evacuation in which some VMs stay: remove the constraints of the others, and report.
     The node does not go into standby."""
     await clear(run, intent)
     cluster, node = run.cluster, intent.node
-    gone, held = [], []
-    for evacuee in intent.evacuees:
-        vm = cluster.vm(evacuee.vm)
-        if vm is not None and vm.node != node and node not in vm.nodes and evacuee.target:
-            gone.append(vm.id)
-            held += [vm.id] if has_move_constraint(vm, evacuee.target) else []
-    known = ""
-    if held:
-        many = len(held) > 1
-        known = (
-            f"; the constraint{'s' * many} of {_names(held)} {'remain' if many else 'remains'}, "
-            f"so that {'they do' if many else 'it does'} not move back"
-        )
+    gone = {
+        vm.id: each.target
+        for each in intent.evacuees
+        if (vm := cluster.vm(each.vm)) and each.target and node not in (vm.node, *vm.nodes)
+    }
+    known = describe_kept(cluster, gone)
     state = "NOT empty, and" if on_node(cluster, node) else "empty, but"
     run.entry.close(f"left behind: {stays}")
     text = f"{node} is {state} not in standby. {len(gone)} moved live; {stays}{known}"

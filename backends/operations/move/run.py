@@ -175,11 +175,10 @@ async def _follow_move(run: Run, intent: MoveIntent) -> MoveOutcome:
 
 
 def _why_idle(vm: VM, target: str) -> str | None:
-    if vm.maintenance:
-        return "it is in maintenance mode: Pacemaker continues when that ends"
+    advice = ["it is in maintenance mode: Pacemaker continues when that ends"] * vm.maintenance
     if is_preferred_on(vm, target):
-        return f"the constraint cli-prefer-{vm.id} is still set: vmferry clear {vm.id}"
-    return None
+        advice.append(f"the constraint cli-prefer-{vm.id} is still set: vmferry clear {vm.id}")
+    return "; ".join(advice) or None
 
 
 def _describe_move(cluster: Cluster, vm: VM, target: str) -> Progress:

@@ -136,8 +136,11 @@ async def _run(proposal: Proposal[Rescue], run: Run) -> None:
 
 
 def _describe(intent: RescueIntent) -> str:
-    where = f"on {intent.source}" if intent.kind == RescueMode.RECOVER else f"to {intent.target}"
-    return f"{RESCUE_TEXTS[RescueMode(intent.kind)].doing.format(vm=intent.vm)} {where}"
+    way, node = (
+        ("on", intent.source) if intent.kind == RescueMode.RECOVER else ("to", intent.target)
+    )
+    doing = RESCUE_TEXTS[RescueMode(intent.kind)].doing.format(vm=intent.vm)
+    return f"{doing} {way} {node}" if node else doing
 
 
 async def _finish(run: Run, intent: RescueIntent) -> None:

@@ -69,11 +69,13 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
         run.report(replace(progress, stage=Stage.RELEASING) if is_last else progress)
 
     died, anchor, part = await has_died(backend, vm), None, replace(run, report=report_step)
+    held = ""
     try:
         if not died and runs_on_after_failure(vm) == failed.node:
             anchor = await _choose_anchor(run, vm, failed.node)
         if anchor is not None:
             await run.change(anchor, Stage.CLEARING)
+            held = f"; to keep it on {failed.node}, vmferry had to {anchor.purpose}"
             await settled(backend, [each.id for each in backend.cluster.vms])
         try:
             await rescue(part, vm.id, RescueMode.RECOVER, unasked=True)
@@ -85,14 +87,13 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
     except VmferryError as error:
         if blocking_migration(require_vm(backend.cluster, vm.id)) is not None:
             return WorkflowFailed(
-                f"{what}, and {vm.id} stays blocked: {error.text}",
+                f"{what}, and {vm.id} stays blocked: {error.text}{held}",
                 fix=f"fix the cause, then `vmferry abort {vm.id}` recovers it",
             )
         lost = ", and its guest has died" if died else ""
-        return WorkflowFailed(f"{what}{lost}: {error.text}", fix=error.fix or why)
+        return WorkflowFailed(f"{what}{lost}: {error.text}{held}", fix=error.fix or why)
     if blocking_migration(now := require_vm(backend.cluster, vm.id)) is not None:
-        return WorkflowFailed(f"{what}, and so did the next one", fix=why)
-    held = f"; to keep it there, vmferry had to {anchor.purpose}" if anchor is not None else ""
+        return WorkflowFailed(f"{what}, and so did the next one{held}", fix=why)
     return WorkflowFailed(
         f"{what}: its guest keeps running on {now.node}, and Pacemaker manages it again{held}",
         fix=why,

@@ -14,12 +14,14 @@ from enum import StrEnum
 from functools import partial
 from weakref import WeakKeyDictionary
 
+from msgspec import Struct
+
 from backends.aio.limits import stretch
 from backends.analysis.constraints import clear_command, clearing_own
-from backends.analysis.op_history import calls, was_started
+from backends.analysis.op_history import calls, runs_on_after_failure, was_started
 from backends.analysis.preconditions import unprotected
 from backends.analysis.states import standing_text
-from backends.analysis.stops import stopped_guests
+from backends.analysis.stops import stopped_guests, why_start_fences
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
 from backends.model import commands
@@ -59,6 +61,9 @@ LOOK_AGAIN_S = 1.0
 RELEASED_WITHIN_S = 60.0
 SILENT_FOR_S = 60.0
 """If the queried node dies, another one has replaced it by then."""
+STARTS_WITHIN_S = 30.0
+"""How long a guest that is down waits for its start to be harmless: for a node to join, or for
+systemd to start libvirtd, which may crash (9.0) if a guest ends during its copy."""
 GIVEN_BACK_WITHIN_S = 60.0
 """Whoever put the VM into maintenance has ended that by then, or is gone."""
 
@@ -75,6 +80,12 @@ class RescueMode(StrEnum):
     """The migration has failed already, and the VM is blocked."""
     CUT = "cut"
     """End the memory copy of a guarded VM. Its guard does the rest."""
+
+
+class _Objection(Struct, frozen=True):
+    why: str
+    """What Pacemaker would do."""
+    when: str = "fix the cause, then"
 
 
 async def finish_rescue(run: Run, intent: RescueIntent) -> None:
@@ -154,7 +165,7 @@ async def _carry_out(run: Run, intent: RescueIntent, fenced_before: Collection[F
             await locate_bystanders(run, intent, fenced_before)
             # What must run with the VM follows it first: while held, it would attract the VM.
             await end_holds(run, intent)
-            await _release(run, intent)
+            await _release(run, intent, runs_on_after_failure(ended) or ended.node)
     except MaintenanceEnded:
         await _report_ended_maintenance(run, intent)
 
@@ -182,9 +193,9 @@ async def _report_ended_maintenance(run: Run, intent: RescueIntent) -> None:
     run.say(Stage.DONE, f"{text}, and was not restarted")
 
 
-async def _release(run: Run, intent: RescueIntent) -> None:
-    """End the maintenance, unless Pacemaker would then at once stop the guest. Raises
-    `WorkflowFailed`."""
+async def _release(run: Run, intent: RescueIntent, last_node: str | None) -> None:
+    """End the maintenance, unless that would harm a guest. `last_node`: where this one has run
+    last, if that is known. Raises `WorkflowFailed`."""
     vm, before = intent.vm, intent.maintenance
     command, planned = commands.release(vm, before), list[Action]()
     await require_maintenance(run.backend, vm)
@@ -193,7 +204,7 @@ async def _release(run: Run, intent: RescueIntent) -> None:
         await run.during_copy(commands.for_good(commands.clear(found.group or "")), Stage.CLEARING)
 
     async def simulate() -> Sequence[Action]:
-        actions = await _require_harmless(run, intent, command)
+        actions = await _require_harmless(run, intent, command, last_node)
         planned[:] = (action for action in actions if action.resource == vm)
         return actions
 
@@ -258,40 +269,53 @@ async def _is_moved_by_group(backend: Backend, vm: VM, release: Command) -> bool
     return calm and not stopped_guests(backend.cluster, predicted)
 
 
-async def _require_harmless(run: Run, intent: RescueIntent, release: Command) -> Sequence[Action]:
+async def _require_harmless(
+    run: Run, intent: RescueIntent, release: Command, last_node: str | None
+) -> Sequence[Action]:
     """What Pacemaker does after the release of the VM. Raises `WorkflowFailed`, and closes the
     entry, if the VM has to stay in maintenance."""
+    end, said = time.monotonic() + stretch(STARTS_WITHIN_S), None
+    while isinstance(answer := await _judge_release(run, intent, release, last_node), _Objection):
+        vm = require_vm(run.cluster, intent.vm)
+        if vm.node is not None or time.monotonic() > end:
+            problem = (
+                f"{vm.id} runs on {vm.node or 'no node'} and stays in maintenance mode, because "
+                f"Pacemaker would immediately {answer.why}"
+            )
+            require_no_holds(run, intent, problem)
+            run.entry.close(f"left in maintenance: {answer.why}")
+            raise WorkflowFailed(problem, fix=f"{answer.when} run: {release}")
+        if said != (said := answer.why):
+            run.say(Stage.RELEASING, f"{vm.id} has to wait: Pacemaker would {said}")
+        await asyncio.sleep(STARTS_WITHIN_S / 10)
+    return answer
+
+
+async def _judge_release(
+    run: Run, intent: RescueIntent, release: Command, last_node: str | None
+) -> Sequence[Action] | _Objection:
     vm = require_vm(run.cluster, intent.vm)
     predicted = await run.backend.simulate([release])
     planned = [action for action in predicted if action.resource == vm.id]
     # If the guest runs nowhere, a start is just what is wanted.
     if planned and vm.node is not None and not _may_go_on(intent, vm, planned):
-        why, when = " and ".join(map(str, planned)), "fix the cause, then"
-    else:
-        effects = await predict_side_effects(run.backend, [release]) if predicted else ()
-        others = {*stopped_guests(run.cluster, effects)} - {vm.id, *intent.confirmed}
-        names = ", ".join(sorted(others))
-        why, when = f"stop {names}, which was not confirmed", f"once it is safe to stop {names},"
-        try:
-            if not names:
-                moved = [action.resource for action in effects]
-                await replace(run, doomed=moved, unchecked=moved).require_live(effects)
-                if vm.id not in run.unchecked and not _has_lost_source(run.cluster, intent):
-                    elsewhere = (action for action in planned if action.target != intent.source)
-                    await require_newest_data(run.backend, elsewhere)
-                return predicted
-        except Refused as error:
-            why, when = (
-                f"{'move' if vm.node else 'start'} it, and {error.what}",
-                "fix the cause, then",
-            )
-    require_no_holds(run, intent, f"{vm.id} stays in maintenance mode")
-    run.entry.close(f"left in maintenance: {why}")
-    raise WorkflowFailed(
-        f"{vm.id} runs on {vm.node or 'no node'} and stays in maintenance mode, because Pacemaker "
-        f"would immediately {why}",
-        fix=f"{when} run: {release}",
-    )
+        return _Objection(" and ".join(map(str, planned)))
+    effects = await predict_side_effects(run.backend, [release]) if predicted else ()
+    others = {*stopped_guests(run.cluster, effects)} - {vm.id, *intent.confirmed}
+    if names := ", ".join(sorted(others)):
+        why = f"stop {names}, which was not confirmed"
+        return _Objection(why, f"once it is safe to stop {names},")
+    moved = [action.resource for action in effects]
+    try:
+        if fenced := why_start_fences(run.cluster, effects):
+            raise Refused(fenced)
+        await replace(run, doomed=moved, unchecked=moved).require_live(effects)
+        if vm.id not in run.unchecked and not _has_lost_source(run.cluster, intent):
+            elsewhere = (action for action in planned if action.target != last_node)
+            await require_newest_data(run.backend, elsewhere)
+    except Refused as error:
+        return _Objection(f"{'move' if vm.node else 'start'} it, and {error.what}")
+    return predicted
 
 
 def _has_lost_source(cluster: Cluster, intent: RescueIntent) -> bool:

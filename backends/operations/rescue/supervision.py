@@ -24,6 +24,7 @@ from backends.model.plan import ActionKind
 from backends.model.record import Record, describe_settings
 from backends.model.replace import replace
 from backends.operations.core.bystanders import find_dependents
+from backends.operations.core.hindsight import bring_up_to_date, list_places
 from backends.operations.core.protection import protections
 from backends.operations.core.run import Run
 from backends.operations.core.safeguards import Safeguard, Safeguards
@@ -115,6 +116,7 @@ async def _steer(run: Run, *, winds_up: bool = True) -> AsyncIterator[None]:
             yield
         except VmferryError as error:
             errors.append(error)
+        places = list_places(run.cluster)
         try:
             if winds_up and (pilots or run.records or _is_supervision(run)):
                 await _wind_up(run, pilots, recovered)
@@ -125,6 +127,8 @@ async def _steer(run: Run, *, winds_up: bool = True) -> AsyncIterator[None]:
                 task.result()
     finally:
         await cancel(*tasks)
+    for each in errors:
+        each.what = bring_up_to_date(each.what, places, run.cluster)
     if recovered:  # what the operation has said of the cluster may no longer be true
         errors = [WorkflowFailed(f"before that, {each.text}", fix=each.fix) for each in errors]
     steered = (error for pilot in pilots for error in pilot.list_errors())

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.pace import held, hurried
+from lab.pace import held, hurried, restarted_libvirtd
 from search.oracle import observe
 from support.engine.acting import foreign_move, modify
 from support.engine.aftermath import in_maintenance
@@ -111,10 +111,24 @@ def test_the_recovery_of_a_dead_guest_is_no_surprise(operator, aftermath, lab):
 def test_a_guest_that_powers_off_is_started_again_and_stops_nobody(operator, aftermath, lab):
     modify(lab, order_after("web2", "app1"))
     aftermath.begin()
+    with operator.running(*MIGRATE) as move, held(lab, "web2"), restarted_libvirtd(lab, "alpha"):
+        move.until(lambda: is_copying(lab, "web2"), "the copy")
+        lab.run("alpha", "virsh", "qemu-monitor-command", "web2", "--hmp", "system_powerdown")
+        move.end().expect(FAILED)
+    aftermath.expect_reboot("web2", Cause.POWER)
+    aftermath.check()
+
+
+@pytest.mark.variant
+def test_a_dead_guest_is_not_started_where_libvirtd_has_crashed(operator, aftermath, lab):
+    """Its start would time out, and alpha would be fenced with web1."""
     with operator.running(*MIGRATE) as move, held(lab, "web2"):
         move.until(lambda: is_copying(lab, "web2"), "the copy")
-        lab.run("alpha", "virsh", "shutdown", "web2")
-        move.end().expect(FAILED)
+        lab.run("alpha", "sh", "-c", "kill -KILL $(pidof libvirtd) $(pgrep -f 'guest=web[2],')")
+        ended = move.end().expect(FAILED)
+    assert "libvirt is down on alpha" in ended.said
+    lab.start_libvirtd("alpha")
+    operator.insist("abort", "web2", "--yes").expect(DONE)
     aftermath.expect_reboot("web2", Cause.POWER)
     aftermath.check()
 

@@ -138,7 +138,7 @@ def test_a_silent_libvirt_takes_its_numbers_away_and_nothing_else(world: World) 
     assert world.cluster().stale == ()
 
 
-def test_a_vm_that_cannot_start_where_libvirt_is_down_starts_elsewhere(world: World) -> None:
+def test_a_start_where_libvirt_is_down_has_the_node_fenced(world: World) -> None:
     world.execute(("crm_resource", "--move", "-r", "legacy-erp", "-N", "alpha"))
     world.advance(30)
     world.stop_libvirt("bravo")
@@ -147,7 +147,7 @@ def test_a_vm_that_cannot_start_where_libvirt_is_down_starts_elsewhere(world: Wo
     vm = world.cluster().vm("legacy-erp")
     assert vm is not None
     assert vm.state is VMState.RUNNING and vm.node != "bravo"
-    assert [(f.task, f.node) for f in world.cluster().failures] == [("start", "bravo")]
+    assert [each.node for each in world.cluster().fencing] == ["bravo"]
 
 
 def test_a_silent_pacemaker_freezes_the_state_and_says_so(world: World) -> None:

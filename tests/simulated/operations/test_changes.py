@@ -140,14 +140,24 @@ async def test_failures_are_cleaned_up_without_a_restart(journal: Journal) -> No
         assert rebooted(backend, before) == set()
 
 
-async def test_a_vm_that_failed_to_start_is_started_after_a_cleanup(journal: Journal) -> None:
+async def test_no_vm_is_started_where_libvirt_is_down(journal: Journal) -> None:
     async with calm() as backend:
         for node in backend.cluster.nodes:
             backend.world.stop_libvirt(node.name)
+        await backend.refresh()
         change = planned(backend, ChangeKind.START, "staging")
-        await failure_of(carry_out(make_change, backend, change, journal))
-        for node in backend.cluster.nodes:
-            backend.world.start_libvirt(node.name)
+        with pytest.raises(Refused, match="the node would be fenced with"):
+            await carry_out(make_change, backend, change, journal)
+        assert not written(backend)
+
+
+async def test_a_vm_that_failed_to_start_is_started_after_a_cleanup(journal: Journal) -> None:
+    async with calm() as backend:
+        guest = backend.world.guest("staging")
+        guest.target_role, guest.cannot_start_on = None, frozenset(backend.world.state.hosts)
+        for node in guest.cannot_start_on:
+            record_result(backend.world.state, guest, node, "start", 1, 4, "no such disk")
+        await backend.refresh()
         await make(backend, ChangeKind.CLEANUP, "staging", journal)
         assert found(backend, "staging").state is VMState.RUNNING
 

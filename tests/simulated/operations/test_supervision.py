@@ -188,7 +188,7 @@ async def test_what_forces_a_failed_vm_away_is_taken_back_if_it_is_ours(scene, c
     else:
         proposal = await propose_evacuation(context, SOURCE, EvacuationWay.STANDBY)
     scene.guest.fails_next = "migrate_to"
-    assert "to keep it there" in str(await failure_of(confirm_and_run(proposal)))
+    assert "to keep it on alpha" in str(await failure_of(confirm_and_run(proposal)))
     await scene.check(SOURCE)
 
 

@@ -10,7 +10,7 @@ from backends.clusters.simulated import World
 from backends.clusters.simulated.generator import generate
 from backends.clusters.simulated.state import Guest, MiB, Stage
 from lab import VMS, Lab
-from lab.pace import DOMAINS, ENDLESS_MIB_PER_S, hurried
+from lab.pace import DOMAINS, ENDLESS_MIB_PER_S, hurried, restarted_libvirtd
 from lab.reset import ADD
 from lab.system import LabError
 from support.engine.copies import Log, epoch, is_copying, order_after
@@ -19,6 +19,7 @@ from support.waiting import PATIENCE_S
 VM, DEPENDENT = "web2", "app1"
 SOURCE, TARGET, DC = "alpha", "bravo", "charlie"
 MOVE = f"crm_resource --move -r {VM} -N {TARGET}"
+DESTROY = f"virsh destroy {VM}"
 SLOW_COPY = f"""<op id="{VM}-migrate_to"><instance_attributes id="slow">
 <nvpair id="slow-speed" name="migration_speed" value="{ENDLESS_MIB_PER_S}"/>
 </instance_attributes></op>"""
@@ -52,6 +53,11 @@ class RealTwin:
         self.kill(DC)
         log = Log(self._lab)
         self._lab.wait(lambda: log.find("Initiating migrate_to"), PATIENCE_S, "the new DC acts")
+
+    def end_guest(self) -> None:
+        with restarted_libvirtd(self._lab, SOURCE):
+            self.type(DESTROY)
+            self.rest(hurry=False)
 
     def epoch(self) -> int:
         return epoch(self._lab)
@@ -123,6 +129,9 @@ class SimulatedTwin:
 
     def lose_dc(self) -> None:
         self.kill(DC)
+
+    def end_guest(self) -> None:
+        self.type(DESTROY)
 
     def epoch(self) -> int:
         return self._state.version.epoch

@@ -18,6 +18,7 @@ from backends.operations.evacuation.rules import (
     describe_leftovers,
     on_node,
 )
+from backends.operations.evacuation.steps import describe_kept
 from tui.cli.completion import names_of
 from tui.cli.formats.cluster import action_document
 from tui.cli.formats.proposal import actions_document, eta_document
@@ -96,17 +97,19 @@ async def _evacuate(
             f"interrupted: running migrations continue, but no other VM leaves {node}; "
             f"{_standing_words(backend, node)}. {NEXT_CLEANUP}"
         ),
-        require_complete=partial(_require_standby, backend, node),
+        require_complete=partial(_require_standby, backend, shown.plan),
     )
 
 
-def _require_standby(backend: Backend, node: str) -> None:
+def _require_standby(backend: Backend, plan: EvacuationPlan) -> None:
     """For scripts, exit code 0 means that the node may be switched off."""
-    if not require_node(backend.cluster, node).standby:
-        vms = [vm.id for vm in on_node(backend.cluster, node)]
+    cluster, node = backend.cluster, plan.node
+    if not require_node(cluster, node).standby:
+        vms = [vm.id for vm in on_node(cluster, node)]
         stay = f"{', '.join(vms) or 'no VM'} {'stay' if len(vms) > 1 else 'stays'}"
+        kept = describe_kept(cluster, {move.vm: move.node for move in plan.moves})
         raise WorkflowFailed(
-            f"{stay} on {node}, which is not in standby",
+            f"{stay} on {node}, which is not in standby{kept}",
             where=node,
             fix="--allow-reboot also moves what is left, with a restart",
         )
