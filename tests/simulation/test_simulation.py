@@ -27,8 +27,9 @@ def test_undisturbed_each_operation_does_what_it_promises(operation: str) -> Non
 QUICK = {
     "migrate": (
         *("killed", "guest-off", "source-dies", "target-silent", "replica-stale"),
-        *("hand-overtakes", "vmferry-aborts-it", "vmferry-moves-other"),
+        *("hand-overtakes", "vmferry-aborts-it", "vmferry-moves-other", "copy-fails"),
     ),
+    "migrate-again": ("hand-overtakes",),
     "evacuate": ("replica-lures",),
 }
 """`make test-simulation` has all the others."""

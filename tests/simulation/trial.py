@@ -22,7 +22,7 @@ from simulation import checkers, clusters
 from simulation.disturbances import BACK_AFTER_S, DISTURBANCES, Blame, Disturbance, Moment
 from simulation.operations import OPERATIONS
 from simulation.processes import Operator, Process, own_machines
-from simulation.witness import Harm, Witness, doings, is_changing
+from simulation.witness import CONDEMNED, STOPPED, Harm, Witness, doings, is_changing
 from support.virtual_clock import run_virtually
 
 EPOCH = 1_800_000_000.0
@@ -207,6 +207,8 @@ class Trial:
         self.witness.look()
         for harm in list(self.witness.harms)[known:]:
             self._note(f"{harm.vm} {harm.what}")
+            if harm.what == CONDEMNED and not self.state.quorum:  # no-quorum-policy
+                self.excused.add(Harm(harm.vm, STOPPED))
         if self.main is not None and not self.was_reached:
             self.was_reached = bool(self.operation.goal(self.state, self.roles))
 

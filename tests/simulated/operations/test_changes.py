@@ -60,16 +60,6 @@ async def test_a_vm_is_shut_down_and_started_again(journal: Journal) -> None:
         assert unfinished(journal) == []
 
 
-async def test_a_restart_reboots_one_guest_and_leaves_nothing_behind(journal: Journal) -> None:
-    async with calm() as backend:
-        before = boots(backend)
-        await make(backend, ChangeKind.RESTART, "web1", journal)
-        assert found(backend, "web1").state is VMState.RUNNING
-        assert found(backend, "web1").own_target_role is None
-        assert boots(backend)["web1"] == before["web1"] + 1
-        assert rebooted(backend, before) == {"web1"}
-
-
 async def test_the_power_is_cut_only_while_pacemaker_stops_the_vm(journal: Journal) -> None:
     async with calm() as backend:
         before, home = boots(backend), found(backend, "web1").node

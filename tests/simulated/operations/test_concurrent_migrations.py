@@ -67,14 +67,6 @@ async def disturbed(backend: SimulatedBackend, workflow: Workflow, *args: Any) -
     assert place(backend, "db-primary") == target, "nothing was forgotten"
 
 
-async def test_a_move_waits_for_it(backend: SimulatedBackend, journal: Journal) -> None:
-    away = await everywhere(backend, journal, "web1")
-    before = boots(backend)
-    await disturbed(backend, move, "web1", away, journal)
-    assert place(backend, "web1") == away
-    assert rebooted(backend, before) == set()
-
-
 async def test_a_standby_waits_for_it(backend: SimulatedBackend, journal: Journal) -> None:
     await everywhere(backend, journal, "web1")
     node = place(backend, "web1") or ""

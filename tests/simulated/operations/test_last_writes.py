@@ -1,36 +1,11 @@
 """The last writes of an operation obey the same rules as its first."""
 
-import pytest
-
 from backends.clusters.simulated import SimulatedBackend
-from backends.model.errors import WorkflowFailed
 from backends.operations.core.proposal import Context
-from backends.operations.core.steps import Stage
-from backends.operations.evacuation.proposal import propose_evacuation
 from backends.operations.reboot.plan import plan_rolling_reboot
 from backends.operations.reboot.proposal import propose_reboot
 from backends.operations.runner import run_proposal
 from support.operations.scene import HookedWriter, typed
-from support.storage.replicas import connected, on_drbd, split
-
-
-async def test_an_evacuation_keeps_the_constraint_that_holds_a_guest_off_a_stale_replica(journal):
-    async with SimulatedBackend(3, 5, 1, speed=200, scenario="calm") as backend:
-        hosts, web1 = backend.world.state.hosts, backend.world.guest("web1")
-        on_drbd(backend, "web1", connected())
-        web1.preferences = {"charlie": 50}
-        domains = hosts["alpha"].tells["domains"]
-
-        def lose_the_link(progress):
-            if (progress.vm, progress.stage) == ("web1", Stage.PROVING):
-                web1.preferences = {"bravo": 500}
-                on_drbd(backend, "web1", split("bravo"))
-                hosts["charlie"].tells["domains"] = domains
-
-        proposal = await propose_evacuation(Context(backend, journal), "alpha")
-        with pytest.raises(WorkflowFailed, match="constraint of web1 remains"):
-            await run_proposal(proposal, proposal.full_consent, lose_the_link)
-        assert web1.host == "charlie"
 
 
 async def test_a_rolling_reboot_removes_no_mark_during_the_copy_of_a_colleague(

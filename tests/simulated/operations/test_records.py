@@ -14,7 +14,7 @@ from backends.model.findings import State
 from backends.model.migration import MigrationPolicy
 from backends.model.record import Life
 from support.operations.acts import clear, move, planned_move
-from support.operations.scene import boots, calm, configured, place, rebooted, typed
+from support.operations.scene import calm, configured, place, typed
 from support.workflow_helpers import (
     carry_out,
     confirm_and_run,
@@ -100,13 +100,6 @@ async def test_what_somebody_has_changed_since_stays(backend, journal, theirs):
     vm = found(backend, "web1")
     assert (vm.migrate_to_on_fail, backend.cluster.records) == ("stop", ())
     assert vm.migrate_from_on_fail != "block"
-
-
-async def test_a_failed_copy_stops_no_dependent(backend, journal, before):
-    guests = boots(backend)
-    backend.world.fail_next_migration("web1")
-    await failure_of(carry_out(move, backend, "web1", "bravo", journal))
-    assert (rebooted(backend, guests), await configured(backend)) == (set(), before)
 
 
 async def test_a_ban_that_was_set_after_the_plan_is_not_lifted(backend, journal):
