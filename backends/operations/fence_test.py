@@ -169,6 +169,7 @@ async def prove_fencing(run: Run, node: str, plan: FenceTest) -> None:
     backend, report = run.backend, run.report
     await run.require_permission(plan.commands)
     await wait_until_dispensable(backend, node, report)
+    await run.wait_for_migrations()  # a new DC would ask for them again, and they would fail
     if (reason := objection(await backend.wait_for_answer(), node)) is not None:
         raise Refused(reason, where=node)
     await require_empty(backend, node)

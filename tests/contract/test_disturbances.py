@@ -37,6 +37,12 @@ def send_twice(cluster):
     assert (cluster.type(patch), cluster.type(patch), cluster.epoch()) == (0, 103, epoch + 1)
 
 
+def time_out(cluster):
+    """Only on the lab does libvirt's job outlast the timeout, until a recovery ends it."""
+    cluster.rest(hurry=False)
+    cluster.type(ABORT)
+
+
 ARRIVES = "web2 on bravo"
 RECOVERED = "web2 rebooted on bravo, app1 rebooted"
 SOURCE_LOST = "web1 rebooted, web2 rebooted on bravo, app1 rebooted, alpha off"
@@ -46,7 +52,7 @@ REACTIONS = {
     "answer-lost": (send_twice, ARRIVES, None),
     "copy-fails": (typed(ABORT), RECOVERED, "blocked"),
     "arrival-fails": (typed(), RECOVERED, "web2 on bravo, blocked"),
-    "copy-stalls": (lambda cluster: cluster.rest(hurry=False), None, "blocked"),
+    "copy-stalls": (time_out, None, "blocked"),
     "guest-off": (lambda cluster: cluster.end_guest(), RECOVERED, "web2 down, blocked"),
     "source-dies": (
         lambda cluster: cluster.kill(SOURCE),

@@ -72,6 +72,9 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "2712 unstandby copy-fails@8 guest-off@13",
         "3770 evacuate dc-dies@4 source-dies@9",
         "4666 adopt source-dies@11 killed-for-good@14",
+        "5938 adopt hand-standby@2 source-silent@5 target-silent@15",
+        "6903 refresh replica-lures@7 guest-off@11",
+        "7067 fence-test hand-moves-it@1",
         "4857 rolling-reboot arrival-fails@6 hand-moves-it@23",
     ],
 )

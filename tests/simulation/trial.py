@@ -137,6 +137,11 @@ class Trial:
         if not self._leftovers():
             return
         limit.reschedule(limit.when() + MUCH_LATER_S)
+        if not any(host.alive for host in self.state.hosts.values()):
+            self._successor = self.colleague
+            for node in self.state.hosts:
+                self.boot(node)
+            await self._rest()
         await self._skip(MUCH_LATER_S)
         await self._ask_check()
         if self.awaits_colleague:
@@ -146,9 +151,16 @@ class Trial:
                     is_held, is_released = guest.blocked or guest.maintenance, not guest.is_probed
                     is_due = {"abort": is_held, "clear": True, "release": is_released}[verb]
                     if is_due and any(guest.id in each for each in self._leftovers()):
-                        await self.start(self.colleague, f"{verb} {guest.id}").ended.wait()
+                        await self._take_back(f"{verb} {guest.id}", is_down=not guest.runs_on)
             await self._rest()
             await self._ask_check()
+
+    async def _take_back(self, line: str, *, is_down: bool) -> None:
+        """For a guest that is down, the colleague accepts the restart of its dependents."""
+        process = self.start(self.colleague, line)
+        await process.ended.wait()
+        if is_down and "add --allow-reboot" in process.last_line:
+            await self.start(self.colleague, f"{line} --allow-reboot").ended.wait()
 
     @property
     def awaits_colleague(self) -> bool:

@@ -10,15 +10,16 @@ from backends.model.cluster import Cluster
 
 
 def list_places(cluster: Cluster) -> dict[str, str | None]:
-    return {vm.id: vm.node for vm in cluster.vms}
+    return {vm.id: None if vm.missing else vm.node for vm in cluster.vms}
 
 
 def bring_up_to_date(text: str, places: Mapping[str, str | None], cluster: Cluster) -> str:
     """`places`: where the VMs were when the text was written."""
+    present = list_places(cluster)
     for vm in cluster.vms:
         node = places.get(vm.id)
-        if node not in (None, vm.node) and vm.id in text and f" on {node}" in text:
-            now = f"{vm.id} is on {vm.node}" if vm.node else standing_text(vm)
+        if node not in (None, present[vm.id]) and vm.id in text and f" on {node}" in text:
+            now = f"{vm.id} is on {vm.node}" if present[vm.id] else standing_text(vm)
             past = re.sub(rf"\b({re.escape(vm.id)}) (is|runs|stays) ", r"\1 was ", text)
             past = past.replace(f"keeps running on {node}", f"kept running on {node}")
             text = f"{past}; now {now}"

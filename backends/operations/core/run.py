@@ -24,7 +24,7 @@ from backends.analysis.moves.batches import earlier_stays
 from backends.analysis.op_history import was_only_probed
 from backends.analysis.states import standing_text
 from backends.analysis.stops import stopped_guests, why_fenced, why_start_fences
-from backends.backend import Backend, ticking
+from backends.backend import Backend
 from backends.journal.store import Intent, Journal, JournalEntry
 from backends.model import commands as build
 from backends.model.cluster import VM, Cluster, VMState
@@ -50,6 +50,7 @@ from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
     Stage,
+    follow_states,
     has_no_migration,
     is_busy,
     list_stuck_migrations,
@@ -407,9 +408,10 @@ class Run(Struct, frozen=True):
 
         Slow nodes get more time. Time in which no node answers does not count, nor, with `idle`,
         time in which the cluster is busy. `meanwhile` is called with each other current state.
+        Raises `WorkflowFailed` if the cluster stays silent.
         """
         left_s, last = self.backend.limit_s(within_s), time.monotonic()
-        async with aclosing(ticking(self.backend)) as states:
+        async with aclosing(follow_states(self.backend)) as states:
             async for cluster in states:
                 if cluster.stale_pacemaker() is None:
                     if condition(cluster):

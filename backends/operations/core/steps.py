@@ -3,21 +3,24 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import AsyncGenerator, Awaitable, Callable, Collection
 from contextlib import aclosing
 from enum import StrEnum
 
 from msgspec import Struct
 
+from backends.aio.limits import stretch
 from backends.backend import Backend, ticking
 from backends.model.cluster import VM, Cluster, Migration, Node, VMState
 from backends.model.errors import Unknown, VmferryError, WorkflowFailed
 from backends.model.migration import MigrationResult
 from backends.model.plan import Command
+from backends.model.text import span_text
 
 WAITING = "waiting until nothing else is being migrated"
 
 STUCK_AFTER_S = 60.0
+LOST_AFTER_S = 900.0
 SETTLED_WITHIN_S = 3600.0
 """Long, because a live migration of a large guest may follow."""
 _UNDER_WAY = (VMState.STARTING, VMState.STOPPING, VMState.MIGRATING)
@@ -69,12 +72,11 @@ RunWorkflow = Callable[[ProgressCallback], Awaitable[None]]
 
 def is_busy(cluster: Cluster) -> bool:
     """Whether any operation, migration or fencing is running. Pacemaker begins nothing new before
-    it has ended, and a guest or a database may take minutes to stop. Without quorum, a fencing may
-    be pending for ever."""
-    fencing = cluster.quorum is not False and any(
-        event.status == "pending" for event in cluster.fencing
-    )
+    it has ended, and a guest or a database may take minutes to stop."""
     is_migrating = len(cluster.migrations) > len(list_stuck_migrations(cluster))
+    if cluster.quorum is False and any(node.unclean for node in cluster.nodes):
+        return is_migrating  # its fencing, and what it was doing, may be pending for ever
+    fencing = any(event.status == "pending" for event in cluster.fencing)
     return bool(cluster.busy_resources or is_migrating or fencing)
 
 
@@ -113,6 +115,21 @@ def require_vm(cluster: Cluster, vm_id: str) -> VM:
     return vm
 
 
+async def follow_states(backend: Backend) -> AsyncGenerator[Cluster]:
+    """Like `ticking`. Raises `WorkflowFailed` when no node has answered for `LOST_AFTER_S`."""
+    answered_at = time.monotonic()
+    async with aclosing(ticking(backend)) as states:
+        async for cluster in states:
+            if (silence := cluster.stale_pacemaker()) is None:
+                answered_at = time.monotonic()
+            elif (silent_s := time.monotonic() - answered_at) > stretch(LOST_AFTER_S):
+                raise WorkflowFailed(
+                    f"no node has answered for {span_text(silent_s)}: {silence.reason}",
+                    fix="vmferry finishes this at its next start",
+                )
+            yield cluster
+
+
 async def settled(
     backend: Backend,
     resources: Collection[str],
@@ -124,7 +141,7 @@ async def settled(
     `meanwhile` is called with each state. Raises `WorkflowFailed` if this takes more than an hour.
     """
     end = time.monotonic() + SETTLED_WITHIN_S
-    async with aclosing(ticking(backend)) as states:
+    async with aclosing(follow_states(backend)) as states:
         async for cluster in states:
             if meanwhile is not None:
                 await meanwhile()

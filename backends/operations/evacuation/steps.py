@@ -20,7 +20,6 @@ from backends.analysis.moves.outcome import MoveOutcome, outcome_so_far
 from backends.analysis.op_history import calls
 from backends.analysis.preconditions import unprotected
 from backends.analysis.states import standing_text, state_text
-from backends.backend import ticking
 from backends.journal.format import Note
 from backends.journal.intents import EvacuationIntent, Evacuee, MoveIntent
 from backends.model import commands
@@ -34,6 +33,7 @@ from backends.operations.core.run import Run
 from backends.operations.core.steps import (
     Progress,
     Stage,
+    follow_states,
     has_no_migration,
     is_busy,
     require_vm,
@@ -107,7 +107,7 @@ async def follow(run: Run, intent: EvacuationIntent) -> None:
     seen: object = None
     copies, arrivals = UntrackedCopies(), EndangeredCopies(backend)
     quiet_since = time.monotonic()
-    async with aclosing(ticking(backend)) as states:
+    async with aclosing(follow_states(backend)) as states:
         async for cluster in states:
             vms = [vm for vm in (cluster.vm(e.vm) for e in intent.evacuees) if vm is not None]
             silent = cluster.stale_pacemaker() is not None

@@ -20,7 +20,6 @@ from backends.analysis.moves.outcome import (
 from backends.analysis.moves.progress import progress_text
 from backends.analysis.op_history import failed_migration
 from backends.analysis.states import standing_text
-from backends.backend import ticking
 from backends.journal.format import End
 from backends.journal.intents import MoveIntent, RescueIntent
 from backends.model.cluster import VM, Cluster
@@ -33,6 +32,7 @@ from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
     Progress,
     Stage,
+    follow_states,
     is_busy,
     require_vm,
 )
@@ -146,7 +146,7 @@ async def _follow_move(run: Run, intent: MoveIntent) -> MoveOutcome:
     last_progress: Progress | None = None
     last_status: object = None
     quiet_since = time.monotonic()
-    async with aclosing(ticking(backend)) as states:
+    async with aclosing(follow_states(backend)) as states:
         async for cluster in states:
             vm = cluster.vm(intent.vm)
             if vm is None:

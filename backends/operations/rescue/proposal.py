@@ -6,6 +6,7 @@ from msgspec import Struct
 
 from backends.analysis.moves.outcome import endangered
 from backends.analysis.op_history import failed_migration, runs_on_after_failure
+from backends.analysis.states import is_down
 from backends.journal.intents import RescueIntent
 from backends.model.cluster import VM, VMState
 from backends.model.errors import Refused
@@ -95,7 +96,8 @@ async def propose_rescue(context: Context, name: str, mode: RescueMode) -> Propo
     texts, others = RESCUE_TEXTS[mode], endangered(cluster, name)
     source, target = (migration.source, migration.target) if migration else (vm.node, None)
     meaning = texts.meaning.format(vm=name, source=runs_on_after_failure(vm) or source)
-    is_dead = mode is RescueMode.RECOVER and bool(vm.nodes) and await has_died(context.backend, vm)
+    should_run = bool(vm.nodes) or is_down(vm)
+    is_dead = mode is RescueMode.RECOVER and should_run and await has_died(context.backend, vm)
     if is_dead:
         meaning = _DEAD.format(vm=name)
     elif mode is RescueMode.RECOVER and failed_migration(vm) is None:

@@ -29,7 +29,7 @@ from backends.operations.core.steps import (
     require_vm,
     settled,
 )
-from backends.operations.rescue.absence import is_absent
+from backends.operations.rescue.absence import can_be_probed, is_absent
 from backends.operations.rescue.location import FENCED_WITHIN_S
 from backends.operations.rescue.run import list_causes, rescue, steps
 from backends.operations.rescue.steps import RescueMode
@@ -50,8 +50,10 @@ def blocking_migration(vm: VM) -> Operation | None:
 
 
 async def has_died(backend: Backend, vm: VM) -> bool:
-    """Whether each node on which Pacemaker takes the VM for active proves that it is not."""
-    facts = await backend.examine(dict.fromkeys(vm.nodes, (PROCESSES,)))
+    """Whether each node on which Pacemaker takes the VM for active proves that it is not. If
+    Pacemaker knows of none, each node that is up has to."""
+    up = (node.name for node in backend.cluster.nodes if can_be_probed(node))
+    facts = await backend.examine(dict.fromkeys(vm.nodes or up, (PROCESSES,)))
     return all(is_absent(each, vm.domain or vm.id) for each in facts.values())
 
 
