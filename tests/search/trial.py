@@ -85,7 +85,9 @@ def search(seed: int, operations: int, program: Path = PROGRAM, mishaps: bool = 
         steps = draw_steps(
             random, nodes, other_resources(traits), lambda: trial.state, mishaps=mishaps
         )
-        while len(trial.result.operations) < operations and not trial.result.faults:
+        while len(trial.result.operations) < operations and not (
+            trial.result.faults or trial.blocked
+        ):
             trial.take(next(steps))
         return trial.result
 
@@ -154,6 +156,8 @@ class _Trial:
         self._quiet_s = 0.3 + DAMPEN_S * ("ping" in other_resources(script.traits))
         self._log = lab.base / "vmferry.log"
         self.result = Result(script)
+        self.blocked: list[str] = []
+        """The VMs that vmferry says it cannot recover. They keep their protection."""
         self._wait_idle()
         self.state = observe(lab)
 
@@ -183,7 +187,10 @@ class _Trial:
                 consent = set(before.boot_ids)
         self._wait_idle()
         self.state = observe(lab)
-        result.faults += find_faults(before, self.state, main.words[0], consent, failed=failed)
+        self.blocked = re.findall(r"(\w+) stays blocked", main.reason) if failed else []
+        told = tuple(f"left behind: {vm} " for vm in self.blocked)
+        found = find_faults(before, self.state, main.words[0], consent, failed=failed)
+        result.faults += (fault for fault in found if not fault.startswith(told))
         result.faults += (f"two guests of {vm} ran" for vm in lab.consoles.ran_twice(printed))
         for call in calls:
             is_usual = call.code in (0, FAILED, REFUSED) or (first in MISHAPS and call.code < 0)
