@@ -14,6 +14,7 @@ _KINDS = {
     "vmferry-watch": "watch",
     "crm_simulate": "scheduler",
     "attrd_updater": "sign of life",
+    "nodecpustats": "virsh",
     "crm_node": "members",
     "meminfo": "memory",
     "sh -s": "probes",

@@ -251,7 +251,8 @@ def _has_moved(run: Run, vm: str) -> bool:
     sent = (
         move
         for move, lines in run.journal.finished_entries(run.cluster)
-        if any(isinstance(each, Note) and each.stage == Stage.MOVING for each in lines)
+        for each in lines
+        if isinstance(each, Note) and each.stage == Stage.MOVING and not each.edits
     )
     begun = (move for _, move in run.journal.unfinished(run.cluster))
     return any(

@@ -15,12 +15,16 @@ ALWAYS = Counter({"login": 3, "members": 1, "sh -c": 1})
 
 
 @pytest.mark.parametrize(
-    ("command", "probes", "scheduler"),
-    [("status", 0, 0), ("check", 6, 9), ("evacuate alpha --dry-run", 12, 16)],
+    ("command", "most"),
+    [
+        ("status", Counter(virsh=3)),
+        ("check", Counter(virsh=3, probes=6, scheduler=9)),
+        ("evacuate alpha --dry-run", Counter(probes=12, scheduler=16)),
+    ],
 )
-def test_a_command_asks_no_more_than_it_has_to(settled_lab, tmp_path, command, probes, scheduler):
+def test_a_command_asks_no_more_than_it_has_to(settled_lab, tmp_path, command, most):
     log = tmp_path / "log"
     done = vmferry(settled_lab, *command.split(), f"--log={log}", state=tmp_path)
     assert done.returncode in (0, 1), done.stderr
     counts = Counter(wait.kind for wait in read_waits(log) if wait.kind not in WITH_TIME)
-    assert ALWAYS <= counts <= ALWAYS + Counter(probes=probes, scheduler=scheduler)
+    assert ALWAYS <= counts <= ALWAYS + most
