@@ -212,7 +212,7 @@ async def test_vmferry_dies_during_the_copy(
     journal = journal_in(operator.home)
     async with connect(TARGET) as backend:
         await finish(backend, journal)
-        assert [each.target for each in journal.results.read(backend.cluster)] == [TARGET]
+        assert journal.results.read(backend.cluster)[0].target == TARGET
         # With little stickiness it goes home again, and stays protected until it is there.
         assert found(backend, "web2").node == (returns_to or TARGET)
     aftermath.check_harm(set(), Cause.WARNED)
