@@ -49,6 +49,8 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
     [
         "0 rolling-reboot hand-bans-it@1",
         "0 evacuate hand-moves-it@2",
+        "0 rolling-reboot hand-moves-it@28",
+        "0 refresh hand-standby@1",
         "171 restart replica-lures@3",
         "76 migrate-again hand-overtakes@5 hand-edits-other@7",
         "10 rolling-reboot hand-standby@31",

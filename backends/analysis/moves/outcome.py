@@ -51,6 +51,13 @@ def is_preferred_on(vm: VM, node: str) -> bool:
     return any(c.kind is ConstraintKind.PREFER and c.node == node for c in vm.constraints)
 
 
+def is_wanted_elsewhere(vm: VM, target: str | None) -> bool:
+    """Whether somebody has moved the VM to another node since. Whoever did removes that
+    constraint."""
+    prefers = [c.node for c in vm.constraints if c.kind is ConstraintKind.PREFER]
+    return target is not None and any(node != target for node in prefers)
+
+
 def called_off(vm: VM, target: str) -> bool:
     """Whether the VM is at rest on another node, and no constraint asks for the move any more."""
     return _rests_elsewhere(vm, target) and not is_preferred_on(vm, target)

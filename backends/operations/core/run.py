@@ -193,6 +193,7 @@ class Run(Struct, frozen=True):
                         await self._clear_history(vm, node)
                 continue
             guards = await choose_safeguards(self.backend, self.safeguards, wanted, actions)
+            await self._let_migrations_begin((*wanted, *guards))
             if wanted:
                 await self.backend.refresh()  # a migration begins without a new epoch
             if not has_no_migration(self.cluster) or self._epoch != editor.epoch:
@@ -201,6 +202,15 @@ class Run(Struct, frozen=True):
                 await self._write(editor, wanted, guards, spent, stage)
                 return actions
         raise _restless()
+
+    async def _let_migrations_begin(self, commands: Sequence[Command]) -> None:
+        """One that has begun when its VM is put into maintenance mode would never end."""
+        held = {word for each in commands if build.begins_maintenance(each) for word in each.argv}
+        if any(
+            each.kind is ActionKind.MIGRATE and each.resource in held and not each.is_blocked
+            for each in (await self.backend.simulate(()) if held else ())
+        ):
+            await self.until(lambda now: bool(now.migrations), within_s=SHOWN_WITHIN_S)
 
     async def during_copy(
         self, commands: Commands, stage: Stage, *, check: Check | None = None

@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from backends.aio.threads import run_in_thread
 from backends.analysis.moves.memory import Wave, order_that_fits
+from backends.analysis.moves.outcome import is_wanted_elsewhere
 from backends.analysis.moves.queue import Move
 from backends.backend import Backend
 from backends.doctor.advice import adjust_verdict
@@ -36,18 +37,26 @@ class ReturnOfVMs(Struct, frozen=True):
     move: Callable[[Sequence[Move]], Awaitable[None]]
 
     async def run(self, report: ProgressCallback) -> None:
-        """A VM stays away if Pacemaker would only move it away again. Raises `WorkflowFailed` if
-        any other cannot return."""
+        """A VM stays away if Pacemaker would only move it away again, or if a colleague has moved
+        it. Raises `WorkflowFailed` if any other cannot return."""
         for _ in range(2 * len(self.homes) + 1):
-            verdicts = await self._verdicts(away_from(self.backend.cluster, self.homes))
+            cluster = self.backend.cluster
+            away = away_from(cluster, self.homes)
+            placed = {
+                vm
+                for vm, home in away.items()
+                if is_wanted_elsewhere(require_vm(cluster, vm), home)
+            }
+            verdicts = await self._verdicts({vm: away[vm] for vm in away if vm not in placed})
             # Those without side effects go first: after them, the others may have none either.
             verdicts.sort(key=lambda verdict: verdict.kind.rank)
             going = [verdict for verdict in verdicts if verdict.returns_to is None]
             if not going:
+                reasons = {vm: f"somebody has set cli-prefer-{vm}" for vm in sorted(placed)}
                 for each in verdicts:
-                    why = f"Pacemaker would move it to {each.returns_to} again"
-                    text = f"{each.vms[0]} does not return to {each.node}: {why}"
-                    report(Progress("", Stage.MOVING, text))
+                    reasons[each.vms[0]] = f"Pacemaker would move it to {each.returns_to} again"
+                for vm, why in reasons.items():
+                    report(Progress("", Stage.MOVING, f"{vm} does not return to {away[vm]}: {why}"))
                 return
             for wave in await self._order(going):
                 if not await self._move_wave(wave):

@@ -18,6 +18,7 @@ from msgspec import Struct
 
 from backends.aio.limits import stretch
 from backends.analysis.constraints import clear_command, clearing_own
+from backends.analysis.moves.outcome import is_wanted_elsewhere
 from backends.analysis.op_history import calls, runs_on_after_failure, was_started
 from backends.analysis.preconditions import unprotected
 from backends.analysis.states import standing_text
@@ -25,7 +26,7 @@ from backends.analysis.stops import stopped_guests, why_start_fences
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
 from backends.model import commands
-from backends.model.cluster import LOST, VM, Cluster, ConstraintKind, Fencing, VMState
+from backends.model.cluster import LOST, VM, Cluster, Fencing, VMState
 from backends.model.errors import ClusterStopped, Refused, TimedOut, Unreachable, WorkflowFailed
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
@@ -172,7 +173,7 @@ async def _carry_out(run: Run, intent: RescueIntent, fenced_before: Collection[F
 
 def list_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
     vm = require_vm(cluster, intent.vm)
-    if intent.keep or _wanted_elsewhere(vm, intent.target):
+    if intent.keep or is_wanted_elsewhere(vm, intent.target):
         return []
     if intent.earlier is not None:
         return clearing_own(vm, intent.target, intent.earlier)
@@ -332,14 +333,7 @@ def _may_go_on(intent: RescueIntent, vm: VM, planned: Collection[Action]) -> boo
     """Only an abort that came in time must keep the VM from moving. All others may migrate live."""
     has_to_stay = intent.kind == RescueMode.ABORT and not _came_too_late(intent, vm)
     is_live = all(action.kind is ActionKind.MIGRATE for action in planned)
-    return is_live and (not has_to_stay or _wanted_elsewhere(vm, intent.target))
-
-
-def _wanted_elsewhere(vm: VM, target: str | None) -> bool:
-    """Whether somebody has moved the VM to another node since. Whoever did removes that
-    constraint."""
-    prefers = [c.node for c in vm.constraints if c.kind is ConstraintKind.PREFER]
-    return target is not None and any(node != target for node in prefers)
+    return is_live and (not has_to_stay or is_wanted_elsewhere(vm, intent.target))
 
 
 def rests(vm: VM) -> bool:
