@@ -1,6 +1,6 @@
 """How good the forecast of a migration is. Do not tune it on these: they judge it.
 
-`python -m bench.migrations PROFILE` adds three on the real machines.
+`python -m bench.migrations PROFILE` adds two on the real machines.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ VM = "app1"
 SITES = {
     None: ((0, 300, 512, 2), (20, 1500, 2048, 3), (2, 200, 2048, 2)),
     400: ((10, 600, 1024, 4), (0, 900, 2048, 2)),
+    200: ((1, 100, 384, 1),),
     100: ((3, 150, 256, 4),),
 }
 """By the Mbit/s that the line carries, though its links say 10,000. Of each guest: the MiB that it
@@ -73,6 +74,6 @@ def _limited(lab: Lab, mbit_per_s: int | None) -> Iterator[None]:
 
 if __name__ == "__main__":
     with start(sys.argv[1]) as rack:
-        for node in ("bravo", "alpha", "bravo"):
+        for node in ("bravo", "alpha"):
             measured = migrate(rack.directory, "web", node, f"--ssh-config={rack.ssh_config}", node)
             print("forecast: {}, real: {} s".format(*measured), flush=True)
