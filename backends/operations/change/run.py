@@ -13,7 +13,7 @@ from backends.journal.format import End
 from backends.journal.intents import ChangeIntent
 from backends.journal.store import JournalEntry
 from backends.model.change import Change, ChangeKind, Outcome, Step
-from backends.model.cluster import Cluster, Failure, VMState
+from backends.model.cluster import Cluster, Failure, Fencing, VMState
 from backends.model.errors import (
     CommandFailed,
     NotPermitted,
@@ -112,7 +112,7 @@ async def _carry_out(run: Run, intent: ChangeIntent) -> None:
     sent, concerned = _sent(run.entry), {intent.vm} - {""}
     places = {vm.id: vm.node for vm in run.cluster.vms}
     guard = partial(MigrationGuard(run).check, concerned)
-    resource = run.cluster.resource(intent.vm)
+    resource, fenced_before = run.cluster.resource(intent.vm), fenced_nodes(run.cluster)
     begun = [number for number, step in enumerate(intent.steps) if str(step.command) in sent]
     for number, step in enumerate(intent.steps):
         is_sent = number in begun and not (number == begun[-1] and step.command.edit)
@@ -121,7 +121,7 @@ async def _carry_out(run: Run, intent: ChangeIntent) -> None:
         if not is_sent:
             concerned |= await _send(run, intent, step, first=number == 0)
         run.say(Stage.FOLLOWING, _waiting(intent, step))
-        await _prove(run, intent, step, guard)
+        await _prove(run, intent, step, guard, fenced_before)
         if step.until == Outcome.PROBED and resource is not None:
             await _wait_until_found(run, resource)
     await settled(run.backend, concerned, guard)
@@ -181,10 +181,14 @@ async def _send(run: Run, intent: ChangeIntent, step: Step, *, first: bool) -> s
 
 
 async def _prove(
-    run: Run, intent: ChangeIntent, step: Step, guard: Callable[[], Awaitable[None]]
+    run: Run,
+    intent: ChangeIntent,
+    step: Step,
+    guard: Callable[[], Awaitable[None]],
+    fenced_before: frozenset[Fencing],
 ) -> None:
     """Wait until the cluster state proves the effect. Raises `WorkflowFailed`."""
-    fenced_before, failed_before = fenced_nodes(run.cluster), run.cluster.failures
+    failed_before = run.cluster.failures
 
     async def watch() -> None:
         await guard()

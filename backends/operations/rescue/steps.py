@@ -138,6 +138,9 @@ async def _carry_out(run: Run, intent: RescueIntent, fenced_before: Collection[F
     if is_own:
         await run.during_copy(commands.hold(name, name), Stage.GUARDING)
         await run.until_vm(name, lambda vm: vm.maintenance, "maintenance", within_s=SHOWN_WITHIN_S)
+    if find_guard(run.cluster, name) is None and not is_own_maintenance(run, name):
+        # A colleague has set it by hand, perhaps only just now.
+        intent = replace(intent, maintenance=require_vm(run.cluster, name).own_maintenance)
     if recorded_holds(run.entry):
         await begin_holds(run, name)
     elif intent.kind != RescueMode.ABORT:  # an abort has just found that it needs none
