@@ -297,5 +297,6 @@ def _read_consent(call: _Call, *, failed: bool) -> set[str]:
             if words[0] == "evacuate":
                 consent.update(vm["vm"] for vm in plan["vms"] if vm["fate"].startswith("is "))
         for warning in plan.get("warnings", ()) if failed else ():
-            consent.update(re.findall(r"\w+", warning.partition("also stops the guest")[2]))
+            cause, _, guests = warning.partition("also stops the guest")
+            consent.update(re.findall(r"\w+", guests) if "migration" in cause else ())
     return consent

@@ -46,7 +46,7 @@ def _has_failed_move(trial: Trial, setting: str) -> bool:
         _id(setting) == f"cli-prefer-{guest.id}" and f" node={node} " in setting
         for guest in trial.state.guests.values()
         if guest.failed and guest.maintenance
-        for node in (guest.host, guest.half_on)
+        for node in (guest.host, guest.half_on, *(each.target for each in guest.history.values()))
     )
 
 

@@ -21,13 +21,13 @@ from msgspec import Struct
 
 from backends.aio.threads import run_in_thread
 from backends.analysis.moves.batches import earlier_stays
-from backends.analysis.op_history import was_only_probed
+from backends.analysis.op_history import ran_on_before, was_only_probed
 from backends.analysis.states import standing_text
 from backends.analysis.stops import stopped_guests, why_fenced, why_start_fences
 from backends.backend import Backend
 from backends.journal.store import Intent, Journal, JournalEntry
 from backends.model import commands as build
-from backends.model.cluster import VM, Cluster, VMState
+from backends.model.cluster import VM, Cluster, Phase, VMState
 from backends.model.errors import (
     NotPermitted,
     Outdated,
@@ -74,6 +74,7 @@ Check = Callable[[], Awaitable[Sequence[Action] | None]]
 """Raises if the write may not be made in the present state. It may return what Pacemaker will do
 after it."""
 TakenBack = Callable[[Cluster], Iterable[Record]]
+_NOT_BEGUN = (Phase.REQUESTED, Phase.WAITING)
 _NO_SAFEGUARDS = Safeguards()
 
 
@@ -193,7 +194,8 @@ class Run(Struct, frozen=True):
                         await self._clear_history(vm, node)
                 continue
             guards = await choose_safeguards(self.backend, self.safeguards, wanted, actions)
-            await self._let_migrations_begin((*wanted, *guards))
+            if held := _list_held((*wanted, *guards)):  # a migration would never end then
+                await self._let_migrations_begin(partial(_is_among, held))
             if wanted:
                 await self.backend.refresh()  # a migration begins without a new epoch
             if not has_no_migration(self.cluster) or self._epoch != editor.epoch:
@@ -203,28 +205,54 @@ class Run(Struct, frozen=True):
                 return actions
         raise _restless()
 
-    async def _let_migrations_begin(self, commands: Sequence[Command]) -> None:
-        """One that has begun when its VM is put into maintenance mode would never end."""
-        held = {word for each in commands if build.begins_maintenance(each) for word in each.argv}
-        if any(
-            each.kind is ActionKind.MIGRATE and each.resource in held and not each.is_blocked
-            for each in (await self.backend.simulate(()) if held else ())
-        ):
-            await self.until(lambda now: bool(now.migrations), within_s=SHOWN_WITHIN_S)
+    async def _let_migrations_begin(self, concerns: Callable[[str, str | None], bool]) -> None:
+        """Wait until the state shows those that Pacemaker is about to begin. `concerns` chooses
+        them, by VM and target."""
+        due = {
+            each.resource
+            for each in await self.backend.simulate(())
+            if each.kind is ActionKind.MIGRATE and not each.is_blocked
+            if concerns(each.resource, each.target)
+        }
+        if due:
+            await self.until(
+                lambda now: any(m.vm in due and m.phase not in _NOT_BEGUN for m in now.migrations),
+                within_s=SHOWN_WITHIN_S,
+            )
 
     async def during_copy(
         self, commands: Commands, stage: Stage, *, check: Check | None = None
     ) -> None:
-        """Journal and send at once. Only for what cannot wait: the steps of a rescue, which
-        simulates them itself, and the end of a hold. The migrations that `check` foresees get their
-        safeguards. Raises what `Writer.send` raises."""
+        """Journal and send at once. Only for what cannot wait: a hold, and the end of one that
+        keeps a guest down. Raises what `Writer.send` raises."""
+        await self._rescue(commands, stage, check, is_urgent=True)
+
+    async def after_copy(
+        self, commands: Commands, stage: Stage, *, check: Check | None = None
+    ) -> None:
+        """For the later steps of a rescue, which simulates them itself. They wait only for the
+        copies that a change would turn into a restart. The migrations that `check` foresees get
+        their safeguards. Raises what `Writer.send` raises."""
+        await self._rescue(commands, stage, check, is_urgent=False)
+
+    async def _rescue(
+        self, commands: Commands, stage: Stage, check: Check | None, *, is_urgent: bool
+    ) -> None:
         for _ in range(_ATTEMPTS):
+            if not is_urgent and _has_fragile_copy(self.cluster):
+                self.say(stage, WAITING)
+                await self.until(lambda now: not _has_fragile_copy(now))
             editor, wanted = await self._open_editor(), _list(commands, self.cluster)
             actions = (await check() if check is not None else None) or ()
             guards = await choose_safeguards(self.backend, self.safeguards, wanted, actions)
-            with suppress(Outdated):
-                return await self._write(editor, wanted, guards, (), stage)
-            await self.backend.refresh()
+            if wanted and not is_urgent:
+                with suppress(TimedOut):
+                    await self._let_migrations_begin(partial(_is_fragile, self.cluster))
+                await self.backend.refresh()
+            if is_urgent or not _has_fragile_copy(self.cluster):
+                with suppress(Outdated):
+                    return await self._write(editor, wanted, guards, (), stage)
+                await self.backend.refresh()
         raise _restless()
 
     async def on_node(self, command: Command, stage: Stage) -> None:
@@ -479,6 +507,26 @@ def _is_forgotten(backend: Backend, node: str, vm: VM) -> bool:
     where Pacemaker never probes, an empty history is enough."""
     probes = backend.cluster.startup_probes is True and node not in vm.settings.unprobed_nodes
     return was_only_probed(vm, node) if probes else not any(op.node == node for op in vm.history)
+
+
+def _list_held(commands: Iterable[Command]) -> set[str]:
+    return {each.argv[2] for each in commands if build.begins_maintenance(each)}
+
+
+def _is_among(vms: Collection[str], vm: str, _target: str | None) -> bool:
+    return vm in vms
+
+
+def _is_fragile(cluster: Cluster, name: str, target: str | None) -> bool:
+    """Whether a change during this migration would restart the guest: nobody guards the VM, and it
+    has run on the target before."""
+    vm = cluster.vm(name)
+    return vm is not None and not vm.maintenance and ran_on_before(vm, target or "")
+
+
+def _has_fragile_copy(cluster: Cluster) -> bool:
+    copies = (each for each in cluster.migrations if each.phase is Phase.COPYING)
+    return any(_is_fragile(cluster, each.vm, each.target) for each in copies)
 
 
 def _require_progress(cluster: Cluster) -> None:

@@ -123,7 +123,7 @@ async def _end_hold(run: Run, intent: RescueIntent, hold: Hold) -> bool:
             raise Refused(f"Pacemaker would stop {stopped}")
 
     try:
-        await run.during_copy(hold.end, Stage.RELEASING, check=simulate)
+        await run.after_copy(hold.end, Stage.RELEASING, check=simulate)
     except Refused:
         return False
     is_over = partial(_is_released, hold)

@@ -150,7 +150,7 @@ async def _look_anew(run: Run, intent: RescueIntent) -> VM | None:
     old = set(calls(known))
     nodes = {node for node, *_ in (*old, *intent.calls)}
     for look in probe_commands(backend.cluster, known, nodes):
-        await run.during_copy(look, Stage.PROBING)
+        await run.after_copy(look, Stage.PROBING)
 
     def list_alive() -> set[str]:
         return {node.name for node in backend.cluster.nodes if can_be_probed(node)}

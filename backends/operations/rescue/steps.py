@@ -161,7 +161,7 @@ async def _carry_out(run: Run, intent: RescueIntent, fenced_before: Collection[F
         )
     try:
         is_guarded = partial(require_maintenance, run.backend, name)
-        await run.during_copy(partial(list_clearing, intent), Stage.CLEARING, check=is_guarded)
+        await run.after_copy(partial(list_clearing, intent), Stage.CLEARING, check=is_guarded)
         async with _PROBING.setdefault(run.backend, asyncio.Lock()):
             await hold_bystanders(run, intent)
             ends = intent.kind in (RescueMode.ABORT, RescueMode.RECOVER)
@@ -205,7 +205,7 @@ async def _release(run: Run, intent: RescueIntent, last_node: str | None) -> Non
     await require_maintenance(run.backend, vm)
     found = require_vm(run.cluster, vm)
     if await _is_moved_by_group(run.backend, found, command):
-        await run.during_copy(commands.for_good(commands.clear(found.group or "")), Stage.CLEARING)
+        await run.after_copy(commands.for_good(commands.clear(found.group or "")), Stage.CLEARING)
 
     async def simulate() -> Sequence[Action]:
         actions = await _require_harmless(run, intent, command, last_node)
@@ -213,7 +213,7 @@ async def _release(run: Run, intent: RescueIntent, last_node: str | None) -> Non
         return actions
 
     is_holding = bool(remaining_holds(run))  # what is held from now on is for the next migration
-    await run.during_copy(command, Stage.RELEASING, check=simulate)
+    await run.after_copy(command, Stage.RELEASING, check=simulate)
     too_late = _came_too_late(intent, found)
     if planned and (too_late or found.node is None):  # until that begins, it seems to rest
         await settled(run.backend, [vm])

@@ -91,6 +91,23 @@ def test_the_failed_copy_of_a_companion_is_not_blamed_on_a_change(operator, afte
 
 
 @pytest.mark.variant
+def test_a_recovery_waits_for_the_vm_that_returns_because_of_it(operator, aftermath, lab):
+    """web2 makes room for app1, and goes back as soon as app1 is found on charlie."""
+    apart = '<rsc_colocation id="apart" rsc="web2" with-rsc="app1" score="-INFINITY"/>'
+    away = '<rsc_location id="away" rsc="web2" node="bravo" score="-INFINITY"/>'
+    modify(lab, f"<constraints>{apart}{away}</constraints>")
+    aftermath.begin()
+    with operator.running("migrate", "app1", "alpha", "--yes") as move:
+        with held(lab, "app1"):
+            move.until(lambda: is_copying(lab, "app1", "charlie"), "the copy")
+            lab.wait_for_vm("web2", "charlie")
+            fail_copy(lab, "app1", "charlie")
+        move.end().expect(FAILED)
+    assert (lab.where("app1"), lab.where("web2")) == ("charlie", "alpha")
+    aftermath.check()
+
+
+@pytest.mark.variant
 def test_the_recovery_of_a_dead_guest_is_no_surprise(operator, aftermath, lab):
     modify(lab, '<op id="web2-migrate_to" on-fail="block"/>')
     aftermath.begin()

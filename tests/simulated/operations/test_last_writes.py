@@ -5,7 +5,9 @@ from backends.operations.core.proposal import Context
 from backends.operations.reboot.plan import plan_rolling_reboot
 from backends.operations.reboot.proposal import propose_reboot
 from backends.operations.runner import run_proposal
+from support.operations.acts import move
 from support.operations.scene import HookedWriter, typed
+from support.workflow_helpers import carry_out, failure_of
 
 
 async def test_a_rolling_reboot_removes_no_mark_during_the_copy_of_a_colleague(
@@ -32,3 +34,23 @@ async def test_a_rolling_reboot_removes_no_mark_during_the_copy_of_a_colleague(
         proposal = await propose_reboot(context, plan)
         await run_proposal(proposal, proposal.full_consent, lambda _: None)
         assert backend.world.guest("web1").completed_job and not during_copy
+
+
+async def test_a_recovery_writes_nothing_while_a_vm_that_had_made_room_returns(journal):
+    async with SimulatedBackend(3, 5, 1, speed=1, scenario="calm") as backend:
+        world, during_copy = backend.world, []
+        mover = world.guest("web1")
+        other = next(each for each in world.state.guests.values() if each.host != mover.host)
+        home, other.allow_migrate, other.colocated_with = other.host, True, None
+        other.apart_from, other.preferences = mover.id, {home: 500}
+        mover.memory_bytes, mover.migrate_to_timeout_s = 8 * other.memory_bytes, 3600.0
+        await backend.refresh()
+
+        async def note(command):
+            if mover.maintenance and other.activity and other.activity.copy and other.host != home:
+                during_copy.append(command.purpose)
+
+        backend.writer = HookedWriter(backend.writer, note)
+        world.fail_next_migration(mover.id)
+        await failure_of(carry_out(move, backend, mover.id, home, journal))
+        assert other.completed_job and other.host == home and not during_copy
