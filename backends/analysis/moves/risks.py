@@ -221,7 +221,9 @@ def also_stopped(
             continue
         vm = any_of(names)
         what = f"stop of {vm} on its source" if arrived else f"migration of {vm}"
-        yield (
-            f"if the {what} fails, Pacemaker also stops "
-            f"{'the guest' if len(others) == 1 else 'the guests'} of {all_of(others)}"
-        )
+        yield describe_also_stopped(what, others)
+
+
+def describe_also_stopped(what: str, vms: Sequence[str]) -> str:
+    guests = "the guest" if len(vms) == 1 else "the guests"
+    return f"if the {what} fails, Pacemaker also stops {guests} of {all_of(vms)}"

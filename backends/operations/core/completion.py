@@ -12,7 +12,13 @@ from backends.aio.threads import run_in_thread
 from backends.analysis.constraints import list_bans
 from backends.analysis.hosts import why_start_fails
 from backends.analysis.moves.estimate import range_text
-from backends.analysis.moves.risks import automatic_protection, failed_stops, risks, unknown_libvirt
+from backends.analysis.moves.risks import (
+    automatic_protection,
+    describe_also_stopped,
+    failed_stops,
+    risks,
+    unknown_libvirt,
+)
 from backends.analysis.moves.verdict import make_plan
 from backends.analysis.preconditions import unprotected
 from backends.analysis.stops import limits_of, stopped_guests, why_migration_fails
@@ -180,6 +186,8 @@ async def _add_safeguards(draft: Proposal[P]) -> Proposal[P]:
     failures = await asyncio.gather(
         *(_warn_of_failures(backend, safeguards, verdict) for verdict in draft.verdicts)
     )
+    if not draft.verdicts:
+        failures = [tuple(_warn_of_companions(safeguards))]
     # The notes of many VMs would hide the warnings.
     shown = len(safeguards.notes) if len(safeguards.vms) == 1 else 0
     later = [_TUNED_LATER] if draft.in_turns and safeguards.vms else []
@@ -222,6 +230,13 @@ async def _warn_of_failures(
     move = moves(dict.fromkeys(verdict.vms, verdict.node))
     guards = await choose_safeguards(backend, safeguards, [move], verdict.actions)
     return await backend.stopped_by_failures(make_plan(backend.cluster, verdict), guards)
+
+
+def _warn_of_companions(safeguards: Safeguards) -> Iterator[str]:
+    """A dependent that migrates too cannot be held. Only for moves is the scheduler asked."""
+    for each in safeguards.vms:
+        if others := [*filter(safeguards.of, each.dependents)]:
+            yield describe_also_stopped(f"migration of {each.vm}", others)
 
 
 def _apply_findings(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:

@@ -363,3 +363,11 @@ async def test_a_queue_passes_on_reports_about_a_vm_that_is_not_in_it(context):
     reports = await confirm_and_run(await propose_move(context, ["vpn"], "charlie"))
     assert any(each.vm == "web1" and "history" in each.text for each in reports)
     assert [place(context.backend, vm) for vm in ("vpn", "web1")] == ["alpha", "alpha"]
+
+
+async def test_an_evacuation_names_the_guest_that_moves_along_and_cannot_be_held(journal):
+    async with SimulatedBackend(3, 16, 1, speed=200, scenario="calm") as backend:
+        backend.world.guest("dns1").colocated_with = "web1"
+        proposal = await propose_evacuation(Context(backend, journal), "alpha")
+    warning = "if the migration of web1 fails, Pacemaker also stops the guest of dns1"
+    assert warning in proposal.warnings
