@@ -106,6 +106,24 @@ async def find_dependents(backend: Backend, vms: Sequence[str]) -> dict[str, tup
     return await run_in_thread(_read_dependents, await backend.configuration(), vms)
 
 
+async def find_companions(backend: Backend, vms: Sequence[str]) -> dict[str, list[str]]:
+    """For each of these VMs, those among them that depend on it, or that it must run with."""
+    if len(vms) < 2:
+        return {}
+    return await run_in_thread(_read_companions, await backend.configuration(), vms)
+
+
+def _read_companions(cib: bytes, vms: Sequence[str]) -> dict[str, list[str]]:
+    root = parse(cib, "cibadmin")
+    graph = read_dependencies(root, members_of(root))
+    leaders = {vm: graph.colocated_with(vm).keys() for vm in vms}
+    needs = {vm: {*graph.ordered_after(vm), *leaders[vm]} for vm in vms}
+    return {
+        vm: [each for each in vms if each != vm and (vm in needs[each] or each in leaders[vm])]
+        for vm in vms
+    }
+
+
 def _read_dependents(cib: bytes, vms: Sequence[str]) -> dict[str, tuple[str, ...]]:
     root = parse(cib, "cibadmin")
     graph = read_dependencies(root, members_of(root))

@@ -34,6 +34,7 @@ from backends.model.plan import ActionKind, Command, Verdict, VerdictKind
 from backends.model.record import describe_settings
 from backends.model.replace import replace
 from backends.model.text import some_of
+from backends.operations.core.bystanders import find_companions
 from backends.operations.core.facts import Judgement, find_moves, judge_actions
 from backends.operations.core.proposal import AnyProposal, Context, Level, P, Proposal, Remark
 from backends.operations.core.protection import with_on_fail_block
@@ -187,7 +188,7 @@ async def _add_safeguards(draft: Proposal[P]) -> Proposal[P]:
         *(_warn_of_failures(backend, safeguards, verdict) for verdict in draft.verdicts)
     )
     if not draft.verdicts:
-        failures = [tuple(_warn_of_companions(safeguards))]
+        failures = [await _warn_of_companions(backend, safeguards)]
     # The notes of many VMs would hide the warnings.
     shown = len(safeguards.notes) if len(safeguards.vms) == 1 else 0
     later = [_TUNED_LATER] if draft.in_turns and safeguards.vms else []
@@ -232,11 +233,14 @@ async def _warn_of_failures(
     return await backend.stopped_by_failures(make_plan(backend.cluster, verdict), guards)
 
 
-def _warn_of_companions(safeguards: Safeguards) -> Iterator[str]:
-    """A dependent that migrates too cannot be held. Only for moves is the scheduler asked."""
-    for each in safeguards.vms:
-        if others := [*filter(safeguards.of, each.dependents)]:
-            yield describe_also_stopped(f"migration of {each.vm}", others)
+async def _warn_of_companions(backend: Backend, safeguards: Safeguards) -> tuple[str, ...]:
+    """What migrates too cannot be held. Only for moves is the scheduler asked about that."""
+    companions = await find_companions(backend, [each.vm for each in safeguards.vms])
+    return tuple(
+        describe_also_stopped(f"migration of {vm}", others)
+        for vm, others in companions.items()
+        if others
+    )
 
 
 def _apply_findings(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:

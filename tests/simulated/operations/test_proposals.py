@@ -369,5 +369,6 @@ async def test_an_evacuation_names_the_guest_that_moves_along_and_cannot_be_held
     async with SimulatedBackend(3, 16, 1, speed=200, scenario="calm") as backend:
         backend.world.guest("dns1").colocated_with = "web1"
         proposal = await propose_evacuation(Context(backend, journal), "alpha")
-    warning = "if the migration of web1 fails, Pacemaker also stops the guest of dns1"
-    assert warning in proposal.warnings
+    for failed, other in (("web1", "dns1"), ("dns1", "web1")):
+        warning = f"if the migration of {failed} fails, Pacemaker also stops the guest of {other}"
+        assert warning in proposal.warnings
