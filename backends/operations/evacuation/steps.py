@@ -20,7 +20,7 @@ from backends.analysis.moves.outcome import MoveOutcome, outcome_so_far
 from backends.analysis.op_history import calls
 from backends.analysis.preconditions import unprotected
 from backends.analysis.states import standing_text, state_text
-from backends.journal.format import Note
+from backends.journal.format import Closed, End, Note
 from backends.journal.intents import EvacuationIntent, Evacuee, MoveIntent
 from backends.model import commands
 from backends.model.cluster import LOST, VM, Cluster, ConstraintKind, VMState
@@ -245,14 +245,14 @@ def _vms_with_move_constraint(run: Run, intent: EvacuationIntent) -> list[str]:
 
 def _has_moved(run: Run, vm: str) -> bool:
     """A colleague may have chosen the same target. Only the journal knows the moves of an earlier
-    version, or of a login that may write no record."""
+    version, of a login that may write no record, and of a VM that has been held since."""
     if any(each.resource == vm and each.prefers for each in run.records):
         return True
     sent = (
         move
         for move, lines in run.journal.finished_entries(run.cluster)
-        for each in lines
-        if isinstance(each, Note) and each.stage == Stage.MOVING and not each.edits
+        if any(isinstance(each, Note) and each.stage == Stage.MOVING for each in lines)
+        if not any(isinstance(each, Closed) and each.end is End.NOT_MOVED for each in lines)
     )
     begun = (move for _, move in run.journal.unfinished(run.cluster))
     return any(

@@ -22,7 +22,7 @@ from backends.analysis.moves.outcome import is_wanted_elsewhere
 from backends.analysis.op_history import calls, runs_on_after_failure, was_started
 from backends.analysis.preconditions import unprotected
 from backends.analysis.states import standing_text
-from backends.analysis.stops import stopped_guests, why_start_fences
+from backends.analysis.stops import stopped_guests, why_migration_fails, why_start_fences
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
 from backends.model import commands
@@ -313,6 +313,8 @@ async def _judge_release(
     try:
         if fenced := why_start_fences(run.cluster, effects):
             raise Refused(fenced)
+        for why in filter(None, (why_migration_fails(run.cluster, each) for each in effects)):
+            raise Refused(why)
         await replace(run, doomed=moved, unchecked=moved).require_live(effects)
         if vm.id not in run.unchecked and not _has_lost_source(run.cluster, intent):
             elsewhere = (action for action in planned if action.target != last_node)
