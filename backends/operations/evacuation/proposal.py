@@ -91,6 +91,8 @@ async def propose_evacuation(
         return await complete(_draft(context, part, way, on_queue, allow_reboot=False))
 
     proposal, fallback = await asyncio.gather(whole, others())
+    if (why := proposal.facts.refusal) is not None and fallback.refusal is None:
+        fallback = replace(fallback, warnings=(f"a standby is refused: {why}", *fallback.warnings))
     return replace(proposal, fallback=fallback)
 
 

@@ -359,8 +359,7 @@ async def test_an_evacuation_says_that_a_restart_would_fail_without_libvirt(jour
         operator.board.select("legacy-erp")
         await operator.press("e")
         await operator.until_sees("Move the others", step_s=0)
-        await operator.type("R")
-        await operator.until_sees("the start of legacy-erp on delta is expected to fail", step_s=0)
+        await operator.until_sees("a standby is refused: libvirt is down on delta", step_s=0)
 
 
 async def test_keys_lead_from_one_incident_of_the_night_to_the_next(journal):
