@@ -18,7 +18,7 @@ ON_ALPHA = ("web1", "web2")
 TOOLS = ("cibadmin", "crm_resource")
 OVERTAKEN = """#!/bin/sh
 case "$CIB_file $*" in
-" "*--clear*|" "*--delete*|" "*--patch*|" "*--replace*)
+" "*--move*|" "*--clear*|" "*--delete*|" "*--patch*|" "*--replace*)
     rm /srv/lab/overtake 2>/dev/null && /usr/sbin/{command} </dev/null >/dev/null ;;
 esac
 exec /usr/sbin/"${{0##*/}}" "$@"
@@ -27,7 +27,7 @@ exec /usr/sbin/"${{0##*/}}" "$@"
 
 @contextmanager
 def overtaken(lab, command):
-    """This command reaches the cluster just before the next one that may remove something."""
+    """This command reaches the cluster just before the next move or removal."""
     roots = [node.root for node in lab.members.values()]
     tools = [root / "usr/local/sbin" / tool for root in roots for tool in TOOLS]
     once = lab.base / "shared/overtake"
@@ -46,6 +46,12 @@ def overtaken(lab, command):
 def first_and_second(evacuation, lab):
     evacuation.until(lambda: any(is_copying(lab, vm) for vm in ON_ALPHA), "the first copy")
     return ON_ALPHA if is_copying(lab, ON_ALPHA[0]) else ON_ALPHA[::-1]
+
+
+def read_targets(operator):
+    lines = operator.run(*EVACUATE, "--dry-run", "--json").said.splitlines()
+    plan = next(json.loads(line) for line in lines if line.startswith("{"))
+    return {each["vm"]: each["target"] for each in plan["vms"]}
 
 
 def is_in_standby(lab, node):
@@ -120,9 +126,7 @@ def test_an_evacuation_goes_on_if_a_second_vmferry_takes_a_waiting_vm(
 
 @pytest.mark.variant
 def test_an_evacuation_skips_a_vm_that_a_colleague_moves(operator, aftermath, lab):
-    lines = operator.run(*EVACUATE, "--dry-run", "--json").said.splitlines()
-    plan = next(json.loads(line) for line in lines if line.startswith("{"))
-    planned = {each["vm"]: each["target"] for each in plan["vms"]}
+    planned = read_targets(operator)
     with operator.running(*EVACUATE) as evacuation:
         with held(lab, *ON_ALPHA):
             first, second = first_and_second(evacuation, lab)
@@ -135,6 +139,24 @@ def test_an_evacuation_skips_a_vm_that_a_colleague_moves(operator, aftermath, la
             evacuation.process.send_signal(signal.SIGCONT)
         evacuation.end().expect(DONE)
     assert is_in_standby(lab, "alpha") and lab.where(first) != "alpha"
+    assert preferred(lab, second) == lab.where(second) == elsewhere
+    lab.cluster.ask("crm_resource", "-r", second, "--clear")
+    lab.cluster.ask("crm_standby", "--node", "alpha", "--delete")
+    aftermath.check()
+
+
+@pytest.mark.variant
+def test_an_evacuation_goes_on_if_a_colleague_takes_its_next_vm_first(operator, aftermath, lab):
+    planned = read_targets(operator)
+    with operator.running(*EVACUATE) as evacuation, ExitStack() as stack:
+        with held(lab, *ON_ALPHA):
+            _, second = first_and_second(evacuation, lab)
+            [elsewhere] = {"bravo", "charlie"} - {planned[second]}
+            stack.enter_context(overtaken(lab, f"crm_resource --move -r {second} -N {elsewhere}"))
+        with hurried(lab):
+            evacuation.end().expect(DONE)
+            rest(lab)
+    assert is_in_standby(lab, "alpha")
     assert preferred(lab, second) == lab.where(second) == elsewhere
     lab.cluster.ask("crm_resource", "-r", second, "--clear")
     lab.cluster.ask("crm_standby", "--node", "alpha", "--delete")
