@@ -17,10 +17,10 @@ def bring_up_to_date(text: str, places: Mapping[str, str | None], cluster: Clust
     """`places`: where the VMs were when the text was written."""
     present = list_places(cluster)
     for vm in cluster.vms:
-        node = places.get(vm.id)
-        if node not in (None, present[vm.id]) and vm.id in text and f" on {node}" in text:
+        node, name = places.get(vm.id), rf"\b({re.escape(vm.id)})\b"
+        if node not in (None, present[vm.id]) and re.search(name, text) and f" on {node}" in text:
             now = f"{vm.id} is on {vm.node}" if present[vm.id] else standing_text(vm)
-            past = re.sub(rf"\b({re.escape(vm.id)}) (is|runs|stays) ", r"\1 was ", text)
+            past = re.sub(rf"{name} (is|runs|stays) ", r"\1 was ", text)
             past = past.replace(f"keeps running on {node}", f"kept running on {node}")
             text = f"{past}; now {now}"
     return text

@@ -246,8 +246,7 @@ class Run(Struct, frozen=True):
             actions = (await check() if check is not None else None) or ()
             guards = await choose_safeguards(self.backend, self.safeguards, wanted, actions)
             if wanted and not is_urgent:
-                with suppress(TimedOut):
-                    await self._let_migrations_begin(partial(_is_fragile, self.cluster))
+                await self._let_migrations_begin(partial(_is_fragile, self.cluster))
                 await self.backend.refresh()
             if is_urgent or not _has_fragile_copy(self.cluster):
                 with suppress(Outdated):

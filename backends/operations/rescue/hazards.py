@@ -127,10 +127,8 @@ class EndangeredCopies:
         answers soon, so a copy that nothing speaks against gets `limit_s`."""
         if self._unanswered_since is None:
             self._unanswered_since = asked_at
-        cluster, is_over = (
-            self._backend.cluster,
-            time.monotonic() - self._unanswered_since >= limit_s,
-        )
+        cluster = self._backend.cluster
+        is_over = time.monotonic() - self._unanswered_since >= limit_s
         if is_over and cluster.stale_pacemaker() is None:
             return frozenset(vm for vm, _ in _copied(cluster, vms))
         return _list_suspects(cluster, vms)

@@ -54,7 +54,7 @@ async def has_died(backend: Backend, vm: VM) -> bool:
     Pacemaker knows of none, each node that is up has to."""
     up = (node.name for node in backend.cluster.nodes if can_be_probed(node))
     facts = await backend.examine(dict.fromkeys(vm.nodes or up, (PROCESSES,)))
-    return all(is_absent(each, vm.domain or vm.id) for each in facts.values())
+    return bool(facts) and all(is_absent(each, vm.domain or vm.id) for each in facts.values())
 
 
 async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
