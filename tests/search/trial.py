@@ -85,9 +85,7 @@ def search(seed: int, operations: int, program: Path = PROGRAM, mishaps: bool = 
         steps = draw_steps(
             random, nodes, other_resources(traits), lambda: trial.state, mishaps=mishaps
         )
-        while len(trial.result.operations) < operations and not (
-            trial.result.faults or trial.blocked
-        ):
+        while len(trial.result.operations) < operations and not trial.result.faults:
             trial.take(next(steps))
         return trial.result
 
@@ -156,8 +154,6 @@ class _Trial:
         self._quiet_s = 0.3 + DAMPEN_S * ("ping" in other_resources(script.traits))
         self._log = lab.base / "vmferry.log"
         self.result = Result(script)
-        self.blocked: list[str] = []
-        """The VMs that vmferry says it cannot recover. They keep their protection."""
         self._wait_idle()
         self.state = observe(lab)
 
@@ -180,6 +176,8 @@ class _Trial:
         main = calls[0]
         result.operations.append((step, main.code, main.reason))
         failed = first == FAILING or any(call.words[0] == "abort" for call in calls[1:])
+        for vm in dict.fromkeys(re.findall(r"(\w+) stays blocked", main.reason) if failed else ()):
+            calls.append(self._run(["abort", vm, CONSENT]))  # as it advises
         consent = {vm for call in calls for vm in _read_consent(call, failed=failed)}
         if main.words[0] == "abort":
             set_speed(lab, main.words[1], UNLIMITED_MIB_PER_S)
@@ -187,10 +185,7 @@ class _Trial:
                 consent = set(before.boot_ids)
         self._wait_idle()
         self.state = observe(lab)
-        self.blocked = re.findall(r"(\w+) stays blocked", main.reason) if failed else []
-        told = tuple(f"left behind: {vm} " for vm in self.blocked)
-        found = find_faults(before, self.state, main.words[0], consent, failed=failed)
-        result.faults += (fault for fault in found if not fault.startswith(told))
+        result.faults += find_faults(before, self.state, main.words[0], consent, failed=failed)
         result.faults += (f"two guests of {vm} ran" for vm in lab.consoles.ran_twice(printed))
         for call in calls:
             is_usual = call.code in (0, FAILED, REFUSED) or (first in MISHAPS and call.code < 0)

@@ -142,7 +142,9 @@ def own_machines(home: Path) -> Iterator[None]:
         "getpass.getuser": lambda: _CURRENT.get().operator.name,
         "socket.gethostname": lambda: f"desk-of-{_CURRENT.get().operator.name}",
         "secrets.token_hex": lambda size: f"{next(numbers):0{2 * size}x}",
+        "time.thread_time": lambda: 0.0,
         "os.fsync": lambda _: None,
+        "tui.cli.group.is_known_host": lambda *_: False,
         "tui.cli.context.on_termination": lambda _: None,
     }
     with ExitStack() as patches:

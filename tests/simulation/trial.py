@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
@@ -29,6 +30,7 @@ EPOCH = 1_800_000_000.0
 ENDS_WITHIN_S = 3600.0
 MUCH_LATER_S = 6 * 3600.0
 """By then, anybody can tell that an operation was abandoned."""
+_IN_MEMORY = "/dev/shm" if os.access("/dev/shm", os.W_OK) else None
 
 
 class Case(NamedTuple):
@@ -64,7 +66,8 @@ class Result:
 def run(case: Case) -> Result:
     """A disturbance that does not fit at its moment comes at the next one at which it does. The
     result's case has the moments at which they came."""
-    with TemporaryDirectory(prefix="vmferry-simulation-") as home, own_machines(Path(home)):
+    homes = TemporaryDirectory(prefix="vmferry-simulation-", dir=_IN_MEMORY)
+    with homes as home, own_machines(Path(home)):
         trial = Trial(case, Path(home))
         return run_virtually(trial.run(), trial.state.now)
 

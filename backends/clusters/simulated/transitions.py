@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from backends.clusters.simulated import commands, operations, resources, scheduler
-from backends.clusters.simulated.state import Stage, State
+from backends.clusters.simulated.state import Guest, Stage, State
 from backends.model.commands import probed_by
 from backends.model.plan import Action, Command, Transition, drop_pending
 from backends.model.replace import replace
@@ -13,7 +13,8 @@ from backends.model.replace import replace
 
 def simulate_states(original: State, steps: Sequence[Sequence[Command]]) -> Iterator[Transition]:
     """See `Backend.simulate_states`."""
-    pending, state = _decide(original), copy_for_commands(original)
+    state = copy_for_commands(original)
+    pending = _decide(state if has_recovery(original) else original)
     for step in steps:
         before = replace(state, meta=dict(state.meta))
         for command in step:
@@ -27,7 +28,8 @@ def simulate_states(original: State, steps: Sequence[Sequence[Command]]) -> Iter
 
 
 def copy_for_commands(original: State) -> State:
-    """As for Pacemaker's scheduler, a guest that is being started is active on its node."""
+    """As for Pacemaker's scheduler, a guest that is being started is active on its node, and the
+    target of a recovery is open until its stop has ended."""
     state = original.kept()
     for guest in state.guests.values():
         guest.job = None  # aborts are sent only after other jobs have ended
@@ -35,7 +37,17 @@ def copy_for_commands(original: State) -> State:
         if guest.activity is not None and guest.activity.stage is Stage.START:
             guest.host = guest.activity.target
             state.engage(guest, None)
+        elif _is_recovering(guest):
+            state.engage(guest, None)
     return state
+
+
+def has_recovery(state: State) -> bool:
+    return any(_is_recovering(state.guests[vm]) for vm in state.busy)
+
+
+def _is_recovering(guest: Guest) -> bool:
+    return guest.failed and guest.activity is not None and guest.activity.stage is Stage.STOP
 
 
 def _decide(state: State) -> list[Action]:

@@ -18,7 +18,7 @@ from backends.clusters.simulated.scheduler import Placement
 from backends.clusters.simulated.snapshot import SnapshotBuilder
 from backends.clusters.simulated.state import Guest, State
 from backends.clusters.simulated.transition_log import TransitionLog
-from backends.clusters.simulated.transitions import copy_for_commands
+from backends.clusters.simulated.transitions import copy_for_commands, has_recovery
 from backends.model.cluster import Cluster, StaleSource
 from backends.model.plan import Action, ActionKind, FailedOperation, Prediction
 
@@ -152,7 +152,7 @@ class World:
     def simulate(self, argvs: Iterable[Sequence[str]]) -> tuple[Action, ...]:
         """The actions after these commands, including migrations under way that continue."""
         state, argvs = self.state, list(argvs)
-        if argvs:
+        if argvs or has_recovery(state):
             state = copy_for_commands(state)
         for argv in argvs:
             commands.execute(state, argv)

@@ -43,7 +43,7 @@ from backends.model.replace import replace
 from backends.operations.core.facts import require_live, require_newest_data
 from backends.operations.core.life import SignOfLife
 from backends.operations.core.safeguards import Safeguards, choose_safeguards, list_releases
-from backends.operations.core.simulation import predict_side_effects
+from backends.operations.core.simulation import predict_diverted_starts, predict_side_effects
 from backends.operations.core.steps import (
     STUCK_AFTER_S,
     WAITING,
@@ -276,9 +276,12 @@ class Run(Struct, frozen=True):
         stopped = stopped_guests(self.cluster, actions)
         if names := ", ".join(vm for vm in stopped if vm not in self.stoppable):
             raise Refused(f"Pacemaker would immediately stop {names}, which you did not confirm")
-        if why := why_fenced(self.cluster, stopped) or why_start_fences(self.cluster, actions):
+        diverted = await predict_diverted_starts(self.backend, commands)
+        caused = (*actions, *diverted)
+        if why := why_fenced(self.cluster, stopped) or why_start_fences(self.cluster, caused):
             raise Refused(why, fix="start libvirt there first")
-        await self.require_live(actions)
+        stoppable = [*self.stoppable, *(each.resource for each in diverted)]
+        await self.allowing(stoppable).require_live(caused)
         return actions
 
     async def require_live(self, actions: Sequence[Action]) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import groupby
 
+from backends.analysis.states import is_down
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.model.cluster import Cluster
@@ -33,6 +34,18 @@ async def predict_side_effects(
     transitions = await backend.simulate_states(steps)
     actions = await add_killed_guests(backend, transitions)
     return tuple({action.what: action for action in actions}.values())
+
+
+async def predict_diverted_starts(
+    backend: Backend, commands: Sequence[Command]
+) -> tuple[Action, ...]:
+    """The starts and recoveries that are due anyway, but that these commands send to another node.
+    Raises what `Backend.simulate` raises."""
+    if not any(vm.failed or is_down(vm) for vm in backend.cluster.vms):
+        return ()
+    due = {each.resource: each.target for each in await backend.simulate(()) if each.revives}
+    actions = await backend.simulate(commands) if due else ()
+    return tuple(a for a in actions if a.revives and due.get(a.resource, a.target) != a.target)
 
 
 async def predict_lasting_effects(backend: Backend, commands: Sequence[Command]) -> list[Action]:

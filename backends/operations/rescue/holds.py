@@ -2,21 +2,24 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Collection, Sequence
 from functools import partial
 
 from backends.analysis.op_history import calls
+from backends.analysis.states import is_down
 from backends.analysis.stops import stopped_guests
+from backends.backend import Backend
 from backends.journal.intents import RescueIntent
 from backends.journal.store import JournalEntry
 from backends.model import commands
 from backends.model.change import Hold
-from backends.model.cluster import Cluster, Fencing
+from backends.model.cluster import Cluster, Fencing, VMState
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Action, Command
 from backends.model.replace import replace
 from backends.model.text import all_of
-from backends.operations.core.bystanders import find_bystanders
+from backends.operations.core.bystanders import find_bystanders, plan_hold
 from backends.operations.core.run import SHOWN_WITHIN_S, Run
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
@@ -52,6 +55,19 @@ def find_holds(cluster: Cluster, vm: str) -> tuple[Hold, ...]:
         for record in cluster.records
         if record.maintenance is not None and record.resource != record.cause == vm
     )
+
+
+async def find_restarting(backend: Backend, abort: Sequence[Command]) -> tuple[Hold, ...]:
+    """Holds for the VMs that are stopped for the sake of a migration, and would start where they
+    cannot stay after this abort of it. Raises what `Backend.simulate` raises."""
+    cluster = backend.cluster
+    names = [vm.id for vm in cluster.vms if is_down(vm) or vm.state is VMState.STOPPING]
+    if not names:
+        return ()
+    answers = await asyncio.gather(backend.simulate(()), backend.simulate(abort))
+    due, later = ({a.resource: a.target for a in each if not a.is_blocked} for each in answers)
+    diverted = (name for name in names if due.get(name) not in (None, later.get(name)))
+    return tuple(filter(None, (plan_hold(cluster, name) for name in diverted)))
 
 
 def recorded_holds(entry: JournalEntry) -> list[Hold]:

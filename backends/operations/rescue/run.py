@@ -13,7 +13,6 @@ from __future__ import annotations
 import time
 from collections.abc import Collection, Sequence
 from contextlib import ExitStack
-from functools import partial
 
 from msgspec import Struct
 
@@ -45,7 +44,7 @@ from backends.operations.core.steps import (
     Stage,
     require_vm,
 )
-from backends.operations.rescue.holds import find_holds, record_holds, with_holds
+from backends.operations.rescue.holds import find_holds, find_restarting, record_holds, with_holds
 from backends.operations.rescue.jobs import end_copy, require_job_control
 from backends.operations.rescue.location import PROBED_WITHIN_S, probe_commands
 from backends.operations.rescue.steps import (
@@ -193,18 +192,25 @@ async def plan_rescue(
     Raises what `Backend.simulate` raises.
     """
     cluster = backend.cluster
-    commands_with = partial(steps, cluster, vm, way, earlier=earlier)
+    plain = steps(cluster, vm, way, earlier=earlier)
     if way is RescueMode.CUT:
-        return RescuePlan(commands_with())
+        return RescuePlan(plain)
+    restarting = await find_restarting(backend, plain) if way is RescueMode.ABORT else ()
+
+    def commands_with(holds: Sequence[Hold]) -> tuple[Command, ...]:
+        return steps(cluster, vm, way, [*dict.fromkeys((*restarting, *holds))], earlier)
+
     bystanders = await find_bystanders(backend, vm.id, commands_with)
     sent = commands_with(bystanders.holds)
     others = tuple(action for action in bystanders.actions if action.resource != vm.id)
-    stopped = tuple(name for name in stopped_guests(cluster, others) if name != vm.id)
+    # One that is still shutting down may have begun its start before it is held.
+    racing = (hold.resource for hold in restarting if require_vm(cluster, hold.resource).nodes)
+    names = dict.fromkeys((*stopped_guests(cluster, others), *racing))
+    stopped = tuple(name for name in names if name != vm.id)
     own = [action for action in bystanders.actions if action.resource == vm.id]
     reason = _begins_again(vm, own) if own and way is RescueMode.ABORT else None
-    return RescuePlan(
-        sent, others, stopped, (*find_holds(cluster, vm.id), *bystanders.holds), reason
-    )
+    held = (*find_holds(cluster, vm.id), *restarting, *bystanders.holds)
+    return RescuePlan(sent, others, stopped, held, reason)
 
 
 async def rescue(

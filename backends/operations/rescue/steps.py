@@ -27,7 +27,14 @@ from backends.backend import Backend
 from backends.journal.intents import RescueIntent
 from backends.model import commands
 from backends.model.cluster import LOST, VM, Cluster, Fencing, VMState
-from backends.model.errors import ClusterStopped, Refused, TimedOut, Unreachable, WorkflowFailed
+from backends.model.errors import (
+    ClusterStopped,
+    Outdated,
+    Refused,
+    TimedOut,
+    Unreachable,
+    WorkflowFailed,
+)
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
 from backends.model.replace import replace
@@ -90,8 +97,8 @@ class _Objection(Struct, frozen=True):
 
 
 async def finish_rescue(run: Run, intent: RescueIntent) -> None:
-    """Carry out the steps that are still to do. If the queried node stops answering, start again
-    from the first step.
+    """Carry out the steps that are still to do. If the queried node stops answering, or the guest
+    ends after its probe, start again from the first step.
 
     Raises `WorkflowFailed`; `Unreachable`, `TimedOut` or `ClusterStopped` if no other node takes
     over.
@@ -102,7 +109,7 @@ async def finish_rescue(run: Run, intent: RescueIntent) -> None:
         try:
             await _carry_out(run, intent, fenced_before)
             return
-        except (Unreachable, TimedOut, ClusterStopped) as error:
+        except (Unreachable, TimedOut, ClusterStopped, Outdated) as error:
             now = time.monotonic()
             if not end or now - began > stretch(SILENT_FOR_S):
                 end = now + stretch(SILENT_FOR_S)  # it had worked for a while: count from now
@@ -281,6 +288,8 @@ async def _require_harmless(
     end, said = time.monotonic() + stretch(STARTS_WITHIN_S), None
     while isinstance(answer := await _judge_release(run, intent, release, last_node), _Objection):
         vm = require_vm(run.cluster, intent.vm)
+        if vm.missing:
+            raise Outdated(f"{vm.id} is in maintenance mode, and its guest has just ended")
         if vm.node is not None or time.monotonic() > end:
             problem = (
                 f"{vm.id} runs on {vm.node or 'no node'} and stays in maintenance mode, because "

@@ -130,7 +130,8 @@ async def _steer(run: Run, *, winds_up: bool = True) -> AsyncIterator[None]:
     for each in errors:
         each.what = bring_up_to_date(each.what, places, run.cluster)
     if recovered:  # what the operation has said of the cluster may no longer be true
-        errors = [WorkflowFailed(f"before that, {each.text}", fix=each.fix) for each in errors]
+        earlier = (each for each in errors if all(each.text != e.text for e in recovered.values()))
+        errors = [WorkflowFailed(f"before that, {each.text}", fix=each.fix) for each in earlier]
     steered = (error for pilot in pilots for error in pilot.list_errors())
     if errors := [*steered, *recovered.values(), *errors, *left]:
         raise _join(errors)

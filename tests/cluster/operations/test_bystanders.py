@@ -58,6 +58,17 @@ def variant(script: str, codes: list[int], name: str):
             [0, 0],
             "a VM starts on the node that is being emptied",
         ),
+        variant(
+            "2 | colocation web2 db1 -INFINITY "
+            "| raced web2 migrate web2 bravo & abort web2 --allow-reboot",
+            [1],
+            "a VM that has made room waits for its start",
+        ),
+        variant(
+            "2 | colocation db1 web1 INFINITY | failing web1 migrate web1 alpha --allow-reboot",
+            [1],
+            "a failed copy is tied to a VM that was restarted",
+        ),
     ],
 )
 def test_bystanders_keep_running_or_are_named(script: str, codes: list[int]) -> None:
