@@ -36,6 +36,7 @@ from search.steps import (
 )
 from search.traits import DAMPEN_S, configure, draw_traits, other_resources
 from support.paths import PROGRAM
+from support.plans import warned_of
 from support.waiting import PATIENCE_S
 
 FAILED, REFUSED = 1, 4
@@ -178,7 +179,7 @@ class _Trial:
         failed = first == FAILING or any(call.words[0] == "abort" for call in calls[1:])
         for vm in dict.fromkeys(re.findall(r"(\w+) stays blocked", main.reason) if failed else ()):
             calls.append(self._run(["abort", vm, CONSENT]))  # as it advises
-        consent = {vm for call in calls for vm in _read_consent(call, failed=failed)}
+        consent = {vm for call in calls for vm in _read_consent(call, rest[0] if failed else None)}
         if main.words[0] == "abort":
             set_speed(lab, main.words[1], UNLIMITED_MIB_PER_S)
             if main.code == REFUSED:  # the move by hand goes on, with all its effects
@@ -279,9 +280,9 @@ class _Trial:
         return resting and ask("cibadmin", "--query", "--no-children") == version
 
 
-def _read_consent(call: _Call, *, failed: bool) -> set[str]:
-    """The guest that the command is to stop; with `CONSENT` also those that the plan names. If a
-    copy has `failed`, those that the plan names for that case."""
+def _read_consent(call: _Call, failed: str | None) -> set[str]:
+    """The guest that the command is to stop; with `CONSENT` also those that the plan names. If the
+    copy of a VM has `failed`, those that the plan names for that case."""
     if call.code == REFUSED:
         return set()
     words = call.words
@@ -291,7 +292,5 @@ def _read_consent(call: _Call, *, failed: bool) -> set[str]:
             consent.update(plan.get("stopped", ()), plan.get("reboots", ()))
             if words[0] == "evacuate":
                 consent.update(vm["vm"] for vm in plan["vms"] if vm["fate"].startswith("is "))
-        for warning in plan.get("warnings", ()) if failed else ():
-            cause, _, guests = warning.partition("also stops the guest")
-            consent.update(re.findall(r"\w+", guests) if "migration" in cause else ())
+        consent.update(warned_of(plan, failed) if failed else ())
     return consent

@@ -31,6 +31,7 @@ def main() -> int:
         result = run(given.replay)
         print(*result.trace, sep="\n")
         return bool(result.complaints)
+    gc.freeze()
     with ProcessPoolExecutor(given.jobs) as pool:
         if given.seeds:
             first, _, last = given.seeds.partition("-")

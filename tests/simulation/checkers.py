@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from simulation.witness import CONDEMNED, STOPPED, Harm, copying
+from support.plans import warned_of
 
 if TYPE_CHECKING:
     from simulation.processes import Process
@@ -64,6 +65,10 @@ def of_exit(trial: Trial, process: Process) -> Iterator[str]:
             yield f"{process} failed undisturbed: {line}"
     if process.words[0] == "check":
         return
+    own = trial.changed_by[process] & trial.witness.settings()
+    records = {each for each in own if "name=vmferry-set" in each}
+    if process.code == 0 and records and "an earlier run" not in process.output["stderr"]:
+        yield f"{process} exited with 0, but has left {_ids(records)}"
     line = line.partition("; before that, ")[0]
     for node, negation in _STANDBY.findall(line):
         if node in state.hosts and state.hosts[node].stands_by == bool(negation):
@@ -91,7 +96,7 @@ def of_exit(trial: Trial, process: Process) -> Iterator[str]:
 def of_guests(trial: Trial) -> Iterator[str]:
     """At the end."""
     consented = {vm for process in trial.began for vm in _consented(process)}
-    warned = _warned_of(trial) & trial.witness.moved if trial.struck else set()
+    warned = _warned_of(trial) & trial.witness.moved  # all others can be held
     lost = {each.vm for each in trial.excused & trial.witness.harms.keys() if each.what == STOPPED}
     # Pacemaker restarts these with the guest that they are ordered after.
     following = {each.id for each in trial.state.guests.values() if lost.intersection(each.after)}
@@ -135,11 +140,9 @@ def _consented(process: Process) -> set[str]:
 
 
 def _warned_of(trial: Trial) -> set[str]:
-    """The guests that a failure would stop, by the plan. Only one that moves cannot be held."""
-    plans = (plan for process in trial.began for plan in process.events("plan"))
-    texts = [text for plan in plans for text in plan["warnings"]]
-    stops = " ".join(text for text in texts if re.search(r"\bif\b.*\bfail.*(stop|restart)", text))
-    return set(re.findall(r"\w+", stops))
+    """The guests that a plan has named for the failure of another migration, which then failed."""
+    plans = [plan for process in trial.began for plan in process.events("plan")]
+    return {vm for plan in plans for each in trial.witness.failed for vm in warned_of(plan, each)}
 
 
 def _id(setting: str) -> str:

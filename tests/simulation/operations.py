@@ -11,7 +11,7 @@ from backends.clusters.simulated import World
 from backends.clusters.simulated.domains import remove_resource, start_by_hand
 from backends.clusters.simulated.op_history import record_result
 from backends.clusters.simulated.state import FenceDevice, State
-from simulation.clusters import Roles, by_hand
+from simulation.clusters import NEIGHBOUR, Roles, by_hand
 from tui.cli.group import SECTIONS, vmferry
 
 Goal = Callable[[State, Roles], object]
@@ -58,6 +58,14 @@ def _busy(world: World, roles: Roles) -> None:
     guest = world.guest(roles.vm)
     guest.dirty_rate_bytes_per_s, guest.working_set_bytes = 0.6 * guest.memory_bytes, 96 << 20
     guest.migration_speed_bytes_per_s = 100 << 20
+
+
+def _tied(world: World, roles: Roles) -> None:
+    """The copy of the companion takes longer."""
+    companion = world.guest(NEIGHBOUR)
+    companion.colocated_with, companion.memory_bytes = roles.vm, 2 * companion.memory_bytes
+    world.state.configured()
+    world.live_through(iter([_AT_REST_S]))
 
 
 def _copying(world: World, roles: Roles) -> None:
@@ -154,6 +162,7 @@ _LISTED = {
     "migrate": Operation("migrate {vm} {target}", _is_on("target")),
     "migrate-again": Operation("migrate {vm} {target}", _is_on("target"), setup=_there_and_back),
     "migrate-busy": Operation("migrate {vm} {target}", _is_on("target"), setup=_busy),
+    "migrate-tied": Operation("migrate {vm} {target}", _is_on("target"), setup=_tied),
     "migrate-keep": Operation(
         "migrate {vm} {target} --keep --protect",
         _is_on("target"),

@@ -10,10 +10,11 @@ import pytest
 
 from backends.model.replace import replace
 from simulation.clusters import by_hand, split_replicas
-from simulation.disturbances import DISTURBANCES, Disturbance
+from simulation.disturbances import DISTURBANCES, Blame, Disturbance
 from simulation.operations import OPERATIONS
 from simulation.search import seeded, singles
 from simulation.trial import Case, Trial, run
+from simulation.witness import copying
 from support.paths import ROOT
 
 
@@ -85,12 +86,38 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "4857 rolling-reboot arrival-fails@6 hand-moves-it@23",
         "1950 evacuate-standby hand-moves-it@2 target-silent@8 arrival-fails@11",
         "8143 unstandby source-silent@8 hand-standby@18 guest-off@19",
+        "9820 evacuate-standby dc-dies@3 hand-standby@12",
+        "392 prefer target-dies@6 replica-stale@8 source-dies@9",
+        "593 unstandby hand-edits-it@8 replica-lures@10",
+        "862 move copy-fails@9 killed-for-good@16",
     ],
 )
 def test_what_a_longer_search_has_found_stays_mended(case: str) -> None:
     result = run(Case.parse(case))
     assert sum("!!" in line for line in result.trace) == len(result.case.strikes)
     assert not result.complaints, "\n".join(result.trace)
+
+
+@pytest.mark.parametrize("operation", sorted(OPERATIONS.keys() - {"abort"}))
+def test_no_guest_is_stopped_if_the_target_of_a_copy_closes(operation: str, monkeypatch) -> None:
+    """The checkers would blame the colleague for that. But each plan promises a guard."""
+
+    def close_the_target(trial: Trial) -> None:
+        trial.type_by_hand(f"crm_standby -N {copying(trial.state)[-1].activity.target} -v on")
+
+    closing = replace(DISTURBANCES["copy-fails"], strike=close_the_target, blame=Blame.NOTHING)
+    monkeypatch.setitem(DISTURBANCES, "closing", closing)
+    result = run(Case(0, operation, (("closing", 1),)))
+    trace = "\n".join(result.trace)
+    assert not result.complaints, trace
+    assert not (result.case.strikes and "was stopped" in trace), trace
+
+
+def test_a_colleague_finishes_a_copy_that_has_ended_under_an_abandoned_guard() -> None:
+    result = run(Case.parse("0 migrate hand-standby@4 killed-for-good@6"))
+    trace = "\n".join(result.trace)
+    assert "web1 held" in trace and "bob's `abort web1 --yes` exits with 0" in trace, trace
+    assert "was stopped" not in trace and not result.complaints, trace
 
 
 def test_each_disturbance_has_its_moments() -> None:

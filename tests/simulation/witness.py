@@ -36,6 +36,8 @@ class Witness:
         """VMs, and the nodes whose replicas of their disks are behind."""
         self.moved: set[str] = set()
         """The VMs that Pacemaker has begun to move."""
+        self.failed: set[str] = set()
+        """The VMs whose migration has failed."""
         self.has_seen_trouble = False
         """Whether a node or a VM has failed, or a VM was in maintenance during its migration."""
         self._lives = {guest.id: _life(state, guest) for guest in state.all_guests.values()}
@@ -53,6 +55,8 @@ class Witness:
                 self.harms.setdefault(Harm(guest.id, "ran on stale data"), state.now)
             if guest.activity and guest.activity.kind is ActionKind.MIGRATE:
                 self.moved.add(guest.id)
+            if guest.half_on is not None:
+                self.failed.add(guest.id)
             is_guarded = guest.maintenance and guest.activity is not None
             self.has_seen_trouble |= guest.failed or is_guarded
             if len(guest.found_on) > 1:

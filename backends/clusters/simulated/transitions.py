@@ -14,7 +14,7 @@ from backends.model.replace import replace
 def simulate_states(original: State, steps: Sequence[Sequence[Command]]) -> Iterator[Transition]:
     """See `Backend.simulate_states`."""
     state = copy_for_commands(original)
-    pending = _decide(state if has_recovery(original) else original)
+    pending = _decide(state)
     for step in steps:
         before = replace(state, meta=dict(state.meta))
         for command in step:

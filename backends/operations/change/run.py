@@ -114,17 +114,18 @@ async def _carry_out(run: Run, intent: ChangeIntent) -> None:
     guard = partial(MigrationGuard(run).check, concerned)
     resource, fenced_before = run.cluster.resource(intent.vm), fenced_nodes(run.cluster)
     begun = [number for number, step in enumerate(intent.steps) if str(step.command) in sent]
-    for number, step in enumerate(intent.steps):
-        is_sent = number in begun and not (number == begun[-1] and step.command.edit)
-        if is_sent and step is not intent.steps[-1]:
-            continue
-        if not is_sent:
-            concerned |= await _send(run, intent, step, first=number == 0)
-        run.say(Stage.FOLLOWING, _waiting(intent, step))
-        await _prove(run, intent, step, guard, fenced_before)
-        if step.until == Outcome.PROBED and resource is not None:
-            await _wait_until_found(run, resource)
-    await settled(run.backend, concerned, guard)
+    with run.following(concerned):
+        for number, step in enumerate(intent.steps):
+            is_sent = number in begun and not (number == begun[-1] and step.command.edit)
+            if is_sent and step is not intent.steps[-1]:
+                continue
+            if not is_sent:
+                concerned |= await _send(run, intent, step, first=number == 0)
+            run.say(Stage.FOLLOWING, _waiting(intent, step))
+            await _prove(run, intent, step, guard, fenced_before)
+            if step.until == Outcome.PROBED and resource is not None:
+                await _wait_until_found(run, resource)
+        await settled(run.backend, concerned, guard)
     moved = [vm for vm in run.cluster.vms if vm.id in concerned and vm.node != places.get(vm.id)]
     trips = tuple((vm.id, places.get(vm.id), vm.node) for vm in moved)
     run.entry.note(Stage.PROVING, "it has taken effect", trips=trips)

@@ -9,6 +9,7 @@ node, and what must run with it or after it is stopped without waiting for the p
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 
 from msgspec import Struct
@@ -106,29 +107,11 @@ async def find_dependents(backend: Backend, vms: Sequence[str]) -> dict[str, tup
     return await run_in_thread(_read_dependents, await backend.configuration(), vms)
 
 
-async def find_companions(backend: Backend, vms: Sequence[str]) -> dict[str, list[str]]:
-    """For each of these VMs, those among them that depend on it, or that it must run with."""
-    if len(vms) < 2:
-        return {}
-    return await run_in_thread(_read_companions, await backend.configuration(), vms)
-
-
-def _read_companions(cib: bytes, vms: Sequence[str]) -> dict[str, list[str]]:
-    root = parse(cib, "cibadmin")
-    graph = read_dependencies(root, members_of(root))
-    leaders = {vm: graph.colocated_with(vm).keys() for vm in vms}
-    needs = {vm: {*graph.ordered_after(vm), *leaders[vm]} for vm in vms}
-    return {
-        vm: [each for each in vms if each != vm and (vm in needs[each] or each in leaders[vm])]
-        for vm in vms
-    }
-
-
 def _read_dependents(cib: bytes, vms: Sequence[str]) -> dict[str, tuple[str, ...]]:
     root = parse(cib, "cibadmin")
     graph = read_dependencies(root, members_of(root))
-    needs = {
-        name: {*graph.ordered_after(name), *graph.colocated_with(name)} - {name}
-        for name in sorted({*graph.orders, *graph.colocations})
-    }
-    return {vm: tuple(name for name, needed in needs.items() if vm in needed) for vm in vms}
+    dependents = defaultdict(list)
+    for name in sorted({*graph.orders, *graph.colocations}):
+        for needed in {*graph.ordered_after(name), *graph.colocated_with(name)} - {name}:
+            dependents[needed].append(name)
+    return {vm: tuple(dependents[vm]) for vm in vms}

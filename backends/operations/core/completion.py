@@ -14,7 +14,7 @@ from backends.analysis.hosts import why_start_fails
 from backends.analysis.moves.estimate import range_text
 from backends.analysis.moves.risks import (
     automatic_protection,
-    describe_also_stopped,
+    describe_companions,
     failed_stops,
     risks,
     unknown_libvirt,
@@ -34,7 +34,7 @@ from backends.model.plan import ActionKind, Command, Verdict, VerdictKind
 from backends.model.record import describe_settings
 from backends.model.replace import replace
 from backends.model.text import some_of
-from backends.operations.core.bystanders import find_companions
+from backends.operations.core.bystanders import find_dependents
 from backends.operations.core.facts import Judgement, find_moves, judge_actions
 from backends.operations.core.proposal import AnyProposal, Context, Level, P, Proposal, Remark
 from backends.operations.core.protection import with_on_fail_block
@@ -185,10 +185,9 @@ async def _add_safeguards(draft: Proposal[P]) -> Proposal[P]:
         safeguards = Safeguards(warnings=(f"no migration can be protected: {error.text}",))
         commands = await _list_writes(draft, safeguards)
     failures = await asyncio.gather(
-        *(_warn_of_failures(backend, safeguards, verdict) for verdict in draft.verdicts)
+        *(_warn_of_failures(backend, safeguards, verdict) for verdict in draft.verdicts),
+        _warn_of_companions(backend, safeguards, draft.verdicts),
     )
-    if not draft.verdicts:
-        failures = [await _warn_of_companions(backend, safeguards)]
     # The notes of many VMs would hide the warnings.
     shown = len(safeguards.notes) if len(safeguards.vms) == 1 else 0
     later = [_TUNED_LATER] if draft.in_turns and safeguards.vms else []
@@ -233,14 +232,20 @@ async def _warn_of_failures(
     return await backend.stopped_by_failures(make_plan(backend.cluster, verdict), guards)
 
 
-async def _warn_of_companions(backend: Backend, safeguards: Safeguards) -> tuple[str, ...]:
-    """What migrates too cannot be held. Only for moves is the scheduler asked about that."""
-    companions = await find_companions(backend, [each.vm for each in safeguards.vms])
-    return tuple(
-        describe_also_stopped(f"migration of {vm}", others)
-        for vm, others in companions.items()
-        if others
-    )
+async def _warn_of_companions(
+    backend: Backend, safeguards: Safeguards, verdicts: Iterable[Verdict]
+) -> tuple[str, ...]:
+    """What migrates too cannot be held. The scheduler shows only one order in which these copies
+    may end, so its answer does not suffice."""
+    if len(migrating := [each.vm for each in safeguards.vms]) < 2:
+        return ()
+    dependents = await find_dependents(backend, [vm.id for vm in backend.cluster.vms])
+    ties = [{vm, *others} for vm, others in dependents.items() if others]
+    for verdict in verdicts:
+        moved = {each.resource for each in verdict.actions if each.kind is ActionKind.MIGRATE}
+        if moved.difference(verdict.vms):
+            ties.append(moved)
+    return tuple(describe_companions(migrating, ties))
 
 
 def _apply_findings(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from backends.analysis.op_history import failed_migration
 from backends.model import commands
 from backends.model.cluster import VM, Cluster
 from backends.model.plan import Command
@@ -47,3 +48,10 @@ def with_on_fail_block(cluster: Cluster, vms: Sequence[str]) -> Cluster:
             for vm in cluster.vms
         ),
     )
+
+
+def needs_block(cluster: Cluster, name: str) -> bool:
+    """Pacemaker applies `on-fail` to a failure for as long as that is in the history, and would
+    restart the guest without it."""
+    vm = cluster.vm(name)
+    return vm is not None and vm.blocks_on_failure and failed_migration(vm) is not None

@@ -42,7 +42,12 @@ from backends.model.record import Record
 from backends.model.replace import replace
 from backends.operations.core.facts import require_live, require_newest_data
 from backends.operations.core.life import SignOfLife
-from backends.operations.core.safeguards import Safeguards, choose_safeguards, list_releases
+from backends.operations.core.safeguards import (
+    Safeguards,
+    choose_safeguards,
+    drop_needed,
+    list_releases,
+)
 from backends.operations.core.simulation import predict_diverted_starts, predict_side_effects
 from backends.operations.core.steps import (
     STUCK_AFTER_S,
@@ -87,6 +92,8 @@ class Run(Struct, frozen=True):
     life: SignOfLife
     turn: asyncio.Lock
     """Lets its parts make their changes one by one, so that they do not outdate each other."""
+    followed: list[Collection[str]]
+    """The VMs whose copies its parts are guarding themselves. The supervision guards all others."""
     safeguards: Safeguards = _NO_SAFEGUARDS
     adopted: frozenset[tuple[str, str]] = frozenset()
     """The keys of the abandoned records that it takes back."""
@@ -136,6 +143,14 @@ class Run(Struct, frozen=True):
             yield replace(self, entries=(entry,), subject="")
         finally:
             entry.release()
+
+    @contextmanager
+    def following(self, vms: Collection[str]) -> Iterator[None]:
+        self.followed.append(vms)
+        try:
+            yield
+        finally:
+            self.followed.remove(vms)
 
     def say(self, stage: Stage, text: str, **more: Any) -> None:
         self.report(Progress(self._subject, stage, text, **more))
@@ -200,6 +215,7 @@ class Run(Struct, frozen=True):
                 await self.backend.refresh()  # a migration begins without a new epoch
             if not has_no_migration(self.cluster) or self._epoch != editor.epoch:
                 continue
+            spent = drop_needed(self.cluster, spent, actions)
             with suppress(Outdated):
                 await self._write(editor, wanted, guards, spent, stage)
                 return actions
@@ -412,7 +428,7 @@ class Run(Struct, frozen=True):
         while True:
             if self.cluster.migrations:
                 self.say(stage, WAITING)
-                while not await self.until(has_no_migration, within_s=STUCK_AFTER_S):
+                while not await self.until(has_no_migration, within_s=STUCK_AFTER_S, idle=True):
                     _require_progress(self.cluster)
             if silence := (await self.backend.wait_for_answer()).stale_pacemaker():
                 raise Unreachable(f"Pacemaker does not answer on any node: {silence.reason}")
@@ -497,7 +513,7 @@ async def start_run(
     if backend.writer is None:
         raise _read_only()
     async with SignOfLife(backend, earlier) as life:
-        yield Run(backend, journal, report, life, asyncio.Lock())
+        yield Run(backend, journal, report, life, asyncio.Lock(), [])
 
 
 def _list(commands: Commands, cluster: Cluster) -> list[Command]:

@@ -37,7 +37,7 @@ from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.core.bystanders import find_dependents, is_active, plan_hold
 from backends.operations.core.measurements import Trip, estimate_migrations
-from backends.operations.core.protection import BLOCK, protections, with_on_fail_block
+from backends.operations.core.protection import BLOCK, needs_block, protections, with_on_fail_block
 from backends.operations.core.simulation import predict_side_effects
 
 _MOST_FORECASTS = 3
@@ -283,10 +283,19 @@ def list_holds(
     for safeguard in filter(None, map(safeguards.of, migrating if safeguards.may_hold else ())):
         why = f", so that a failed copy of {safeguard.vm} does not stop it"
         for name in safeguard.dependents if safeguard.protect else ():
-            hold = plan_hold(cluster, name)
+            hold = None if needs_block(cluster, name) else plan_hold(cluster, name)
             if hold is not None and name not in acting and is_active(cluster, name):
                 holds.setdefault(hold.resource, commands.hold(hold.resource, safeguard.vm, why))
     return tuple(holds.values())
+
+
+def drop_needed(
+    cluster: Cluster, records: Iterable[Record], actions: Iterable[Action]
+) -> list[Record]:
+    """The records without those whose protection is still needed. That of a held VM may have both
+    the hold and the protection of its own migration."""
+    migrating = {each.resource for each in actions if each.kind is ActionKind.MIGRATE}
+    return [r for r in records if not (r.resource in migrating or needs_block(cluster, r.resource))]
 
 
 def list_releases(records: Iterable[Record]) -> list[Command]:

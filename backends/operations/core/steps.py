@@ -86,16 +86,10 @@ def has_no_migration(cluster: Cluster) -> bool:
 
 
 def list_stuck_migrations(cluster: Cluster) -> list[str]:
-    """The VMs whose migration nobody finishes: Pacemaker does not in maintenance mode."""
-    rescued = {
-        each.resource for each in cluster.records if each.maintenance and not each.is_abandoned
-    }
+    """The VMs whose migration Pacemaker does not finish, since they are in maintenance mode. A
+    rescue does so within seconds, unless it has given up."""
     vms = filter(None, (cluster.vm(each.vm) for each in cluster.migrations))
-    return [
-        vm.id
-        for vm in vms
-        if vm.maintenance and vm.id not in rescued and not any(op.pending for op in vm.history)
-    ]
+    return [vm.id for vm in vms if vm.maintenance and not any(op.pending for op in vm.history)]
 
 
 def require_node(cluster: Cluster, name: str) -> Node:
@@ -161,7 +155,8 @@ async def settled(
 
 
 def _under_way(cluster: Cluster, resources: Collection[str]) -> list[str]:
-    vms = [vm for vm in cluster.vms if vm.id in resources]
+    stuck = list_stuck_migrations(cluster)
+    vms = [vm for vm in cluster.vms if vm.id in resources and vm.id not in stuck]
     return [vm.id for vm in vms if vm.state in _UNDER_WAY or cluster.migration(vm.id)]
 
 

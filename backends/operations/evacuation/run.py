@@ -177,6 +177,7 @@ async def finish_evacuation(run: Run, intent: EvacuationIntent) -> None:
 
 
 async def _finish(run: Run, intent: EvacuationIntent) -> None:
-    await follow(run, intent)
+    with run.following([each.vm for each in intent.evacuees]):
+        await follow(run, intent)
     await clear(run, intent)
     close_and_report(run, intent)

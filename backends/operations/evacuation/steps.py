@@ -305,6 +305,8 @@ def close_and_report(run: Run, intent: EvacuationIntent) -> None:
         if vm.id not in {evacuee.vm for evacuee in intent.evacuees}
     ]
     wrong += [f"the constraint of {vm} remains" for vm in _vms_with_move_constraint(run, intent)]
+    guarded = (r.resource for r in run.records if r.maintenance and r.cause == r.resource)
+    wrong += [f"{vm} stays in maintenance mode" for vm in guarded]
     wrong += describe_leftovers(cluster, node)
     known = cluster.node(node)
     if known is not None and known.state in LOST:

@@ -35,7 +35,7 @@ from backends.operations.core.run import Run
 from backends.operations.core.safeguards import list_releases
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.spec import OperationSpec
-from backends.operations.core.steps import Stage, require_vm
+from backends.operations.core.steps import Stage, list_stuck_migrations, require_vm
 from backends.operations.rescue.proposal import propose_rescue
 from backends.operations.rescue.recovery import blocking_migration
 from backends.operations.rescue.run import is_left_in_maintenance
@@ -144,7 +144,7 @@ def _require_at_rest(context: Context, name: str) -> None:
             where=name,
             fix="it removes the constraint itself; nothing was changed",
         )
-    if cluster.migration(name) is not None:
+    if cluster.migration(name) is not None and name not in list_stuck_migrations(cluster):
         raise Refused(
             "it is being migrated: removing the constraint now could restart its guest",
             where=name,

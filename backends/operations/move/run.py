@@ -53,13 +53,14 @@ async def complete_migration(run: Run, intent: MoveIntent) -> None:
     confirmed it may be gone. Raises `WorkflowFailed` with the state of the VM.
     """
     entry, target, before = run.entry, intent.target, run.cluster
-    if any(note.stage == Stage.GUARDING for note in entry.notes):
-        outcome = MoveOutcome.DISTURBED
-    else:
-        outcome = await _follow_move(run, intent)
-    if outcome in (MoveOutcome.DISTURBED, MoveOutcome.FORGOTTEN, MoveOutcome.ENDANGERED):
-        await _guard(run, intent, outcome, before)
-        return
+    with run.following([intent.vm]):
+        if any(note.stage == Stage.GUARDING for note in entry.notes):
+            outcome = MoveOutcome.DISTURBED
+        else:
+            outcome = await _follow_move(run, intent)
+        if outcome in (MoveOutcome.DISTURBED, MoveOutcome.FORGOTTEN, MoveOutcome.ENDANGERED):
+            await _guard(run, intent, outcome, before)
+            return
     entry.note(Stage.PROVING, outcome.value)
     vm = require_vm(run.cluster, intent.vm)
     run.say(Stage.PROVING, f"{standing_text(vm)}: {outcome.value}")

@@ -50,8 +50,9 @@ def with_holds(
 
 def find_holds(cluster: Cluster, vm: str) -> tuple[Hold, ...]:
     """What any operation holds for the sake of this VM. Its rescue takes that over."""
+    trips = {each.vm: (each.source, each.target) for each in cluster.migrations}
     return tuple(
-        Hold(record.resource, record.maintenance.before)
+        Hold(record.resource, record.maintenance.before, trips.get(record.resource))
         for record in cluster.records
         if record.maintenance is not None and record.resource != record.cause == vm
     )

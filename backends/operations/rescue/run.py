@@ -42,6 +42,7 @@ from backends.operations.core.bystanders import find_bystanders
 from backends.operations.core.run import Run
 from backends.operations.core.steps import (
     Stage,
+    list_stuck_migrations,
     require_vm,
 )
 from backends.operations.rescue.holds import find_holds, find_restarting, record_holds, with_holds
@@ -95,8 +96,10 @@ def _unmet(cluster: Cluster, vm: VM, way: RescueMode) -> str | None:
 
 
 def is_left_in_maintenance(cluster: Cluster, vm: VM) -> bool:
-    """Whether an abandoned operation has put it there, and no migration is left to abort."""
+    """Whether nobody is going to hand it back, and no copy is left to abort."""
     guard = find_guard(cluster, vm.id)
+    if vm.id in list_stuck_migrations(cluster):
+        return guard is None or guard.is_abandoned
     return guard is not None and guard.is_abandoned and cluster.migration(vm.id) is None
 
 

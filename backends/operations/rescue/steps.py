@@ -26,7 +26,7 @@ from backends.analysis.stops import stopped_guests, why_migration_fails, why_sta
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
 from backends.model import commands
-from backends.model.cluster import LOST, VM, Cluster, Fencing, VMState
+from backends.model.cluster import VM, Cluster, Fencing, NodeState, VMState
 from backends.model.errors import (
     ClusterStopped,
     Outdated,
@@ -334,9 +334,10 @@ async def _judge_release(
 
 
 def _has_lost_source(cluster: Cluster, intent: RescueIntent) -> bool:
-    """Then the guest is started wherever Pacemaker would have recovered it."""
+    """Then the guest is started wherever Pacemaker would have recovered it. A source that is
+    joining again may bring newer data."""
     source = cluster.node(intent.source or "")
-    return source is None or source.state in LOST
+    return source is None or source.state in (NodeState.UNCLEAN, NodeState.OFFLINE)
 
 
 def _came_too_late(intent: RescueIntent, vm: VM) -> bool:

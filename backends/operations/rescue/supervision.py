@@ -1,8 +1,9 @@
 """See to it that each migration of an operation finishes, or that its guest stays where it is.
 
 The supervision surrounds the operation, and has a journal entry of its own. A `Pilot` steers each
-copy. At the end it recovers the VMs that are blocked, and takes back the records that are left. A
-move recovers its own VM and reports its own result, with the same functions.
+copy, and a `MigrationGuard` keeps it from ending in a restart. At the end the supervision recovers
+the VMs that are blocked, and takes back the records that are left. A move guards and recovers its
+own VM and reports its own result, with the same functions.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from contextlib import aclosing, asynccontextmanager
 
 from backends.aio.limits import stretch
 from backends.aio.race import cancel
-from backends.analysis.op_history import calls, failed_migration
+from backends.analysis.op_history import calls
 from backends.backend import Backend, ticking
 from backends.journal.intents import Evacuee, SupervisionIntent
 from backends.model.cluster import Cluster
@@ -25,7 +26,7 @@ from backends.model.record import Record, describe_settings
 from backends.model.replace import replace
 from backends.operations.core.bystanders import find_dependents
 from backends.operations.core.hindsight import bring_up_to_date, list_places
-from backends.operations.core.protection import protections
+from backends.operations.core.protection import needs_block, protections
 from backends.operations.core.run import Run
 from backends.operations.core.safeguards import Safeguard, Safeguards
 from backends.operations.core.spec import OperationSpec, Order
@@ -37,6 +38,7 @@ from backends.operations.core.steps import (
     list_stuck_migrations,
     require_vm,
 )
+from backends.operations.rescue.guard import MigrationGuard, list_taken
 from backends.operations.rescue.pilot import Pilot
 from backends.operations.rescue.recovery import blocking_migration, recover
 from backends.pacemaker.cib.overrides import as_records
@@ -107,7 +109,10 @@ async def _recall(run: Run, intent: SupervisionIntent) -> Safeguards:
 @asynccontextmanager
 async def _steer(run: Run, *, winds_up: bool = True) -> AsyncIterator[None]:
     pilots = [Pilot(run, each) for each in run.safeguards.vms]
+    guard = MigrationGuard(run)
     tasks = [asyncio.create_task(pilot.follow()) for pilot in pilots]
+    if pilots:
+        tasks.append(asyncio.create_task(guard.follow()))
     errors: list[VmferryError] = []
     recovered: dict[str, VmferryError] = {}
     left: list[VmferryError] = []
@@ -119,9 +124,10 @@ async def _steer(run: Run, *, winds_up: bool = True) -> AsyncIterator[None]:
         places = list_places(run.cluster)
         try:
             if winds_up and (pilots or run.records or _is_supervision(run)):
-                await _wind_up(run, pilots, recovered)
+                await _wind_up(run, pilots, guard, recovered)
         except VmferryError as error:
             left.append(error)
+        await guard.finish()
         for task in tasks:
             if task.done() and not isinstance(task.exception(), VmferryError):
                 task.result()
@@ -133,7 +139,7 @@ async def _steer(run: Run, *, winds_up: bool = True) -> AsyncIterator[None]:
         earlier = (each for each in errors if all(each.text != e.text for e in recovered.values()))
         errors = [WorkflowFailed(f"before that, {each.text}", fix=each.fix) for each in earlier]
     steered = (error for pilot in pilots for error in pilot.list_errors())
-    if errors := [*steered, *recovered.values(), *errors, *left]:
+    if errors := [*steered, *recovered.values(), *errors, *guard.errors, *left]:
         raise _join(errors)
 
 
@@ -142,26 +148,31 @@ def _is_supervision(run: Run) -> bool:
 
 
 def _join(errors: Sequence[VmferryError]) -> VmferryError:
-    if len({error.text for error in errors}) == 1:
+    if len(texts := dict.fromkeys(error.text for error in errors)) == 1:
         return errors[0]
     fixes = dict.fromkeys(error.fix for error in errors if error.fix)
-    return WorkflowFailed("; ".join(error.text for error in errors), fix="; ".join(fixes) or None)
+    return WorkflowFailed("; ".join(texts), fix="; ".join(fixes) or None)
 
 
-async def _wind_up(run: Run, pilots: Sequence[Pilot], recovered: dict[str, VmferryError]) -> None:
+async def _wind_up(
+    run: Run, pilots: Sequence[Pilot], guard: MigrationGuard, recovered: dict[str, VmferryError]
+) -> None:
     """Wait for the last migration, recover what is blocked, and take the records back. `recovered`
     gets the failures that the operation has not seen. Raises `WorkflowFailed` if any stays."""
     if not _is_supervision(run):
         run = replace(run, entries=())  # its entry has been closed
     for attempt in range(_RECOVERIES + 1):
-        await _wait_for_migrations(run.backend, [pilot.vm for pilot in pilots])
+        vms = {*(pilot.vm for pilot in pilots), *(each.resource for each in run.records)}
+        await _wait_for_migrations(run.backend, vms)
+        while await guard.finish():
+            await _wait_for_migrations(run.backend, vms)
         for pilot in pilots:
             await pilot.steer()
         protected = filter(
             None, map(run.cluster.vm, run.safeguards.protected if run.entries else ())
         )
         blocked = [
-            vm.id for vm in protected if blocking_migration(vm) and not _is_taken(run, vm.id)
+            vm.id for vm in protected if blocking_migration(vm) and vm.id not in list_taken(run)
         ]
         if not blocked and attempt < _RECOVERIES and await _take_back(run):
             continue  # the end of a hold has let a VM migrate
@@ -175,14 +186,8 @@ async def _wind_up(run: Run, pilots: Sequence[Pilot], recovered: dict[str, Vmfer
         what = "; ".join(f"{each.resource} keeps {describe_settings(each)}" for each in left)
         fix = f"`vmferry clear {left[0].cause}` takes that back once it is safe"
         raise WorkflowFailed(what, fix=fix)
-    if run.entries and not any(_needs_block(run.cluster, each) for each in _old_records(run)):
+    if run.entries and not any(needs_block(run.cluster, each.cause) for each in _old_records(run)):
         run.entry.close("taken back")
-
-
-def _is_taken(run: Run, vm: str) -> bool:
-    """Whether another operation has the VM in hand now, and so recovers it."""
-    others = (each for each in run.cluster.records if each.run != run.life.run)
-    return any(each.resource == vm and not each.is_abandoned for each in others)
 
 
 def _is_safeguard_left(record: Record) -> bool:
@@ -225,7 +230,7 @@ async def _take_back(run: Run) -> bool:
 
     def list_spent(cluster: Cluster) -> list[Record]:
         records = (*run.records, *_old_records(run))
-        return [each for each in records if not _needs_block(cluster, each)]
+        return [each for each in records if not needs_block(cluster, each.cause)]
 
     if not list_spent(run.cluster):
         return False
@@ -236,13 +241,6 @@ def _old_records(run: Run) -> list[Record]:
     return as_records(
         each for entry in run.entries for note in entry.notes for each in note.blocked
     )
-
-
-def _needs_block(cluster: Cluster, record: Record) -> bool:
-    """Pacemaker applies `on-fail` to a failure for as long as that is in the history, and would
-    restart the guest without it."""
-    vm = cluster.vm(record.cause)
-    return vm is not None and vm.blocks_on_failure and failed_migration(vm) is not None
 
 
 async def _finish(run: Run, _: SupervisionIntent) -> None:

@@ -91,6 +91,25 @@ def test_the_failed_copy_of_a_companion_is_not_blamed_on_a_change(operator, afte
 
 
 @pytest.mark.variant
+def test_a_vm_that_returns_after_a_standby_is_guarded(operator, aftermath, lab):
+    lab.run("alpha", "crm_standby", "--node", "charlie", "--update", "on")
+    with hurried(lab):
+        lab.wait(lambda: lab.where("app1") in ("alpha", "bravo"), PATIENCE_S, "the move of app1")
+    home = '<rsc_location id="home" rsc="web2" node="charlie" score="5000"/>'
+    modify(lab, f"<constraints>{home}</constraints>")
+    aftermath.begin()
+    with operator.running("unstandby", "charlie", "--yes") as unstandby:
+        with held(lab, "web2"):
+            unstandby.until(lambda: is_copying(lab, "web2"), "the copy")
+            modify(lab, '<rsc_location id="home" score="-INFINITY"/>')
+            unstandby.until(lambda: in_maintenance(lab), "the guard of web2")
+        with hurried(lab):
+            unstandby.end().expect(DONE)
+    assert lab.where("web2") in ("alpha", "bravo")
+    aftermath.check()
+
+
+@pytest.mark.variant
 def test_a_recovery_waits_for_the_vm_that_returns_because_of_it(operator, aftermath, lab):
     """web2 makes room for app1, and goes back as soon as app1 is found on charlie."""
     apart = '<rsc_colocation id="apart" rsc="web2" with-rsc="app1" score="-INFINITY"/>'

@@ -43,6 +43,7 @@ from backends.operations.unstandby import propose_unstandby
 from support.cli.still_backend import StillBackend
 from support.faulty_cluster import Faulty
 from support.operations.scene import HookedWriter, boots, living, place, typed
+from support.plans import warned_of
 from support.recording_ui import Table, text
 from support.waiting import until
 from support.workflow_helpers import (
@@ -370,5 +371,4 @@ async def test_an_evacuation_names_the_guest_that_moves_along_and_cannot_be_held
         backend.world.guest("dns1").colocated_with = "web1"
         proposal = await propose_evacuation(Context(backend, journal), "alpha")
     for failed, other in (("web1", "dns1"), ("dns1", "web1")):
-        warning = f"if the migration of {failed} fails, Pacemaker also stops the guest of {other}"
-        assert warning in proposal.warnings
+        assert warned_of({"warnings": proposal.warnings}, failed) == {other}

@@ -80,6 +80,7 @@ async def test_a_vm_that_is_given_back_meanwhile_is_not_touched_any_more(
 
     async def colleague_recovers(command: Command) -> None:
         if is_clearing(command) and found(backend, VM).maintenance:
+            backend.world.execute(commands.clear(VM).argv)
             backend.world.execute(commands.reprobe(VM).argv)
             await backend.refresh()
             await until(lambda: len(found(backend, VM).nodes) == 1, "found by the colleague")

@@ -1,0 +1,18 @@
+"""Reads the JSON of a plan, for the checkers of the simulation and of the search."""
+
+import re
+
+_ALSO_STOPS = re.compile(
+    r"if the migration of (.*) fails, Pacemaker also stops the guests? of (.*)"
+)
+_TOGETHER = re.compile(r"((.*)) migrate together: if one copy fails")
+
+
+def warned_of(plan: dict, failed: str) -> set[str]:
+    """The other guests that may stop if the migration of this VM fails."""
+    guests = set()
+    for warning in plan.get("warnings", ()):
+        if found := _ALSO_STOPS.match(warning) or _TOGETHER.match(warning):
+            causes, victims = (re.split(", | and | or ", names) for names in found.groups())
+            guests.update(victims if failed in causes else ())
+    return guests - {failed}
