@@ -66,7 +66,7 @@ def of_exit(trial: Trial, process: Process) -> Iterator[str]:
     if process.words[0] == "check":
         return
     own = trial.changed_by[process] & trial.witness.settings()
-    records = {each for each in own if "name=vmferry-set" in each}
+    records = {each for each in own if "name=vmferry-run" in each}
     if process.code == 0 and records and "an earlier run" not in process.output["stderr"]:
         yield f"{process} exited with 0, but has left {_ids(records)}"
     line = line.partition("; before that, ")[0]

@@ -90,6 +90,13 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "392 prefer target-dies@6 replica-stale@8 source-dies@9",
         "593 unstandby hand-edits-it@8 replica-lures@10",
         "862 move copy-fails@9 killed-for-good@16",
+        "1727 refresh source-dies@9",
+        "3787 refresh hand-standby@2 source-dies@7",
+        "4236 recover hand-standby@8 replica-lures@13 guest-off@15",
+        "7890 evacuate-standby copy-stalls@6",
+        "8192 migrate-tied hand-moves-it@9 hand-edits-other@13",
+        "9112 clear vmferry-clears-it@1 guest-off@11 dc-dies@15 source-silent@18",
+        "9816 undo target-silent@7 hand-standby@14",
     ],
 )
 def test_what_a_longer_search_has_found_stays_mended(case: str) -> None:

@@ -354,14 +354,14 @@ class Trial:
             self._successor = successor
 
     def boot(self, node: str) -> None:
-        """What its return causes is vmferry's fault only if that has left a constraint, or
-        something on that VM."""
+        """What its return causes is vmferry's fault only if it needs a constraint that vmferry has
+        left, or if that has left something on that VM."""
         if not any(host.alive for host in self.state.hosts.values()):
             self._successor = self._successor or self.operator  # it may have given up
         self.world.boot(node)
         left = "" if self.awaits_colleague else " ".join(self._leftovers())
-        if "rsc_location" not in left:
-            self.excused |= {harm for harm in self.witness.foresee() if harm.vm not in left}
+        anyway = self.witness.foresee() & self.witness.foresee(without=left)
+        self.excused |= {harm for harm in anyway if harm.vm not in left}
 
     def lose_connection(self) -> None:
         self._is_lost = True

@@ -85,11 +85,12 @@ class Witness:
     def was_just_on(self, vm: str, node: str) -> bool:
         return any((vm, node) in places for _, places in self._recent)
 
-    def foresee(self, released: str | None = None) -> set[Harm]:
+    def foresee(self, released: str | None = None, without: str = "") -> set[Harm]:
         """What will have happened if nobody does anything more, but for the end of the maintenance
-        of this VM."""
+        of this VM, and without the constraints among these settings."""
         state = self.state.kept()
         state.random = random.Random(0)
+        state.constraints = [each for each in state.constraints if f"id={each.id} " not in without]
         if released is not None:
             state.guests[released].maintenance, state.unsettled = False, True
         future, witness = World(state), Witness(state)

@@ -9,7 +9,6 @@ from backends.clusters.simulated import node_faults, op_history, scheduler
 from backends.clusters.simulated.precopy import DEFAULT_DOWNTIME_S, PreCopy
 from backends.clusters.simulated.state import Activity, Guest, Stage, State
 from backends.model.plan import Action, ActionKind
-from backends.model.replace import replace
 from backends.pacemaker.xml import number
 
 REQUEST_S = 0.5
@@ -239,9 +238,7 @@ def _arrive(state: State, guest: Guest, activity: Activity) -> None:
         _fail(state, guest, "migrate_to", 1, _FAILED, why)
         guest.host, guest.half_on = target, source
         return
-    placement = scheduler.present(state)
-    asked = replace(placement, places={**placement.places, guest.id: source})
-    if guest.allow_migrate and scheduler.place(state, asked)[guest.id] == target:
+    if scheduler.may_arrive(state, scheduler.present(state), guest, activity):
         _enter(state, guest, activity, Stage.MIGRATE_FROM, _MIGRATE_FROM_S)
     else:
         guest.failed, guest.half_on = True, source

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from msgspec import Struct
 
 from backends.clusters.simulated.resources import has_to_stop
-from backends.clusters.simulated.state import Guest, Location, Stage, State
+from backends.clusters.simulated.state import Activity, Guest, Location, Stage, State
 from backends.model.cluster import ConstraintKind
 from backends.model.plan import Action, ActionKind
 
@@ -79,17 +79,24 @@ def under_way(state: State, placement: Placement) -> list[Action]:
     """The migrations under way that the next transition continues."""
     if state.maintenance or _stops_without_quorum(state):
         return []
-    targets = place(state, placement)
     return [
         Action(ActionKind.MIGRATE, guest.id, guest.host, activity.target)
         for guest in state.guests.values()
         if (activity := guest.activity) is not None
         and activity.in_flight
-        and activity.target == targets[guest.id]
-        and guest.allow_migrate
+        and may_arrive(state, placement, guest, activity)
         and guest.managed
         and not guest.maintenance
     ]
+
+
+def may_arrive(state: State, placement: Placement, guest: Guest, activity: Activity) -> bool:
+    """Whether the scheduler still chooses the target. Until then, the VM sticks to its source."""
+    if activity.stage in (Stage.MIGRATE_TO, Stage.HELD):
+        placement = Placement(
+            {**placement.places, guest.id: activity.source}, placement.constraints
+        )
+    return guest.allow_migrate and place(state, placement)[guest.id] == activity.target
 
 
 def place(state: State, placement: Placement) -> dict[str, str | None]:

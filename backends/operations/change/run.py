@@ -31,10 +31,12 @@ from backends.operations.core.run import Run
 from backends.operations.core.steps import (
     Stage,
     is_busy,
+    is_calm,
     settled,
 )
 from backends.operations.rescue.absence import fenced_nodes
 from backends.operations.rescue.guard import MigrationGuard
+from backends.operations.rescue.location import FENCED_WITHIN_S
 
 __all__ = ["PredictedChange", "finish_change", "make_change", "predict_change"]
 
@@ -165,7 +167,11 @@ async def _send(run: Run, intent: ChangeIntent, step: Step, *, first: bool) -> s
     """Send one command, and return the resources that Pacemaker acts on because of it."""
     try:
         if step.command.node is None:
-            return {action.resource for action in await run.change(step.command, Stage.CHANGING)}
+            if not first:  # to give up would leave a VM stopped or in maintenance
+                with suppress(Refused):
+                    return await _change(run, step)
+                await run.until(is_calm, within_s=FENCED_WITHIN_S)
+            return await _change(run, step)
         await run.on_node(step.command, Stage.CHANGING)
     except (Refused, NotPermitted) as error:
         run.entry.close("refused", End.DONE if isinstance(error, Refused) else End.REJECTED)
@@ -179,6 +185,10 @@ async def _send(run: Run, intent: ChangeIntent, step: Step, *, first: bool) -> s
         # The domain may have ended by itself just before: what counts is the state that follows.
         run.say(Stage.FOLLOWING, str(error))
     return set()
+
+
+async def _change(run: Run, step: Step) -> set[str]:
+    return {action.resource for action in await run.change(step.command, Stage.CHANGING)}
 
 
 async def _prove(

@@ -13,21 +13,18 @@ from collections.abc import (
     Iterator,
     Sequence,
 )
-from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
+from contextlib import asynccontextmanager, contextmanager, suppress
 from functools import partial
 from typing import Any
 
-from msgspec import Struct
-
 from backends.aio.threads import run_in_thread
 from backends.analysis.moves.batches import earlier_stays
-from backends.analysis.op_history import ran_on_before, was_only_probed
-from backends.analysis.states import standing_text
+from backends.analysis.op_history import was_only_probed
 from backends.analysis.stops import stopped_guests, why_fenced, why_start_fences
 from backends.backend import Backend
 from backends.journal.store import Intent, Journal, JournalEntry
 from backends.model import commands as build
-from backends.model.cluster import VM, Cluster, Phase, VMState
+from backends.model.cluster import VM, Cluster
 from backends.model.errors import (
     NotPermitted,
     Outdated,
@@ -35,7 +32,6 @@ from backends.model.errors import (
     TimedOut,
     Unreachable,
     VmferryError,
-    WorkflowFailed,
 )
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
@@ -55,17 +51,20 @@ from backends.operations.core.steps import (
     Progress,
     ProgressCallback,
     Stage,
-    follow_states,
     has_no_migration,
-    is_busy,
-    list_stuck_migrations,
-    require_vm,
     sending,
+)
+from backends.operations.core.waiter import (
+    SHOWN_WITHIN_S,
+    Waiter,
+    expects_migration,
+    has_fragile_copy,
+    is_fragile,
+    require_progress,
 )
 from backends.pacemaker.cib.editor import Editor
 from backends.writer import Writer
 
-SHOWN_WITHIN_S = 15.0
 PROBED_WITHIN_S = 30.0
 _ATTEMPTS = 40
 """Agents and cleanups change the configuration too, so a write often comes too late."""
@@ -79,14 +78,12 @@ Check = Callable[[], Awaitable[Sequence[Action] | None]]
 """Raises if the write may not be made in the present state. It may return what Pacemaker will do
 after it."""
 TakenBack = Callable[[Cluster], Iterable[Record]]
-_NOT_BEGUN = (Phase.REQUESTED, Phase.WAITING)
 _NO_SAFEGUARDS = Safeguards()
 
 
-class Run(Struct, frozen=True):
+class Run(Waiter, frozen=True):
     """One confirmed operation. Its parts get copies, with their own journal entries and consent."""
 
-    backend: Backend
     journal: Journal
     report: ProgressCallback
     life: SignOfLife
@@ -110,10 +107,6 @@ class Run(Struct, frozen=True):
     entries: tuple[JournalEntry, ...] = ()
     subject: str = ""
     """The VM that its reports are about, if not that of its entry."""
-
-    @property
-    def cluster(self) -> Cluster:
-        return self.backend.cluster
 
     @property
     def entry(self) -> JournalEntry:
@@ -150,7 +143,7 @@ class Run(Struct, frozen=True):
         try:
             yield
         finally:
-            self.followed.remove(vms)
+            self.followed[:] = (each for each in self.followed if each is not vms)
 
     def say(self, stage: Stage, text: str, **more: Any) -> None:
         self.report(Progress(self._subject, stage, text, **more))
@@ -200,9 +193,7 @@ class Run(Struct, frozen=True):
             migrating = {each.resource for each in actions if each.kind is ActionKind.MIGRATE}
             spent = [each for each in taken_back(self.cluster) if each.cause not in migrating]
             if releases := list_releases(spent):
-                with suppress(Refused):  # then the holds stay, with their records
-                    actions = await self._simulate([*releases, *wanted])
-                    wanted = [*releases, *wanted]
+                wanted, actions = await self._add_releases(releases, wanted, actions)
             if stays := [*earlier_stays(self.cluster, actions)]:
                 with suppress(Outdated):
                     for vm, node in stays:
@@ -210,7 +201,7 @@ class Run(Struct, frozen=True):
                 continue
             guards = await choose_safeguards(self.backend, self.safeguards, wanted, actions)
             if held := _list_held((*wanted, *guards)):  # a migration would never end then
-                await self._let_migrations_begin(partial(_is_among, held))
+                await self.let_migrations_begin(partial(_is_among, held))
             if wanted:
                 await self.backend.refresh()  # a migration begins without a new epoch
             if not has_no_migration(self.cluster) or self._epoch != editor.epoch:
@@ -221,20 +212,15 @@ class Run(Struct, frozen=True):
                 return actions
         raise _restless()
 
-    async def _let_migrations_begin(self, concerns: Callable[[str, str | None], bool]) -> None:
-        """Wait until the state shows those that Pacemaker is about to begin. `concerns` chooses
-        them, by VM and target."""
-        due = {
-            each.resource
-            for each in await self.backend.simulate(())
-            if each.kind is ActionKind.MIGRATE and not each.is_blocked
-            if concerns(each.resource, each.target)
-        }
-        if due:
-            await self.until(
-                lambda now: any(m.vm in due and m.phase not in _NOT_BEGUN for m in now.migrations),
-                within_s=SHOWN_WITHIN_S,
-            )
+    async def _add_releases(
+        self, releases: Sequence[Command], wanted: list[Command], actions: tuple[Action, ...]
+    ) -> tuple[list[Command], tuple[Action, ...]]:
+        """All of them, or else each that is harmless. The other holds stay, with their records."""
+        with suppress(Refused):
+            return [*releases, *wanted], await self._simulate([*releases, *wanted])
+        for each in releases if releases[1:] else ():
+            wanted, actions = await self._add_releases([each], wanted, actions)
+        return wanted, actions
 
     async def during_copy(
         self, commands: Commands, stage: Stage, *, check: Check | None = None
@@ -255,16 +241,16 @@ class Run(Struct, frozen=True):
         self, commands: Commands, stage: Stage, check: Check | None, *, is_urgent: bool
     ) -> None:
         for _ in range(_ATTEMPTS):
-            if not is_urgent and _has_fragile_copy(self.cluster):
+            if not is_urgent and has_fragile_copy(self.cluster):
                 self.say(stage, WAITING)
-                await self.until(lambda now: not _has_fragile_copy(now))
+                await self.until(lambda now: not has_fragile_copy(now))
             editor, wanted = await self._open_editor(), _list(commands, self.cluster)
             actions = (await check() if check is not None else None) or ()
             guards = await choose_safeguards(self.backend, self.safeguards, wanted, actions)
             if wanted and not is_urgent:
-                await self._let_migrations_begin(partial(_is_fragile, self.cluster))
+                await self.let_migrations_begin(partial(is_fragile, self.cluster))
                 await self.backend.refresh()
-            if is_urgent or not _has_fragile_copy(self.cluster):
+            if is_urgent or not has_fragile_copy(self.cluster):
                 with suppress(Outdated):
                     return await self._write(editor, wanted, guards, (), stage)
                 await self.backend.refresh()
@@ -429,80 +415,18 @@ class Run(Struct, frozen=True):
             if self.cluster.migrations:
                 self.say(stage, WAITING)
                 while not await self.until(has_no_migration, within_s=STUCK_AFTER_S, idle=True):
-                    _require_progress(self.cluster)
+                    require_progress(self.cluster)
             if silence := (await self.backend.wait_for_answer()).stale_pacemaker():
                 raise Unreachable(f"Pacemaker does not answer on any node: {silence.reason}")
             await self.backend.refresh()
-            if self._expects_migration(self.cluster):
+            if expects_migration(self.cluster, self.life.run):
                 await self.until(
-                    lambda now: not self._expects_migration(now), within_s=SHOWN_WITHIN_S, idle=True
+                    lambda now: not expects_migration(now, self.life.run),
+                    within_s=SHOWN_WITHIN_S,
+                    idle=True,
                 )
             if has_no_migration(self.cluster):
                 return
-
-    def _expects_migration(self, cluster: Cluster) -> bool:
-        """Whether a colleague has sent a move that Pacemaker has not begun yet."""
-        return not cluster.migrations and any(
-            record.run != self.life.run
-            and not record.is_abandoned
-            and (vm := cluster.vm(record.resource)) is not None
-            and vm.state is VMState.RUNNING
-            and not vm.maintenance
-            and record.prefers not in (None, vm.node)
-            for record in cluster.records
-        )
-
-    async def until(
-        self,
-        condition: Callable[[Cluster], bool],
-        *,
-        within_s: float = float("inf"),
-        idle: bool = False,
-        meanwhile: Check | None = None,
-    ) -> bool:
-        """Wait until the condition holds in a current cluster state. `False` if time runs out.
-
-        Slow nodes get more time. Time in which no node answers does not count, nor, with `idle`,
-        time in which the cluster is busy. `meanwhile` is called with each other current state.
-        Raises `WorkflowFailed` if the cluster stays silent.
-        """
-        left_s, last = self.backend.limit_s(within_s), time.monotonic()
-        async with aclosing(follow_states(self.backend)) as states:
-            async for cluster in states:
-                if cluster.stale_pacemaker() is None:
-                    if condition(cluster):
-                        return True
-                    if not (idle and is_busy(cluster)):
-                        left_s -= time.monotonic() - last
-                    if meanwhile is not None:
-                        await meanwhile()
-                if left_s <= 0:
-                    break
-                last = time.monotonic()
-        return False
-
-    async def until_vm(
-        self,
-        vm: str,
-        condition: Callable[[VM], bool],
-        what: str,
-        *,
-        within_s: float,
-        idle: bool = False,
-    ) -> VM:
-        """Like `until`, and returns the VM. Raises `WorkflowFailed`, which names `what`."""
-        seen: list[VM] = []
-
-        def holds(cluster: Cluster) -> bool:
-            seen[:] = [require_vm(cluster, vm)]
-            return condition(seen[0])
-
-        if await self.until(holds, within_s=within_s, idle=idle):
-            return seen[0]
-        raise WorkflowFailed(
-            f"timed out after {self.backend.limit_s(within_s):.0f} s, waiting for {what}: "
-            f"{standing_text(require_vm(self.cluster, vm))}"
-        )
 
 
 @asynccontextmanager
@@ -533,26 +457,6 @@ def _list_held(commands: Iterable[Command]) -> set[str]:
 
 def _is_among(vms: Collection[str], vm: str, _target: str | None) -> bool:
     return vm in vms
-
-
-def _is_fragile(cluster: Cluster, name: str, target: str | None) -> bool:
-    """Whether a change during this migration would restart the guest: nobody guards the VM, and it
-    has run on the target before."""
-    vm = cluster.vm(name)
-    return vm is not None and not vm.maintenance and ran_on_before(vm, target or "")
-
-
-def _has_fragile_copy(cluster: Cluster) -> bool:
-    copies = (each for each in cluster.migrations if each.phase is Phase.COPYING)
-    return any(_is_fragile(cluster, each.vm, each.target) for each in copies)
-
-
-def _require_progress(cluster: Cluster) -> None:
-    for vm in list_stuck_migrations(cluster):
-        raise Refused(
-            f"the migration of {vm} does not end, because {vm} is in maintenance mode",
-            fix=f"`vmferry abort {vm}` finds out where it runs",
-        )
 
 
 def _restless() -> Refused:

@@ -80,6 +80,11 @@ def is_busy(cluster: Cluster) -> bool:
     return bool(cluster.busy_resources or is_migrating or fencing)
 
 
+def is_calm(cluster: Cluster) -> bool:
+    """Until then, what Pacemaker does about a failure may look like the effect of a change."""
+    return not is_busy(cluster) and not any(node.unclean for node in cluster.nodes)
+
+
 def has_no_migration(cluster: Cluster) -> bool:
     """Whether the cluster state is current and shows no migration."""
     return cluster.stale_pacemaker() is None and not cluster.migrations

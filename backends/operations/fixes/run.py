@@ -21,13 +21,14 @@ from backends.journal.intents import FixIntent
 from backends.journal.store import JournalEntry
 from backends.model.errors import CommandFailed, NotPermitted, Refused, VmferryError, WorkflowFailed
 from backends.model.plan import Action, Command
-from backends.operations.core.run import SHOWN_WITHIN_S, Run
+from backends.operations.core.run import Run
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
     Stage,
     require_vm,
     settled,
 )
+from backends.operations.core.waiter import SHOWN_WITHIN_S
 from backends.operations.fixes.rules import VmFix, When, guests_stopped, in_short, is_fully_stopped
 from backends.pacemaker.cib.edits import effective_commands
 

@@ -83,6 +83,7 @@ async def complete_migration(run: Run, intent: MoveIntent) -> None:
         await _clear(run, intent, has_failed=outcome is not expected)
     except Refused as error:
         entry.close(f"{outcome.value}; its constraint stays", end)
+        vm = require_vm(run.cluster, intent.vm)
         raise WorkflowFailed(
             f"{standing_text(vm)} after the move ({outcome.value}), and its constraint "
             f"remains: {error.what}",

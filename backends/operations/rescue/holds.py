@@ -20,13 +20,14 @@ from backends.model.plan import Action, Command
 from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.core.bystanders import find_bystanders, plan_hold
-from backends.operations.core.run import SHOWN_WITHIN_S, Run
+from backends.operations.core.run import Run
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
     Stage,
     require_vm,
     settled,
 )
+from backends.operations.core.waiter import SHOWN_WITHIN_S
 from backends.operations.rescue.location import (
     ENDED_WITHIN_S,
     is_pending,

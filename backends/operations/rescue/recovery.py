@@ -24,7 +24,7 @@ from backends.operations.core.run import Run
 from backends.operations.core.steps import (
     Progress,
     Stage,
-    is_busy,
+    is_calm,
     require_node,
     require_vm,
     settled,
@@ -82,8 +82,8 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
         try:
             await rescue(part, vm.id, RescueMode.RECOVER, unasked=True)
         except Refused:
-            # While Pacemaker deals with a lost node, its stops may look like the recovery's.
-            await _wait_for_failover(run, vm.id)
+            await backend.refresh()
+            await run.until(is_calm, within_s=FENCED_WITHIN_S)
             await rescue(part, vm.id, RescueMode.RECOVER, unasked=True)
         await settled(backend, [vm.id])  # after a failed arrival it may migrate on
     except VmferryError as error:
@@ -100,14 +100,6 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
         f"{what}: its guest keeps running on {now.node}, and Pacemaker manages it again{held}",
         fix=why,
     )
-
-
-async def _wait_for_failover(run: Run, vm: str) -> None:
-    def has_ended(_: VM) -> bool:
-        return not is_busy(run.cluster) and not any(node.unclean for node in run.cluster.nodes)
-
-    await run.backend.refresh()
-    await run.until_vm(vm, has_ended, "the cluster to settle", within_s=FENCED_WITHIN_S)
 
 
 async def _choose_anchor(run: Run, vm: VM, source: str) -> Command | None:

@@ -39,13 +39,15 @@ from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
 from backends.model.replace import replace
 from backends.operations.core.facts import require_newest_data
-from backends.operations.core.run import SHOWN_WITHIN_S, Run
+from backends.operations.core.run import Run
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
     Stage,
+    is_calm,
     require_vm,
     settled,
 )
+from backends.operations.core.waiter import SHOWN_WITHIN_S
 from backends.operations.rescue.absence import fenced_nodes
 from backends.operations.rescue.holds import (
     begin_holds,
@@ -70,7 +72,7 @@ RELEASED_WITHIN_S = 60.0
 SILENT_FOR_S = 60.0
 """If the queried node dies, another one has replaced it by then."""
 STARTS_WITHIN_S = 30.0
-"""How long a guest that is down waits for its start to be harmless: for a node to join, or for
+"""How long a release waits to become harmless: for a failover to end, a node to join, or for
 systemd to start libvirtd, which may crash (9.0) if a guest ends during its copy."""
 GIVEN_BACK_WITHIN_S = 60.0
 """Whoever put the VM into maintenance has ended that by then, or is gone."""
@@ -173,10 +175,11 @@ async def _carry_out(run: Run, intent: RescueIntent, fenced_before: Collection[F
             await hold_bystanders(run, intent)
             ends = intent.kind in (RescueMode.ABORT, RescueMode.RECOVER)
             await locate_guest(run, intent, fenced_before, ends=ends)
+            found = require_vm(run.cluster, name)
             await locate_bystanders(run, intent, fenced_before)
             # What must run with the VM follows it first: while held, it would attract the VM.
             await end_holds(run, intent)
-            await _release(run, intent, runs_on_after_failure(ended) or ended.node)
+            await _release(run, intent, found, runs_on_after_failure(ended) or ended.node)
     except MaintenanceEnded:
         await _report_ended_maintenance(run, intent)
 
@@ -204,18 +207,17 @@ async def _report_ended_maintenance(run: Run, intent: RescueIntent) -> None:
     run.say(Stage.DONE, f"{text}, and was not restarted")
 
 
-async def _release(run: Run, intent: RescueIntent, last_node: str | None) -> None:
-    """End the maintenance, unless that would harm a guest. `last_node`: where this one has run
-    last, if that is known. Raises `WorkflowFailed`."""
+async def _release(run: Run, intent: RescueIntent, found: VM, last_node: str | None) -> None:
+    """End the maintenance, unless that would harm a guest. `found`: the VM after its probe.
+    `last_node`: where it has run last, if that is known. Raises `WorkflowFailed`."""
     vm, before = intent.vm, intent.maintenance
     command, planned = commands.release(vm, before), list[Action]()
     await require_maintenance(run.backend, vm)
-    found = require_vm(run.cluster, vm)
     if await _is_moved_by_group(run.backend, found, command):
         await run.after_copy(commands.for_good(commands.clear(found.group or "")), Stage.CLEARING)
 
     async def simulate() -> Sequence[Action]:
-        actions = await _require_harmless(run, intent, command, last_node)
+        actions = await _require_harmless(run, intent, found, command, last_node)
         planned[:] = (action for action in actions if action.resource == vm)
         return actions
 
@@ -281,16 +283,20 @@ async def _is_moved_by_group(backend: Backend, vm: VM, release: Command) -> bool
 
 
 async def _require_harmless(
-    run: Run, intent: RescueIntent, release: Command, last_node: str | None
+    run: Run, intent: RescueIntent, found: VM, release: Command, last_node: str | None
 ) -> Sequence[Action]:
     """What Pacemaker does after the release of the VM. Raises `WorkflowFailed`, and closes the
-    entry, if the VM has to stay in maintenance."""
+    entry, if the VM has to stay in maintenance; `Outdated` if it has to be probed again."""
     end, said = time.monotonic() + stretch(STARTS_WITHIN_S), None
-    while isinstance(answer := await _judge_release(run, intent, release, last_node), _Objection):
+    while True:
+        answer = await _judge_release(run, intent, release, last_node)
         vm = require_vm(run.cluster, intent.vm)
-        if vm.missing:
+        if found.node is not None and (vm.node is None or (vm.missing and not found.missing)):
             raise Outdated(f"{vm.id} is in maintenance mode, and its guest has just ended")
-        if vm.node is not None or time.monotonic() > end:
+        if not isinstance(answer, _Objection):
+            return answer
+        may_pass = vm.node is None or bool(run.cluster.stale) or not is_calm(run.cluster)
+        if not may_pass or time.monotonic() > end:
             problem = (
                 f"{vm.id} runs on {vm.node or 'no node'} and stays in maintenance mode, because "
                 f"Pacemaker would immediately {answer.why}"
@@ -301,7 +307,6 @@ async def _require_harmless(
         if said != (said := answer.why):
             run.say(Stage.RELEASING, f"{vm.id} has to wait: Pacemaker would {said}")
         await asyncio.sleep(STARTS_WITHIN_S / 10)
-    return answer
 
 
 async def _judge_release(

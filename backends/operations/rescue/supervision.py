@@ -37,6 +37,7 @@ from backends.operations.core.steps import (
     is_busy,
     list_stuck_migrations,
     require_vm,
+    settled,
 )
 from backends.operations.rescue.guard import MigrationGuard, list_taken
 from backends.operations.rescue.pilot import Pilot
@@ -234,7 +235,10 @@ async def _take_back(run: Run) -> bool:
 
     if not list_spent(run.cluster):
         return False
-    return bool(await run.change(lambda _: (), Stage.CLEARING, taken_back=list_spent))
+    actions = await run.change(lambda _: (), Stage.CLEARING, taken_back=list_spent)
+    if started := [each.resource for each in actions if each.revives]:
+        await settled(run.backend, started)  # then what depends on them can be released too
+    return bool(actions)
 
 
 def _old_records(run: Run) -> list[Record]:
