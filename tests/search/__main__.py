@@ -53,7 +53,8 @@ def main(
     click.echo(
         f"{len(ends)} operations: {len(refused)} refused "
         f"({sum(CONSENT not in step for step in refused)} of them without {CONSENT}), "
-        f"{sum(code == FAILED for _, code in ends)} failed, {len(faulty)} with a fault"
+        f"{sum(code == FAILED for _, code in ends)} failed, {len(faulty)} with a fault; "
+        f"{sum(result.warned for result in results)} guests restarted as the plan had warned"
     )
     sys.exit(bool(faulty) or len(results) < len(trials))
 

@@ -71,6 +71,8 @@ class Result:
     operations: list[tuple[str, int, str]] = field(default_factory=list)
     """Each command of vmferry, its exit code, and its reason if it gave one."""
     faults: list[str] = field(default_factory=list)
+    warned: int = 0
+    """How many guests the failed copy of another VM has restarted, as the plan had warned."""
     evidence: str = ""
     """What vmferry and Pacemaker said during the step with the faults."""
 
@@ -145,6 +147,10 @@ class _Call:
         return [json.loads(line) for line in self.stdout.split("\n")[:-1]]
 
     @property
+    def plans(self) -> list[dict]:
+        return [each for each in self.documents if each["event"] == "plan"]
+
+    @property
     def reason(self) -> str:
         return self.documents[-1].get("reason", "") if self.documents else self.stderr.strip()
 
@@ -179,13 +185,19 @@ class _Trial:
         failed = first == FAILING or any(call.words[0] == "abort" for call in calls[1:])
         for vm in dict.fromkeys(re.findall(r"(\w+) stays blocked", main.reason) if failed else ()):
             calls.append(self._run(["abort", vm, CONSENT]))  # as it advises
-        consent = {vm for call in calls for vm in _read_consent(call, rest[0] if failed else None)}
+        consent = {vm for call in calls for vm in _read_consent(call)}
+        plans = (plan for call in calls if failed and call.code != REFUSED for plan in call.plans)
+        warned = {vm for plan in plans for vm in warned_of(plan, rest[0])} - consent
         if main.words[0] == "abort":
             set_speed(lab, main.words[1], UNLIMITED_MIB_PER_S)
             if main.code == REFUSED:  # the move by hand goes on, with all its effects
                 consent = set(before.boot_ids)
         self._wait_idle()
         self.state = observe(lab)
+        result.warned += sum(
+            before.boot_ids.get(vm) != self.state.boot_ids.get(vm) for vm in warned
+        )
+        consent |= warned
         result.faults += find_faults(before, self.state, main.words[0], consent, failed=failed)
         result.faults += (f"two guests of {vm} ran" for vm in lab.consoles.ran_twice(printed))
         for call in calls:
@@ -280,17 +292,15 @@ class _Trial:
         return resting and ask("cibadmin", "--query", "--no-children") == version
 
 
-def _read_consent(call: _Call, failed: str | None) -> set[str]:
-    """The guest that the command is to stop; with `CONSENT` also those that the plan names. If the
-    copy of a VM has `failed`, those that the plan names for that case."""
+def _read_consent(call: _Call) -> set[str]:
+    """The guest that the command is to stop; with `CONSENT` also those that the plan names."""
     if call.code == REFUSED:
         return set()
     words = call.words
     consent = {words[1]} if words[0] in ("stop", "restart") else set()
-    for plan in (each for each in call.documents if each["event"] == "plan"):
+    for plan in call.plans:
         if CONSENT in words:
             consent.update(plan.get("stopped", ()), plan.get("reboots", ()))
             if words[0] == "evacuate":
                 consent.update(vm["vm"] for vm in plan["vms"] if vm["fate"].startswith("is "))
-        consent.update(warned_of(plan, failed) if failed else ())
     return consent

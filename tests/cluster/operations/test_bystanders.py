@@ -59,9 +59,10 @@ def variant(script: str, codes: list[int], name: str):
             "a VM starts on the node that is being emptied",
         ),
         variant(
-            "2 | colocation web2 db1 -INFINITY "
-            "| raced web2 migrate web2 bravo & abort web2 --allow-reboot",
-            [1],
+            "2 | colocation web2 db1 -INFINITY, order web1 db1, preference app1 bravo 200 "
+            "| hand move web2 bravo, clear web2, "
+            "raced web2 migrate web2 alpha & abort web2 --allow-reboot",
+            [0, 1],
             "a VM that has made room waits for its start",
         ),
         variant(

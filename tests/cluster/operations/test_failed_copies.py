@@ -101,7 +101,7 @@ def test_a_vm_that_returns_after_a_standby_is_guarded(operator, aftermath, lab):
     with operator.running("unstandby", "charlie", "--yes") as unstandby:
         with held(lab, "web2"):
             unstandby.until(lambda: is_copying(lab, "web2"), "the copy")
-            modify(lab, '<rsc_location id="home" score="-INFINITY"/>')
+            lab.run("alpha", "cibadmin", "--modify", "--xml-text", home.replace("5000", "-5000"))
             unstandby.until(lambda: in_maintenance(lab), "the guard of web2")
         with hurried(lab):
             unstandby.end().expect(DONE)
