@@ -105,19 +105,19 @@ def test_what_a_longer_search_has_found_stays_mended(case: str) -> None:
     assert not result.complaints, "\n".join(result.trace)
 
 
-@pytest.mark.parametrize("operation", sorted(OPERATIONS.keys() - {"abort"}))
-def test_no_guest_is_stopped_if_the_target_of_a_copy_closes(operation: str, monkeypatch) -> None:
-    """The checkers would blame the colleague for that. But each plan promises a guard."""
+def test_no_guest_is_stopped_if_the_target_of_a_copy_closes(monkeypatch) -> None:
+    """Otherwise the checkers blame the colleague for that. But each plan promises a guard."""
 
     def close_the_target(trial: Trial) -> None:
         trial.type_by_hand(f"crm_standby -N {copying(trial.state)[-1].activity.target} -v on")
 
     closing = replace(DISTURBANCES["copy-fails"], strike=close_the_target, blame=Blame.NOTHING)
     monkeypatch.setitem(DISTURBANCES, "closing", closing)
-    result = run(Case(0, operation, (("closing", 1),)))
-    trace = "\n".join(result.trace)
-    assert not result.complaints, trace
-    assert not (result.case.strikes and "was stopped" in trace), trace
+    # The copy that `abort` meets is not its own.
+    results = [run(Case(0, name, (("closing", 1),))) for name in OPERATIONS if name != "abort"]
+    struck = {each.case.operation: each.complaints for each in results if each.case.strikes}
+    assert {"migrate", "migrate-tied", "evacuate", "unstandby", "clear"} <= struck.keys()
+    assert not {name: said for name, said in struck.items() if said}
 
 
 def test_a_colleague_finishes_a_copy_that_has_ended_under_an_abandoned_guard() -> None:

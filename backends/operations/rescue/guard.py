@@ -55,8 +55,9 @@ class MigrationGuard:
         `WorkflowFailed`."""
         endangered = await self._endangered.find(resources)
         cluster = self._run.cluster
-        vms = [vm for vm in cluster.vms if vm.id in resources]
-        lost = {vm.id for vm in vms if self._untracked.is_untracked(cluster, vm)}
+        # It has to see the end of each copy, also of one that is no longer among these.
+        untracked = {vm.id for vm in cluster.vms if self._untracked.is_untracked(cluster, vm)}
+        lost = untracked.intersection(resources)
         guards = map(self._guard, sorted(lost | endangered))
         for error in filter(None, await asyncio.gather(*guards, return_exceptions=True)):
             raise error

@@ -58,8 +58,8 @@ RESCUE_TEXTS = {
 
 _DEAD = "The guest of {vm} has ended. This hands the VM back to Pacemaker, which starts it."
 _LEFT = (
-    "{vm} was left in maintenance mode. This finds out where its guest "
-    "runs, and hands the VM back to Pacemaker without restarting it."
+    "{vm} was left in maintenance mode. This finds out where its guest runs, and hands the VM "
+    "back to Pacemaker without restarting it."
 )
 
 

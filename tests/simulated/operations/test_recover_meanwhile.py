@@ -15,9 +15,11 @@ from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.errors import Unreachable
 from backends.model.plan import Command
+from backends.operations.core.run import start_run
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay, Outcome
+from backends.operations.rescue.guard import MigrationGuard
 from backends.operations.rescue.steps import RescueMode
 from support.operations.acts import evacuate, next_start, rescue
 from support.operations.scene import HookedWriter, boots, left_behind, place, rebooted
@@ -187,3 +189,18 @@ async def emptied_under_two_dcs(
     assert rebooted(backend, before) <= confirmed
     assert left_behind(backend) == []
     assert unfinished(journal) == []
+
+
+async def test_a_copy_that_another_part_has_aborted_is_not_guarded_afterwards(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
+    """The supervision may see a copy before its move begins to follow it."""
+    reports = []
+    await sent_away(backend)
+    async with start_run(backend, journal, reports.append) as run:
+        guard = MigrationGuard(run)
+        await guard.check([VM])
+        await carry_out(rescue, backend, VM, RescueMode.ABORT, journal)
+        await guard.check([])
+        await guard.check([VM])
+    assert reports == []
