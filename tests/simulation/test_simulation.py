@@ -90,6 +90,8 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "392 prefer target-dies@6 replica-stale@8 source-dies@9",
         "593 unstandby hand-edits-it@8 replica-lures@10",
         "862 move copy-fails@9 killed-for-good@16",
+        "10658 migrate-tied copy-stalls@7 vmferry-moves-it@14 copy-fails@18",
+        "12675 unstandby hand-overtakes@5",
         "1727 refresh source-dies@9",
         "3787 refresh hand-standby@2 source-dies@7",
         "4236 recover hand-standby@8 replica-lures@13 guest-off@15",

@@ -348,6 +348,8 @@ class Run(Waiter, frozen=True):
             try:
                 own_stage = Stage.PREPARING if rest and not edits else stage
                 await self._patch(patch, editor.epoch, edits, own_stage)
+                if rest and self._epoch != editor.epoch + 1:
+                    raise Outdated("somebody else has changed the configuration meanwhile")
             except (Unreachable, TimedOut) as error:
                 # Only the answer may have been lost. A patch cannot take effect twice.
                 await self.backend.wait_for_answer()

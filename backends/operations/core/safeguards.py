@@ -283,7 +283,9 @@ def list_holds(
     for safeguard in filter(None, map(safeguards.of, migrating if safeguards.may_hold else ())):
         why = f", so that a failed copy of {safeguard.vm} does not stop it"
         for name in safeguard.dependents if safeguard.protect else ():
-            hold = None if needs_block(cluster, name) else plan_hold(cluster, name)
+            if needs_block(cluster, name) or cluster.migration(name) is not None:
+                continue  # a hold would keep its own migration from being recovered, or from ending
+            hold = plan_hold(cluster, name)
             if hold is not None and name not in acting and is_active(cluster, name):
                 holds.setdefault(hold.resource, commands.hold(hold.resource, safeguard.vm, why))
     return tuple(holds.values())
