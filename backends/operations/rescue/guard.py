@@ -65,5 +65,6 @@ class MigrationGuard:
     async def _guard(self, vm: str) -> None:
         try:
             await rescue(self._run, vm, RescueMode.GUARD, keep=True)
+            self._untracked.forget(vm)
         except Refused as error:
             self._run.about(vm).say(Stage.FOLLOWING, f"{vm} cannot be guarded: {error.what}")

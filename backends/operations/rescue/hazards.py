@@ -42,6 +42,10 @@ class UntrackedCopies:
     def __init__(self) -> None:
         self._seen: dict[str, _Copy] = {}
 
+    def forget(self, vm: str) -> None:
+        """For a caller that has missed the end of its copy."""
+        self._seen.pop(vm, None)
+
     def is_untracked(self, cluster: Cluster, vm: VM) -> bool:
         """Whether this VM was being copied, and Pacemaker no longer waits for the end of that.
 
