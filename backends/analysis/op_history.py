@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from backends.model.cluster import VM, Operation
+from backends.model.replace import replace
 
 Call = tuple[str, str, int, float | None]
 
@@ -47,6 +48,10 @@ def failed_migration(vm: VM) -> Operation | None:
         last = last_operation(vm, node)
         if last is not None and last.task == "migrate_to" and not last.pending:
             return None if last.succeeded and not _failed_to_arrive(vm, last) else last
+    for last in filter(None, (last_operation(vm, node) for node in vm.nodes)):
+        if last.task == "migrate_from" and last.source and not (last.pending or last.succeeded):
+            # The fencing of the source has deleted the history there.
+            return replace(last, node=last.source, task="migrate_to", rc=0, status=0)
     return None
 
 
