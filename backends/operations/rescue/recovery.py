@@ -70,21 +70,25 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
         is_last = progress.stage is Stage.DONE
         run.report(replace(progress, stage=Stage.RELEASING) if is_last else progress)
 
-    died, anchor, part = await has_died(backend, vm), None, replace(run, report=report_step)
-    held = ""
-    try:
-        if not died and runs_on_after_failure(vm) == failed.node:
-            anchor = await _choose_anchor(run, vm, failed.node)
-        if anchor is not None:
+    died, held = await has_died(backend, vm), ""
+
+    async def hand_back() -> None:
+        nonlocal held
+        now = require_vm(backend.cluster, vm.id)
+        may_leave = not (died or held) and runs_on_after_failure(now) == failed.node
+        if may_leave and (anchor := await _choose_anchor(run, now, failed.node)):
             await run.change(anchor, Stage.CLEARING)
             held = f"; to keep it on {failed.node}, vmferry had to {anchor.purpose}"
             await settled(backend, [each.id for each in backend.cluster.vms])
+        await rescue(replace(run, report=report_step), vm.id, RescueMode.RECOVER, unasked=True)
+
+    try:
         try:
-            await rescue(part, vm.id, RescueMode.RECOVER, unasked=True)
+            await hand_back()
         except Refused:
             await backend.refresh()
             await run.until(is_calm, within_s=FENCED_WITHIN_S)
-            await rescue(part, vm.id, RescueMode.RECOVER, unasked=True)
+            await hand_back()
         await settled(backend, [vm.id])  # after a failed arrival it may migrate on
     except VmferryError as error:
         if blocking_migration(require_vm(backend.cluster, vm.id)) is not None:
@@ -116,7 +120,7 @@ async def _choose_anchor(run: Run, vm: VM, source: str) -> Command | None:
     if not planned:
         return next(iter(retractions), None)
     pin = Constraint(f"cli-prefer-{vm.id}", vm.id, source, ConstraintKind.PREFER)
-    for anchor in (*retractions, commands.add_constraint(pin)):
+    for anchor in (*retractions, commands.for_good(commands.add_constraint(pin))):
         actions = await backend.simulate((*recovery, anchor))
         if not any(map(leaves, actions)) and not stopped_guests(cluster, actions):
             return anchor
