@@ -92,6 +92,10 @@ def moves(places: Mapping[str, str], *, keep: bool = False) -> Command:
     return replace(command, edit=Edit(lasts=keep, moves=tuple(places)))
 
 
+def moved_by(commands: Iterable[Command]) -> set[str]:
+    return {vm for each in commands if each.edit for vm in each.edit.moves}
+
+
 def clear_node_history(vm: str, node: str) -> Command:
     """Delete the VM's operation history on a node where it does not run, and probe it there.
 
@@ -253,6 +257,23 @@ def hold(resource: str, cause: str, why: str = "") -> Command:
 def release(resource: str, before: str | None) -> Command:
     """End a `hold`."""
     return for_good(restore_maintenance(resource, before))
+
+
+def take_turns(turns: Mapping[str, str]) -> Command:
+    """For a while, let the copy of each VM wait until another has arrived."""
+    orders = "".join(
+        f'<rsc_order id="{escaped(turn_id(vm))}" first="{escaped(first)}" then="{escaped(vm)}" '
+        'kind="Serialize"/>'
+        for vm, first in turns.items()
+    )
+    what = ", ".join(f"{vm} after {first}" for vm, first in turns.items())
+    purpose = f"migrate {what}, so that no failure meets another copy"
+    return for_now(Command((*SET_CONSTRAINTS, f"<constraints>{orders}</constraints>"), purpose))
+
+
+def turn_id(vm: str) -> str:
+    """The id of the order by which this VM waits for its turn."""
+    return f"vmferry-{vm}-turn"
 
 
 def set_node_maintenance(node: str) -> Command:

@@ -26,6 +26,8 @@ Every error is a sentence for the operator: `what` failed, `where`, and how to f
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 
 class VmferryError(Exception):
     """What failed, where, and what to do about it."""
@@ -119,3 +121,11 @@ def is_denial(error: VmferryError) -> bool:
     """Whether this login cannot ask the host, however often it tries."""
     of_login = HostUnknown | HostKeyUnknown | HostKeyChanged | LoginRefused
     return isinstance(error, of_login | NotPermitted | BadConfiguration)
+
+
+def join_errors(errors: Sequence[VmferryError]) -> VmferryError:
+    """One that says what all of these say."""
+    if len(texts := dict.fromkeys(error.text for error in errors)) == 1:
+        return errors[0]
+    fixes = dict.fromkeys(error.fix for error in errors if error.fix)
+    return WorkflowFailed("; ".join(texts), fix="; ".join(fixes) or None)

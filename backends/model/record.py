@@ -85,6 +85,9 @@ CREATED = "operation"
 value has the other options of that."""
 PARAMETERS = "parameters"
 """The name of a setting that stands for a set of parameters. Its value is the id of that."""
+TURN = "migrates-after"
+"""The name of a setting that stands for an order constraint. Its value is the VM that goes
+first."""
 
 
 def describe_settings(record: Record) -> str:

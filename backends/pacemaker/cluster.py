@@ -20,6 +20,7 @@ from backends.model.cluster import (
     Phase,
     VMState,
 )
+from backends.model.record import TURN
 from backends.model.replace import replace
 from backends.pacemaker.agents import KNOWN, Agents
 from backends.pacemaker.cib.parser import Cib, VMResource
@@ -214,16 +215,16 @@ def _migrate_from_failed(migrate_to: Operation, history: Iterable[Operation]) ->
 def _find_waiting_migrations(
     status: Status, cib: Cib, running: dict[str, Migration]
 ) -> Iterator[Migration]:
-    """VMs that should move, but have to wait because of the migration-limit. Pacemaker reports them
-    nowhere.
+    """VMs that should move, but wait for their turn or because of the migration-limit. Pacemaker
+    reports them nowhere.
 
     The limit applies to each node, and counts the migrations from it and to it together
     (`te_should_perform_action` of Pacemaker's controller).
     """
-    if cib.migration_limit is None:
+    turns = {r.resource for r in cib.records if any(each.name == TURN for each in r.settings)}
+    if cib.migration_limit is None and not turns:
         return
     moving = Counter(node for m in running.values() for node in (m.source, m.target))
-    full = {node for node, count in moving.items() if count >= cib.migration_limit}
     places = {
         resource.id: resource.nodes
         for resource in status.resources
@@ -233,12 +234,14 @@ def _find_waiting_migrations(
     migratable = {vm.id for vm in cib.vms if vm.allow_migrate}
     for constraint in cib.constraints:
         place = places.get(constraint.vm, ())
+        limit = 1 if constraint.vm in turns else cib.migration_limit
         if (
             constraint.id == f"cli-prefer-{constraint.vm}"
             and constraint.vm in migratable - set(running)
             and len(place) == 1
             and constraint.node in online - {place[0]}
-            and not full.isdisjoint((place[0], constraint.node))
+            and limit is not None
+            and max(moving[place[0]], moving[constraint.node]) >= limit
         ):
             yield Migration(constraint.vm, place[0], constraint.node, Phase.WAITING)
 

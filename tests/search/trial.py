@@ -235,6 +235,7 @@ class _Trial:
             else:
                 call.process.kill()
             set_speed(lab, vm, UNLIMITED_MIB_PER_S)
+        set_speed(lab, vm, UNLIMITED_MIB_PER_S)  # the end of a job may have restored the old limit
         if call.code == -signal.SIGKILL:
             calls += self._take_back(vm, consent, without_journal=mishap == ABANDONED)
         return calls

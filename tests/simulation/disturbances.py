@@ -68,7 +68,7 @@ def _stall(trial: Trial) -> None:
     guest = copying(trial.state)[0]
     link = trial.state.hosts[guest.host]
     before, link.bandwidth_bytes_per_s = link.bandwidth_bytes_per_s, MiB / 8
-    copy = guest.activity
+    copy, trial.witness.has_seen_trouble = guest.activity, True
 
     def restore() -> None:
         if guest.activity is copy:

@@ -11,7 +11,7 @@ from backends.clusters.simulated import World
 from backends.clusters.simulated.domains import remove_resource, start_by_hand
 from backends.clusters.simulated.op_history import record_result
 from backends.clusters.simulated.state import FenceDevice, State
-from simulation.clusters import NEIGHBOUR, Roles, by_hand
+from simulation.clusters import DEPENDENT, NEIGHBOUR, Roles, by_hand
 from tui.cli.group import SECTIONS, vmferry
 
 Goal = Callable[[State, Roles], object]
@@ -61,7 +61,9 @@ def _busy(world: World, roles: Roles) -> None:
 
 
 def _tied(world: World, roles: Roles) -> None:
-    """The copy of the companion takes longer."""
+    """The copy of the companion takes longer. With an order too, it could not be saved."""
+    if world.state.guests[DEPENDENT].after == (roles.vm,):
+        world.guest(DEPENDENT).after = (NEIGHBOUR,)
     companion = world.guest(NEIGHBOUR)
     companion.colocated_with, companion.memory_bytes = roles.vm, 2 * companion.memory_bytes
     world.state.configured()
@@ -163,6 +165,11 @@ _LISTED = {
     "migrate-again": Operation("migrate {vm} {target}", _is_on("target"), setup=_there_and_back),
     "migrate-busy": Operation("migrate {vm} {target}", _is_on("target"), setup=_busy),
     "migrate-tied": Operation("migrate {vm} {target}", _is_on("target"), setup=_tied),
+    "migrate-along": Operation(
+        f"migrate {NEIGHBOUR} {{target}}",
+        lambda s, r: s.guests[NEIGHBOUR].host == r.target,
+        setup=_tied,
+    ),
     "migrate-keep": Operation(
         "migrate {vm} {target} --keep --protect",
         _is_on("target"),

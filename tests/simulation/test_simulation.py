@@ -99,6 +99,14 @@ def test_at_no_moment_is_there_a_complaint(operation: str, disturbance: str) -> 
         "8192 migrate-tied hand-moves-it@9 hand-edits-other@13",
         "9112 clear vmferry-clears-it@1 guest-off@11 dc-dies@15 source-silent@18",
         "9816 undo target-silent@7 hand-standby@14",
+        "10888 abort",
+        "1466 prefer arrival-fails@8 source-dies@10",
+        "1550 prefer arrival-fails@8 replica-lures@11",
+        "1598 migrate-busy source-silent@16",
+        "1998 move command-lost@2 copy-fails@11 source-silent@13",
+        "10880 unstandby copy-fails@10 answer-lost@17",
+        "15426 evacuate copy-stalls@4",
+        "16742 migrate-tied hand-overtakes@3 target-silent@7",
     ],
 )
 def test_what_a_longer_search_has_found_stays_mended(case: str) -> None:

@@ -23,7 +23,7 @@ from simulation import checkers, clusters
 from simulation.disturbances import BACK_AFTER_S, DISTURBANCES, Blame, Disturbance, Moment
 from simulation.operations import OPERATIONS
 from simulation.processes import Operator, Process, own_machines
-from simulation.witness import CONDEMNED, STOPPED, Harm, Witness, doings, is_changing
+from simulation.witness import CONDEMNED, STALE, STOPPED, Harm, Witness, doings, is_changing
 from support.virtual_clock import run_virtually
 
 EPOCH = 1_800_000_000.0
@@ -224,8 +224,16 @@ class Trial:
             self._note(f"{harm.vm} {harm.what}")
             if harm.what == CONDEMNED and not self.state.quorum:  # no-quorum-policy
                 self.excused.add(Harm(harm.vm, STOPPED))
+            if harm.what == STALE and self._has_lost_newest_data(harm.vm):
+                self.excused.add(harm)
         if self.main is not None and not self.was_reached:
             self.was_reached = bool(self.operation.goal(self.state, self.roles))
+
+    def _has_lost_newest_data(self, vm: str) -> bool:
+        """Whether a disturbance has ended the guest, and no node with its newest data is up. Then
+        Pacemaker recovers it on another, and no hold may prevent that."""
+        up = {(vm, host.name) for host in self.state.hosts.values() if host.alive}
+        return Harm(vm, STOPPED) in self.excused and up <= self.witness.stale
 
     def _reach(self, moment: Moment, text: str) -> None:
         """Moments are counted while the operator's vmferry runs."""

@@ -21,6 +21,7 @@ class Harm(NamedTuple):
 
 
 STOPPED = "was stopped"
+STALE = "ran on stale data"
 CONDEMNED = "was to be stopped"
 """The scheduler has ordered it. Whether the guest escapes is a matter of luck."""
 _STOPS = {ActionKind.STOP, ActionKind.RESTART, ActionKind.MOVE, ActionKind.RECOVER}
@@ -39,7 +40,7 @@ class Witness:
         self.failed: set[str] = set()
         """The VMs whose migration has failed."""
         self.has_seen_trouble = False
-        """Whether a node or a VM has failed, or a VM was in maintenance during its migration."""
+        """Whether something has failed or stalled, or a VM was in maintenance during its copy."""
         self._lives = {guest.id: _life(state, guest) for guest in state.all_guests.values()}
         self._recent: deque[tuple[float, set[tuple[str, str | None]]]] = deque()
         self._settings: tuple[int, set[str]] = (-1, set())
@@ -52,7 +53,7 @@ class Witness:
             if before is not None and self._lives[guest.id] != before:
                 self.harms.setdefault(Harm(guest.id, STOPPED), state.now)
             if (guest.id, guest.host) in self.stale:
-                self.harms.setdefault(Harm(guest.id, "ran on stale data"), state.now)
+                self.harms.setdefault(Harm(guest.id, STALE), state.now)
             if guest.activity and guest.activity.kind is ActionKind.MIGRATE:
                 self.moved.add(guest.id)
             if guest.half_on is not None:

@@ -231,17 +231,21 @@ def _run_copy(
 
 
 def estimate_total_s(
-    estimates: Sequence[Estimate], alone: Collection[str], at_once: int
+    estimates: Sequence[Estimate],
+    alone: Collection[str],
+    at_once: int,
+    in_turns: Collection[str] = (),
 ) -> tuple[float, float] | None:
     """From the first of these moves to the last arrival; `None` if one has no forecast. `alone`:
-    the VMs beside which no other migrates. At worst, one node is emptied after the other."""
+    the VMs beside which no other migrates. At worst, one node is emptied after the other, and the
+    VMs `in_turns` gain nothing from having the link to themselves."""
     durations = {each.vm: each.duration_s for each in estimates if each.duration_s}
     if not estimates or len(durations) < len(estimates):
         return None
 
     def total_s(end: int, source: str | None = None) -> float:
         trips = {e.vm: (e.source, e.target) for e in estimates if source in (None, e.source)}
-        waves = batches(trips, alone, at_once)
+        waves = batches(trips, {*alone, *in_turns} if end else alone, at_once)
         return sum(_BESIDES_S[end] + max(durations[vm][end] for vm in wave) for wave in waves)
 
     return total_s(0), sum(total_s(1, source) for source in {each.source for each in estimates})

@@ -223,18 +223,3 @@ def also_stopped(
         what = f"stop of {vm} on its source" if arrived else f"migration of {vm}"
         guests = "the guest" if len(others) == 1 else "the guests"
         yield f"if the {what} fails, Pacemaker also stops {guests} of {all_of(others)}"
-
-
-def describe_companions(migrating: Sequence[str], ties: Iterable[Collection[str]]) -> Iterator[str]:
-    """A copy ends in a restart if the scheduler has chosen another node meanwhile, as it may after
-    the failure of a companion. `ties`: resources whose places depend on each other."""
-    groups: dict[str, frozenset[str]] = {}
-    for tie in ties:
-        merged = frozenset(tie).union(*{groups[name] for name in tie if name in groups})
-        groups |= dict.fromkeys(merged, merged)
-    for group in dict.fromkeys(groups[vm] for vm in migrating if vm in groups):
-        if len(vms := [vm for vm in migrating if vm in group]) > 1:
-            yield (
-                f"{all_of(vms)} migrate together: if one copy fails, Pacemaker may restart the "
-                "guest of another before vmferry can guard it"
-            )

@@ -27,6 +27,8 @@ def modify(state: State, element: Element) -> list[Guest] | None:
             return _operation(state, element)
         case "primitive":
             return _operation_of(state, element)
+        case "constraints" if element.find("rsc_order") is not None:
+            return [guest for rule in element for guest in _set_rule(state, rule)]
         case "constraints":
             return _preferences(state, element)
         case _:
@@ -97,8 +99,12 @@ def _change_constraint(state: State, change: Element) -> list[Guest]:
     wanted = change if change.get("operation") == "create" else change[0]
     if wanted[0].get("id", "").startswith("cli-"):
         return _preferences(state, wanted) or []
-    state.rules = {**state.rules, wanted[0].get("id", ""): tostring(wanted[0])}
-    return _follow_rule(state, wanted[0], holds=True)
+    return _set_rule(state, wanted[0])
+
+
+def _set_rule(state: State, rule: Element) -> list[Guest]:
+    state.rules = {**state.rules, rule.get("id", ""): tostring(rule)}
+    return _follow_rule(state, rule, holds=True)
 
 
 def _follow_rule(state: State, rule: Element, *, holds: bool) -> list[Guest]:
@@ -106,6 +112,8 @@ def _follow_rule(state: State, rule: Element, *, holds: bool) -> list[Guest]:
         return []
     if rule.get("resource-discovery") == "never":
         guest.is_probed = not holds
+    elif rule.get("kind") == "Serialize":
+        guest.waits_for = rule.get("first") if holds else None
     elif node := rule.get("node"):
         guest.preferences = {**guest.preferences, node: holds * (score_of(rule.get("score")) or 0)}
     return [guest]

@@ -22,6 +22,7 @@ _DEVICES_MS = 20
 _PROBE_S = 3.0
 _TIMED_OUT = 2
 _FAILED = 4
+_BEFORE_ARRIVAL = (Stage.REQUESTED, Stage.WAITING, Stage.MIGRATE_TO, Stage.MIGRATE_FROM)
 _TASKS = {
     Stage.MIGRATE_TO: "migrate_to",
     Stage.MIGRATE_FROM: "migrate_from",
@@ -136,7 +137,8 @@ def _queue(state: State, guest: Guest, activity: Activity) -> None:
         links = _links_with(state)
         limit = state.migration_limit
         ends = (activity.source, activity.target)
-        if limit is not None and any(links[node] >= limit for node in ends if node):
+        is_full = limit is not None and any(links[node] >= limit for node in ends if node)
+        if is_full or _waits_for_turn(state, guest):
             state.touch(guest)
             return
         parameters = guest.sent_parameters
@@ -159,6 +161,18 @@ def _queue(state: State, guest: Guest, activity: Activity) -> None:
     elif activity.source is not None:
         op_history.cancel_monitor(guest, activity.source)
         _enter(state, guest, activity, Stage.STOP, state.random.uniform(1.5, 3.0))
+
+
+def _waits_for_turn(state: State, guest: Guest) -> bool:
+    """An order puts its `migrate_to` after the `migrate_from` of the other VM. If that one has just
+    failed, the scheduler decides first."""
+    for first in filter(None, map(state.guests.get, (*guest.after, guest.waits_for or ""))):
+        if (activity := first.activity) is None:
+            if first.failed and state.unsettled:
+                return True
+        elif activity.kind is ActionKind.MIGRATE and activity.stage in _BEFORE_ARRIVAL:
+            return True
+    return False
 
 
 def _links_with(state: State) -> Counter[str]:

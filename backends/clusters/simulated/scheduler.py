@@ -195,6 +195,11 @@ def _total(
 def _scores(state: State, constraints: Iterable[Location]) -> dict[str, dict[str, int]]:
     scores = {g.id: dict(g.preferences) for g in state.guests.values() if g.preferences}
     leaders = {g.id: g.colocated_with for g in state.guests.values() if g.colocated_with}
+    for follower, leader in leaders.items():
+        guest = state.guests[follower]
+        if guest.blocked or guest.maintenance:  # it attracts to wherever it counts as active
+            ends = filter(None, (guest.host, guest.half_on))
+            scores[leader] = scores.get(leader, {}) | dict.fromkeys(ends, INFINITY)
     for constraint in constraints:
         score = INFINITY if constraint.kind is ConstraintKind.PREFER else -INFINITY
         for vm in (constraint.vm, leaders.get(constraint.vm)):
@@ -219,6 +224,11 @@ def _best(
     if has_to_stop(state, guest) or any(_is_unrunnable(state, targets, vm) for vm in guest.after):
         usage.move(guest, here, None)
         return None
+    if (primary := state.guests.get(guest.colocated_with or "")) and _is_split(state, primary):
+        is_first = any(primary.id in (*g.after, g.waits_for) for g in state.guests.values())
+        best = primary.half_on if primary.half_on in able and not is_first else None
+        usage.move(guest, here, best)
+        return best
     own = scores.get(guest.id, {})
     # On equal scores, a migration under way goes on to its target.
     activity = guest.activity
@@ -245,6 +255,14 @@ def _best(
     best = next(filter(may_run, nodes), None)
     usage.move(guest, here, best)
     return best
+
+
+def _is_split(state: State, guest: Guest) -> bool:
+    """A blocked VM is assigned to that end of its migration where the guest does not run. What must
+    run with it follows, but is stopped if the VM comes first in any order."""
+    is_probed = guest.activity is not None
+    has_two_ends = guest.half_on is not None and state.hosts[guest.half_on].online
+    return guest.blocked and has_two_ends and not is_probed
 
 
 def _is_unrunnable(state: State, targets: Mapping[str, str | None], vm: str) -> bool:

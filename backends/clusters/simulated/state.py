@@ -158,6 +158,8 @@ class Guest(Struct):
     """VMs that must run before it is started."""
     colocated_with: str | None = None
     apart_from: str | None = None
+    waits_for: str | None = None
+    """The VM that goes first if both migrate."""
     preferences: dict[str, int] = field(default_factory=dict)
     on_fail: str | None = None
     """The `on-fail` of its migrate_to."""

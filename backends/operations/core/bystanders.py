@@ -19,7 +19,7 @@ from backends.analysis.stops import INTERRUPTING
 from backends.backend import Backend
 from backends.model.change import Hold
 from backends.model.cluster import LOST, Cluster
-from backends.model.plan import Action, Command, drop_pending
+from backends.model.plan import Action, ActionKind, Command, drop_pending
 from backends.model.resources import ResourceKind
 from backends.operations.core.simulation import predict_lasting_effects, predict_side_effects
 from backends.pacemaker.cib.dependencies import read_dependencies
@@ -44,15 +44,18 @@ async def find_bystanders(
     commands_with: Callable[[Sequence[Hold]], Sequence[Command]],
     *,
     most: int | None = None,
+    holds_migrations: bool = False,
 ) -> Bystanders:
     """`commands_with`: the commands that probe the resource, with these holds around them. Gives
-    up rather than hold more than `most`. Raises what `Backend.simulate` raises."""
+    up rather than hold more than `most`. `holds_migrations`: also hold what would begin to
+    migrate, so that it can be checked first. Raises what `Backend.simulate` raises."""
     cluster = backend.cluster
     holds: tuple[Hold, ...] = ()
     actions = await predict_side_effects(backend, commands_with(holds))
     lasting = await predict_lasting_effects(backend, commands_with(holds)) if actions else []
     for _ in range(_MOST_ROUNDS):
-        names = _disturbed(cluster, actions, lasting) - {resource}
+        due = (a.resource for a in actions if holds_migrations and a.kind is ActionKind.MIGRATE)
+        names = _disturbed(cluster, actions, lasting).union(due) - {resource}
         needed = filter(None, (plan_hold(cluster, name) for name in sorted(names)))
         more = tuple(dict.fromkeys((*holds, *needed)))
         if more == holds or (most is not None and len(more) > most):

@@ -6,7 +6,7 @@ import asyncio
 import time
 from collections.abc import Iterable, Iterator
 from functools import partial
-from itertools import chain
+from itertools import chain, starmap
 
 from backends.aio.threads import run_in_thread
 from backends.analysis.constraints import list_bans
@@ -14,7 +14,6 @@ from backends.analysis.hosts import why_start_fails
 from backends.analysis.moves.estimate import range_text
 from backends.analysis.moves.risks import (
     automatic_protection,
-    describe_companions,
     failed_stops,
     risks,
     unknown_libvirt,
@@ -27,14 +26,13 @@ from backends.backend import Backend
 from backends.doctor.advice import adjust_verdict, age_in_words, remarks
 from backends.model.audit import AuditChange
 from backends.model.cluster import Cluster
-from backends.model.commands import moves, standby
+from backends.model.commands import clear_node_history, moved_by, moves, standby
 from backends.model.errors import BadAnswer, VmferryError
 from backends.model.findings import Code, Doubt, Finding, Report
 from backends.model.plan import ActionKind, Command, Verdict, VerdictKind
 from backends.model.record import describe_settings
 from backends.model.replace import replace
 from backends.model.text import some_of
-from backends.operations.core.bystanders import find_dependents
 from backends.operations.core.facts import Judgement, find_moves, judge_actions
 from backends.operations.core.proposal import AnyProposal, Context, Level, P, Proposal, Remark
 from backends.operations.core.protection import with_on_fail_block
@@ -177,7 +175,13 @@ async def _add_safeguards(draft: Proposal[P]) -> Proposal[P]:
     context, backend = draft.context, draft.context.backend
     live = [action for action in draft.actions if action.resource not in draft.stopped]
     safeguards = await plan_safeguards(
-        backend, context.journal, live, context.policy, draft.protected, draft.at_once
+        backend,
+        context.journal,
+        live,
+        context.policy,
+        draft.protected,
+        draft.at_once,
+        moved=moved_by(draft.commands),
     )
     try:
         commands = await _list_writes(draft, safeguards)
@@ -185,8 +189,7 @@ async def _add_safeguards(draft: Proposal[P]) -> Proposal[P]:
         safeguards = Safeguards(warnings=(f"no migration can be protected: {error.text}",))
         commands = await _list_writes(draft, safeguards)
     failures = await asyncio.gather(
-        *(_warn_of_failures(backend, safeguards, verdict) for verdict in draft.verdicts),
-        _warn_of_companions(backend, safeguards, draft.verdicts),
+        *(_warn_of_failures(backend, safeguards, verdict) for verdict in draft.verdicts)
     )
     # The notes of many VMs would hide the warnings.
     shown = len(safeguards.notes) if len(safeguards.vms) == 1 else 0
@@ -229,23 +232,8 @@ async def _warn_of_failures(
 ) -> tuple[str, ...]:
     move = moves(dict.fromkeys(verdict.vms, verdict.node))
     guards = await choose_safeguards(backend, safeguards, [move], verdict.actions)
-    return await backend.stopped_by_failures(make_plan(backend.cluster, verdict), guards)
-
-
-async def _warn_of_companions(
-    backend: Backend, safeguards: Safeguards, verdicts: Iterable[Verdict]
-) -> tuple[str, ...]:
-    """What migrates too cannot be held. The scheduler shows only one order in which these copies
-    may end, so its answer does not suffice."""
-    if len(migrating := [each.vm for each in safeguards.vms]) < 2:
-        return ()
-    dependents = await find_dependents(backend, [vm.id for vm in backend.cluster.vms])
-    ties = [{vm, *others} for vm, others in dependents.items() if others]
-    for verdict in verdicts:
-        moved = {each.resource for each in verdict.actions if each.kind is ActionKind.MIGRATE}
-        if moved.difference(verdict.vms):
-            ties.append(moved)
-    return tuple(describe_companions(migrating, ties))
+    first = (*starmap(clear_node_history, safeguards.list_probes(verdict.actions)), *guards)
+    return await backend.stopped_by_failures(make_plan(backend.cluster, verdict), first)
 
 
 def _apply_findings(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:

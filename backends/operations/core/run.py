@@ -184,6 +184,7 @@ class Run(Waiter, frozen=True):
     async def _change(
         self, commands: Commands, stage: Stage, check: Check | None, taken_back: TakenBack
     ) -> tuple[Action, ...]:
+        probed: set[tuple[str, str]] = set()
         for _ in range(_ATTEMPTS):
             await self.wait_for_migrations(Stage.PREPARING if stage is Stage.MOVING else stage)
             editor, wanted = await self._open_editor(), _list(commands, self.cluster)
@@ -194,10 +195,12 @@ class Run(Waiter, frozen=True):
             spent = [each for each in taken_back(self.cluster) if each.cause not in migrating]
             if releases := list_releases(spent):
                 wanted, actions = await self._add_releases(releases, wanted, actions)
-            if stays := [*earlier_stays(self.cluster, actions)]:
+            unprobed = [each for each in self.safeguards.list_probes(actions) if each not in probed]
+            if stays := [*earlier_stays(self.cluster, actions)] or unprobed:
                 with suppress(Outdated):
                     for vm, node in stays:
                         await self._clear_history(vm, node)
+                        probed.add((vm, node))
                 continue
             guards = await choose_safeguards(self.backend, self.safeguards, wanted, actions)
             if held := _list_held((*wanted, *guards)):  # a migration would never end then

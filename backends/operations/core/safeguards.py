@@ -1,5 +1,5 @@
-"""Plan what the live migrations of an operation get: protection, tuning to fit their forecast, and
-holds for what depends on them.
+"""Plan what the live migrations of an operation get: protection, tuning to fit their forecast,
+holds for what depends on them, and turns for what migrates with them.
 
 Protection and tuning are set on the VM's operations `migrate_to` and `migrate_from`. Unlike the
 parameters of the resource, these change without a restart. `Run.change` sets them in the write that
@@ -39,6 +39,7 @@ from backends.operations.core.bystanders import find_dependents, is_active, plan
 from backends.operations.core.measurements import Trip, estimate_migrations
 from backends.operations.core.protection import BLOCK, needs_block, protections, with_on_fail_block
 from backends.operations.core.simulation import predict_side_effects
+from backends.operations.core.turns import Companions, describe_risks, find_companions, list_turns
 
 _MOST_FORECASTS = 3
 _OPTION_TEXTS = {
@@ -75,6 +76,10 @@ class Safeguards(Struct, frozen=True):
     """Whether the plan has said that this is not known."""
     may_hold: bool = True
     """Whether this login may put the dependents into maintenance."""
+    companions: tuple[Companions, ...] = ()
+    """Those that take turns."""
+    tied: frozenset[str] = frozenset()
+    """All VMs that have a companion. No other move begins together with theirs."""
     forecasts: tuple[Estimate, ...] = ()
     total_s: tuple[float, float] | None = None
     """From the first move to the last arrival."""
@@ -88,6 +93,19 @@ class Safeguards(Struct, frozen=True):
 
     def of(self, vm: str) -> Safeguard | None:
         return next((each for each in self.vms if each.vm == vm), None)
+
+    def ahead_of(self, vm: str) -> tuple[str, ...]:
+        """The companions whose turns come before its own."""
+        return next((c.vms[: c.vms.index(vm)] for c in self.companions if vm in c.vms), ())
+
+    def list_probes(self, actions: Iterable[Action]) -> list[tuple[str, str]]:
+        """The primaries that are probed again before these migrations, with their targets."""
+        names = {vm for each in self.companions for vm in each.primaries} & {*self.protected}
+        targets: dict[str, str] = {}
+        for each in actions:
+            if each.kind is ActionKind.MIGRATE and each.resource in names and each.target:
+                targets.setdefault(each.resource, each.target)
+        return [*targets.items()]
 
     def apply_to(self, cluster: Cluster) -> Cluster:
         """The cluster by which the risks of the operation are judged."""
@@ -110,9 +128,12 @@ async def plan_safeguards(
     policy: MigrationPolicy = DEFAULT_POLICY,
     for_good: Collection[str] = (),
     limit: int | None = None,
+    *,
+    moved: Collection[str] = (),
 ) -> Safeguards:
     """The safeguards for the live migrations among these actions. `for_good`: the VMs that keep
-    `on-fail=block`. `limit`: how many may leave a node at once, if not as usual."""
+    `on-fail=block`. `limit`: how many may leave a node at once, if not as usual. `moved`: the VMs
+    that get a constraint."""
     cluster = backend.cluster
     trips = _find_trips(cluster, actions)
     if not trips:
@@ -121,10 +142,11 @@ async def plan_safeguards(
         cluster = await backend.settled()  # libvirt's first answers may still be on their way
         trips = _find_trips(cluster, actions)
     vms = [vm for vm, _ in trips]
-    forecasts, (denied, doubt), dependents = await asyncio.gather(
+    forecasts, (denied, doubt), dependents, companions = await asyncio.gather(
         estimate_migrations(backend, journal, trips, policy, limit),
         _ask_permissions(backend, vms),
         find_dependents(backend, [vm.id for vm in vms]),
+        find_companions(backend, [vm.id for vm in vms], moved),
     )
     permanent = tuple(for_good)
     obstacles = {vm.id: why for vm in vms if (why := denied.get(vm.id) or _obstacle(cluster, vm))}
@@ -147,15 +169,20 @@ async def plan_safeguards(
     doubtful = [each for each in forecasts if each.may_stall or each.option]
     blocking = with_on_fail_block(cluster, [each.vm for each in planned if each.protect])
     alone = {vm.id for vm in blocking.vms if needs_own_batch(vm)}
+    in_turns = await choose_turns(backend, companions, denied)
+    tied = frozenset(vm for each in companions for vm in each.vms)
+    holds = [commands.set_maintenance(name) for each in dependents.values() for name in each]
     protection = tuple(_describe_protection(planned, exposed))
     return Safeguards(
         vms=tuple(planned),
         permanent=permanent,
         denied=tuple(denied),
         may_be_denied=doubt is not None,
-        may_hold=await _may_hold(backend, {name for each in dependents.values() for name in each}),
+        may_hold=await _may_send(backend, holds),
+        companions=in_turns,
+        tied=tied,
         forecasts=forecasts,
-        total_s=estimate_total_s(forecasts, alone, limit or at_once(cluster)),
+        total_s=estimate_total_s(forecasts, alone, limit or at_once(cluster), tied),
         notes=(
             *_summarize([each for each in forecasts if each not in doubtful]),
             *_describe_tuning(planned),
@@ -169,6 +196,7 @@ async def plan_safeguards(
                 for why, names in _group(at_risk)
             ),
             *([f"{doubt}. {_IF_DENIED}"] if doubt and exposed else ()),
+            *(text for c in companions for text in describe_risks(c, take_turns=c in in_turns)),
         ),
     )
 
@@ -187,10 +215,19 @@ def _blocks_anyway(vm: VM) -> bool:
     return vm.blocks_on_failure and not vm.settings.blocks_for_now
 
 
-async def _may_hold(backend: Backend, resources: Collection[str]) -> bool:
+async def choose_turns(
+    backend: Backend, companions: Iterable[Companions], denied: Collection[str]
+) -> tuple[Companions, ...]:
+    """Those that this login may let take turns. `denied`: the VMs that can get no record."""
+    chosen = tuple(each for each in companions if {*each.vms}.isdisjoint(denied))
+    edits = [edit for each in chosen for edit in list_turns([each], each.vms)]
+    return chosen if await _may_send(backend, edits) else ()
+
+
+async def _may_send(backend: Backend, edits: Sequence[Command]) -> bool:
     try:
-        if resources:
-            await backend.require_permission([*map(commands.set_maintenance, resources)])
+        if edits:
+            await backend.require_permission(edits)
     except NotPermitted:
         return False
     return True
@@ -254,7 +291,8 @@ async def choose_safeguards(
         held = await predict_side_effects(backend, (*holds, *edits), at_once=True)
         if {action.what for action in held} != {action.what for action in actions}:
             holds = ()
-    return (*overrides, *holds)
+    turns = list_turns(safeguards.companions, migrating)
+    return (*overrides, *turns, *holds)
 
 
 def list_overrides(

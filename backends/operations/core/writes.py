@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
-from itertools import groupby
+from itertools import groupby, starmap
 
 from backends.model import commands
 from backends.model.cluster import Cluster
@@ -22,6 +22,7 @@ from backends.operations.core.safeguards import (
     list_overrides,
     list_releases,
 )
+from backends.operations.core.turns import list_turns
 from backends.pacemaker.cib.editor import Editor
 
 _RUN = "RUN"
@@ -55,10 +56,12 @@ def list_writes(
         yield from filter(None, [editor.write(edits, taken_back, safeguards.denied)])
 
     def guard(migrating: Sequence[str]) -> tuple[Command, ...]:
+        turns = list_turns(safeguards.companions, migrating)
         holds = list_holds(cluster, safeguards, migrating, {*acting, *migrating})
-        return (*list_overrides(cluster, safeguards, migrating), *holds)
+        return (*list_overrides(cluster, safeguards, migrating), *turns, *holds)
 
-    exact: list[Command] = []
+    probes = starmap(commands.clear_node_history, safeguards.list_probes(actions))
+    exact = [each for each in probes if each not in drafted]
     for step in _group(drafted, clears_at_once=clears_at_once):
         first = step[0]
         if moving := _name_moved(first):

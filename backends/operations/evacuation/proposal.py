@@ -28,6 +28,7 @@ from backends.operations.core.steps import (
     require_node,
     require_vm,
 )
+from backends.operations.core.turns import find_tied
 from backends.operations.evacuation.plan import objection, plan_evacuation, without_harmful_moves
 from backends.operations.evacuation.rules import (
     EvacuatedVM,
@@ -80,7 +81,9 @@ async def propose_evacuation(
     warnings = filter(None, (reserved, _why_stay_up(node, shutdown), *shutdown.warnings))
     plan = replace(plan, warnings=(*plan.warnings, *warnings), objections=shutdown.against_standby)
     cluster = expect_protection(context, (each.vm for each in plan.vms), for_good=protect)
-    vms = (replace(each, alone=needs_own_batch(require_vm(cluster, each.vm))) for each in plan.vms)
+    alone = await find_tied(backend, [move.vm for move in plan.moves])
+    alone |= {each.vm for each in plan.vms if needs_own_batch(require_vm(cluster, each.vm))}
+    vms = (replace(each, alone=each.vm in alone) for each in plan.vms)
     plan = replace(plan, vms=tuple(vms), at_once=at_once or plan.at_once)
     whole = complete(_draft(context, plan, way, on_queue, allow_reboot=True))
     if way is EvacuationWay.STANDBY or not plan.interrupted(way):

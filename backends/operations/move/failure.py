@@ -60,6 +60,9 @@ def failed_move(
         case MoveOutcome.CALLED_OFF if vm is not None and vm.node not in (None, intent.source):
             what = f"somebody else has moved it since: {now}"
             fix = "nothing is left to do"
+        case MoveOutcome.CALLED_OFF if beside:
+            what = f"the move was called off, since {some_of(beside)} had to go first: {now}"
+            fix = f"`vmferry why {beside[0]}` shows the cause"
         case MoveOutcome.CALLED_OFF:
             cause = why_closed(cluster, vm, intent.target) if vm is not None else None
             what = f"the move was called off{f', since {cause}' if cause else ''}: {now}"

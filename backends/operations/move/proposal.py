@@ -24,6 +24,7 @@ from backends.operations.core.run import Run
 from backends.operations.core.simulation import add_later_stops
 from backends.operations.core.spec import OperationSpec, Order
 from backends.operations.core.steps import require_vm
+from backends.operations.core.turns import find_tied
 from backends.operations.move.queue import MoveQueue, within
 from backends.operations.move.run import complete_migration
 
@@ -66,7 +67,8 @@ async def propose_moves(
 ) -> MoveProposal:
     """`verdicts`: the scheduler's. If one of them is refused, all are."""
     verdicts = [await add_later_stops(context.backend, verdict) for verdict in verdicts]
-    proposal = await complete(_draft(context, title, verdicts, options, effects))
+    tied = await find_tied(context.backend, [vm for each in verdicts for vm in each.vms])
+    proposal = await complete(_draft(context, title, verdicts, options, effects, tied))
     cluster = context.backend.cluster
     plans = [make_plan(cluster, verdict, keep=options.keep) for verdict in proposal.verdicts]
     steps = (*proposal.steps, *(step for plan in plans for step in plan.steps))
@@ -82,6 +84,7 @@ def _draft(
     verdicts: Sequence[Verdict],
     options: MoveOptions,
     effects: Iterable[Remark],
+    tied: Iterable[str],
 ) -> MoveProposal:
     cluster = context.backend.cluster
     targets = {vm: verdict.node for verdict in verdicts for vm in verdict.vms}
@@ -107,7 +110,7 @@ def _draft(
     sent = move_commands(
         expect_protection(context, targets, for_good=options.protect),
         targets,
-        alone=rebooted,
+        alone={*rebooted, *tied},
         keep=options.keep,
     )
     return replace(

@@ -15,7 +15,7 @@ from backends.analysis.moves.queue import ItemState, Move, QueueItem, QueueState
 from backends.backend import Backend
 from backends.journal.intents import MoveIntent
 from backends.model.cluster import VM
-from backends.model.errors import Refused, VmferryError
+from backends.model.errors import Refused, VmferryError, join_errors
 from backends.model.plan import Plan, Verdict
 from backends.model.replace import replace
 from backends.operations.core.closing import ClosingCheck
@@ -162,7 +162,7 @@ class MoveQueue:
     async def run(self, report: ProgressCallback) -> None:
         """Carry out the moves. If this is cancelled, running migrations continue in the cluster.
 
-        Raises `Refused` before anything was sent, and the error of the first move that failed.
+        Raises `Refused` before anything was sent, and the errors of the moves that failed.
         """
         self._report = report
         try:
@@ -315,7 +315,7 @@ class MoveQueue:
                     break  # it is tried again when these have arrived
                 raise
             vm = require_vm(run.safeguards.apply_to(run.cluster), item.vm)
-            alone = plan.reboots or needs_own_batch(vm)
+            alone = plan.reboots or needs_own_batch(vm) or vm.id in run.safeguards.tied
             if plans and alone:
                 break
             plans.append(plan)
@@ -374,7 +374,7 @@ class MoveQueue:
                 return
         else:
             self._end(vm, ItemState.FAILED, str(error))
-        self._error = self._error or error
+        self._error = join_errors([self._error, error]) if self._error else error
         self._halt(f"the move of {vm} {'was aborted' if vm in self._aborting else 'failed'}")
 
     def _halt(self, why: str) -> None:

@@ -7,11 +7,13 @@ go through the `Writer`. Constraints are not changed while a migration is runnin
 from __future__ import annotations
 
 import time
+from collections.abc import Collection
 from contextlib import aclosing
 
 from backends.aio.limits import stretch
 from backends.analysis.constraints import clearing_own, removed_by_move
 from backends.analysis.moves.outcome import (
+    SETTLED_S,
     MoveOutcome,
     Observation,
     is_preferred_on,
@@ -22,7 +24,7 @@ from backends.analysis.op_history import failed_migration
 from backends.analysis.states import standing_text
 from backends.journal.format import End
 from backends.journal.intents import MoveIntent, RescueIntent
-from backends.model.cluster import VM, Cluster
+from backends.model.cluster import VM, Cluster, Phase
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import ActionKind, Command
 from backends.model.record import Record
@@ -91,7 +93,7 @@ async def complete_migration(run: Run, intent: MoveIntent) -> None:
         ) from error
     entry.close(outcome.value, end)
     if outcome is not expected or vm.node != target:
-        raise failed_move(before, run.cluster, intent, outcome)
+        raise failed_move(before, run.cluster, intent, outcome, _list_failed_ahead(run, vm))
     how = "restarted, as confirmed" if intent.reboot else "live, nothing was restarted"
     text = str(result) if result else f"{vm.id} is on {target} ({how})"
     run.say(Stage.DONE, text, result=result, node=target)
@@ -146,6 +148,7 @@ async def _follow_move(run: Run, intent: MoveIntent) -> MoveOutcome:
     backend, target = run.backend, intent.target
     untracked, endangered = UntrackedCopies(), EndangeredCopies(backend)
     last_progress: Progress | None = None
+    ahead = run.safeguards.ahead_of(intent.vm)
     last_status: object = None
     quiet_since = time.monotonic()
     async with aclosing(follow_states(backend)) as states:
@@ -153,7 +156,7 @@ async def _follow_move(run: Run, intent: MoveIntent) -> MoveOutcome:
             vm = cluster.vm(intent.vm)
             if vm is None:
                 raise WorkflowFailed(f"{intent.vm} is no longer in the configuration")
-            if (progress := _describe_move(cluster, vm, target)) != last_progress:
+            if (progress := _describe_move(cluster, vm, target, ahead)) != last_progress:
                 run.report(last_progress := progress)
             status, is_silent = (vm.state, vm.nodes, vm.history), cluster.stale_pacemaker()
             if status != last_status or is_silent or is_busy(cluster):
@@ -168,12 +171,20 @@ async def _follow_move(run: Run, intent: MoveIntent) -> MoveOutcome:
             outcome = judge_move(cluster, vm, target, intent.calls, observation)
             if outcome is not MoveOutcome.UNDERWAY:
                 break
+            if observation.quiet_s >= SETTLED_S and _list_failed_ahead(run, vm):
+                return MoveOutcome.CALLED_OFF
             if observation.quiet_s > stretch(IDLE_S):
                 raise WorkflowFailed(
                     f"Pacemaker did nothing for {stretch(IDLE_S):.0f} s: {standing_text(vm)}",
                     fix=_why_idle(vm, target),
                 )
     return outcome
+
+
+def _list_failed_ahead(run: Run, vm: VM) -> list[str]:
+    """The companions whose copies have failed before its turn."""
+    ahead = filter(None, map(run.cluster.vm, run.safeguards.ahead_of(vm.id)))
+    return [each.id for each in ahead if blocking_migration(each)]
 
 
 def _why_idle(vm: VM, target: str) -> str | None:
@@ -183,10 +194,15 @@ def _why_idle(vm: VM, target: str) -> str | None:
     return "; ".join(advice) or None
 
 
-def _describe_move(cluster: Cluster, vm: VM, target: str) -> Progress:
+def _describe_move(cluster: Cluster, vm: VM, target: str, ahead: Collection[str]) -> Progress:
     migration = cluster.migration(vm.id)
+    copies = [
+        each for each in cluster.migrations if each.vm in ahead and each.phase is Phase.COPYING
+    ]
     if silence := cluster.stale_pacemaker():
         text = f"no node answers: {silence.reason}"
+    elif copies and (migration is None or migration.phase is Phase.WAITING):
+        text = f"{vm.id} waits for {copies[0].vm}: {progress_text(copies[0])}"
     elif migration is None:
         text = standing_text(vm)
     else:

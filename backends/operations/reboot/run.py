@@ -23,6 +23,7 @@ from backends.journal.fingerprint import fingerprint
 from backends.journal.intents import RebootIntent
 from backends.model import commands
 from backends.model.change import Change, ChangeKind
+from backends.model.commands import moved_by
 from backends.model.errors import (
     Refused,
     TimedOut,
@@ -315,7 +316,9 @@ class _Round:
         """Each step has safeguards of its own: a forecast does not hold for hours."""
         backend, journal = self._backend, self._journal
         actions = await predict_side_effects(backend, planned)
-        safeguards = await plan_safeguards(backend, journal, actions, self._policy)
+        safeguards = await plan_safeguards(
+            backend, journal, actions, self._policy, moved=moved_by(planned)
+        )
         async with supervise(self._run, safeguards) as run:
             yield run
 

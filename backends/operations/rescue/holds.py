@@ -8,15 +8,15 @@ from functools import partial
 
 from backends.analysis.op_history import calls
 from backends.analysis.states import is_down
-from backends.analysis.stops import stopped_guests
+from backends.analysis.stops import stopped_guests, why_migration_fails
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
 from backends.journal.store import JournalEntry
 from backends.model import commands
 from backends.model.change import Hold
-from backends.model.cluster import Cluster, Fencing, VMState
-from backends.model.errors import Refused, WorkflowFailed
-from backends.model.plan import Action, Command
+from backends.model.cluster import Cluster, Fencing, Phase, VMState
+from backends.model.errors import Outdated, Refused, WorkflowFailed
+from backends.model.plan import Action, ActionKind, Command
 from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.core.bystanders import find_bystanders, plan_hold
@@ -59,14 +59,18 @@ def find_holds(cluster: Cluster, vm: str) -> tuple[Hold, ...]:
     )
 
 
-async def find_restarting(backend: Backend, abort: Sequence[Command]) -> tuple[Hold, ...]:
-    """Holds for the VMs that are stopped for the sake of a migration, and would start where they
-    cannot stay after this abort of it. Raises what `Backend.simulate` raises."""
+async def find_diverted(
+    backend: Backend, rescued: str, rescue: Sequence[Command]
+) -> tuple[Hold, ...]:
+    """Holds for the VMs that are on their way to a node where they cannot stay after these
+    commands. Raises what `Backend.simulate` raises."""
     cluster = backend.cluster
     names = [vm.id for vm in cluster.vms if is_down(vm) or vm.state is VMState.STOPPING]
+    names += (each.vm for each in cluster.migrations if each.phase is Phase.COPYING)
+    names = [name for name in names if name != rescued]
     if not names:
         return ()
-    answers = await asyncio.gather(backend.simulate(()), backend.simulate(abort))
+    answers = await asyncio.gather(backend.simulate(()), backend.simulate(rescue))
     due, later = ({a.resource: a.target for a in each if not a.is_blocked} for each in answers)
     diverted = (name for name in names if due.get(name) not in (None, later.get(name)))
     return tuple(filter(None, (plan_hold(cluster, name) for name in diverted)))
@@ -97,8 +101,10 @@ async def hold_bystanders(run: Run, intent: RescueIntent) -> None:
         ends = {hold.end for hold in holds}
         return [each for each in with_holds(cluster, name, probes, holds) if each not in ends]
 
-    bystanders = await find_bystanders(run.backend, name, until_release)
+    bystanders = await find_bystanders(run.backend, name, until_release, holds_migrations=True)
     if stopped := _unconfirmed_stops(cluster, intent, bystanders.actions):
+        if any(node.unclean for node in run.cluster.nodes):
+            raise Outdated(f"{name} is in maintenance mode, and a node has not been fenced yet")
         raise WorkflowFailed(
             f"{name} stays in maintenance mode: to probe it would stop {stopped}",
             fix=f"put {stopped} into maintenance mode; vmferry finishes this at its next start",
@@ -126,7 +132,7 @@ async def locate_bystanders(
 
 
 async def end_holds(run: Run, intent: RescueIntent) -> None:
-    """End each hold whose end stops no guest, and wait for the migrations that follow."""
+    """End each hold whose end endangers no guest, and wait for the migrations that follow."""
     while any([await _end_hold(run, intent, hold) for hold in remaining_holds(run)]):
         pass
 
@@ -134,15 +140,18 @@ async def end_holds(run: Run, intent: RescueIntent) -> None:
 async def _end_hold(run: Run, intent: RescueIntent, hold: Hold) -> bool:
     actions: Sequence[Action] = ()
 
-    async def simulate() -> None:
+    async def simulate() -> Sequence[Action]:
         nonlocal actions
         actions = await predict_side_effects(run.backend, [hold.end])
         if stopped := _unconfirmed_stops(run.cluster, intent, actions):
             raise Refused(f"Pacemaker would stop {stopped}")
+        await require_arrivals(run, [each for each in actions if each.kind is ActionKind.MIGRATE])
+        return actions
 
     try:
         await run.after_copy(hold.end, Stage.RELEASING, check=simulate)
-    except Refused:
+    except Refused as error:
+        run.say(Stage.RELEASING, f"{hold.resource} has to wait: {error.what}")
         return False
     is_over = partial(_is_released, hold)
     if not await run.until(is_over, within_s=SHOWN_WITHIN_S):
@@ -150,6 +159,15 @@ async def _end_hold(run: Run, intent: RescueIntent, hold: Hold) -> bool:
     if actions:
         await settled(run.backend, {action.primitive for action in actions})
     return True
+
+
+async def require_arrivals(run: Run, actions: Sequence[Action]) -> None:
+    """Raises `Refused` if one of these moves is sure to fail, or to lose data. A rescue does not
+    stop at what is only likely, or not known."""
+    for why in filter(None, (why_migration_fails(run.cluster, each) for each in actions)):
+        raise Refused(why)
+    moved = [action.resource for action in actions]
+    await replace(run, doomed=moved, unchecked=moved).require_live(actions)
 
 
 def require_no_holds(run: Run, intent: RescueIntent, problem: str | None = None) -> None:
@@ -162,7 +180,7 @@ def require_no_holds(run: Run, intent: RescueIntent, problem: str | None = None)
     own = [commands.restore_maintenance(intent.vm, intent.maintenance)]
     ends = " and ".join(map(str, [*(hold.end for hold in holds), *(own if problem else ())]))
     run.entry.close("left in maintenance")
-    left = f"the maintenance mode of {names} was not ended, because Pacemaker would stop a guest"
+    left = f"the maintenance mode of {names} was not ended, because that would endanger a guest"
     raise WorkflowFailed(
         f"{problem}; {left}" if problem else left, fix=f"once that is safe, run: {ends}"
     )

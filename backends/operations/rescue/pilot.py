@@ -26,7 +26,7 @@ from backends.model.replace import replace
 from backends.operations.core.bystanders import is_active
 from backends.operations.core.measurements import read_pause_ms, record_result
 from backends.operations.core.run import Run
-from backends.operations.core.safeguards import Safeguard, list_releases
+from backends.operations.core.safeguards import Safeguard, list_holds, list_releases
 from backends.operations.core.steps import Stage, require_vm
 from backends.operations.rescue.jobs import end_copy
 from backends.operations.rescue.recovery import blocking_migration, has_died, recover
@@ -175,7 +175,19 @@ class Pilot:
             except Refused:
                 if not (self._safeguard.protect and vm.blocks_on_failure):
                     raise
+            await self._hold_companions()
         await end_copy(self._run, vm, migration.source)
+
+    async def _hold_companions(self) -> None:
+        """The dependents that were to migrate along. If they would keep the VM from leaving, a
+        guard would take the copy over, and then let it begin again."""
+        run, cluster = self._run, self._run.cluster
+        begun = tuple(each for each in cluster.migrations if each.phase is not Phase.WAITING)
+        losses = (pair for each in run.safeguards.companions for pair in each.losses)
+        others = {*self._safeguard.dependents} - {vm for one, vm in losses if one == self.vm}
+        holds = list_holds(replace(cluster, migrations=begun), run.safeguards, [self.vm], others)
+        if holds and any(each.resource == self.vm for each in await run.backend.simulate(holds)):
+            await run.during_copy(lambda _: holds, Stage.GUARDING)
 
     async def _hand_back_if_dead(self, vm: VM) -> None:
         """A guest that runs can wait for the end of the operation. One that has died cannot."""

@@ -45,7 +45,7 @@ from backends.operations.core.steps import (
     list_stuck_migrations,
     require_vm,
 )
-from backends.operations.rescue.holds import find_holds, find_restarting, record_holds, with_holds
+from backends.operations.rescue.holds import find_diverted, find_holds, record_holds, with_holds
 from backends.operations.rescue.jobs import end_copy, require_job_control
 from backends.operations.rescue.location import PROBED_WITHIN_S, probe_commands
 from backends.operations.rescue.steps import (
@@ -198,21 +198,23 @@ async def plan_rescue(
     plain = steps(cluster, vm, way, earlier=earlier)
     if way is RescueMode.CUT:
         return RescuePlan(plain)
-    restarting = await find_restarting(backend, plain) if way is RescueMode.ABORT else ()
+    diverted = await find_diverted(backend, vm.id, plain) if way is not RescueMode.GUARD else ()
+    diverted = tuple(each for each in diverted if each.migration or way is RescueMode.ABORT)
 
     def commands_with(holds: Sequence[Hold]) -> tuple[Command, ...]:
-        return steps(cluster, vm, way, [*dict.fromkeys((*restarting, *holds))], earlier)
+        return steps(cluster, vm, way, [*dict.fromkeys((*diverted, *holds))], earlier)
 
-    bystanders = await find_bystanders(backend, vm.id, commands_with)
+    bystanders = await find_bystanders(backend, vm.id, commands_with, holds_migrations=True)
     sent = commands_with(bystanders.holds)
     others = tuple(action for action in bystanders.actions if action.resource != vm.id)
     # One that is still shutting down may have begun its start before it is held.
-    racing = (hold.resource for hold in restarting if require_vm(cluster, hold.resource).nodes)
+    restarting = (hold.resource for hold in diverted if hold.migration is None)
+    racing = (name for name in restarting if require_vm(cluster, name).nodes)
     names = dict.fromkeys((*stopped_guests(cluster, others), *racing))
     stopped = tuple(name for name in names if name != vm.id)
     own = [action for action in bystanders.actions if action.resource == vm.id]
     reason = _begins_again(vm, own) if own and way is RescueMode.ABORT else None
-    held = (*find_holds(cluster, vm.id), *restarting, *bystanders.holds)
+    held = (*find_holds(cluster, vm.id), *diverted, *bystanders.holds)
     return RescuePlan(sent, others, stopped, held, reason)
 
 

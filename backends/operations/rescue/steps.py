@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from enum import StrEnum
 from functools import partial
 from weakref import WeakKeyDictionary
@@ -22,7 +22,7 @@ from backends.analysis.moves.outcome import is_wanted_elsewhere
 from backends.analysis.op_history import calls, runs_on_after_failure, was_started
 from backends.analysis.preconditions import unprotected
 from backends.analysis.states import standing_text
-from backends.analysis.stops import stopped_guests, why_migration_fails, why_start_fences
+from backends.analysis.stops import stopped_guests, why_start_fences
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
 from backends.model import commands
@@ -36,7 +36,7 @@ from backends.model.errors import (
     WorkflowFailed,
 )
 from backends.model.plan import Action, ActionKind, Command
-from backends.model.record import Record
+from backends.model.record import TURN, Record
 from backends.model.replace import replace
 from backends.operations.core.facts import require_newest_data
 from backends.operations.core.run import Run
@@ -56,6 +56,7 @@ from backends.operations.rescue.holds import (
     locate_bystanders,
     recorded_holds,
     remaining_holds,
+    require_arrivals,
     require_no_holds,
 )
 from backends.operations.rescue.jobs import end_copy
@@ -188,9 +189,23 @@ def list_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
     vm = require_vm(cluster, intent.vm)
     if intent.keep or is_wanted_elsewhere(vm, intent.target):
         return []
+    leaders = _list_leaders(cluster, vm.id) if intent.kind == RescueMode.ABORT else ()
+    theirs = (edit for leader, node in leaders for edit in clearing_own(leader, node, ()))
     if intent.earlier is not None:
-        return clearing_own(vm, intent.target, intent.earlier)
-    return [clear_command(vm, intent.target)]
+        return [*clearing_own(vm, intent.target, intent.earlier), *theirs]
+    return [clear_command(vm, intent.target), *theirs]
+
+
+def _list_leaders(cluster: Cluster, name: str) -> Iterator[tuple[VM, str]]:
+    """The VMs whose move takes this one along, with their targets. Such a move is the only one of
+    its operation that is under way."""
+    own = [each for each in cluster.records if each.resource == name]
+    runs = () if any(each.prefers for each in own) else {each.run for each in own}
+    ahead = {each.value for record in own for each in record.settings if each.name == TURN}
+    for record in cluster.records:
+        vm = cluster.vm(record.resource) if record.run in runs else None
+        if vm and record.prefers and (vm.node != record.prefers or vm.id in ahead):
+            yield vm, record.prefers
 
 
 async def _report_ended_maintenance(run: Run, intent: RescueIntent) -> None:
@@ -323,13 +338,10 @@ async def _judge_release(
     if names := ", ".join(sorted(others)):
         why = f"stop {names}, which was not confirmed"
         return _Objection(why, f"once it is safe to stop {names},")
-    moved = [action.resource for action in effects]
     try:
         if fenced := why_start_fences(run.cluster, effects):
             raise Refused(fenced)
-        for why in filter(None, (why_migration_fails(run.cluster, each) for each in effects)):
-            raise Refused(why)
-        await replace(run, doomed=moved, unchecked=moved).require_live(effects)
+        await require_arrivals(run, effects)
         if vm.id not in run.unchecked and not _has_lost_source(run.cluster, intent):
             elsewhere = (action for action in planned if action.target != last_node)
             await require_newest_data(run.backend, elsewhere)
@@ -340,9 +352,10 @@ async def _judge_release(
 
 def _has_lost_source(cluster: Cluster, intent: RescueIntent) -> bool:
     """Then the guest is started wherever Pacemaker would have recovered it. A source that is
-    joining again may bring newer data."""
-    source = cluster.node(intent.source or "")
-    return source is None or source.state in (NodeState.UNCLEAN, NodeState.OFFLINE)
+    joining again may bring newer data. If the source is not known, it may be any node."""
+    sources = [cluster.node(intent.source)] if intent.source else cluster.nodes
+    lost = (NodeState.UNCLEAN, NodeState.OFFLINE)
+    return any(each is None or each.state in lost for each in sources)
 
 
 def _came_too_late(intent: RescueIntent, vm: VM) -> bool:

@@ -19,7 +19,7 @@ from backends.analysis.op_history import calls
 from backends.backend import Backend, ticking
 from backends.journal.intents import Evacuee, SupervisionIntent
 from backends.model.cluster import Cluster
-from backends.model.errors import VmferryError, WorkflowFailed
+from backends.model.errors import VmferryError, WorkflowFailed, join_errors
 from backends.model.migration import DEFAULT_MAX_PAUSE_MS
 from backends.model.plan import ActionKind
 from backends.model.record import Record, describe_settings
@@ -28,7 +28,7 @@ from backends.operations.core.bystanders import find_dependents
 from backends.operations.core.hindsight import bring_up_to_date, list_places
 from backends.operations.core.protection import needs_block, protections
 from backends.operations.core.run import Run
-from backends.operations.core.safeguards import Safeguard, Safeguards
+from backends.operations.core.safeguards import Safeguard, Safeguards, choose_turns
 from backends.operations.core.spec import OperationSpec, Order
 from backends.operations.core.steps import (
     STUCK_AFTER_S,
@@ -39,6 +39,7 @@ from backends.operations.core.steps import (
     require_vm,
     settled,
 )
+from backends.operations.core.turns import find_companions
 from backends.operations.rescue.guard import MigrationGuard, list_taken
 from backends.operations.rescue.pilot import Pilot
 from backends.operations.rescue.recovery import blocking_migration, recover
@@ -100,10 +101,12 @@ async def _recall(run: Run, intent: SupervisionIntent) -> Safeguards:
     pauses_ms = dict.fromkeys(protected, DEFAULT_MAX_PAUSE_MS) | dict(intent.pauses_ms)
     vms = [name for name in pauses_ms if run.cluster.vm(name) is not None]
     dependents = await find_dependents(run.backend, vms)
+    companions = await find_companions(run.backend, vms)
     return Safeguards(
         tuple(
             Safeguard(vm, pauses_ms[vm], vm in protected, dependents=dependents[vm]) for vm in vms
-        )
+        ),
+        companions=await choose_turns(run.backend, companions, {*vms} - {*protected}),
     )
 
 
@@ -141,18 +144,11 @@ async def _steer(run: Run, *, winds_up: bool = True) -> AsyncIterator[None]:
         errors = [WorkflowFailed(f"before that, {each.text}", fix=each.fix) for each in earlier]
     steered = (error for pilot in pilots for error in pilot.list_errors())
     if errors := [*steered, *recovered.values(), *errors, *guard.errors, *left]:
-        raise _join(errors)
+        raise join_errors(errors)
 
 
 def _is_supervision(run: Run) -> bool:
     return any(isinstance(entry.intent, SupervisionIntent) for entry in run.entries)
-
-
-def _join(errors: Sequence[VmferryError]) -> VmferryError:
-    if len(texts := dict.fromkeys(error.text for error in errors)) == 1:
-        return errors[0]
-    fixes = dict.fromkeys(error.fix for error in errors if error.fix)
-    return WorkflowFailed("; ".join(texts), fix="; ".join(fixes) or None)
 
 
 async def _wind_up(

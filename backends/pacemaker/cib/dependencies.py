@@ -16,6 +16,7 @@ from backends.pacemaker.config.nvpairs import INFINITY, score_of
 from backends.pacemaker.xml import truth
 
 PROMOTED = ("promoted", "master")
+_CLONES = ("clone", "master", "bundle")
 _OPPOSITES = {"stop": "start", "demote": "promote"}
 
 
@@ -69,6 +70,22 @@ def read_dependencies(root: etree._Element, members: Mapping[str, tuple[str, ...
             if setting is None or truth(setting.get("value")) is not False:
                 pairs += zip(chain[1:], chain, strict=False)
     return Dependencies(_graph(orders, members), _graph(colocations, members))
+
+
+def read_ties(
+    root: etree._Element, members: Mapping[str, tuple[str, ...]]
+) -> Iterator[tuple[str, ...]]:
+    """Primitives whose places depend on each other, by a group or a colocation of any score. A
+    clone ties nothing together, since it does not follow what runs with it."""
+    tops = (each for part in root.iterfind("configuration/resources") for each in part)
+    cloned = {p.get("id") for each in tops if each.tag in _CLONES for p in each.iter("primitive")}
+    for rule in root.iterfind("configuration/constraints/rsc_colocation"):
+        for dependent, other in colocation_pairs(rule):
+            tie = (*members.get(dependent.id, ()), *members.get(other.id, ()))
+            if cloned.isdisjoint(tie):
+                yield tie
+    for group in root.iterfind("configuration/resources/group"):
+        yield members.get(group.get("id", ""), ())
 
 
 def order_pairs(rule: etree._Element) -> Iterator[Pair]:

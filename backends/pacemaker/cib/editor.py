@@ -15,7 +15,7 @@ from lxml import etree
 from backends.model import commands
 from backends.model.errors import BadAnswer
 from backends.model.plan import Command
-from backends.model.record import CREATED, PARAMETERS, Record, Setting
+from backends.model.record import CREATED, PARAMETERS, TURN, Record, Setting
 from backends.model.replace import replace
 from backends.pacemaker.cib import patches, records
 from backends.pacemaker.cib.edits import apply_commands, merge_into
@@ -63,7 +63,7 @@ class Editor:
         try:
             for edit in edits:
                 self._apply(edit, constraints, {*unrecorded})
-            moved = {vm for edit in edits if edit.edit for vm in edit.edit.moves}
+            moved = commands.moved_by(edits)
             lowered = [*map(self._lower_stickiness, find_stuck(self._root, moved - {*unrecorded}))]
         except ValueError as error:
             raise BadAnswer(str(error)) from error
@@ -105,6 +105,8 @@ class Editor:
                 wanted = parse(text.encode(), "set_operation")
                 for operation in wanted.iter("op"):
                     self._override(self._open(wanted.get("id", "")), operation, lasts=lasts)
+            case (*_, text) if text.startswith("<constraints><rsc_order") and not lasts:
+                self._set_turns([*parse(text.encode(), "take_turns")], constraints)
             case _ if _reaches_anywhere(edit):
                 apply_commands(self._root, [edit])
                 self._resources = self._list_resources()
@@ -116,6 +118,15 @@ class Editor:
                     is_move = each.get("id") == f"cli-prefer-{vm}" and vm in self._resources
                     if is_move and vm not in unrecorded:
                         self._note_move(vm, None if lasts or each in old else each.get("node"))
+
+    def _set_turns(self, orders: Sequence[etree._Element], constraints: etree._Element) -> None:
+        """The earlier turns of these VMs go, since they might close a loop."""
+        for name in (each.get(end, "") for each in orders for end in ("first", "then")):
+            self._forget(self._open(name), Setting(TURN, ""))
+            _restore(self._open(name), Setting(TURN, ""))
+        for order in orders:
+            constraints.append(order)
+            self._note(self._open(order.get("then", "")), Setting(TURN, order.get("first", "")))
 
     def _lower_stickiness(self, primitive: etree._Element) -> str:
         """Returns that in words."""
@@ -170,7 +181,7 @@ class Editor:
     ) -> None:
         now, earlier = _read(resource, setting), self._forget(resource, setting)
         before = earlier.before if earlier is not None and earlier.value == now else now
-        if setting.name not in (CREATED, PARAMETERS):
+        if setting.name not in (CREATED, PARAMETERS, TURN):
             _write(resource, setting, None if unset else setting.value, self._owner.run)
         if not lasts and before != setting.value:
             self._note(resource, replace(setting, before=before))
@@ -221,7 +232,7 @@ def _reaches_anywhere(edit: Command) -> bool:
 
 
 def _is_safeguard(setting: Setting) -> bool:
-    return setting.operation is not None or setting.name in (EXPIRY, STICKINESS)
+    return setting.operation is not None or setting.name in (EXPIRY, STICKINESS, TURN)
 
 
 def _find_operation(resource: etree._Element, name: str | None) -> etree._Element | None:
@@ -240,6 +251,12 @@ def _find_pair(resource: etree._Element, name: str) -> etree._Element | None:
     return next((pair for pair in pairs if pair.get("name") == name), None)
 
 
+def _find_turn(resource: etree._Element) -> etree._Element | None:
+    orders = resource.getroottree().iterfind("configuration/constraints/rsc_order")
+    name = commands.turn_id(resource.get("id", ""))
+    return next((each for each in orders if each.get("id") == name), None)
+
+
 def _options(operation: etree._Element) -> str:
     """Those that a move does not override."""
     kept = (each for each in operation.attrib.items() if each[0] not in ("id", *_OVERRIDDEN))
@@ -252,6 +269,9 @@ def format_options(options: Iterable[tuple[str, str]]) -> str:
 
 def _read(resource: etree._Element, setting: Setting) -> str | None:
     """Its present value."""
+    if setting.name == TURN:
+        order = _find_turn(resource)
+        return None if order is None else order.get("first")
     if setting.operation is None:
         pair = _find_pair(resource, setting.name)
         return None if pair is None else pair.get("value")
@@ -282,6 +302,9 @@ def _restore(resource: etree._Element, setting: Setting) -> None:
     if setting.name == PARAMETERS:
         operation = _require_operation(resource, setting.operation)
         operation[:] = [each for each in operation if each.get("id") != setting.value]
+    elif setting.name == TURN:
+        if (order := _find_turn(resource)) is not None:
+            _remove(order)
     elif setting.name == CREATED:
         operation = _require_operation(resource, setting.operation)
         if len(operation) == 0 and not any(map(operation.get, _OVERRIDDEN)):

@@ -162,9 +162,9 @@ def _set_constraints(cib: etree._Element, text: str) -> None:
     """A constraint replaces an older one with the same id."""
     constraints = _constraints(cib)
     for wanted in parse(text.encode(), "set_constraints"):
-        for location in constraints.findall("rsc_location"):
-            if location.get("id") == wanted.get("id"):
-                constraints.remove(location)
+        for known in constraints.findall(wanted.tag):
+            if known.get("id") == wanted.get("id"):
+                constraints.remove(known)
         constraints.append(wanted)
 
 

@@ -34,6 +34,18 @@ def variant(script: str, codes: list[int], name: str):
             [0, 0, 0],
             id="without history",
         ),
+        pytest.param(
+            "2 | colocation web1 web2 INFINITY "
+            "| failing web2 migrate web1 bravo, failing web1 migrate web1 bravo",
+            [1, 1],
+            id="either copy of two colocated VMs fails",
+            marks=pytest.mark.long,
+        ),
+        variant(
+            "2 | order web1 web2, live db1 | failing web1 evacuate alpha",
+            [1],
+            "two ordered VMs are evacuated",
+        ),
         variant(
             "2 | | migrate web2 bravo, hand fail web2 bravo, cleanup web2",
             [0, 0],
@@ -74,7 +86,7 @@ def variant(script: str, codes: list[int], name: str):
 )
 def test_bystanders_keep_running_or_are_named(script: str, codes: list[int]) -> None:
     result = replay(Script.parse(script))
-    assert result.faults == [], result.evidence
+    assert (result.faults, result.warned) == ([], 0), result.evidence
     assert [code for _, code, _ in result.operations] == codes, result.operations
 
 

@@ -25,6 +25,8 @@ from support.workflow_helpers import at, cut_short, found, written_as_planned
 async def backend() -> AsyncIterator[SimulatedBackend]:
     async with calm() as cluster:
         cluster.world.guest("cache").colocated_with = "web1"
+        cluster.world.state.configured()
+        await cluster.advance(300)
         before = boots(cluster)
         yield cluster
         assert (rebooted(cluster, before), left_behind(cluster)) == (set(), [])

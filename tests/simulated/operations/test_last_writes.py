@@ -43,7 +43,7 @@ async def test_a_recovery_writes_nothing_while_a_vm_that_had_made_room_returns(j
         other = next(each for each in world.state.guests.values() if each.host != mover.host)
         home, other.allow_migrate, other.colocated_with = other.host, True, None
         other.apart_from, other.preferences = mover.id, {home: 500}
-        mover.memory_bytes, mover.migrate_to_timeout_s = 8 * other.memory_bytes, 3600.0
+        mover.after = (other.id,)  # so the other one has its turn first
         await backend.refresh()
 
         async def note(command):

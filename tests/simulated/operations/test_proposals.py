@@ -368,7 +368,8 @@ async def test_a_queue_passes_on_reports_about_a_vm_that_is_not_in_it(context):
 
 async def test_an_evacuation_names_the_guest_that_moves_along_and_cannot_be_held(journal):
     async with SimulatedBackend(3, 16, 1, speed=200, scenario="calm") as backend:
-        backend.world.guest("dns1").colocated_with = "web1"
+        companion = backend.world.guest("dns1")
+        companion.colocated_with, companion.after = "web1", ("web1",)
         proposal = await propose_evacuation(Context(backend, journal), "alpha")
-    for failed, other in (("web1", "dns1"), ("dns1", "web1")):
-        assert warned_of({"warnings": proposal.warnings}, failed) == {other}
+    for failed, others in (("web1", {"dns1"}), ("dns1", set())):
+        assert warned_of({"warnings": proposal.warnings}, failed) == others

@@ -239,7 +239,8 @@ async def test_who_would_be_rebooted_by_an_evacuation_needs_the_word(
             lambda: not operator.controller.runner.under_way, "emptied", step_s=STRIDE_S
         )
         assert not any(vm.node == home for vm in backend.cluster.vms)
-        assert outline(writes(operator))[0] == f"crm_standby --node {home} --update on"
+        changes = [each for each in outline(writes(operator)) if "--refresh" not in each]
+        assert changes[0] == f"crm_standby --node {home} --update on"
         await operator.press("b")
         await operator.until_sees(f"crm_standby --node {home} --delete")
         await confirm(operator)
