@@ -83,7 +83,7 @@ def expand(compressed: bytes, what: str) -> bytes:
 
 
 def by_date(files: Iterable[PeFile]) -> tuple[PeFile, ...]:
-    return tuple(sorted(files, key=lambda file: (file.at, file.node, file.name)))
+    return tuple(sorted(files, key=lambda file: (file.at, file.node, len(file.name), file.name)))
 
 
 def before(files: Sequence[PeFile], at: float) -> PeFile | None:
