@@ -138,7 +138,7 @@ def _queue(state: State, guest: Guest, activity: Activity) -> None:
         limit = state.migration_limit
         ends = (activity.source, activity.target)
         is_full = limit is not None and any(links[node] >= limit for node in ends if node)
-        if is_full or _waits_for_turn(state, guest):
+        if is_full or _has_earlier_copy(state, activity) or _waits_for_turn(state, guest):
             state.touch(guest)
             return
         parameters = guest.sent_parameters
@@ -163,6 +163,12 @@ def _queue(state: State, guest: Guest, activity: Activity) -> None:
         _enter(state, guest, activity, Stage.STOP, state.random.uniform(1.5, 3.0))
 
 
+def _has_earlier_copy(state: State, activity: Activity) -> bool:
+    """A transition begins only when the running actions of the last one have ended."""
+    others = filter(None, (state.guests[vm].activity for vm in state.busy))
+    return any(each.stage is Stage.MIGRATE_TO and each.since < activity.since for each in others)
+
+
 def _waits_for_turn(state: State, guest: Guest) -> bool:
     """An order puts its `migrate_to` after the `migrate_from` of the other VM. If that one has just
     failed, the scheduler decides first."""
@@ -180,7 +186,7 @@ def _links_with(state: State) -> Counter[str]:
     links: Counter[str] = Counter()
     for vm in state.busy:
         activity = state.guests[vm].activity
-        if activity is not None and activity.in_flight:
+        if activity is not None and activity.in_flight and activity.stage is not Stage.HELD:
             links.update(node for node in (activity.source, activity.target) if node)
     return links
 

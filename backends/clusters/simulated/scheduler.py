@@ -198,7 +198,8 @@ def _scores(state: State, constraints: Iterable[Location]) -> dict[str, dict[str
     for follower, leader in leaders.items():
         guest = state.guests[follower]
         if guest.blocked or guest.maintenance:  # it attracts to wherever it counts as active
-            ends = filter(None, (guest.host, guest.half_on))
+            source = guest.activity.source if guest.activity is not None else None
+            ends = filter(None, (guest.host, guest.half_on, source))
             scores[leader] = scores.get(leader, {}) | dict.fromkeys(ends, INFINITY)
     for constraint in constraints:
         score = INFINITY if constraint.kind is ConstraintKind.PREFER else -INFINITY

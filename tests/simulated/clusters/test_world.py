@@ -212,8 +212,10 @@ def test_two_migrations_share_the_link_of_their_node() -> None:
     move(world, "web1", "bravo")
     world.advance(4)
     alone = world.cluster().migration("web1")
+    world = World.of()
+    move(world, "web1", "bravo")
     move(world, "dns1", "bravo")
-    world.advance(2.5)
+    world.advance(4)
     shared = world.cluster().migration("web1")
     assert alone is not None and alone.rate_bytes_per_s is not None
     assert shared is not None and shared.rate_bytes_per_s is not None
