@@ -224,12 +224,13 @@ def _find_waiting_migrations(
     turns = {r.resource for r in cib.records if any(each.name == TURN for each in r.settings)}
     if cib.migration_limit is None and not turns:
         return
-    moving = Counter(node for m in running.values() for node in (m.source, m.target))
     places = {
         resource.id: resource.nodes
         for resource in status.resources
         if resource.managed and not (resource.blocked or resource.failed)
     }
+    active = (m for m in running.values() if m.vm in places or m.phase is Phase.COPYING)
+    moving = Counter(node for m in active for node in (m.source, m.target))
     online = {node.name for node in status.nodes if node.can_host}
     migratable = {vm.id for vm in cib.vms if vm.allow_migrate}
     for constraint in cib.constraints:

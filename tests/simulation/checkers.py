@@ -17,6 +17,7 @@ BLIND_S = 1.0
 """What has happened this recently, vmferry cannot know."""
 CRITICAL, REFUSED = 2, 4
 _IS_ON = re.compile(r"\b(\w+) (?:is|is running|runs|stays) on (\w+)\b")
+_ANCHOR = re.compile(r"to keep \w+ on \w+, vmferry will set the constraint ([\w-]+)")
 _STANDBY = re.compile(r"\b(\w+) is (not )?in standby(?:, but| and|, and)")
 _KEEPS_RUNNING_ON = re.compile(r"\bof (\w+) to \w+ failed[^;]* keeps running on (\w+)")
 _KEEPS_RUNNING = re.compile(r"^(\w+)\b[^;]*; its guest (?:keeps running|was not restarted)")
@@ -116,6 +117,8 @@ def of_leftovers(trial: Trial, left: set[str], check: Process) -> Iterator[str]:
     told = " ".join(each.last_line for each in trial.began if each.code is not None)
     if "constraint" in told:
         left = {each for each in left if not _id(each).startswith("cli-")}
+    meant = {name for each in trial.began for name in _ANCHOR.findall(each.output["stdout"])}
+    left = {each for each in left if _id(each) not in meant}
     names = [*trial.state.guests, *trial.state.hosts]
     nodes = {f"node-{host.id}-": host.name for host in trial.state.hosts.values()}
     concerned = {name for name in names for each in left if name in _id(each)}

@@ -15,7 +15,7 @@ from backends.analysis.moves.queue import ItemState, Move, QueueItem, QueueState
 from backends.backend import Backend
 from backends.journal.intents import MoveIntent
 from backends.model.cluster import VM
-from backends.model.errors import Refused, VmferryError, join_errors
+from backends.model.errors import Refused, VmferryError, WorkflowFailed, join_errors
 from backends.model.plan import Plan, Verdict
 from backends.model.replace import replace
 from backends.operations.core.closing import ClosingCheck
@@ -34,6 +34,7 @@ from backends.operations.move.start import (
     require_no_new_ban,
     send_moves,
 )
+from backends.operations.rescue.recovery import blocking_migration
 
 STOPPED = "stopped by the operator"
 ABORTED = "aborted by the operator"
@@ -291,6 +292,10 @@ class MoveQueue:
                     self._put(replace(item, state=ItemState.QUEUED))
                 return
             await asyncio.gather(*map(self._follow, parts, intents))
+        for vm in run.cluster.vms if not self._over else ():
+            if vm.id in run.safeguards.tied and blocking_migration(vm):
+                self._error = WorkflowFailed(f"{vm.id} had to move along, and did not arrive")
+                self._halt("a migration failed")
 
     async def _follow(self, run: Run, intent: MoveIntent) -> None:
         try:

@@ -13,7 +13,7 @@ from collections.abc import Collection
 
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
-from backends.model.cluster import LOST, Cluster, Fencing, Node
+from backends.model.cluster import LOST, VM, Cluster, Fencing, Node
 from backends.model.findings import Facts
 from backends.operations.core.guests import PROCESSES, list_guests
 
@@ -79,3 +79,11 @@ def is_absent(facts: Facts, domain: str) -> bool:
 def fenced_nodes(cluster: Cluster) -> frozenset[Fencing]:
     """The successful fencing events so far."""
     return frozenset(event for event in cluster.fencing if event.status == "success")
+
+
+async def has_died(backend: Backend, vm: VM) -> bool:
+    """Whether each node on which Pacemaker takes the VM for active proves that it is not. If
+    Pacemaker knows of none, each node that is up has to."""
+    up = (node.name for node in backend.cluster.nodes if can_be_probed(node))
+    facts = await backend.examine(dict.fromkeys(vm.nodes or up, (PROCESSES,)))
+    return bool(facts) and all(is_absent(each, vm.domain or vm.id) for each in facts.values())

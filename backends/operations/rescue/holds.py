@@ -8,7 +8,7 @@ from functools import partial
 
 from backends.analysis.op_history import calls
 from backends.analysis.states import is_down
-from backends.analysis.stops import stopped_guests, why_migration_fails
+from backends.analysis.stops import stopped_guests, why_migration_fails, why_start_fences
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
 from backends.journal.store import JournalEntry
@@ -16,7 +16,7 @@ from backends.model import commands
 from backends.model.change import Hold
 from backends.model.cluster import Cluster, Fencing, Phase, VMState
 from backends.model.errors import Outdated, Refused, WorkflowFailed
-from backends.model.plan import Action, ActionKind, Command
+from backends.model.plan import Action, Command
 from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.core.bystanders import find_bystanders, plan_hold
@@ -30,6 +30,7 @@ from backends.operations.core.steps import (
 from backends.operations.core.waiter import SHOWN_WITHIN_S
 from backends.operations.rescue.location import (
     ENDED_WITHIN_S,
+    FENCED_WITHIN_S,
     is_pending,
     locate_guest,
     probe_commands,
@@ -103,7 +104,7 @@ async def hold_bystanders(run: Run, intent: RescueIntent) -> None:
 
     bystanders = await find_bystanders(run.backend, name, until_release, holds_migrations=True)
     if stopped := _unconfirmed_stops(cluster, intent, bystanders.actions):
-        if any(node.unclean for node in run.cluster.nodes):
+        if not _is_all_fenced(run.cluster):
             raise Outdated(f"{name} is in maintenance mode, and a node has not been fenced yet")
         raise WorkflowFailed(
             f"{name} stays in maintenance mode: to probe it would stop {stopped}",
@@ -120,19 +121,22 @@ async def locate_bystanders(
 ) -> None:
     """Let the migrations of held VMs end, and have Pacemaker probe where these run."""
     for hold in recorded_holds(run.entry):
-        if hold.migration is None:
+        late = run.cluster.migration(hold.resource)  # it may have begun as the hold was written
+        if (trip := (late.source, late.target) if late else hold.migration) is None:
             continue
         what = f"the end of the migration of {hold.resource}"
         vm = await run.until_vm(
             hold.resource, lambda vm: not is_pending(vm), what, within_s=ENDED_WITHIN_S
         )
-        source, target = hold.migration
+        source, target = trip
         theirs = replace(intent, vm=vm.id, source=source, target=target, calls=calls(vm))
         await locate_guest(run, theirs, fenced_before, ends=False)
 
 
 async def end_holds(run: Run, intent: RescueIntent) -> None:
     """End each hold whose end endangers no guest, and wait for the migrations that follow."""
+    if remaining_holds(run):  # Pacemaker starts nothing before that
+        await run.until(_is_all_fenced, within_s=FENCED_WITHIN_S)
     while any([await _end_hold(run, intent, hold) for hold in remaining_holds(run)]):
         pass
 
@@ -145,7 +149,7 @@ async def _end_hold(run: Run, intent: RescueIntent, hold: Hold) -> bool:
         actions = await predict_side_effects(run.backend, [hold.end])
         if stopped := _unconfirmed_stops(run.cluster, intent, actions):
             raise Refused(f"Pacemaker would stop {stopped}")
-        await require_arrivals(run, [each for each in actions if each.kind is ActionKind.MIGRATE])
+        await require_arrivals(run, actions)
         return actions
 
     try:
@@ -162,8 +166,10 @@ async def _end_hold(run: Run, intent: RescueIntent, hold: Hold) -> bool:
 
 
 async def require_arrivals(run: Run, actions: Sequence[Action]) -> None:
-    """Raises `Refused` if one of these moves is sure to fail, or to lose data. A rescue does not
-    stop at what is only likely, or not known."""
+    """Raises `Refused` if one of these moves and starts is sure to fail, or a move to lose data. A
+    rescue does not stop at what is only likely, or not known."""
+    if fenced := why_start_fences(run.cluster, actions):
+        raise Refused(fenced)
     for why in filter(None, (why_migration_fails(run.cluster, each) for each in actions)):
         raise Refused(why)
     moved = [action.resource for action in actions]
@@ -188,6 +194,10 @@ def require_no_holds(run: Run, intent: RescueIntent, problem: str | None = None)
 
 def remaining_holds(run: Run) -> list[Hold]:
     return [hold for hold in recorded_holds(run.entry) if not _is_released(hold, run.cluster)]
+
+
+def _is_all_fenced(cluster: Cluster) -> bool:
+    return not any(node.unclean for node in cluster.nodes)
 
 
 def _is_released(hold: Hold, cluster: Cluster) -> bool:

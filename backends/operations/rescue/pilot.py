@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
+from collections.abc import Sequence
 from contextlib import aclosing
 
+from backends.analysis.hosts import why_no_libvirt
 from backends.analysis.moves.convergence import (
     RATE_WINDOW_S,
     allowed_pause_ms,
@@ -16,6 +18,7 @@ from backends.analysis.moves.convergence import (
 )
 from backends.analysis.moves.outcome import MoveOutcome, outcome_so_far
 from backends.analysis.op_history import calls
+from backends.analysis.stops import why_start_fences
 from backends.backend import ticking
 from backends.journal.intents import MoveIntent
 from backends.model import commands
@@ -27,9 +30,11 @@ from backends.operations.core.bystanders import is_active
 from backends.operations.core.measurements import read_pause_ms, record_result
 from backends.operations.core.run import Run
 from backends.operations.core.safeguards import Safeguard, list_holds, list_releases
+from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import Stage, require_vm
+from backends.operations.rescue.absence import has_died
 from backends.operations.rescue.jobs import end_copy
-from backends.operations.rescue.recovery import blocking_migration, has_died, recover
+from backends.operations.rescue.recovery import blocking_migration, recover
 from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
 
@@ -102,7 +107,7 @@ class Pilot:
             if vm is None or cluster.stale_pacemaker() is not None:
                 return
             try:
-                if self._list_futile_holds(cluster):
+                if (ends := self._list_futile_holds(cluster)) and not await self._would_fence(ends):
                     await self._run.during_copy(self._list_futile_holds, Stage.RELEASING)
                 elif migration is None:
                     self._copy = None
@@ -122,6 +127,14 @@ class Pilot:
         source = cluster.node(self._at_rest.node or "")
         is_lost = source is not None and source.state in LOST
         return list_releases(r for r in holds if is_lost or not is_active(cluster, r.resource))
+
+    async def _would_fence(self, releases: Sequence[Command]) -> bool:
+        """The scheduler is asked only while a libvirt is silent."""
+        cluster = self._run.cluster
+        if not any(why_no_libvirt(cluster, node.name) for node in cluster.nodes if node.can_host):
+            return False
+        actions = await predict_side_effects(self._run.backend, releases, at_once=True)
+        return why_start_fences(cluster, actions) is not None
 
     async def _converge(self, vm: VM, migration: Migration) -> None:
         budget_ms = self._safeguard.max_pause_ms

@@ -16,7 +16,7 @@ from backends.operations.core.proposal import Context, Level, Proposal, Remark
 from backends.operations.core.run import Run
 from backends.operations.core.spec import OperationSpec
 from backends.operations.core.steps import Stage, require_vm
-from backends.operations.rescue.recovery import has_died
+from backends.operations.rescue.absence import has_died
 from backends.operations.rescue.run import effective_mode, objection, plan_rescue, rescue
 from backends.operations.rescue.steps import RescueMode, finish_rescue, is_own_maintenance, rests
 

@@ -11,7 +11,6 @@ from collections.abc import Iterator
 
 from backends.analysis.op_history import failed_migration, runs_on_after_failure
 from backends.analysis.stops import stopped_guests
-from backends.backend import Backend
 from backends.journal.intents import SupervisionIntent
 from backends.journal.store import Journal
 from backends.model import commands
@@ -19,7 +18,6 @@ from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, Oper
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
 from backends.model.plan import Action, Command
 from backends.model.replace import replace
-from backends.operations.core.guests import PROCESSES
 from backends.operations.core.run import Run
 from backends.operations.core.steps import (
     Progress,
@@ -29,7 +27,7 @@ from backends.operations.core.steps import (
     require_vm,
     settled,
 )
-from backends.operations.rescue.absence import can_be_probed, is_absent
+from backends.operations.rescue.absence import has_died
 from backends.operations.rescue.location import FENCED_WITHIN_S
 from backends.operations.rescue.run import list_causes, rescue, steps
 from backends.operations.rescue.steps import RescueMode
@@ -47,14 +45,6 @@ def blocking_migration(vm: VM) -> Operation | None:
     """The `migrate_to` of the migration whose failure blocks the VM. In maintenance, somebody is
     already taking care of it."""
     return failed_migration(vm) if vm.state is VMState.BLOCKED and not vm.maintenance else None
-
-
-async def has_died(backend: Backend, vm: VM) -> bool:
-    """Whether each node on which Pacemaker takes the VM for active proves that it is not. If
-    Pacemaker knows of none, each node that is up has to."""
-    up = (node.name for node in backend.cluster.nodes if can_be_probed(node))
-    facts = await backend.examine(dict.fromkeys(vm.nodes or up, (PROCESSES,)))
-    return bool(facts) and all(is_absent(each, vm.domain or vm.id) for each in facts.values())
 
 
 async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
@@ -77,6 +67,9 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
         now = require_vm(backend.cluster, vm.id)
         may_leave = not (died or held) and runs_on_after_failure(now) == failed.node
         if may_leave and (anchor := await _choose_anchor(run, now, failed.node)):
+            run.say(
+                Stage.CLEARING, f"to keep {vm.id} on {failed.node}, vmferry will {anchor.purpose}"
+            )
             await run.change(anchor, Stage.CLEARING)
             held = f"; to keep it on {failed.node}, vmferry had to {anchor.purpose}"
             await settled(backend, [each.id for each in backend.cluster.vms])

@@ -22,7 +22,7 @@ from backends.analysis.moves.outcome import is_wanted_elsewhere
 from backends.analysis.op_history import calls, runs_on_after_failure, was_started
 from backends.analysis.preconditions import unprotected
 from backends.analysis.states import standing_text
-from backends.analysis.stops import stopped_guests, why_start_fences
+from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
 from backends.model import commands
@@ -48,7 +48,7 @@ from backends.operations.core.steps import (
     settled,
 )
 from backends.operations.core.waiter import SHOWN_WITHIN_S
-from backends.operations.rescue.absence import fenced_nodes
+from backends.operations.rescue.absence import fenced_nodes, has_died
 from backends.operations.rescue.holds import (
     begin_holds,
     end_holds,
@@ -306,7 +306,8 @@ async def _require_harmless(
     while True:
         answer = await _judge_release(run, intent, release, last_node)
         vm = require_vm(run.cluster, intent.vm)
-        if found.node is not None and (vm.node is None or (vm.missing and not found.missing)):
+        is_gone = vm.missing and (not found.missing or await has_died(run.backend, vm))
+        if found.node is not None and (vm.node is None or is_gone):
             raise Outdated(f"{vm.id} is in maintenance mode, and its guest has just ended")
         if not isinstance(answer, _Objection):
             return answer
@@ -339,8 +340,6 @@ async def _judge_release(
         why = f"stop {names}, which was not confirmed"
         return _Objection(why, f"once it is safe to stop {names},")
     try:
-        if fenced := why_start_fences(run.cluster, effects):
-            raise Refused(fenced)
         await require_arrivals(run, effects)
         if vm.id not in run.unchecked and not _has_lost_source(run.cluster, intent):
             elsewhere = (action for action in planned if action.target != last_node)

@@ -18,13 +18,13 @@ from backends.aio.race import cancel
 from backends.analysis.op_history import calls
 from backends.backend import Backend, ticking
 from backends.journal.intents import Evacuee, SupervisionIntent
-from backends.model.cluster import Cluster
+from backends.model.cluster import LOST, Cluster
 from backends.model.errors import VmferryError, WorkflowFailed, join_errors
 from backends.model.migration import DEFAULT_MAX_PAUSE_MS
 from backends.model.plan import ActionKind
 from backends.model.record import Record, describe_settings
 from backends.model.replace import replace
-from backends.operations.core.bystanders import find_dependents
+from backends.operations.core.bystanders import find_dependents, is_active
 from backends.operations.core.hindsight import bring_up_to_date, list_places
 from backends.operations.core.protection import needs_block, protections
 from backends.operations.core.run import Run
@@ -35,12 +35,14 @@ from backends.operations.core.steps import (
     Stage,
     has_no_migration,
     is_busy,
+    is_calm,
     list_stuck_migrations,
     require_vm,
     settled,
 )
 from backends.operations.core.turns import find_companions
 from backends.operations.rescue.guard import MigrationGuard, list_taken
+from backends.operations.rescue.location import FENCED_WITHIN_S
 from backends.operations.rescue.pilot import Pilot
 from backends.operations.rescue.recovery import blocking_migration, recover
 from backends.pacemaker.cib.overrides import as_records
@@ -179,6 +181,11 @@ async def _wind_up(
             if failed := blocking_migration(vm):
                 recovered[vm.id] = await recover(run, vm, failed)
     await _take_back(run)
+    if any(each.resource != each.cause for each in run.records):
+        # What speaks against the end of a hold may pass, and its node may be about to be fenced.
+        await settled(run.backend, [vm.id for vm in run.cluster.vms])
+        await run.until(is_calm, within_s=FENCED_WITHIN_S)
+        await _take_back(run)
     if left := [each for each in run.records if each.settings and _is_safeguard_left(each)]:
         what = "; ".join(f"{each.resource} keeps {describe_settings(each)}" for each in left)
         fix = f"`vmferry clear {left[0].cause}` takes that back once it is safe"
@@ -231,6 +238,10 @@ async def _take_back(run: Run) -> bool:
 
     if not list_spent(run.cluster):
         return False
+    if any(node.state in LOST for node in run.cluster.nodes):
+        # What has gone down with its node starts wherever Pacemaker would have recovered it.
+        down = (each.resource for each in run.records if not is_active(run.cluster, each.resource))
+        run = replace(run, unchecked=(*run.unchecked, *down))
     actions = await run.change(lambda _: (), Stage.CLEARING, taken_back=list_spent)
     if started := [each.resource for each in actions if each.revives]:
         await settled(run.backend, started)  # then what depends on them can be released too

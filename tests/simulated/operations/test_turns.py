@@ -102,3 +102,11 @@ async def test_the_abort_of_either_copy_ends_the_move(backend, journal, tmp_path
     has_arrived = (moved, aborted) == ("dns1", "web1")
     await (moving if has_arrived else failure_of(moving))
     assert [found(backend, vm).nodes for vm in PAIR] == [("alpha",)] * 2
+
+
+async def test_a_queue_stops_when_a_vm_fails_that_moves_along(backend, journal):
+    other = found(backend, "web2")
+    backend.world.fail_next_migration("web1")
+    error = await failure_of(carry_out(move, backend, ["dns1", other.id], "delta", journal))
+    assert "the migration of web1 to delta failed" in str(error)
+    assert found(backend, other.id).node == other.node
