@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from backends.clusters.simulated.state import MiB
 from simulation.clusters import split_replicas
-from simulation.witness import STOPPED, Harm, copying
+from simulation.witness import STALE, STOPPED, Harm, copying
 
 if TYPE_CHECKING:
     from simulation.trial import Trial
@@ -110,6 +110,8 @@ def _split(trial: Trial) -> None:
     if vm.host and trial.state.hosts[vm.host].alive and not trial.witness.stale:
         split_replicas(trial.state)
         trial.witness.stale |= {(vm.id, node) for node in trial.state.hosts if node != vm.host}
+        if vm in copying(trial.state):  # nobody asks DRBD during a copy, however that is steered
+            trial.excused.add(Harm(vm.id, STALE))
 
 
 def _lure(trial: Trial) -> None:
