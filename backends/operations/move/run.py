@@ -203,6 +203,7 @@ def _describe_move(cluster: Cluster, vm: VM, target: str, ahead: Collection[str]
         text = f"no node answers: {silence.reason}"
     elif copies and (migration is None or migration.phase is Phase.WAITING):
         text = f"{vm.id} waits for {copies[0].vm}: {progress_text(copies[0])}"
+        return Progress(copies[0].vm, Stage.FOLLOWING, text, copies[0])
     elif migration is None:
         text = standing_text(vm)
     else:
