@@ -92,6 +92,17 @@ def _reason(action: Action | None) -> str | None:
     return (action.reason or "").removeprefix(BLOCKED) or None if action is not None else None
 
 
+def find_fenced_next(cluster: Cluster, loss: Loss, response: Sequence[Action]) -> list[str]:
+    """The nodes without libvirt, if a VM is sent to one. Its start or migration fails, and so does
+    the stop that follows it there. The next try may go to any of the others."""
+    nodes = [n.name for n in cluster.nodes if n.state is NodeState.ONLINE]
+    nodes = [name for name in nodes if name not in loss.nodes and why_no_libvirt(cluster, name)]
+    is_sent = any(
+        a.target in nodes and cluster.vm(a.resource) and not a.is_blocked for a in response
+    )
+    return nodes if is_sent and cluster.fencing_enabled else []
+
+
 def without_fencing(report: LossReport, why: str) -> LossReport:
     """The report if a lost node cannot be fenced: no VM of the lost nodes is started elsewhere."""
     fates = (

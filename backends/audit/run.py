@@ -11,7 +11,7 @@ from backends.analysis.fencing import is_confirmed, why_unfenced
 from backends.analysis.states import is_down
 from backends.audit.memory import with_memory
 from backends.audit.obstacles import needs_explanation, read_configured
-from backends.audit.rules import cluster_after, judge_loss, without_fencing
+from backends.audit.rules import cluster_after, find_fenced_next, judge_loss, without_fencing
 from backends.audit.storage import with_storage
 from backends.audit.survey import Survey, survey_nodes
 from backends.backend import Backend
@@ -85,6 +85,8 @@ async def ask_scheduler(
             report = LossReport(loss, fates, collapse)
         elif (unfenced := why_unfenced(cluster, survey.fencing, loss)) is not None:
             report = without_fencing(report, unfenced)
+        elif collapse := _why_second_loss_is_fatal(cluster, survey, loss, responses[loss]):
+            report = LossReport(loss, tuple(_all_down(cluster, loss, collapse)), collapse)
         elif needs_explanation(report):  # otherwise the CIB need not be read as a whole
             if configured is None:
                 cib = await backend.configuration() if planned is None else cib
@@ -96,6 +98,16 @@ async def ask_scheduler(
     caveats = tuple(_caveats(cluster, survey, reports))
     found = Audit(tuple(reports), doubts, may_expire=may_expire, caveats=caveats, outage=outage)
     return cluster, found
+
+
+def _why_second_loss_is_fatal(
+    cluster: Cluster, survey: Survey, loss: Loss, response: Sequence[Action]
+) -> str | None:
+    nodes = [n for n in find_fenced_next(cluster, loss, response) if n in survey.ids]
+    if not nodes:
+        return None
+    why = survey.why_others_stop(survey.lose(*loss.nodes, *nodes))
+    return why and f"libvirt is down on {all_of(nodes)}, which would be fenced; {why}"
 
 
 def _all_down(cluster: Cluster, loss: Loss, reason: str) -> Iterator[VMFate]:

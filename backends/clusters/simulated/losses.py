@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from backends.clusters.simulated import commands, node_faults, operations, scheduler
 from backends.clusters.simulated.excerpt import SettledVMs
 from backends.clusters.simulated.scheduler import Placement
-from backends.clusters.simulated.state import State
+from backends.clusters.simulated.state import Stage, State
 from backends.clusters.simulated.transitions import complete_actions
 from backends.model.audit import Loss, PlannedMoves
 from backends.model.plan import Action
@@ -28,7 +28,23 @@ def responses(state: State, losses: Iterable[Loss]) -> Iterator[tuple[Loss, tupl
             node_faults.kill(after, node)
         if loss.quorum:
             node_faults.fence(after, loss.nodes)
+        _reopen_decisions(after)
         yield loss, tuple(scheduler.decide(after, scheduler.present(after)))
+
+
+def _reopen_decisions(state: State) -> None:
+    """The scheduler also places VMs that are being started or copied. It recovers one that it no
+    longer wants on the target of its copy."""
+    for guest in [state.guests[vm] for vm in state.busy]:
+        if (activity := guest.activity) is None:
+            continue
+        if activity.stage is Stage.START:
+            state.engage(guest, None)
+        elif activity.stage is Stage.MIGRATE_TO and not scheduler.may_arrive(
+            state, scheduler.present(state), guest, activity
+        ):
+            guest.failed = True
+            state.engage(guest, None)
 
 
 def carry_out(state: State, planned: PlannedMoves) -> tuple[Action, ...]:

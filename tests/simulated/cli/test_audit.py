@@ -6,6 +6,7 @@ import asyncio
 from typing import Literal
 
 import msgspec
+import pytest
 
 from backends.audit.run import audit
 from backends.clusters.simulated import SimulatedBackend
@@ -186,3 +187,22 @@ async def test_a_ban_with_an_end_lets_an_audit_expire() -> None:
         backend.world.execute(commands.ban("web2", "alpha", "PT2H").argv)
         await backend.refresh()
         assert (await audit(backend)).may_expire
+
+
+@pytest.mark.parametrize(("nodes", "survives"), [(3, False), (5, True)])
+def test_a_node_without_libvirt_is_lost_too_once_a_vm_is_sent_there(vmferry, nodes, survives):
+    def prepare():
+        backend = SimulatedBackend(nodes, 3 * nodes, 1, 0, "calm")
+        backend.world.guest("web1").preferences = {"alpha": 200, "charlie": 100}
+        backend.world.stop_libvirt("charlie")
+        backend.world.advance(5)
+        return backend
+
+    ended = vmferry("audit", on=prepare())
+    assert (ended.code == 0) is survives
+    assert ("charlie, which would be fenced" in ended.out) is not survives
+    world = prepare().world
+    world.kill("alpha")
+    world.advance(300)
+    assert not world.state.hosts["charlie"].alive
+    assert (world.guest("web1").host is not None) is survives

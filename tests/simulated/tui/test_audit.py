@@ -34,9 +34,8 @@ async def test_the_mark_turns_with_what_a_colleague_does_and_the_view_says_why(
         await operator.until_sees("✔ can lose any node")
 
 
-async def test_a_node_without_libvirt_is_not_relied_on(
-    backend: SimulatedBackend, journal: Journal
-) -> None:
+async def test_a_node_without_libvirt_is_not_relied_on(journal: Journal) -> None:
+    backend = SimulatedBackend(5, 15, 1, 0, "calm")  # these keep quorum without two nodes
     async with at_the_app(backend, journal, size=(160, 40)) as operator:
         await operator.until_sees("✔ can lose any node")
         backend.world.stop_libvirt("charlie")
