@@ -213,6 +213,7 @@ class MoveQueue:
             plans = await self._plan_during_proof(run, wave)
             if plans is None and not self._is_held_up:
                 await run.about(wave[0].vm).wait_for_migrations()
+            self._halt_if_companion_failed(run)
             if self._is_held_up:
                 if self._waits(wave[0].vm):
                     self._put(wave[0])
@@ -292,7 +293,12 @@ class MoveQueue:
                     self._put(replace(item, state=ItemState.QUEUED))
                 return
             await asyncio.gather(*map(self._follow, parts, intents))
-        for vm in run.cluster.vms if not self._over else ():
+
+    def _halt_if_companion_failed(self, run: Run) -> None:
+        """Its copy may end later than that of the VM with which it had to move."""
+        if self._state.stopped is not None or not self._state.having(ItemState.DONE):
+            return
+        for vm in run.cluster.vms:
             if vm.id in run.safeguards.tied and blocking_migration(vm):
                 self._error = WorkflowFailed(f"{vm.id} had to move along, and did not arrive")
                 self._halt("a migration failed")
