@@ -100,7 +100,7 @@ def find_fenced_next(cluster: Cluster, loss: Loss, response: Sequence[Action]) -
     is_sent = any(
         a.target in nodes and cluster.vm(a.resource) and not a.is_blocked for a in response
     )
-    return nodes if is_sent and cluster.fencing_enabled else []
+    return nodes if is_sent and cluster.fencing_enabled is not False else []
 
 
 def without_fencing(report: LossReport, why: str) -> LossReport:
