@@ -43,8 +43,10 @@ OF_THE_HOST = (
     "libc6-dev",
     "libpam-oath",
     "mmdebstrap",
+    "pcs",
 )
-"""What this machine needs besides: for a quorum device, guests, one-time codes, other releases."""
+"""What this machine needs besides: for a quorum device, guests, one-time codes, other releases, and
+a colleague's commands."""
 
 REACH = ("Acquire::http", "Acquire::https", "Acquire::ftp", "Acquire::Check-Date")
 NO_RECOMMENDS = 'APT::Install-Recommends "false";'
