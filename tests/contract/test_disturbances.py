@@ -16,7 +16,7 @@ SAFEGUARDS = (
 )
 SHORT_TIMEOUT = f"""cibadmin -M -X '<op id="{VM}-migrate_to" timeout="20s"/>'"""
 PATCH = """cibadmin --patch -X '<diff format="2">
-<version><source epoch="{}"/><target epoch="{}"/></version>
+<version><target admin_epoch="0" epoch="{}" num_updates="0"/></version>
 <change operation="create" path="/cib/configuration/constraints" position="0">
 <rsc_location id="once" rsc="web1" node="alpha" score="1"/></change></diff>'"""
 GUARD = f"crm_resource -r {VM} -m -p maintenance -v true"
@@ -33,7 +33,8 @@ def typed(*lines):
 
 def send_twice(cluster):
     """Whoever has lost the answer may send a patch again: it is too old then."""
-    patch = PATCH.format(epoch := cluster.epoch(), epoch + 1)
+    epoch = cluster.epoch()
+    patch = PATCH.format(epoch + 1)
     assert (cluster.type(patch), cluster.type(patch), cluster.epoch()) == (0, 103, epoch + 1)
 
 

@@ -66,9 +66,9 @@ def patch(state: State, diff: Element) -> dict[str, dict[str, str | None]]:
     return found
 
 
-def as_patch(scope: str, element: Element, epoch: int) -> Element:
+def as_patch(scope: str, element: Element) -> Element:
     """The patch that does what `--create` does."""
-    diff = fromstring(f'<diff><version><source epoch="{epoch}"/></version></diff>')
+    diff = Element("diff")
     SubElement(diff, "change", operation="create", path=f"/cib/configuration/{scope}").append(
         element
     )

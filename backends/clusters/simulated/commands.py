@@ -18,6 +18,8 @@ from backends.model.replace import replace
 OK = 0
 USAGE = 64
 """`CRM_EX_USAGE`."""
+SOFTWARE = 70
+"""`CRM_EX_SOFTWARE`."""
 OLD = 103
 """`CRM_EX_OLD`."""
 NO_SUCH = 105
@@ -359,9 +361,7 @@ def _cibadmin(state: State, words: list[str], _node: str | None) -> CommandResul
     if "patch" in options:
         return _patch(state, element)
     if "create" in options:
-        return _patch(
-            state, cibadmin.as_patch(options.get("scope", ""), element, state.version.epoch)
-        )
+        return _patch(state, cibadmin.as_patch(options.get("scope", ""), element))
     if "replace" in options:
         cibadmin.delete(state, element)
     changed = cibadmin.modify(state, element)
@@ -372,9 +372,14 @@ def _cibadmin(state: State, words: list[str], _node: str | None) -> CommandResul
     return CommandResult(OK)
 
 
+_VERSION_FIELDS = {"admin_epoch", "epoch", "num_updates"}
+
+
 def _patch(state: State, diff: ElementTree.Element) -> CommandResult:
     epoch = state.version.epoch
-    if diff.find(f"version/source[@epoch='{epoch}']") is None:
+    if any({*each.keys()} != _VERSION_FIELDS for each in diff.iterfind("version/*")):
+        return _no(SOFTWARE, "cibadmin: CIB API call failed: Invalid argument")  # from 3.0.2 on
+    if any(int(each.attrib["epoch"]) <= epoch for each in diff.iterfind("version/target")):
         return _no(OLD, "Call cib_apply_diff failed: Update was older than existing configuration")
     for name, meta in cibadmin.patch(state, diff).items():
         guest = state.guests.get(name)

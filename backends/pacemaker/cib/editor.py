@@ -81,8 +81,10 @@ class Editor:
         if not changes:
             return None
         purpose = "; ".join(dict.fromkeys(purposes)) or "remove the record of an operation"
+        admin_epoch = int(self._root.get("admin_epoch", "0"))
+        text = patches.format_patch(changes, admin_epoch, self.epoch + self.writes)
         self.writes += 1
-        return commands.patch(patches.format_patch(changes, self.epoch + self.writes - 1), purpose)
+        return commands.patch(text, purpose)
 
     def _open(self, name: str) -> etree._Element:
         """The resource, to be changed."""

@@ -1,7 +1,8 @@
 """Patches of the CIB in the format 2 of `crm_diff`, which `cibadmin --patch` takes. Pure.
 
-A patch whose versions have only an epoch is refused as a whole if the configuration has changed
-since, and accepted if only the status has (2.1.5, 3.0.0).
+A patch that names only its target version, the next epoch, is refused as a whole if the
+configuration has changed since, and accepted if only the status has (2.1.5 to 3.0.3). A version
+needs all three of its numbers from 3.0.2 on.
 """
 
 from __future__ import annotations
@@ -58,12 +59,11 @@ def _change(operation: str, path: str) -> etree._Element:
     return etree.Element("change", operation=operation, path=path)
 
 
-def format_patch(changes: Iterable[etree._Element], epoch: int) -> str:
-    """`epoch`: that of the configuration to which it applies."""
+def format_patch(changes: Iterable[etree._Element], admin_epoch: int, epoch: int) -> str:
+    """Format a patch that applies only to the configuration with these epochs."""
     patch = etree.Element("diff", format="2")
-    version = etree.SubElement(patch, "version")
-    etree.SubElement(version, "source", epoch=str(epoch))
-    etree.SubElement(version, "target", epoch=str(epoch + 1))
+    target = {"admin_epoch": str(admin_epoch), "epoch": str(epoch + 1), "num_updates": "0"}
+    etree.SubElement(etree.SubElement(patch, "version"), "target", target)
     patch.extend(changes)
     return etree.tostring(patch, encoding="unicode").replace("'", "&apos;")  # for the shell
 
