@@ -91,6 +91,10 @@ class Backend(ABC):
     def use_dialogs(self, ask: Ask) -> None:  # noqa: B027  # only a live cluster has logins
         """Let `ask` show the prompts of logins, in place of the terminal."""
 
+    def own_boot_id(self) -> str | None:
+        """Return the boot id of the machine that runs vmferry, or `None` if it cannot be a node."""
+        return None
+
     async def why_no_login(self, node: str) -> str | None:
         """Why this login cannot run commands on the node, however often it tries."""
         return None

@@ -46,6 +46,8 @@ class RollingReboot(Struct, frozen=True):
     """The nodes that were in standby when it was confirmed, and only vote."""
     without_libvirt: tuple[str, ...] = ()
     """The nodes whose libvirt is not waited for, because it did not answer before."""
+    own_node: str | None = None
+    """The node on which vmferry runs. Its turn is the last."""
 
     def starts_on(self, node: str) -> tuple[Command, ...]:
         return tuple(command for command in self.starts if command.node == node)

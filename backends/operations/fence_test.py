@@ -47,6 +47,10 @@ from backends.operations.reboot.boot_id import (
     require_empty,
     wait_for_new_boot,
 )
+from backends.operations.reboot.own_node import (
+    fencing_warnings,
+    find_own_node,
+)
 from backends.operations.reboot.readiness import ask_shutdown, let_pass, wait_until_dispensable
 from backends.operations.reboot.rejoin import has_libvirt, rejoin, wait_for_libvirt
 from backends.operations.reboot.rules import voters, why_not_now
@@ -125,6 +129,7 @@ async def plan_fence_test(backend: Backend, node: str) -> FenceTest:
     elif sbd is not None and sbd.may_rejoin_too_soon and not start:
         too_soon = f"if {node} boots within SBD's msgwait, Pacemaker there stops itself"
         warnings = (*warnings, f"{too_soon}: set SBD_DELAY_START=yes")
+    warnings = (*fencing_warnings(await find_own_node(backend, [node]), start), *warnings)
     return FenceTest(commands.fence(node, others[0]), start, warnings)
 
 

@@ -43,7 +43,9 @@ def reboot_state(cluster: Cluster, reboot: RollingReboot, notes: tuple[Note, ...
 
     done, begun = having(Mark.DONE), having(Mark.BEGUN)
     turn = {node: note for node, note in begun.items() if node not in done}
-    waiting = in_order(cluster, [node for node in reboot.nodes if node not in begun])
+    waiting = in_order(
+        cluster, [node for node in reboot.nodes if node not in begun], reboot.own_node
+    )
     homeless = {vm for node, note in turn.items() for vm, home in note.places if home == node}
     return RebootState(
         tuple(done),
@@ -108,7 +110,10 @@ class RebootService:
 
         async def carry_out(completed: RebootProposal, run: Run) -> None:
             def report_keys(progress: Progress) -> None:
-                run.report(replace(progress, text=_with_keys(progress.text)))
+                # Earlier lines keep the command: it is for the time after vmferry has ended.
+                if progress.stage is Stage.DONE:
+                    progress = replace(progress, text=_with_keys(progress.text))
+                run.report(progress)
                 self._stop_if_between_turns()
 
             self._running = running = asyncio.ensure_future(

@@ -7,6 +7,7 @@ import time
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from functools import cached_property
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from backends.aio.race import cancel
@@ -229,6 +230,12 @@ class LiveBackend(Backend):
 
     async def configuration(self) -> bytes:
         return self._pacemaker_watcher.reading.cib_text
+
+    def own_boot_id(self) -> str | None:
+        try:
+            return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
+        except OSError:  # not Linux
+            return None
 
     async def collect(self, node: str, probes: Sequence[Probe]) -> Facts:
         watcher = self._watchers.get(node)

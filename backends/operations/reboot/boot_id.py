@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
+from collections.abc import Collection
 
 from backends.aio.limits import stretch
 from backends.backend import Backend
@@ -29,6 +31,12 @@ async def boot_id(backend: Backend, node: str) -> str | None:
     facts = await backend.collect(node, [BOOT_ID])
     output = facts.outputs.get(BOOT_ID.name, ProbeResult())
     return output.stdout.strip() or None if output.ok else None
+
+
+async def boot_ids(backend: Backend, nodes: Collection[str]) -> dict[str, str | None]:
+    """Read the boot ids of these nodes at the same time."""
+    found = await asyncio.gather(*(boot_id(backend, node) for node in nodes))
+    return dict(zip(nodes, found, strict=True))
 
 
 async def require_empty(backend: Backend, node: str) -> None:

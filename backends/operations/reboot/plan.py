@@ -22,6 +22,10 @@ from backends.operations.core.safeguards import can_protect
 from backends.operations.core.steps import require_node
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationPlan
+from backends.operations.reboot.own_node import (
+    find_own_node,
+    reboot_warnings,
+)
 from backends.operations.reboot.readiness import Examination, find_problems
 from backends.operations.reboot.rejoin import has_libvirt
 from backends.operations.reboot.rules import (
@@ -67,7 +71,9 @@ async def plan_rolling_reboot(
         raise BadConfiguration(reason, fix=f"write it as: sh -c {shlex.quote(' '.join(command))}")
     cluster = await backend.settled()
     _require_known(cluster, nodes, (*restarted, *shut_down))
-    order = in_order(cluster, dict.fromkeys(nodes) or members(cluster))
+    requested = dict.fromkeys(nodes) or members(cluster)
+    own = await find_own_node(backend, requested)
+    order = in_order(cluster, requested, own.name)
     mark = mark or new_mark()
     if (reason := why_not_now(cluster, order[0], mark, voters(cluster))) is not None:
         raise Refused(reason)
@@ -91,6 +97,7 @@ async def plan_rolling_reboot(
         starts=tuple(start for each in found.shutdowns.values() for start in each.start),
         voters=voters(cluster),
         without_libvirt=tuple(node.name for node in cluster.nodes if not has_libvirt(node)),
+        own_node=own.name,
     )
     for name in order:
         if objections := found.shutdowns.get(name, Shutdown()).objections:
@@ -126,6 +133,7 @@ async def plan_rolling_reboot(
         undecided,
         (*found.problems, *(Problem(text, text) for text in warnings)),
         marks,
+        own_node_warnings=reboot_warnings(own, reboot, reboot.nodes),
     )
 
 

@@ -48,8 +48,7 @@ async def propose_reboot(
     live = sum(len(turn.evacuation.having(WAY, Outcome.LIVE)) for turn in plan.turns)
     nodes = f"{len(plan.turns)} of {len(members(context.backend.cluster))} nodes"
     verb, does = ("reboot", "Reboots") if plan.reboot.command else ("empty", "Empties")
-    is_dc_last = plan.turns[1:] and plan.turns[-1].node == context.backend.cluster.dc
-    order = ", the DC last" if is_dc_last else ""
+    order = _describe_order(plan, context.backend.cluster.dc)
     summary = Remark(f"{does} {nodes}{order}; {2 * live} migrations", Level.CAUTION)
     draft = replace(
         draft,
@@ -59,6 +58,14 @@ async def propose_reboot(
         hazard=f"{verb} {nodes}",
     )
     return await complete(draft)
+
+
+def _describe_order(plan: RollingRebootPlan, dc: str | None) -> str:
+    if len(plan.turns) < 2:
+        return ""
+    if (last := plan.turns[-1].node) == plan.reboot.own_node:
+        return f", {last} last because vmferry runs there"
+    return ", the DC last" if last == dc else ""
 
 
 async def propose_rest(
@@ -74,7 +81,11 @@ async def propose_rest(
     async def carry_out(_: RebootProposal, run: Run) -> None:
         with lock_reboot(context) as entry:
             await continue_rolling_reboot(
-                replace(run, entries=(entry,)), on_queue, accepted=accepted, policy=context.policy
+                replace(run, entries=(entry,)),
+                on_queue,
+                accepted=accepted,
+                own_node=plan.reboot.own_node,
+                policy=context.policy,
             )
 
     draft = _draft(context, plan, carry_out)
@@ -149,7 +160,10 @@ def _draft(
         main_commands=tuple(command for command in plan.commands if command.node),
         actions=tuple(action for each in evacuations for action in each.actions(WAY, standby=True)),
         effects=tuple(_effects(plan)),
-        warnings=tuple(warning for each in evacuations for warning in each.warnings),
+        warnings=(
+            *plan.own_node_warnings,
+            *(warning for each in evacuations for warning in each.warnings),
+        ),
         steps=tuple(
             f"{each.node}: {vm.vm} moves live → {vm.goes_to(WAY)}, and back"
             for each in evacuations

@@ -11,10 +11,15 @@ from backends.model import commands
 from backends.model.change import Change, ChangeKind, Step
 from backends.model.cluster import Cluster, VMState
 from backends.model.plan import Command
+from backends.model.replace import replace
 from backends.operations.change.rules import plan_change
 from backends.operations.core.steps import require_node
 from backends.operations.evacuation.rules import EvacuationPlan, on_node
 from backends.operations.reboot.boot_id import boot_id
+from backends.operations.reboot.own_node import (
+    find_own_node,
+    reboot_warnings,
+)
 from backends.operations.reboot.plan import make_turn, plan_turn
 from backends.operations.reboot.progress import Mark, accepted_problems, homes, notes, reboot_of
 from backends.operations.reboot.protection import unprotecting
@@ -22,11 +27,11 @@ from backends.operations.reboot.readiness import find_problems, require_in_servi
 from backends.operations.reboot.rules import RollingRebootPlan, Turn, in_order, rebooted, way_home
 
 
-def nodes_left(cluster: Cluster, entry: JournalEntry) -> tuple[str, ...]:
+def nodes_left(cluster: Cluster, entry: JournalEntry, own_node: str | None) -> tuple[str, ...]:
     """The node whose turn has begun, then the others in their order. The DC may have changed."""
     left = [n for n in reboot_of(entry).nodes if not notes(entry, Mark.DONE, n)]
     begun = [node for node in left if notes(entry, Mark.BEGUN, node)]
-    return tuple(dict.fromkeys((*begun, *in_order(cluster, left))))
+    return tuple(dict.fromkeys((*begun, *in_order(cluster, left, own_node))))
 
 
 def boot_id_before(entry: JournalEntry, node: str) -> str | None:
@@ -94,7 +99,10 @@ async def plan_rest(backend: Backend, journal: Journal, entry: JournalEntry) -> 
     """
     cluster, reboot = await backend.settled(), reboot_of(entry)
     left_out = dict.fromkeys(reboot.left_out, "as you confirmed")
-    left = nodes_left(cluster, entry)
+    # Asked again: an earlier version has not noted it, and nodes may share a home directory.
+    own = await find_own_node(backend, reboot.nodes)
+    reboot = replace(reboot, own_node=own.name)
+    left = nodes_left(cluster, entry, own.name)
     if not left:
         last = await unprotecting(backend, entry)
         return RollingRebootPlan(reboot, (), left_out, {}, last=last)
@@ -109,6 +117,7 @@ async def plan_rest(backend: Backend, journal: Journal, entry: JournalEntry) -> 
     else:
         rest = [command async for command in _rest_of_turn(backend, journal, entry, node)]
         turn = Turn(EvacuationPlan(node, ()), (), tuple(rest))
+    due = left if commands.reboot(node, reboot.command) in turn.commands else left[1:]
     return RollingRebootPlan(
         reboot,
         (turn,),
@@ -118,6 +127,7 @@ async def plan_rest(backend: Backend, journal: Journal, entry: JournalEntry) -> 
         marks_missing(cluster, left, reboot.mark),
         left[1:],
         await unprotecting(backend, entry) if len(left) == 1 else (),
+        reboot_warnings(own, reboot, due),
     )
 
 

@@ -58,6 +58,8 @@ class RollingRebootPlan(Struct, frozen=True):
     """The nodes whose turns are planned when they come: those of a rolling reboot that goes on."""
     last: tuple[Command, ...] = ()
     """Sent after the last turn: they take back what an earlier version has set."""
+    own_node_warnings: tuple[str, ...] = ()
+    """Say that one of the coming reboots ends vmferry itself, or may."""
 
     @property
     def stopped(self) -> tuple[str, ...]:
@@ -83,9 +85,10 @@ def why_needs_shell(command: Sequence[str]) -> str | None:
     )
 
 
-def in_order(cluster: Cluster, nodes: Collection[str]) -> tuple[str, ...]:
-    """The nodes in the order of their turns: the DC comes last, so that it changes only once."""
-    return tuple(sorted(nodes, key=lambda name: name == cluster.dc))
+def in_order(cluster: Cluster, nodes: Collection[str], own_node: str | None) -> tuple[str, ...]:
+    """Sort the nodes by their turns. The DC comes late, so that it changes as seldom as possible.
+    Only the node that runs vmferry comes after it, because its reboot ends vmferry."""
+    return tuple(sorted(nodes, key=lambda name: (name == own_node, name == cluster.dc)))
 
 
 def members(cluster: Cluster) -> tuple[str, ...]:

@@ -54,6 +54,9 @@ from backends.operations.reboot.boot_id import (
 )
 from backends.operations.reboot.failback import ReturnOfVMs
 from backends.operations.reboot.outdated import outdated
+from backends.operations.reboot.own_node import (
+    describe_own_reboot,
+)
 from backends.operations.reboot.plan import plan_turn
 from backends.operations.reboot.progress import (
     GIVE_UP,
@@ -124,7 +127,7 @@ async def rolling_reboot(
         )
     await run.require_permission(plan.commands)
     with run.begin(RebootIntent(reboot=plan.reboot)) as part:
-        await _Round(part, on_queue, policy).run()
+        await _Round(part, on_queue, policy, plan.reboot.own_node).run()
 
 
 async def continue_rolling_reboot(
@@ -132,13 +135,14 @@ async def continue_rolling_reboot(
     on_queue: OnQueue = lambda _: None,
     *,
     accepted: Collection[str] = (),
+    own_node: str | None = None,
     policy: MigrationPolicy = DEFAULT_POLICY,
 ) -> None:
     """Go on with the one whose entry `run` has. `accepted`: problems that the operator has
-    confirmed meanwhile. Raises what `rolling_reboot` raises."""
+    confirmed meanwhile. `own_node`: where vmferry runs. Raises what `rolling_reboot` raises."""
     if accepted:
         run.entry.note(Mark.ACCEPTED, "accepted", accepted=tuple(accepted))
-    await _Round(run, on_queue, policy).run()
+    await _Round(run, on_queue, policy, own_node).run()
 
 
 async def end_rolling_reboot(run: Run) -> None:
@@ -165,7 +169,10 @@ async def _unmark(run: Run, command: Command) -> None:
 class _Round:
     """Works on a rolling reboot until it ends, pauses or fails."""
 
-    def __init__(self, run: Run, on_queue: OnQueue, policy: MigrationPolicy) -> None:
+    def __init__(
+        self, run: Run, on_queue: OnQueue, policy: MigrationPolicy, own_node: str | None
+    ) -> None:
+        self._own_node = own_node
         self._run = run
         self._backend = run.backend
         self._journal = run.journal
@@ -184,7 +191,7 @@ class _Round:
         node: str | None = None
         try:
             await self._mark()
-            while left := nodes_left(self._backend.cluster, self._entry):
+            while left := nodes_left(self._backend.cluster, self._entry, self._own_node):
                 node = left[0]
                 stopped = (*self._reboot.restarted, *self._reboot.shut_down)
                 async with ClosingCheck(self._backend, self._journal, stopped).watching():
@@ -228,7 +235,7 @@ class _Round:
         has just done the same."""
         backend, mark = self._backend, self._reboot.mark
         await self._run.wait_for_migrations()
-        left = nodes_left(backend.cluster, self._entry)
+        left = nodes_left(backend.cluster, self._entry, self._own_node)
         for command in marks_missing(backend.cluster, left, mark):
             await self._run.change(command, Stage.PREPARING)
         await backend.refresh()
@@ -342,6 +349,8 @@ class _Round:
             raise WorkflowFailed(
                 f"the boot id of {node} cannot be read, so a reboot could not be proven"
             )
+        if before == backend.own_boot_id():
+            self._run.say(Stage.MOVING, describe_own_reboot(self._reboot, node))
         self._note(Mark.REBOOTING, node, before, boot_id=before)
         command = commands.reboot(node, self._reboot.command)
         # The connection ends with the node. The boot id will say whether it was rebooted.

@@ -32,7 +32,8 @@ def fence_test(session: Session, given: ChangeOptions, node: str) -> int:
 
     NODE has to be empty and in standby. Refused while a guest runs there, or if the others would
     have no quorum without it. Afterwards NODE is still in standby. `vmferry audit` shows when
-    each node was last fenced.
+    each node was last fenced. Run the test from another machine: on NODE itself, vmferry ends with
+    the power cut and cannot check the result.
     """
     return invoke(session, given, "fence-test", partial(_test, node))
 

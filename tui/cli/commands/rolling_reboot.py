@@ -149,6 +149,9 @@ def rolling_reboot(
 
     Before each node, audit and doctor run again. If anything goes wrong, the rolling reboot stops
     there and leaves everything as it is. --continue resumes it, even after a lost connection.
+
+    If vmferry runs on one of the nodes, that node comes last, after the DC. Its reboot ends
+    vmferry: run --continue there once it is back.
     """
     others = (nodes, outdated, pause, no_reboot, restarted, shut_down, protect)
     if (go_on or end) and any(others):
