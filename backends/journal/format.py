@@ -1,7 +1,10 @@
 """The lines of a journal file, as they are on disk. Pure.
 
-Format 2 begins with a line that names the format and the vmferry that wrote it. Format 1 had no
+A file begins with a line that names the format and the vmferry that wrote it. Format 1 had no
 such line. The intent follows, then notes, and finally the outcome, once the workflow has ended.
+Format 3 has the same lines as format 2, but whoever finishes it must also revert its records in the
+CIB. The last builds that wrote format 2 already made such records.
+
 Fields, tags and kinds must keep their names, because files of every earlier version are read. A new
 field with a default needs no new format. A change that an older vmferry must not ignore does.
 """
@@ -19,7 +22,7 @@ from backends.model.change import Hold
 from backends.model.replace import replace
 from backends.model.vm_settings import BlockedOperation
 
-FORMAT = 2
+FORMAT = 3
 
 Trip = tuple[str, str | None, str | None]
 """A VM, its node before, and its node afterwards; `None` where it was stopped."""
@@ -103,8 +106,7 @@ class Contents(msgspec.Struct, frozen=True):
     such a line, since a line is completely on disk before its command is sent."""
     trouble: str | None = None
     """Why this version cannot finish the workflow."""
-    is_damaged: bool = False
-    """Whether a line in the middle cannot be read."""
+    format: int = FORMAT
 
     @property
     def has_ended(self) -> bool:
@@ -117,11 +119,12 @@ def read(data: bytes) -> Contents:
     read_lines = list(map(_read_line, lines))
     if lines and isinstance(read_lines[-1], str) and not lines[-1].endswith(b"\n"):
         del lines[-1], read_lines[-1]
-    whole = b"".join(lines)
+    whole, version = b"".join(lines), 1
     if read_lines and isinstance(header := read_lines[0], Header):
         if header.format > FORMAT:
             by = f"vmferry {header.vmferry}" if header.vmferry else "a later version of vmferry"
             return Contents(whole=whole, trouble=f"{by} wrote it in another format")
+        version = header.format
         del read_lines[0]
     if not read_lines:
         return Contents(whole=whole, trouble="its first line is truncated" if data else None)
@@ -132,7 +135,14 @@ def read(data: bytes) -> Contents:
     if renewed:
         read_lines[0] = msgspec.structs.replace(read_lines[0], fingerprint=renewed[-1])
     entries = tuple(each for each in read_lines if isinstance(each, Intent | Note | Closed))
-    return Contents(entries, whole, is_damaged=len(entries) < len(read_lines))
+    trouble = "it is damaged: a line cannot be read" if len(entries) < len(read_lines) else None
+    return Contents(entries, whole, trouble, version)
+
+
+def with_header(data: bytes, header: Header) -> bytes:
+    """Replace the header of a file, or add one if it has none."""
+    first, _, rest = data.partition(b"\n")
+    return encode(header) + b"\n" + (rest if isinstance(_read_line(first), Header) else data)
 
 
 def _read_line(line: bytes) -> Header | Entry | str:

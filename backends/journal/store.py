@@ -13,6 +13,7 @@ import fcntl
 import logging
 import os
 import secrets
+import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import suppress
@@ -25,7 +26,18 @@ import msgspec
 import platformdirs
 
 from backends.journal.fingerprint import Fingerprint, fingerprint, is_same_cluster
-from backends.journal.format import Closed, Contents, End, Entry, Header, Note, encode, read
+from backends.journal.format import (
+    FORMAT,
+    Closed,
+    Contents,
+    End,
+    Entry,
+    Header,
+    Note,
+    encode,
+    read,
+    with_header,
+)
 from backends.journal.intents import Intent, MoveIntent
 from backends.journal.last_viewed import LastViewed
 from backends.journal.results import MigrationResults
@@ -56,7 +68,9 @@ class JournalEntry:
 
     def __init__(self, path: Path, descriptor: int, contents: Contents) -> None:
         self.path = path
-        self.is_damaged = contents.is_damaged
+        self._format = contents.format
+        self._replaced: int | None = None
+        """The descriptor of the file that `_upgrade` has replaced."""
         self._descriptor: int | None = descriptor
         self._entries = list(contents.entries)
         self._length = len(contents.whole)
@@ -95,9 +109,10 @@ class JournalEntry:
 
     def release(self) -> None:
         """Release the lock. If the workflow has not ended, the next start finds it."""
-        if self._descriptor is not None:
-            os.close(self._descriptor)
-            self._descriptor = None
+        for descriptor in (self._descriptor, self._replaced):
+            if descriptor is not None:
+                os.close(descriptor)
+        self._descriptor = self._replaced = None
 
     def write(self, *entries: Header | Entry) -> None:
         """Append these entries and wait until they are on disk.
@@ -110,6 +125,8 @@ class JournalEntry:
         if self._descriptor is None:
             raise BadConfiguration(f"{self.path} is closed", fix="start vmferry again")
         try:
+            if self._format < FORMAT and any(isinstance(entry, Note) for entry in entries):
+                self._upgrade(self._descriptor)
             # If the last line was cut off, it is removed before the first new line is written.
             os.ftruncate(self._descriptor, self._length)
             _write_all(self._descriptor, data, self._length)
@@ -129,6 +146,29 @@ class JournalEntry:
         self._length += len(data)
         self._lacks_newline = False
         self._entries.extend(entry for entry in entries if not isinstance(entry, Header))
+
+    def _upgrade(self, old: int) -> None:
+        """Replace the file atomically by a copy in the current format, so that an earlier version
+        does not finish what this one continues. Raises `OSError`.
+
+        The old file stays locked, because another process may just have opened it.
+        """
+        data = with_header(os.pread(old, self._length, 0), Header(vmferry=_version()))
+        new, draft = tempfile.mkstemp(dir=self.path.parent)
+        try:
+            fcntl.flock(new, fcntl.LOCK_EX)
+            with suppress(PermissionError):  # under sudo, the file remains the user's
+                os.fchown(new, os.fstat(old).st_uid, -1)
+            _write_all(new, data, 0)
+            os.fsync(new)
+            Path(draft).replace(self.path)
+        except OSError:
+            os.close(new)
+            Path(draft).unlink()
+            raise
+        self._replaced, self._descriptor = old, new
+        self._length, self._format = len(data), FORMAT
+        _sync(self.path.parent)
 
 
 class Journal:
@@ -199,7 +239,9 @@ class Journal:
         """The unfinished workflows on this cluster, the oldest first. They are not locked."""
         for path in _files(self._directory):
             contents = _read_file(path)
-            if not contents.has_ended and (intent := _intent(contents, cluster)) is not None:
+            if contents.has_ended or contents.trouble:
+                continue
+            if (intent := _intent(contents, cluster)) is not None:
                 yield path, intent
 
     def finished(self, cluster: Cluster) -> Iterator[Intent]:
@@ -261,12 +303,12 @@ def _take(path: Path) -> JournalEntry | str | None:
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         contents = read(_read_all(descriptor))
-        if not path.exists():
-            return None
+        if not path.exists() or not os.path.samestat(path.stat(), os.fstat(descriptor)):
+            return None  # another vmferry has closed or upgraded it
         if contents.has_ended:
             _archive(path)
             return None
-        if contents.entries:
+        if contents.entries and contents.trouble is None:
             kept = True
             return JournalEntry(path, descriptor, contents)
         if contents.trouble is None:

@@ -188,7 +188,7 @@ def _nothing_happened(cluster: Cluster, entry: JournalEntry) -> bool:
     if not isinstance(intent, VMIntent) or (vm := cluster.vm(intent.vm)) is None:
         return False
     sent = [note for note in entry.notes if note.command]
-    if not entry.is_damaged and all(note.stage == Stage.PREPARING for note in sent):
+    if all(note.stage == Stage.PREPARING for note in sent):
         return True
 
     def elsewhere(history: Sequence[Call]) -> list[Call]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 import shutil
 from pathlib import Path
@@ -14,6 +15,7 @@ from backends.clusters.simulated.state import Guest, MiB
 from backends.journal.format import read
 from backends.journal.intents import EvacuationIntent, MoveIntent
 from backends.journal.store import Journal, Note
+from backends.model import commands
 from backends.model.errors import WorkflowFailed
 from backends.operations.core.marks import new_owner
 from backends.operations.core.proposal import Context
@@ -57,12 +59,16 @@ def rebuild(folder: Path) -> SimulatedBackend:
         guest = Guest(name, name, 1, 64 * MiB, 1.0, 0.0, 0.0, host=sources.get(name, "bravo"))
         probes = (op for op in cib.history[name] if op.task == "monitor" and not op.interval_ms)
         guest.history = {(op.node, "last"): op for op in probes}
+        if folder.name.startswith("3b3cbee7"):  # its patches name the operations by their ids
+            guest.migrate_to_timeout_s, guest.migrate_from_timeout_s = 180.0, 60.0
+            guest.operation_ids = {op: f"{name}-{op}" for op in ("migrate_to", "migrate_from")}
         state.guests[name] = guest
         state.touch(guest)
     for note in lines:
         if isinstance(note, Note) and note.command:
             backend.world.advance(10)
-            typed(backend, *shlex.split(note.command))
+            # A patch names the epoch of the lab, which this cluster does not have.
+            typed(backend, *shlex.split(re.sub("<version>.*</version>", "", note.command)))
     return backend
 
 
@@ -85,6 +91,8 @@ async def test_an_interrupted_one_is_finished(case: str, tmp_path: Path) -> None
         assert not list((tmp_path / "acts").glob("*.jsonl"))
         assert (left_behind(backend), boots(backend)) == ([], before)
         assert b"vmferry-" not in await backend.configuration()
+        if case.startswith("3b3cbee7"):
+            assert b"on-fail" not in await backend.configuration()
 
 
 def test_protection_and_tuning_of_the_journal_are_taken_back_in_the_real_cib() -> None:
@@ -97,3 +105,21 @@ def test_protection_and_tuning_of_the_journal_are_taken_back_in_the_real_cib() -
     operations = root.xpath("//primitive[@id='web1']/operations/op[starts-with(@name, 'migrate')]")
     found = [(op.get("timeout"), op.get("on-fail"), len(op)) for op in operations]
     assert found == [("180s", None, 0), ("60s", None, 0)]
+
+
+@pytest.mark.parametrize(
+    ("case", "edits"),
+    [
+        ("3b3cbee7-migrate-killed", [commands.release("app1", None), commands.clear("web2")]),
+        ("3b3cbee7-evacuate-interrupted", [commands.clear("web1")]),
+    ],
+)
+def test_records_without_a_format_are_reverted_in_the_real_cib(case, edits) -> None:
+    def settings(root: etree._Element) -> list[dict[str, str]]:
+        found = root.xpath("//primitive//op | //primitive/meta_attributes/* | //rsc_location")
+        return [dict(each.attrib) for each in found]
+
+    cib = (SAMPLES / case / "cib.xml").read_bytes()
+    patch = Editor(cib, new_owner("run")).write(edits, parse_cib(cib).records, ())
+    apply_patch(root := etree.fromstring(cib), patch.argv[-1])
+    assert settings(root) == settings(etree.parse(SAMPLES / "3b3cbee7-closed/cib.xml").getroot())

@@ -261,6 +261,8 @@ class ActionRunner:
 
     def finish_interrupted(self) -> None:
         """Report what is in the journal, and finish it: it was confirmed."""
+        if problem := self.journal.results.describe_problem():
+            self.ui.notify(problem, "Results of earlier migrations", timeout_s=15)
         found_open = find_interrupted(self.backend, self.journal)
         for each in found_open.left_alone:
             self.ui.notify(str(each), "Unfinished work of an earlier run", timeout_s=15)

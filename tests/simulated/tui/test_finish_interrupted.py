@@ -25,10 +25,16 @@ def left_open(journal: Journal, backend: SimulatedBackend) -> Path:
 async def test_what_a_later_version_wrote_is_reported(journal: Journal) -> None:
     backend = SimulatedBackend(3, 16, 1, 1, "calm")
     file = left_open(journal, backend)
-    header = '{"type":"journal","format":3,"vmferry":"9.0"}'
+    header = '{"type":"journal","format":4,"vmferry":"9.0"}'
     file.write_text("\n".join((header, *file.read_text().splitlines()[1:], "")))
     async with at_the_app(backend, journal) as operator:
         await operator.until_sees("another format")
+
+
+async def test_damaged_migration_results_are_reported(tmp_path: Path) -> None:
+    (tmp_path / "migrations.json").write_text("{")
+    async with at_the_app(SimulatedBackend(3, 2, 1, 1, "calm"), Journal(tmp_path)) as operator:
+        await operator.until_sees("Results of earlier migrations")
 
 
 async def test_a_home_without_locks_does_not_keep_it_from_opening(

@@ -175,15 +175,53 @@ def test_a_file_that_begins_with_no_intent_is_no_act(journal: Journal, content: 
     assert interrupted(journal) == []
 
 
-def test_damage_in_the_middle_loses_that_line_only(journal: Journal) -> None:
+def test_file_with_a_damaged_line_is_reported_and_left_alone(journal: Journal) -> None:
     act = journal.create_entry(INTENT)
     act.note("moving", "one")
     act.note("moving", "two")
     act.release()
     lines = act.path.read_bytes().splitlines(keepends=True)
-    act.path.write_bytes(lines[0] + lines[1] + b"\xff" + lines[2] + lines[3])
+    act.path.write_bytes(damaged := lines[0] + lines[1] + b"\xff" + lines[2] + lines[3])
+    entries, [alone] = journal.lock_interrupted()
+    assert (entries, alone.why) == ([], "it is damaged: a line cannot be read")
+    assert list(journal.unfinished(LAB)) == [], "it must not block a new operation"
+    assert act.path.read_bytes() == damaged
+
+
+def test_new_file_has_format_3(journal: Journal) -> None:
+    act = journal.create_entry(INTENT)
+    act.release()
+    assert act.path.read_bytes().startswith(b'{"type":"journal","format":3,')
+
+
+@pytest.fixture(params=[b"", b'{"type":"journal","format":2}\n'], ids=["format 1", "format 2"])
+def old_file(journal: Journal, request: pytest.FixtureRequest) -> Path:
+    act = journal.create_entry(INTENT)
+    act.note("moving", "old")
+    act.release()
+    act.path.write_bytes(request.param + act.path.read_bytes().partition(b"\n")[2] + b'{"torn')
+    return act.path
+
+
+def test_old_file_gets_format_3_only_when_it_is_continued(journal: Journal, old_file: Path) -> None:
+    before = old_file.read_bytes()
+    (act,) = journal.interrupted()
+    assert old_file.read_bytes() == before
+    act.note("moving", "new")
+    assert interrupted(journal) == [], "it is still locked"
+    act.release()
+    assert old_file.read_bytes().startswith(b'{"type":"journal","format":3,')
     (found,) = interrupted(journal)
-    assert texts(found) == ["two"]
+    assert (found.intent, texts(found)) == (INTENT, ["old", "new"])
+
+
+def test_old_file_survives_an_upgrade_on_a_full_disk(journal: Journal, old_file: Path) -> None:
+    (act,) = journal.interrupted()
+    with no_file_grows_beyond(20), pytest.raises(BadConfiguration, match="cannot be written"):
+        act.note("moving", "new")
+    act.release()
+    assert [texts(found) for found in interrupted(journal)] == [["old"]]
+    assert list(old_file.parent.iterdir()) == [old_file]
 
 
 def test_nothing_was_ever_begun(tmp_path: Path) -> None:

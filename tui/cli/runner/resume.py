@@ -33,6 +33,8 @@ async def finish_interrupted(
     """
     if backend.writer is None:
         return ()
+    if problem := journal.results.describe_problem():
+        printer.print_text(problem)
     spared: list[JournalEntry] = []
     found = find_interrupted(backend, journal, can_ask=can_ask() and not dry_run)
     for each in found.left_alone:
