@@ -6,6 +6,7 @@ import shutil
 import sys
 from pathlib import Path
 from tempfile import NamedTemporaryFile
+from zipfile import ZipFile
 
 from contents import find_parts, write_contents
 from toolchain import CONDA_MODULES, GLIBC, PYTHON, ROOT, SITE, STDLIB, installed_packages, run
@@ -31,9 +32,7 @@ _GLIBC_LIBRARY = re.compile(r"(lib(c|m|dl|rt|pthread|util|resolv)|ld-linux[\w-]*
 
 def assemble(prefix: Path, wheel: Path, tree: Path) -> None:
     """`prefix`: the toolchain."""
-    python = tree / "libexec/python"
-    _copy(prefix / f"bin/python{PYTHON}", python)
-    shutil.copytree(prefix / STDLIB, tree / STDLIB, ignore=shutil.ignore_patterns(*_UNUSED_MODULES))
+    python = install_python(prefix, tree)
     _install_wheels(prefix, wheel, tree / SITE)
     _copy_conda_modules(prefix, tree)
     run("rm", "-r", *(path for each in _UNUSED_IN_SITE for path in (tree / SITE).glob(each)))
@@ -51,6 +50,17 @@ def assemble(prefix: Path, wheel: Path, tree: Path) -> None:
         (tree / name).write_text(run(tree / "bin/vmferry", "completion", shell))
     write_contents(find_parts(prefix, tree), tree)
     _set_modes(tree)
+
+
+def install_python(prefix: Path, tree: Path) -> Path:
+    """Copy the interpreter and its standard library, and return the interpreter's path."""
+    python = tree / "libexec/python"
+    _copy(prefix / f"bin/python{PYTHON}", python)
+    shutil.copytree(prefix / STDLIB, tree / STDLIB, ignore=shutil.ignore_patterns(*_UNUSED_MODULES))
+    # Even with -I, Python searches every parent folder for this file before it looks for an
+    # unpacked library. Other users can write to some, such as /tmp. An empty one ends the search.
+    ZipFile(tree / f"lib/python{PYTHON.replace('.', '')}.zip", "w").close()
+    return python
 
 
 def _install_wheels(prefix: Path, wheel: Path, site: Path) -> None:
