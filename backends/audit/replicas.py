@@ -1,20 +1,29 @@
 """Whether Ceph or Gluster on the nodes themselves can do without one of them. Pure.
 
 Sources: `ok-to-stop` in ceph(8), which exits with EBUSY, or with EAGAIN while the state of
-placement groups is unknown; `volume heal … info` in gluster(8).
+placement groups is unknown, and which succeeds for a name that no daemon has;
+`volume heal … info` in gluster(8).
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator, Mapping
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
 
 from backends.model.findings import NO_ANSWER, Probe, ProbeResult
 from backends.model.reboot import Problem
 
+Daemons = Mapping[str, Sequence[str]]
+"""The command lines of a node's processes, by the name of the program."""
+
 _CEPH_HEALTH = Probe("ceph health", "ceph health", 20)
-_CEPH_OSDS = Probe("ceph osds", 'ceph osd ok-to-stop $(ceph osd ls-tree "$(hostname -s)")', 20)
-_CEPH_MONITOR = Probe("ceph monitor", 'ceph mon ok-to-stop "$(hostname -s)"', 20)
+_CEPH_FAULTS = {
+    "osd": re.compile(r"Degraded data|Reduced data availability|osds? down"),
+    "mon": re.compile(r"mons? down"),
+    "mds": re.compile(r"filesystems? (is|are) degraded"),
+}
+"""For each kind of daemon, what `ceph health` says while no more of them should stop."""
 _GLUSTER = Probe(
     "gluster heals",
     "volumes=$(gluster volume list) || exit\n"
@@ -22,12 +31,6 @@ _GLUSTER = Probe(
     'exit "${status:-0}"',
     60,
 )
-_PROBES = {
-    "ceph-osd": (_CEPH_OSDS, _CEPH_HEALTH),
-    "ceph-mon": (_CEPH_MONITOR,),
-    "glusterfsd": (_GLUSTER,),
-}
-"""By the name of the daemon."""
 _NOT_JUDGED = {
     "nfsd": "NFS",
     "ganesha.nfsd": "NFS",
@@ -40,25 +43,66 @@ _NOT_JUDGED = {
 }
 _EAGAIN, _EBUSY = 11, 16
 _FINAL = frozenset({0, 2, 13, 22, 126, 127})
-"""Exit statuses that waiting does not change: success, no such host, permission or command."""
+"""Exit statuses that waiting does not change: success, no such daemon, permission or command."""
 _NO_ACCESS = re.compile(r"conf_read_file|keyring|\[errno (1|2|13)\]|[Pp]ermission denied")
-_DEGRADED = re.compile(r"Degraded data|Reduced data availability|osds? down")
 _HEALING = re.compile(r"^Number of entries: (?!0$)|^Status: (?!Connected)", re.MULTILINE)
 
 
-def replica_probes(daemons: Collection[str]) -> list[Probe]:
-    return [probe for name, probes in _PROBES.items() if name in daemons for probe in probes]
+def parse_daemons(processes: ProbeResult) -> Daemons:
+    """Parse the output of `ps -o pid=,comm=,args=`."""
+    daemons: dict[str, list[str]] = {}
+    for words in map(str.split, processes.lines):
+        if len(words) > 1:
+            daemons.setdefault(words[1], []).append(" ".join(words[2:]))
+    return daemons
+
+
+def replica_probes(daemons: Daemons) -> list[Probe]:
+    ceph = _find_ceph_ids(daemons)
+    known = {kind: sorted(filter(None, ids)) for kind, ids in ceph.items()}
+    return [
+        *(_ask_ok_to_stop(kind, ids) for kind, ids in known.items() if ids),
+        *([_CEPH_HEALTH] if ceph else []),
+        *([_GLUSTER] if "glusterfsd" in daemons else []),
+    ]
+
+
+def _find_ceph_ids(daemons: Daemons) -> dict[str, set[str | None]]:
+    """Return the ids of Ceph's daemons by their kind. They need not resemble the host's name."""
+    return {
+        kind: {_parse_ceph_id(kind, line) for line in lines}
+        for kind in _CEPH_FAULTS
+        if (lines := daemons.get(f"ceph-{kind}"))
+    }
+
+
+def _parse_ceph_id(kind: str, line: str) -> str | None:
+    """Return `None` if the daemon has no id, or is of another cluster than `ceph` asks."""
+    if re.search(r" --cluster[ =](?!ceph( |$))", line):
+        return None
+    found = re.search(rf" (?:(?:-i|--id)[ =]|(?:-n|--name)[ =]{kind}\.)(\w\S*)", line)
+    return found[1] if found else None
+
+
+def _ask_ok_to_stop(kind: str, ids: Sequence[str]) -> Probe:
+    """Build the probe. `metadata` fails for an id that Ceph does not know. A node can have dozens
+    of OSDs, so only the first id is looked up."""
+    lookup = shlex.join(("ceph", kind, "metadata", ids[0]))
+    question = shlex.join(("ceph", kind, "ok-to-stop", *ids))
+    return Probe(f"ceph {kind}", f"{lookup} >/dev/null && {question}", 20)
 
 
 def judge_replicas(
-    node: str, daemons: Collection[str], answers: Mapping[str, ProbeResult]
+    node: str, daemons: Daemons, answers: Mapping[str, ProbeResult]
 ) -> Iterator[Problem]:
-    """What has to be waited for (`passes`), and the storage that could not be judged."""
+    """Yield what has to be waited for (`passes`), and the storage that could not be judged."""
     unchecked = {_NOT_JUDGED[name] for name in daemons if name in _NOT_JUDGED}
+    if any(None in ids for ids in _find_ceph_ids(daemons).values()):
+        unchecked.add("Ceph")
     for probe in replica_probes(daemons):
         answer = answers.get(probe.name, NO_ANSWER)
         system = "Gluster" if probe is _GLUSTER else "Ceph"
-        if reason := _why_needed(probe, answer):
+        if reason := _why_needed(probe, answer, daemons):
             yield Problem(f"{system} on {node}", f"{system} needs {node}: {reason}", passes=True)
             return
         if not answer.ok or (probe is _GLUSTER and "Number of entries" not in answer.stdout):
@@ -68,10 +112,11 @@ def judge_replicas(
         yield Problem(f"{system} on {node}", text)
 
 
-def _why_needed(probe: Probe, answer: ProbeResult) -> str | None:
+def _why_needed(probe: Probe, answer: ProbeResult, daemons: Daemons) -> str | None:
     if probe is _GLUSTER:
         return "a brick is down, or still healing" if _HEALING.search(answer.stdout) else None
-    if probe is _CEPH_HEALTH and _DEGRADED.search(answer.stdout):
+    faults = (_CEPH_FAULTS[kind] for kind in _find_ceph_ids(daemons))
+    if probe is _CEPH_HEALTH and any(each.search(answer.stdout) for each in faults):
         return answer.lines[0]
     if answer.exit_status == _EBUSY:
         return answer.said or "it is not ok to stop"

@@ -14,7 +14,7 @@ from msgspec import Struct
 from backends.aio.threads import run_in_thread
 from backends.analysis.fencing import why_unfenced
 from backends.audit import boot
-from backends.audit.replicas import judge_replicas, replica_probes
+from backends.audit.replicas import Daemons, judge_replicas, parse_daemons, replica_probes
 from backends.audit.storage import Disks, describe_fault, find_silent_replicas
 from backends.audit.survey import Survey, find_late, survey_nodes
 from backends.backend import Backend
@@ -30,7 +30,7 @@ from backends.pacemaker.xml import parse
 
 class _Answers(Struct, frozen=True):
     outputs: Mapping[str, ProbeResult]
-    daemons: frozenset[str]
+    daemons: Daemons
     late: tuple[str, ...]
 
 
@@ -57,8 +57,7 @@ async def _ask(backend: Backend, node: str) -> _Answers:
     first = (PROCESSES, *boot.BOOT_PROBES)
     facts = await backend.collect(node, first)
     outputs = facts.outputs
-    processes = (line.split() for line in outputs.get(PROCESSES.name, NO_ANSWER).lines)
-    daemons = frozenset(words[1] for words in processes if len(words) > 1)
+    daemons = parse_daemons(outputs.get(PROCESSES.name, NO_ANSWER))
     if probes := replica_probes(daemons):
         outputs = {**outputs, **(await backend.collect(node, probes)).outputs}
     late = find_late(replace(facts, outputs=outputs), (*first, *probes))

@@ -33,7 +33,6 @@ ASSEMBLED = {
 
 MEANT = {
     "backends.audit.boot": "2012,2046",  # a word for each unit
-    "backends.audit.replicas": "2046",  # a word for each OSD
     "backends.clusters.hypervisor.virsh": "2064",  # the trap is for the present $!
     "backends.clusters.live.polling": "3045",  # `read -t` only in bash
     "backends.doctor.checks.guest.jobs": "2154",  # $names is set at run time

@@ -237,14 +237,14 @@ async def test_no_node_goes_down_whose_boot_starts_a_vm(backend: SmallCluster) -
 @pytest.mark.parametrize(
     ("daemon", "answers", "waits", "warns"),
     [
-        ("ceph-osd", {"ceph osds": (0, "{}"), "ceph health": (0, "HEALTH_OK")}, False, False),
-        ("ceph-osd", {"ceph osds": (16, "")}, True, False),
+        ("ceph-osd", {"ceph osd": (0, "{}"), "ceph health": (0, "HEALTH_OK")}, False, False),
+        ("ceph-osd", {"ceph osd": (16, "")}, True, False),
         ("ceph-osd", {"ceph health": (0, "HEALTH_WARN Degraded data redundancy")}, True, False),
-        ("ceph-osd", {"ceph osds": (11, ""), "ceph health": (0, "HEALTH_OK")}, True, False),
-        ("ceph-osd", {"ceph osds": (1, "", "[errno 110] RADOS timed out")}, True, False),
-        ("ceph-osd", {"ceph osds": (0, "{}"), "ceph health": (1, "", "timed out")}, True, False),
-        ("ceph-osd", {"ceph osds": (1, "", "[errno 13] RADOS permission denied")}, False, True),
-        ("ceph-mon", {"ceph monitor": (11, "")}, True, False),
+        ("ceph-osd", {"ceph osd": (11, ""), "ceph health": (0, "HEALTH_OK")}, True, False),
+        ("ceph-osd", {"ceph osd": (1, "", "[errno 110] RADOS timed out")}, True, False),
+        ("ceph-osd", {"ceph osd": (0, "{}"), "ceph health": (1, "", "timed out")}, True, False),
+        ("ceph-osd", {"ceph osd": (1, "", "[errno 13] RADOS permission denied")}, False, True),
+        ("ceph-mon", {"ceph mon": (11, "")}, True, False),
         ("ceph-mon", {}, False, True),
         ("glusterfsd", {"gluster heals": (0, "Number of entries: 0\n")}, False, False),
         ("glusterfsd", {"gluster heals": (0, "Number of entries: 3\n")}, True, False),
@@ -259,7 +259,9 @@ async def test_storage_on_the_node_is_waited_for_or_named(
     warns: bool,
 ) -> None:
     backend.answers = {name: ProbeResult(*answer) for name, answer in answers.items()}
-    backend.answers["processes"] = ProbeResult(0, f"1 systemd /sbin/init\n9 {daemon} {daemon}\n")
+    backend.answers["processes"] = ProbeResult(
+        0, f"1 systemd /sbin/init\n9 {daemon} {daemon} -i 0\n"
+    )
     shutdown = (await judge_shutdowns(backend, ["alpha"]))["alpha"]
     assert (bool(shutdown.waits), bool(shutdown.warnings)) == (waits, warns)
 
