@@ -27,6 +27,7 @@ from backends.operations.adoption.resource import (
 )
 from backends.operations.adoption.run import ADOPTION, Adoption, require_unclaimed, run_adoption
 from backends.operations.adoption.survey import list_present, survey
+from backends.operations.adoption.tpm import require_persistent_tpm
 from backends.operations.core.completion import complete
 from backends.operations.core.proposal import Context, Level, Proposal, Remark, describe_actions
 from backends.operations.core.steps import require_node
@@ -51,6 +52,7 @@ async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Pro
     draft = _begin_draft(cluster, configuration, domain, wishes)
     found = await survey(backend, list_present(cluster), domain, draft.path)
     name, home = draft.name, find_home(cluster, draft, found)
+    require_persistent_tpm(domain, draft.path, found)
     intent = AdoptionIntent(
         name=name,
         domain=domain,

@@ -31,6 +31,8 @@ class Presence(Struct, frozen=True):
     """What its next start would use, with its passwords; empty if libvirt has no such domain."""
     file: str | None
     """The content of the file; `None` if there is none."""
+    live_xml: str
+    """What the running guest uses; empty if it does not run here."""
 
 
 def list_present(cluster: Cluster) -> list[str]:
@@ -49,6 +51,7 @@ async def survey(
     probes = (
         *(Probe(DOMAINS.name, DOMAINS.script), _DEFINED, _AUTOSTART),
         Probe.of("definition", *VIRSH, *dump),
+        Probe.of("guest xml", *VIRSH, "dumpxml", "--domain", domain),
         Probe.of("definition file", "sh", "-c", _READ, "vmferry", path),
     )
     answers = await backend.examine(dict.fromkeys(nodes, probes))
@@ -72,9 +75,8 @@ def _parse(facts: Facts, domain: str) -> Presence:
     )
     xml = f"{read('definition').strip()}\n" if runs or is_defined else ""
     has_file = facts.outputs.get("definition file", NO_ANSWER).exit_status != _NO_FILE
-    return Presence(
-        runs, is_defined, autostarts, xml, read("definition file") if has_file else None
-    )
+    file = read("definition file") if has_file else None
+    return Presence(runs, is_defined, autostarts, xml, file, read("guest xml") if runs else "")
 
 
 def identify(xml: str | None) -> tuple[str | None, str | None]:

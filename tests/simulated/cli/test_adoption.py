@@ -114,6 +114,39 @@ def test_only_root_reads_a_definition_that_may_have_credentials(run, monkeypatch
     assert f"{FILE} {mode} " in said and "hunter2" not in said
 
 
+TPM = "<tpm><backend type='emulator' version='2.0'/></tpm>"
+KEPT_TPM = TPM.replace("/>", " persistent_state='yes'/>")
+
+
+@pytest.mark.parametrize(
+    ("defined", "live", "file", "steps"),
+    [
+        (TPM, TPM, None, {"virsh edit wiki", "virsh start wiki"}),
+        (KEPT_TPM, TPM, None, {"virsh start wiki"}),
+        (TPM, KEPT_TPM, None, {"virsh edit wiki"}),
+        (KEPT_TPM, KEPT_TPM, TPM, {f"in {FILE}"}),
+        (KEPT_TPM, KEPT_TPM, None, set()),
+    ],
+)
+def test_a_guest_that_would_lose_its_tpm_is_refused_with_the_remaining_steps(
+    run, world, monkeypatch, defined, live, file, steps
+):
+    def answer(*asked):
+        usual = usual_answer(*asked)
+        tpm = {"definition": defined, "guest xml": live}.get(asked[2].name, "")
+        return replace(usual, stdout=usual.stdout.replace("</devices>", f"{tpm}</devices>"))
+
+    usual_answer = probes.answer
+    monkeypatch.setattr(probes, "answer", answer)
+    if file:
+        xml = f"<domain><name>wiki</name><devices>{file}</devices></domain>"
+        world.state.hosts["charlie"].files = {FILE: xml}
+    before = everything(world)
+    said = run("adopt wiki --yes --allow-unchecked", REFUSED if steps else DONE)
+    assert {s for s in ("virsh edit wiki", "virsh start wiki", f"in {FILE}") if s in said} == steps
+    assert (everything(world) == before) == bool(steps)
+
+
 def test_a_domain_that_is_shut_off_stays_so(run, world):
     world.execute(("virsh", "destroy", "wiki"))
     run("adopt wiki --yes")
