@@ -11,7 +11,7 @@ from weakref import WeakKeyDictionary
 from backends.analysis.constraints import deliberate_bans
 from backends.analysis.hosts import why_cannot_host
 from backends.doctor.resources import CibResources, Resource
-from backends.model.cluster import LOST, VM, Cluster, Node, NodeKind
+from backends.model.cluster import LOST, VM, Cluster, Node, NodeKind, VMState
 from backends.model.findings import NO_ANSWER, Facts, Family, ProbeResult
 from backends.model.plan import Prediction
 from backends.model.replace import replace
@@ -41,6 +41,8 @@ class CheckContext:
     migrations."""
     sampled: Cluster | None = None
     """The cluster state at the end of the examination, when libvirt has answered too."""
+    new_vm: str | None = None
+    """A VM whose resource has not been created yet."""
     _parsed: dict[tuple[object, Hashable], Any] = field(default_factory=dict, repr=False)
     """Shared with the copies that later rounds make."""
 
@@ -86,6 +88,11 @@ class CheckContext:
             for vm, _ in self.vms
         }
         return {vm: nodes for vm, nodes in found.items() if nodes}
+
+    def is_stopped(self, vm: str) -> bool:
+        """Return whether Pacemaker runs the VM nowhere, so that new parameters restart nothing."""
+        known = self.cluster.vm(vm)
+        return vm == self.new_vm or (known is not None and known.state is VMState.STOPPED)
 
     def only_votes(self, node: Node) -> bool:
         """Whether it is in standby, and has no libvirt installed."""

@@ -95,13 +95,15 @@ async def _examine(backend: Backend) -> Report:
 
 
 async def examine_vm(
-    backend: Backend, cib: bytes, vm: VM, *, has_file: bool = True
+    backend: Backend, cib: bytes, vm: VM, *, is_new: bool = False
 ) -> tuple[CheckContext, Report]:
     """Examine one VM as if the cluster had this configuration. The scheduler is not asked.
-    `has_file`: whether its definition has been written."""
+    `is_new`: neither its resource nor the file with its definition exists yet."""
     configuration = await run_in_thread(parse_configuration, cib, backend.agents)
-    context = CheckContext(replace(backend.cluster, vms=(vm,)), configuration)
-    spared = (dependencies.CHECK, None if has_file else domain_file.CHECK)
+    context = CheckContext(
+        replace(backend.cluster, vms=(vm,)), configuration, new_vm=vm.id if is_new else None
+    )
+    spared = (dependencies.CHECK, domain_file.CHECK if is_new else None)
     checks = [check for check in CHECKS if check not in spared]
     context = await probe_nodes(backend, context, (_COMMON, *checks), CpuMeter())
     return context, await run_in_thread(judge, context, checks)

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from msgspec import Struct
 
 from backends.analysis.moves.mobility import Mobility, MobilityKind
+from backends.model.commands import sets_migration_parameter
 from backends.model.findings import Code, Finding, Fix, Report, State
 
 TROUBLE = (State.WRONG, State.UNKNOWN, State.WARNING)
@@ -112,10 +113,10 @@ def _advice(report: Report, findings: Iterable[Finding]) -> Iterator[list[FixLin
 def _lines(label: str, fix: Fix, of_findings: Sequence[str | None]) -> Iterator[FixLine]:
     nodes = (fix.node,) if fix.node else tuple(dict.fromkeys(filter(None, of_findings)))
     if len(fix.lines) == 1:
-        yield FixLine(label + fix.lines[0] + _restart(fix), nodes, fix)
+        yield FixLine(label + fix.lines[0] + _caveat(fix), nodes, fix)
     else:
         heading = label.rstrip() or ("" if nodes else "on one node:")
-        yield FixLine(heading + _restart(fix), nodes, fix)
+        yield FixLine(heading + _caveat(fix), nodes, fix)
         yield from (FixLine(line, (), fix, in_block=True) for line in fix.lines)
 
 
@@ -125,7 +126,9 @@ def _label(report: Report, fix: Fix, finding: Finding) -> str:
     return file if known or not fix.family.label else f"({fix.family.label}) {file}"
 
 
-def _restart(fix: Fix) -> str:
+def _caveat(fix: Fix) -> str:
+    if fix.command and sets_migration_parameter(fix.command):
+        return "    # pcs deletes this when it updates migrate_to"
     return "    # restarts the VM: best when it is stopped anyway" if fix.restarts else ""
 
 

@@ -448,6 +448,11 @@ def set_migration_parameter(
     return Command((*SET_OPERATION, text), f"set {name}={value} on migrate_to of {vm}")
 
 
+def sets_migration_parameter(command: Command) -> bool:
+    """Return whether `set_migration_parameter` has made the command."""
+    return command.argv[:-1] == SET_OPERATION and "<instance_attributes " in command.argv[-1]
+
+
 def create_element(scope: str, xml: str, purpose: str) -> Command:
     """`scope`: `resources` or `constraints`."""
     return Command(("cibadmin", "--create", "--scope", scope, "--xml-text", xml), purpose)

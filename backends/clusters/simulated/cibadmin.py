@@ -62,6 +62,7 @@ def patch(state: State, diff: Element) -> dict[str, dict[str, str | None]]:
         further = {each.get("id", ""): _read_meta(each, ".") for each in sets}
         state.records = {k: v for k, v in {**state.records, name: further}.items() if v}
         if (guest := state.guests.get(name)) is not None:
+            _set_parameters(guest, cib.resource_element(state, name), element)
             _replace_operations(guest, element)
     return found
 
@@ -133,6 +134,11 @@ def _delete_rule(state: State, name: str) -> Iterator[Guest]:
             guest.after = tuple(each for each in guest.after if each != first)
             guest.needs = tuple(each for each in guest.needs if each != first)
             yield guest
+
+
+def _set_parameters(guest: Guest, before: etree._Element, after: etree._Element) -> None:
+    old, new = (_read_meta(each, "instance_attributes") for each in (before, after))
+    guest.parameters = {k: v for k, v in new.items() if k in guest.parameters or old.get(k) != v}
 
 
 def _replace_operations(guest: Guest, primitive: etree._Element) -> None:

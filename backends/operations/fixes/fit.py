@@ -15,7 +15,7 @@ from backends.backend import Backend
 from backends.journal.format import End
 from backends.journal.intents import FitIntent
 from backends.model import commands
-from backends.model.cluster import VM, Cluster
+from backends.model.cluster import VM, Cluster, VMState
 from backends.model.errors import CommandFailed, NotPermitted, Refused
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.replace import replace
@@ -27,7 +27,12 @@ from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.spec import OperationSpec, PastAction
 from backends.operations.core.steps import Stage, require_vm
 from backends.pacemaker.cib.edits import edited
-from backends.pacemaker.cib.reversal import list_reversals, list_settings
+from backends.pacemaker.cib.reversal import (
+    are_same,
+    differ_in_parameters,
+    list_reversals,
+    list_settings,
+)
 
 _MOST_TARGETS = 3
 
@@ -69,6 +74,14 @@ def _require_at_rest(cluster: Cluster, name: str) -> VM:
     return vm
 
 
+def _require_no_restart(vm: VM, intent: FitIntent) -> None:
+    """Refuse to change the parameters of an active VM. A simulation would miss the restart of a VM
+    in maintenance mode, which only comes when that ends."""
+    if vm.state is not VMState.STOPPED and differ_in_parameters(intent.before, intent.after):
+        what = f"Pacemaker would stop the guest of {vm.id}, because its parameters would change"
+        raise Refused(what, fix=f"try again while {vm.id} is stopped")
+
+
 def _make_intent(cib: bytes, vm: VM, edits: tuple[Command, ...]) -> FitIntent:
     changed = edited(cib, edits)
     return FitIntent(
@@ -98,6 +111,7 @@ async def _ask_scheduler(
 
 async def _draft(context: Context, plan: Fit, title: str, label: str) -> Proposal[Fit]:
     cluster, intent = context.backend.cluster, plan.intent
+    _require_no_restart(require_vm(cluster, intent.vm), intent)
     actions = await predict_side_effects(context.backend, intent.edits)
     refusal = why_harmful(cluster, actions)
     if not intent.edits:
@@ -136,8 +150,8 @@ async def _run(proposal: Proposal[Fit], run: Run) -> None:
     intent, obstacle = proposal.plan.intent, proposal.plan.obstacle
 
     async def require_unchanged() -> None:
-        _require_at_rest(run.cluster, intent.vm)
-        if await _read_settings(run.backend, intent.vm) not in (intent.before, intent.after):
+        _require_no_restart(_require_at_rest(run.cluster, intent.vm), intent)
+        if not await _has_settings(run.backend, intent.vm, intent.before, intent.after):
             what = f"the settings of {intent.vm} have changed since the plan"
             raise Refused(what, fix="review the new plan")
 
@@ -154,13 +168,14 @@ async def _run(proposal: Proposal[Fit], run: Run) -> None:
         part.say(Stage.DONE, f"{intent.vm} {text}", partial=bool(obstacle))
 
 
-async def _read_settings(backend: Backend, vm: str) -> tuple[str, ...]:
-    return await run_in_thread(list_settings, await backend.configuration(), vm)
+async def _has_settings(backend: Backend, vm: str, *any_of: tuple[str, ...]) -> bool:
+    settings = await run_in_thread(list_settings, await backend.configuration(), vm)
+    return any(are_same(settings, each) for each in any_of)
 
 
 async def _finish(run: Run, intent: FitIntent) -> None:
     """Nothing is half done, and what the doctor saw may be long ago."""
-    if await _read_settings(run.backend, intent.vm) == intent.before:
+    if await _has_settings(run.backend, intent.vm, intent.before):
         run.entry.close("not written", End.REJECTED)
         run.say(Stage.DONE, f"{intent.vm} had not been changed yet, and stays as it is")
     else:
@@ -174,9 +189,9 @@ def _undo(_cluster: Cluster, intent: FitIntent, past: PastAction) -> PastAction:
 
 async def _propose_undo(done: FitIntent, context: Context) -> Proposal[Fit]:
     cluster = context.backend.cluster
-    if await _read_settings(context.backend, done.vm) != done.after:
+    if not await _has_settings(context.backend, done.vm, done.after):
         raise Refused(
-            f"the operations or constraints of {done.vm} have changed since its fix",
+            f"the settings or constraints of {done.vm} have changed since its fix",
             fix="`vmferry undo --list` has the commands, which would overwrite that",
         )
     intent = FitIntent(

@@ -24,10 +24,12 @@ from backends.model.findings import Code, Effect, Finding, Fix, Report, State, T
 from backends.model.plan import Command
 from backends.operations.core.proposal import Level, Remark
 from backends.operations.fixes.habits import list_peers, usual_options, usual_timeout
+from backends.operations.fixes.rules import warn_of_pcs
 from backends.pacemaker.cib.edits import edited
 from backends.pacemaker.cib.reversal import ALLOW_MIGRATE
 
 _TIMEOUTS = (Code.MIGRATION_TIMEOUT, Code.ARRIVAL_TIMEOUT, Code.STOP_TIMEOUT)
+_OF_TRANSPORT = (Code.TRANSPORT, Code.NO_TLS)
 _OF_DISKS = (Code.DISKS, Code.DISK_MISSING, Code.DISK_DIFFERS, Code.CACHE)
 _MOST_ADVICE = 3
 
@@ -51,7 +53,7 @@ async def plan_fitting(backend: Backend, cib: bytes, vm: VM, like: str | None = 
 
     async def examine(*edits: Command) -> tuple[CheckContext, Report]:
         changed = await run_in_thread(edited, cib, edits)
-        return await examine_vm(backend, changed, vm, has_file=bool(backend.cluster.vm(vm.id)))
+        return await examine_vm(backend, changed, vm, is_new=backend.cluster.vm(vm.id) is None)
 
     configuration = await run_in_thread(parse_configuration, cib, backend.agents)
     own = configuration.resources[vm.id]
@@ -63,8 +65,10 @@ async def plan_fitting(backend: Backend, cib: bytes, vm: VM, like: str | None = 
     found = report.affecting(vm.id)
     timeouts += _fixes(each for each in found if each.code in _TIMEOUTS)
     constraints = _fixes(each for each in found if each.code in (Code.ORDER, Code.COLOCATION))
-    transport = _fixes(each for each in found if each.code in (Code.TRANSPORT, Code.NO_TLS))
-    options = _usual_options(own, peers, found) if allow or transport else []
+    is_stopped = context.is_stopped(vm.id)
+    ways = (fix for each in found if each.code in _OF_TRANSPORT for fix in each.fixes)
+    transport = _harmless(ways, is_stopped=is_stopped)
+    options = _usual_options(own, peers, found, is_stopped=is_stopped) if allow or transport else []
     if (
         any(fix.command for each in found if each.state is State.WRONG for fix in each.fixes)
         or options
@@ -96,8 +100,10 @@ def _fixes(findings: Iterable[Finding]) -> list[Command]:
     return _harmless(fix for each in findings for fix in each.fixes)
 
 
-def _harmless(fixes: Iterable[Fix]) -> list[Command]:
-    return [*dict.fromkeys(fix.command for fix in fixes if fix.command and not fix.restarts)]
+def _harmless(fixes: Iterable[Fix], *, is_stopped: bool = False) -> list[Command]:
+    return [
+        *dict.fromkeys(f.command for f in fixes if f.command and (is_stopped or not f.restarts))
+    ]
 
 
 def _missing_timeouts(own: Resource, peers: Sequence[Resource]) -> Iterator[Fix]:
@@ -107,7 +113,7 @@ def _missing_timeouts(own: Resource, peers: Sequence[Resource]) -> Iterator[Fix]
 
 
 def _usual_options(
-    own: Resource, peers: Sequence[Resource], found: Iterable[Finding]
+    own: Resource, peers: Sequence[Resource], found: Iterable[Finding], *, is_stopped: bool
 ) -> list[Command]:
     """`--unsafe` turns libvirt's check of the disks off, so the doctor's has to have passed."""
     options = usual_options(peers)
@@ -118,7 +124,8 @@ def _usual_options(
         or ("--unsafe" in options and not are_shared)
     ):
         return []
-    return _harmless(set_for_migrations(own, "migrate_options", options))
+    fixes = set_for_migrations(own, "migrate_options", options, is_stopped=is_stopped)
+    return _harmless(fixes, is_stopped=is_stopped)
 
 
 def _find_obstacle(context: CheckContext, report: Report, vm: VM, *, connects: bool) -> str | None:
@@ -147,9 +154,10 @@ def _describe_remaining(report: Report, vm: str) -> Iterator[Remark]:
             yield Remark(f"→ and the like in {more} more places")
 
 
-def _warn(settings: Iterable[Command]) -> Iterator[str]:
+def _warn(settings: Sequence[Command]) -> Iterator[str]:
+    yield from warn_of_pcs(settings)
     for each in settings:
-        if f'name="{TRANSPORT}" value="tcp"' in each.argv[-1]:
+        if f" {TRANSPORT}=tcp " in each.purpose:
             yield "the transport tcp is not encrypted"
         if "--unsafe" in each.argv[-1]:
             yield "like the other VMs it gets --unsafe, which turns libvirt's check of disks off"

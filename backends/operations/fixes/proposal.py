@@ -17,7 +17,7 @@ from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.spec import OperationSpec
 from backends.operations.core.steps import Stage
 from backends.operations.fixes.deferred import waits
-from backends.operations.fixes.rules import VmFix, When, guests_stopped, in_short
+from backends.operations.fixes.rules import VmFix, When, guests_stopped, in_short, warn_of_pcs
 from backends.operations.fixes.run import apply_fix, finish_fix
 
 _MOST_LISTED = 3
@@ -56,6 +56,7 @@ async def propose_fixes(context: Context, fixes: Sequence[VmFix]) -> Proposal[Fi
         commands=commands,
         version=cluster.version,
         effects=tuple(map(Remark, changes)),
+        warnings=warn_of_pcs(commands),
     )
     stopped = tuple(vm for each in fixes for vm in guests_stopped(cluster, each, actions))
     effects = (

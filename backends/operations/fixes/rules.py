@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from backends.analysis.stops import stopped_guests
 from backends.model.cluster import VM, Cluster, VMState
+from backends.model.commands import sets_migration_parameter
 from backends.model.findings import Report
 from backends.model.plan import Action, Command
 
@@ -75,6 +76,15 @@ def is_fully_stopped(cluster: Cluster, vm: VM) -> bool:
         and not cluster.migrations
         and cluster.stale_pacemaker() is None
     )
+
+
+def warn_of_pcs(commands: Sequence[Command]) -> tuple[str, ...]:
+    """Return a warning if the commands put a parameter on `migrate_to`."""
+    warning = (
+        "pcs does not show parameters on migrate_to, and `pcs resource update VM op migrate_to …` "
+        "deletes them. Run `vmferry fix VM` after that, or the next standby may reboot the guest"
+    )
+    return (warning,) if any(map(sets_migration_parameter, commands)) else ()
 
 
 def in_short(commands: Sequence[Command]) -> str:

@@ -11,12 +11,25 @@ from backends.model.plan import Command
 from backends.pacemaker.xml import parse, primitives
 
 ALLOW_MIGRATE = "allow-migrate"
+_PARAMETERS = "parameters: "
 
 
 def list_settings(cib: bytes, vm: str) -> tuple[str, ...]:
-    """Its `allow-migrate`, operations, orders and colocations, in a form that can be compared."""
+    """List its `allow-migrate`, operations, orders, colocations and parameters for migrations, in
+    a form that `are_same` can compare."""
     allowed, elements = _read(cib, vm)
-    return (f"{ALLOW_MIGRATE}={allowed}", *sorted(map(_describe, elements.values())))
+    pairs = sorted(_describe(each) for each in elements.values() if each.tag == "nvpair")
+    others = sorted(_describe(each) for each in elements.values() if each.tag != "nvpair")
+    return (f"{ALLOW_MIGRATE}={allowed}", *others, _PARAMETERS + " ".join(pairs))
+
+
+def are_same(settings: tuple[str, ...], stored: tuple[str, ...]) -> bool:
+    """Compare settings with those in a journal, where earlier releases listed no parameters."""
+    return stored in (settings, tuple(s for s in settings if not s.startswith(_PARAMETERS)))
+
+
+def differ_in_parameters(before: tuple[str, ...], after: tuple[str, ...]) -> bool:
+    return any(each.startswith(_PARAMETERS) for each in {*before} ^ {*after})
 
 
 def list_reversals(before: bytes, after: bytes, vm: str) -> Iterator[Command]:
@@ -24,7 +37,8 @@ def list_reversals(before: bytes, after: bytes, vm: str) -> Iterator[Command]:
     if was_allowed != is_allowed:
         yield commands.restore_meta(vm, ALLOW_MIGRATE, was_allowed)
     for name, each in new.items():
-        what = f"operation {each.get('name')} of {vm}" if each.tag == "op" else f"constraint {name}"
+        kind = {"op": "operation", "nvpair": "parameter"}.get(each.tag)
+        what = f"{kind} {each.get('name')} of {vm}" if kind else f"constraint {name}"
         if name not in old:
             yield commands.delete_element(each.tag, name, f"remove the {what}")
         elif _describe(old[name]) != _describe(each):
@@ -42,7 +56,9 @@ def _read(cib: bytes, vm: str) -> tuple[str | None, dict[str, etree._Element]]:
     colocations = root.iterfind("configuration/constraints/rsc_colocation")
     needs = (each for each in (*orders, *colocations) if each.get("then", each.get("rsc")) in names)
     pair = own.find(f"meta_attributes/nvpair[@name='{ALLOW_MIGRATE}']")
-    elements = {each.get("id", ""): each for each in (*own.iterfind("operations/op"), *needs)}
+    given = own.iterfind("instance_attributes/nvpair")
+    parameters = (each for each in given if each.get("name", "").startswith("migrat"))
+    elements = {e.get("id", ""): e for e in (*own.iterfind("operations/op"), *parameters, *needs)}
     return None if pair is None else pair.get("value"), elements
 
 

@@ -66,6 +66,11 @@ def listed(lab: Lab, *options: str) -> list[str]:
     return [n for n in lab.nodes if "wiki" in lab.run(n, "virsh", "list", "--name", *options)]
 
 
+def transport_owners(lab: Lab) -> list[str]:
+    path = ".//primitive[@id='wiki']//nvpair[@name='migration_transport']/../.."
+    return [each.tag for each in lab.cib().iterfind(path)]
+
+
 @contextmanager
 def one_boot(lab: Lab) -> Iterator[None]:
     """The scheduler orders no stop and no start of any guest, and `wiki` keeps its boot id."""
@@ -101,13 +106,38 @@ def test_a_bare_vm_is_fixed_and_then_migrates_also_for_a_standby(
     with one_boot(site):
         advice = operator.run("doctor", "--vm", "wiki").said
         assert 'value="tcp"' in advice and "restarts the VM" not in advice
-        operator.run("fix", "wiki", "--yes").expect(DONE)
+        assert "pcs resource update" in operator.run("fix", "wiki", "--yes").expect(DONE).said
         operator.run("migrate", "wiki", "charlie", "--yes").expect(DONE)
         site.cluster.ask("crm_standby", "--node", "charlie", "--update", "on")
         site.wait(lambda: listed(site) in (["alpha"], ["bravo"]), PATIENCE_S, "it has left")
         site.wait(site.cluster.is_idle, PATIENCE_S, "the cluster at rest")
         operator.run("undo", "-n", "2", "--yes").expect(DONE)
     assert not [line for line in configuration(site) if "wiki" in line and "migrat" in line]
+
+
+@pytest.mark.variant
+def test_a_stopped_vm_gets_its_transport_on_the_resource(site: Lab, operator: Operator) -> None:
+    define(site, "alpha")
+    modify(site, BARE)
+    site.wait_guest("wiki")
+    operator.run("stop", "wiki", "--yes").expect(DONE)
+    operator.run("fix", "wiki", "--yes").expect(DONE)
+    assert transport_owners(site) == ["primitive"]
+    operator.run("undo", "--yes").expect(DONE)
+    assert transport_owners(site) == []
+
+
+@pytest.mark.variant
+def test_a_new_vm_gets_its_transport_on_the_resource(site: Lab, operator: Operator) -> None:
+    stopped = """<meta_attributes id="plain-m">
+      <nvpair id="plain-role" name="target-role" value="Stopped"/></meta_attributes><operations>"""
+    plain = BARE.replace("wiki", "plain").replace("by-hand", "plain")
+    modify(site, plain.replace("<operations>", stopped))
+    define(site)
+    with one_boot(site):
+        operator.run("adopt", "wiki", "--like", "plain", "--yes").expect(DONE)
+        assert transport_owners(site) == ["primitive"]
+        operator.run("migrate", "wiki", "bravo", "--yes").expect(DONE)
 
 
 @pytest.mark.variant

@@ -9,8 +9,10 @@ from lxml import etree
 
 from backends.clusters.simulated import SimulatedBackend, World, cib, probes
 from backends.clusters.simulated.state import GiB
+from backends.model import commands
 from backends.model.findings import ProbeResult
 from backends.model.replace import replace
+from backends.operations.core.run import Run
 
 DONE, FAILED, USAGE, REFUSED = 0, 1, 2, 4
 FILE, BARE = "/etc/libvirt/vm/wiki.xml", "legacy-erp"
@@ -29,11 +31,12 @@ def run(vmferry, world):
     def boots() -> dict[str, int]:
         return {g.domain: g.boots for g in world.state.all_guests.values() if g.runs_on}
 
-    def run(line: str, code: int = DONE) -> str:
+    def run(line: str, code: int = DONE, started: str | None = None) -> str:
         backend, before = SimulatedBackend(1, 0, speed=10, scenario="calm"), boots()
         backend.world = world
         ended = vmferry(*line.split(), on=backend)
-        assert (ended.code, boots()) == (code, before), ended.out + ended.err
+        after = {name: count for name, count in boots().items() if name != started}
+        assert (ended.code, after) == (code, before), ended.out + ended.err
         return ended.out if "--json" in line else ended.out + ended.err
 
     return run
@@ -224,6 +227,59 @@ def test_the_doctor_has_one_error_and_no_restart_for_a_missing_transport(run, wo
     (fix,) = error["cures"]
     world.execute(fix["argv"])
     assert not fix["restarts"] and "LIVE" in run(f"migrate {BARE} bravo --yes")
+
+
+def set_role(world: World, role: str) -> None:
+    world.execute(commands.set_meta(BARE, "target-role", role).argv)
+    world.advance(120)
+
+
+def transport_owners(world: World, vm: str) -> list[str]:
+    path = f".//primitive[@id='{vm}']//nvpair[@name='migration_transport'][@value='ssh']/../.."
+    return [each.tag for each in etree.fromstring(configuration(world)).iterfind(path)]
+
+
+def test_a_new_vm_gets_its_transport_on_the_resource(run, world):
+    assert "pcs" not in run(f"adopt wiki --like {BARE} --yes")
+    assert transport_owners(world, "wiki") == ["primitive"]
+    run("migrate wiki alpha --yes")
+
+
+def test_a_running_vm_gets_its_transport_on_migrate_to_with_a_warning(run, world):
+    world.guest(BARE).allow_migrate = True
+    assert "pcs deletes this" in run("doctor", FAILED)
+    assert "pcs resource update" in run(f"fix {BARE} --yes")
+    assert transport_owners(world, BARE) == ["op"]
+
+
+def test_a_stopped_vm_gets_its_transport_on_the_resource_and_undo_never_restarts_it(run, world):
+    set_role(world, "Stopped")
+    before = configuration(world)
+    assert "pcs" not in run(f"fix {BARE} --yes")
+    assert transport_owners(world, BARE) == ["primitive"]
+    set_role(world, "Started")
+    assert "would stop the guest" in run("undo --yes", REFUSED)
+    set_role(world, "Stopped")
+    run("undo --yes")
+    assert configuration(world) == before
+
+
+def test_a_vm_that_is_started_after_the_plan_gets_no_parameter(run, world, monkeypatch):
+    async def start_first(*given):
+        set_role(world, "Started")
+        await usual(*given)
+
+    usual = Run.require_permission
+    set_role(world, "Stopped")
+    monkeypatch.setattr(Run, "require_permission", start_first)
+    run(f"fix {BARE} --yes", REFUSED, started=BARE)
+    assert transport_owners(world, BARE) == []
+
+
+def test_the_doctor_advises_a_parameter_of_the_resource_for_a_stopped_vm(run, world):
+    world.guest(BARE).allow_migrate = True
+    set_role(world, "Stopped")
+    assert "--set-parameter migration_transport" in run("doctor", FAILED)
 
 
 def test_no_migration_is_allowed_while_no_transport_works(run, world, monkeypatch):

@@ -17,6 +17,7 @@ from backends.operations.fixes.habits import list_peers
 from backends.pacemaker.agents import KNOWN
 from backends.pacemaker.cib.edits import edited, effective_commands
 from backends.pacemaker.cib.references import plan_removal
+from backends.pacemaker.cib.reversal import are_same, list_settings
 from backends.pacemaker.cib.vm_settings import read_parameters, settings
 from backends.pacemaker.config.resolver import ResolvedConfig
 
@@ -96,6 +97,23 @@ def test_parameters_on_migrate_to_count_for_the_doctor_and_for_tuning():
     primitive = next(ResolvedConfig(etree.fromstring(cib)).primitives())
     read = read_parameters(primitive, primitive.parameters(), KNOWN)
     assert settings(primitive, read).migrate_options == "--p2p"
+
+
+def test_a_value_on_migrate_to_is_corrected_there_even_for_a_stopped_vm():
+    cib = CIB
+    for value, is_stopped in (("shh", False), ("tcp", True)):
+        own = parse_configuration(cib).resources["vm_a"]
+        (fix,) = set_for_migrations(own, "migration_transport", value, is_stopped=is_stopped)
+        cib = edited(cib, [fix.command])
+    assert parse_configuration(cib).resources["vm_a"].parameters["migration_transport"] == "tcp"
+
+
+def test_parameters_are_compared_unless_an_earlier_release_stored_the_settings():
+    changed = list_settings(
+        edited(CIB, [commands.set_parameter("vm_a", "migration_user", "x")]), "vm_a"
+    )
+    assert not are_same(changed, list_settings(CIB, "vm_a"))
+    assert are_same(changed, ("allow-migrate=None",))
 
 
 def test_a_definition_is_written_whole_or_not_at_all_and_replaces_nothing(tmp_path):

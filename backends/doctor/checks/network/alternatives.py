@@ -53,7 +53,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
                 seen,
                 why,
                 vm=vm,
-                fixes=_switch(context.configuration.resources[vm], way or {TRANSPORT: SSH}),
+                fixes=_switch(context, vm, way or {TRANSPORT: SSH}),
                 effect=Effect.SENDING_FAILS,
                 code=Code.TRANSPORT if said else Code.NO_TLS,
             )
@@ -121,8 +121,13 @@ def _probe(route: Resource, way: Way, target: str) -> Probe:
     return connection_probe(remote_uri(changed, target))
 
 
-def _switch(resource: Resource, way: Way) -> tuple[Fix, ...]:
-    return tuple(fix for each in way.items() for fix in set_for_migrations(resource, *each))
+def _switch(context: CheckContext, vm: str, way: Way) -> tuple[Fix, ...]:
+    resource, is_stopped = context.configuration.resources[vm], context.is_stopped(vm)
+    return tuple(
+        fix
+        for each in way.items()
+        for fix in set_for_migrations(resource, *each, is_stopped=is_stopped)
+    )
 
 
 CHECK = Check(Topic.RESOURCE, TRANSPORT, judge, further_probes=further_probes, live_only=True)

@@ -160,7 +160,9 @@ def _without_tls(context: CheckContext, vms: tuple[str, ...]) -> Finding:
         fix
         for vm in vms
         if not resources[vm].parameters.get("remoteuri")
-        for fix in set_for_migrations(resources[vm], "migration_transport", SSH)
+        for fix in set_for_migrations(
+            resources[vm], "migration_transport", SSH, is_stopped=context.is_stopped(vm)
+        )
     )
     return Finding(
         Topic.LIBVIRT,

@@ -27,12 +27,18 @@ def set_operation(resource: Resource, name: str, **options: str) -> tuple[Fix, .
     return Fix.of(commands.set_operation(resource.id, entry))
 
 
-def set_for_migrations(resource: Resource, name: str, value: str) -> tuple[Fix, ...]:
-    """Set a parameter on `migrate_to`. Only where that is not possible, it is set on the resource,
-    which restarts the VM."""
+def set_for_migrations(
+    resource: Resource, name: str, value: str, *, is_stopped: bool = False
+) -> tuple[Fix, ...]:
+    """Set a parameter that migrations use.
+
+    A stopped VM gets it on the resource, since pcs drops the parameters of an operation that it
+    updates. That would restart a running VM, which gets it on `migrate_to` if possible. A value
+    that is on `migrate_to` already overrides the resource's, and is changed there.
+    """
     written = resource.written_operations.get("migrate_to", ConfiguredOperation())
     ids = written.parameter_ids.get(name)
-    if written.own:
+    if written.own and (ids is not None or not is_stopped):
         return Fix.of(commands.set_migration_parameter(resource.id, written.own, name, value, ids))
     if ids is not None:
         return set_operation(resource, "migrate_to", **{name: value})
