@@ -17,6 +17,9 @@ from backends.model.replace import replace
 from backends.model.vm_settings import Options
 
 MAINTENANCE = "maintenance"
+HELD = "TRUE"
+"""The value of `maintenance` in a hold. Pacemaker ignores its case, and other tools write `true`,
+so it shows when a colleague puts a held resource into maintenance mode."""
 ROLLING_REBOOT = "vmferry-rolling-reboot"
 """The node attribute that tells everybody that a rolling reboot is under way, and whose it is."""
 MARK_TIME = "%Y-%m-%d %H:%M:%S %z"
@@ -227,6 +230,11 @@ def delete_meta(vm: str, name: str) -> Command:
     return Command(("crm_resource", "--resource", vm, *words), f"remove {name} from {vm}")
 
 
+def meta_changed_by(commands: Iterable[Command]) -> list[str]:
+    """Return the resources whose meta attributes these commands set or delete."""
+    return [each.argv[2] for each in commands if each.argv[3:4] == ("--meta",)]
+
+
 def restore_meta(vm: str, name: str, before: str | None) -> Command:
     """Set a meta attribute back to `before`; `None` removes it."""
     return delete_meta(vm, name) if before is None else set_meta(vm, name, before)
@@ -239,7 +247,7 @@ def set_maintenance(vm: str) -> Command:
 
 
 def begins_maintenance(command: Command) -> bool:
-    return command.argv[3:] == set_maintenance("").argv[3:]
+    return command.argv[3:] in (set_maintenance("").argv[3:], hold("", "").argv[3:])
 
 
 def restore_maintenance(vm: str, before: str | None) -> Command:
@@ -250,12 +258,12 @@ def restore_maintenance(vm: str, before: str | None) -> Command:
 
 def hold(resource: str, cause: str, why: str = "") -> Command:
     """Put a resource into maintenance for a while, for the sake of `cause`."""
-    command = set_maintenance(resource)
-    return for_now(replace(command, purpose=f"{command.purpose}{why}"), cause)
+    purpose = f"{set_maintenance(resource).purpose}{why}"
+    return for_now(Command(set_meta(resource, MAINTENANCE, HELD).argv, purpose), cause)
 
 
 def release(resource: str, before: str | None) -> Command:
-    """End a `hold`."""
+    """End a `hold`. If a colleague has written the attribute since, that value stays."""
     return for_good(restore_maintenance(resource, before))
 
 

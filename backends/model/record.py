@@ -32,11 +32,26 @@ class Setting(Struct, frozen=True):
     name: str
     value: str
     before: str | None = None
-    """`None` if it was not set."""
+    """The value to restore; `None` removes it. If a colleague has written a meta attribute since,
+    this is the colleague's value."""
     operation: str | None = None
     """The id of the operation; `None` for a meta attribute."""
     cause: str | None = None
     """Of a meta attribute: the resource for whose sake it is set."""
+    action: str | None = None
+    """The name of the operation, if its id does not contain it. crmsh may change the id."""
+
+    @property
+    def key(self) -> tuple[str, str | None]:
+        return self.name, self.operation
+
+
+class Unreadable(Struct, frozen=True):
+    """Why this release has to leave a record alone."""
+
+    reason: str
+    is_later: bool = False
+    """Whether a later release wrote it. Otherwise it is damaged."""
 
 
 class Record(Struct, frozen=True):
@@ -51,6 +66,8 @@ class Record(Struct, frozen=True):
     prefers: str | None = None
     """The node that the constraint of its move names."""
     life: Life = Life.NOT_ASKED
+    unreadable: Unreadable | None = None
+    """If this is set, `settings` and `prefers` are not known."""
 
     @property
     def key(self) -> tuple[str, str]:
@@ -58,7 +75,8 @@ class Record(Struct, frozen=True):
 
     @property
     def is_abandoned(self) -> bool:
-        return self.life is Life.ABANDONED
+        """Whether another operation may revert it."""
+        return self.life is Life.ABANDONED and self.unreadable is None
 
     @property
     def maintenance(self) -> Setting | None:
@@ -92,6 +110,9 @@ first."""
 
 def describe_settings(record: Record) -> str:
     """Such as `on-fail=block, timeout=240s, the constraint for bravo`."""
+    if (why := record.unreadable) is not None:
+        kind = "a record of a later vmferry" if why.is_later else "a damaged record"
+        return f"{kind} ({why.reason})"
     words = (
         "tuning" if each.name == PARAMETERS else f"{each.name}={each.value}"
         for each in record.settings

@@ -44,7 +44,11 @@ class Observation:
     failed: frozenset[str]
 
     def owners(self, name: str, *values: str) -> list[str]:
-        return sorted(own for own, key, value in self.settings if key == name and value in values)
+        return sorted(
+            own
+            for own, key, value in self.settings
+            if key == name and value.lower() in map(str.lower, values)
+        )
 
 
 def observe(lab: Lab) -> Observation:

@@ -9,6 +9,7 @@ from datetime import datetime
 from backends.analysis.health.problems import Grade, Problem, ProblemKind, Step
 from backends.model.cluster import Cluster
 from backends.model.commands import MARK_TIME, unmark_for_reboot
+from backends.model.errors import Refused
 from backends.model.record import Life, Record, describe_settings
 
 _LIVES = {
@@ -34,6 +35,8 @@ def describe_record(record: Record, *others: Record) -> str:
 
 def describe_cost(record: Record) -> str:
     """What follows if nobody takes it back."""
+    if record.unreadable is not None:
+        return f"what it stands for may keep Pacemaker from restarting {record.resource}"
     if record.maintenance is not None:
         return f"Pacemaker neither monitors nor restarts {record.resource}"
     if any(each.name == "on-fail" for each in record.settings):
@@ -41,8 +44,35 @@ def describe_cost(record: Record) -> str:
     return "it was meant for that operation alone"
 
 
-def clear_command(record: Record) -> str:
-    return shlex.join(("vmferry", "release" if record.is_of_release else "clear", record.cause))
+def advise_on_record(cluster: Cluster, record: Record) -> Step:
+    """Return the step that reverts a record whose operation has ended."""
+    if record.unreadable is not None:
+        query = ("crm_resource", "--resource", record.resource, "--query-xml")
+        command = None if record.unreadable.is_later else shlex.join(query)
+        return Step(advise_on_unreadable(record), command)
+    if record.is_of_release:
+        return Step("finish it", shlex.join(("vmferry", "release", record.cause)))
+    name = record.resource if find_unreadable(cluster, record.cause) else record.cause
+    when = " when its migration has ended" if cluster.migration(record.cause) else ""
+    return Step(f"take it back{when}", shlex.join(("vmferry", "clear", name)), "c")
+
+
+def advise_on_unreadable(record: Record) -> str:
+    """Say how to get rid of a record that this release leaves alone."""
+    if record.unreadable is not None and record.unreadable.is_later:
+        return f"upgrade vmferry and clear it then, or ask {record.by} to clear it"
+    return "correct the record, or revert it by hand as docs/safety.md describes"
+
+
+def find_unreadable(cluster: Cluster, resource: str) -> Record | None:
+    """Return a record on this resource that is damaged, or of a later release."""
+    return next((r for r in cluster.records if r.resource == resource and r.unreadable), None)
+
+
+def require_readable(cluster: Cluster, resource: str) -> None:
+    """Raise `Refused` if the resource has a record that this release must leave alone."""
+    if (record := find_unreadable(cluster, resource)) is not None:
+        raise Refused(describe_record(record), fix=advise_on_unreadable(record))
 
 
 def list_leftovers(cluster: Cluster) -> list[Record]:
@@ -53,19 +83,18 @@ def list_leftovers(cluster: Cluster) -> list[Record]:
 def judge_leftovers(cluster: Cluster) -> Iterator[Problem]:
     leftovers = list_leftovers(cluster)
     for record in leftovers:
-        others = (each for each in leftovers if each.run == record.run and each is not record)
+        others = (r for r in leftovers if _name_fault(r) == _name_fault(record) and r is not record)
         vm = cluster.vm(record.resource) or cluster.vm(record.cause)
-        when = " when its migration has ended" if cluster.migration(record.cause) else ""
-        step = Step(f"take it back{when}", clear_command(record), "c")
-        keeps_down = record.maintenance is not None and vm is not None and vm.missing
+        may_hold = record.maintenance or (record.unreadable and vm and vm.maintenance)
+        keeps_down = may_hold and vm is not None and vm.missing
         yield Problem(
             Grade.ERROR if keeps_down else Grade.WARNING,
             ProblemKind.ABANDONED,
             describe_record(record, *others),
             vm.id if vm else None,
-            fault=f"operation {record.run}",
+            fault=_name_fault(record),
             meaning=describe_cost(record),
-            steps=(Step("finish it", step.command) if record.is_of_release else step,),
+            steps=(advise_on_record(cluster, record),),
         )
     for node in cluster.nodes:
         if (mark := node.rolling_reboot) and _is_overdue(mark, cluster.taken_at):
@@ -81,6 +110,11 @@ def judge_leftovers(cluster: Cluster) -> Iterator[Problem]:
                     Step("or remove its mark", str(unmark_for_reboot(node.name))),
                 ),
             )
+
+
+def _name_fault(record: Record) -> str:
+    """Name the fault. An unreadable record is one of its own, since it needs another remedy."""
+    return f"operation {record.run}" + (f" on {record.resource}" if record.unreadable else "")
 
 
 def _is_overdue(mark: str, now: float) -> bool:

@@ -142,18 +142,38 @@ def _head(state: State) -> dict[str, str]:
     }
 
 
-def _meta(state: State, element: etree._Element, meta: Mapping[str, str] | None = None) -> None:
-    """An attribute stands in the set in which it was created."""
-    name = element.get("id", "")
-    meta, further = state.meta.get(name, {}) if meta is None else meta, state.records.get(name, {})
-    elsewhere = {key for pairs in further.values() for key in pairs}
-    _pairs(element, "meta_attributes", f"{name}-meta", _without(meta, elsewhere))
-    for set_id, pairs in further.items():
+def _meta(state: State, element: etree._Element) -> None:
+    ordinary, *further = list_meta_sets(state, element.get("id", "")).items()
+    _pairs(element, "meta_attributes", *ordinary)
+    for set_id, pairs in further:
         nvset = etree.SubElement(element, "meta_attributes", id=set_id, score="INFINITY")
         for key, value in pairs.items():
-            if key in meta or key not in ACTED_ON:
-                pair_id = f"{set_id}-{key.removeprefix('vmferry-')}"
-                etree.SubElement(nvset, "nvpair", id=pair_id, name=key, value=meta.get(key, value))
+            pair_id = f"{set_id}-{key.removeprefix('vmferry-')}"
+            etree.SubElement(nvset, "nvpair", id=pair_id, name=key, value=value)
+
+
+def list_meta_sets(state: State, name: str) -> dict[str, Mapping[str, str]]:
+    """Return a resource's sets by id. An attribute stands in the set in which it was created."""
+    guest, further = state.guests.get(name), state.records.get(name, {})
+    meta = state.meta.get(name, {}) if guest is None else _list_meta(guest)
+    elsewhere = {key for pairs in further.values() for key in pairs}
+    sets: dict[str, Mapping[str, str]] = {f"{name}-meta": _without(meta, elsewhere)}
+    for set_id, pairs in further.items():
+        sets[set_id] = {
+            k: meta.get(k, v) for k, v in pairs.items() if k in meta or k not in ACTED_ON
+        }
+    return sets
+
+
+def _list_meta(guest: Guest) -> dict[str, str]:
+    meta = {"allow-migrate": "true"} if guest.allow_migrate else {}
+    if guest.target_role is not None:
+        meta["target-role"] = guest.target_role
+    if guest.maintenance and "maintenance" not in guest.inherited:
+        meta["maintenance"] = guest.maintenance_spelling
+    if not guest.managed and "is-managed" not in guest.inherited:
+        meta["is-managed"] = "false"
+    return meta
 
 
 ACTED_ON = ("maintenance", "target-role", "is-managed", "allow-migrate")
@@ -193,14 +213,7 @@ def _vm(resources: etree._Element, guest: Guest, state: State) -> None:
         parameters["migration_speed"] = str(guest.migration_speed_bytes_per_s // MiB)
     parameters |= guest.parameters
     _pairs(primitive, "instance_attributes", f"{guest.id}-params", parameters)
-    meta = {"allow-migrate": "true"} if guest.allow_migrate else {}
-    if guest.target_role is not None:
-        meta["target-role"] = guest.target_role
-    if guest.maintenance and "maintenance" not in guest.inherited:
-        meta["maintenance"] = "true"
-    if not guest.managed and "is-managed" not in guest.inherited:
-        meta["is-managed"] = "false"
-    _meta(state, primitive, meta)
+    _meta(state, primitive)
     operations = etree.SubElement(primitive, "operations")
     for name, timeout_s, on_fail in (
         ("stop", guest.stop_timeout_s, None),

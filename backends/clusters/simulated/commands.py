@@ -248,6 +248,7 @@ def _meta(state: State, guest: Guest, name: str, value: str | None) -> CommandRe
     guest.inherited -= {name}
     if name == "maintenance":
         guest.maintenance = true
+        guest.maintenance_spelling = value if value and true else "true"
     elif name == "allow-migrate":
         guest.allow_migrate = true
     elif name == "is-managed":

@@ -10,6 +10,7 @@ from functools import cache, lru_cache
 from backends.analysis.moves.progress import judge_passes
 from backends.analysis.moves.verdict import DEFAULT_TIMEOUT_S
 from backends.clusters.simulated import resources
+from backends.clusters.simulated.cib import list_meta_sets
 from backends.clusters.simulated.operations import SETUP_S
 from backends.clusters.simulated.state import (
     IN_FLIGHT,
@@ -44,7 +45,7 @@ from backends.model.record import ABANDONED_AFTER_S, Life, Record
 from backends.model.replace import replace
 from backends.model.resources import FailCount
 from backends.model.vm_settings import Options, VMSettings
-from backends.pacemaker.cib.records import RUN, parse_record
+from backends.pacemaker.cib.records import parse_records
 from backends.pacemaker.config.options import shutdown_limit_s
 from backends.pacemaker.xml import number
 
@@ -149,12 +150,13 @@ def _records(state: State, *names: str) -> Iterator[Record]:
 
 
 def _frozen_sets(state: State, name: str) -> Iterator[Options]:
-    return (tuple(pairs.items()) for pairs in state.records.get(name, {}).values())
+    sets = list_meta_sets(state, name) if name in state.records else {}
+    return (tuple(pairs.items()) for pairs in sets.values())
 
 
 @lru_cache(maxsize=256)
 def _read_records(name: str, sets: tuple[Options, ...]) -> tuple[Record, ...]:
-    return tuple(parse_record(name, dict(pairs)) for pairs in sets if RUN in dict(pairs))
+    return tuple(parse_records(name, [*map(dict, sets)]))
 
 
 def _fail_counts(state: State) -> Iterator[FailCount]:
@@ -244,7 +246,9 @@ def vm_of(state: State, guest: Guest) -> VM:
         managed=guest.managed,
         failed=guest.failed,
         maintenance=guest.maintenance,
-        own_maintenance="true" if "maintenance" in own and guest.maintenance else None,
+        own_maintenance=guest.maintenance_spelling
+        if "maintenance" in own and guest.maintenance
+        else None,
         target_role=guest.target_role,
         own_target_role=guest.target_role,
         own_managed="false" if "is-managed" in own and not guest.managed else None,

@@ -187,6 +187,7 @@ class Guest(Struct):
     """libvirt's statistics of the migration that has brought it to its node."""
     managed: bool = True
     maintenance: bool = False
+    maintenance_spelling: str = "true"
     inherited: frozenset[str] = frozenset()
     """Which of `maintenance` and `is-managed` it has from its group."""
     target_role: str | None = None

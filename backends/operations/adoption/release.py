@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from msgspec import Struct
 
 from backends.aio.threads import run_in_thread
+from backends.analysis.health.leftovers import require_readable
 from backends.analysis.op_history import last_stopped_on
 from backends.analysis.states import standing_text
 from backends.backend import Backend
@@ -104,6 +105,7 @@ async def propose_release(
 
 def _require_at_rest(cluster: Cluster, vm: VM, removal: Removal, own: str | None = None) -> None:
     """`own`: the run that releases it."""
+    require_readable(cluster, vm.id)
     for each in cluster.records:
         if vm.id in (each.resource, each.cause) and each.run != own and not each.is_abandoned:
             raise Refused(f"an operation of {each.by} on {vm.id} has not ended")

@@ -14,6 +14,7 @@ from backends.journal.intents import ChangeIntent
 from backends.journal.store import JournalEntry
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import Cluster, Failure, Fencing, VMState
+from backends.model.commands import meta_changed_by
 from backends.model.errors import (
     CommandFailed,
     NotPermitted,
@@ -37,6 +38,7 @@ from backends.operations.core.steps import (
 from backends.operations.rescue.absence import fenced_nodes
 from backends.operations.rescue.guard import MigrationGuard
 from backends.operations.rescue.location import FENCED_WITHIN_S
+from backends.pacemaker.xml import truth
 
 __all__ = ["PredictedChange", "finish_change", "make_change", "predict_change"]
 
@@ -210,12 +212,22 @@ async def _prove(
         """A node that has been fenced answers no probe, and runs nothing."""
         fenced = {each.node for each in fenced_nodes(cluster) - fenced_before}
         is_gone = step.until == Outcome.PROBED and step.node in fenced
-        return is_gone or _is_reached(cluster, intent, step)
+        return is_gone or _is_reached(cluster, intent, step) or _is_taken_over(cluster, step)
 
     if not await run.until(is_proven, within_s=IDLE_S, idle=True, meanwhile=watch):
         run.entry.close("not proven")
         why = f"Pacemaker did nothing for {stretch(IDLE_S):.0f} s after `{step.command}`"
         raise _unfinished(run.cluster, intent, intent.steps[intent.steps.index(step) + 1 :], why)
+
+
+def _is_taken_over(cluster: Cluster, step: Step) -> bool:
+    """Return whether this step has ended a hold, and a colleague's maintenance mode remains."""
+    if step.until != Outcome.OUT_OF_MAINTENANCE or step.command.edit is None:
+        return False
+    [name] = meta_changed_by([step.command])
+    held = cluster.vm(name) or cluster.resource(name)
+    is_recorded = any(each.resource == name and each.maintenance for each in cluster.records)
+    return held is not None and bool(truth(held.own_maintenance)) and not is_recorded
 
 
 async def _require_next_try(run: Run, intent: ChangeIntent, earlier: Collection[Failure]) -> None:

@@ -13,6 +13,7 @@ from backends.model.plan import Action, Command, Unchecked
 from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.core.guests import DOMAINS, PROCESSES, Census, list_guests, take_census
+from backends.pacemaker.xml import truth
 
 Remarks = tuple[tuple[str, ...], tuple[Unchecked, ...]]
 """Warnings, and what could not be checked."""
@@ -133,14 +134,14 @@ def _find_released(cluster: Cluster, commands: Sequence[Command]) -> Iterator[st
         if resources & {vm.id, vm.group}:
             if vm.maintenance or not vm.managed:
                 yield vm.id
-        elif vm.own_maintenance != "true" and (everything or nodes & {*vm.nodes, *vm.found_on}):
+        elif not truth(vm.own_maintenance) and (everything or nodes & {*vm.nodes, *vm.found_on}):
             yield vm.id
 
 
 def _name_released(command: Command) -> str | None:
     match command.argv:
         case ("crm_resource", "--resource", resource, "--meta", _, "maintenance", *value):
-            return None if "true" in value else resource
+            return None if any(map(truth, value)) else resource
         case ("crm_resource", "--resource", resource, "--meta", _, "is-managed", *value):
             return None if "false" in value else resource
     return None

@@ -8,6 +8,8 @@ import os
 import socket
 import time
 from datetime import UTC, datetime
+from string import punctuation
+from urllib.parse import quote
 
 from backends.model.cluster import Node
 from backends.model.commands import MARK_TIME, unmark_for_reboot
@@ -21,7 +23,7 @@ def new_mark() -> str:
 
 def why_reserved(node: Node) -> str | None:
     """A message if somebody else's rolling reboot has marked this node."""
-    if node.rolling_reboot is None or node.rolling_reboot.startswith(_operator()):
+    if node.rolling_reboot is None or _to_ascii(node.rolling_reboot).startswith(_operator()):
         return None
     return (
         f"{node.name} is part of the rolling reboot of {node.rolling_reboot}. If that is over, "
@@ -44,4 +46,10 @@ def _login() -> str:
         user = getpass.getuser()
     except (KeyError, OSError):  # a user id without a name, as in a container
         user = str(os.getuid())
-    return f"{user}@{socket.gethostname()}"
+    return _to_ascii(f"{user}@{socket.gethostname()}")
+
+
+def _to_ascii(text: str) -> str:
+    """Percent-encode all but printable ASCII. After any other letter, Pacemaker 2.1.3 to 2.1.7 stop
+    escaping a value, and write broken XML."""
+    return quote(text, safe=f"{punctuation} ", errors="surrogateescape")

@@ -343,6 +343,7 @@ class Run(Waiter, frozen=True):
             edits=all_edits,
             taken_back=[*taken_back],
             unrecorded=self.safeguards.denied,
+            followed_by=rest,
         )
         patch = await run_in_thread(write, editor)
         if patch is not None:

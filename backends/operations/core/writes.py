@@ -51,9 +51,11 @@ def list_writes(
         found = (r for r in editor.list_records() if r.run == _RUN or r.key in adopted)
         return [record for record in found if not resources or record.cause in resources]
 
-    def write(edits: Sequence[Command], taken_back: Sequence[Record] = ()) -> Iterator[Command]:
+    def write(
+        edits: Sequence[Command], taken_back: Sequence[Record] = (), then: Sequence[Command] = ()
+    ) -> Iterator[Command]:
         edits = (*list_releases(taken_back), *edits)
-        yield from filter(None, [editor.write(edits, taken_back, safeguards.denied)])
+        yield from filter(None, [editor.write(edits, taken_back, safeguards.denied, then)])
 
     def guard(migrating: Sequence[str]) -> tuple[Command, ...]:
         turns = list_turns(safeguards.companions, migrating)
@@ -76,7 +78,7 @@ def list_writes(
             exact += write(step)
         else:
             if first.node is None and not commands.probed_by(step):
-                exact += write(guard(by_itself))
+                exact += write(guard(by_itself), then=step)
                 by_itself = []
             exact.append(first)
             editor.writes += _changes_configuration(first)

@@ -8,6 +8,7 @@ from functools import partial
 from msgspec import Struct
 
 from backends.aio.threads import run_in_thread
+from backends.analysis.health.leftovers import require_readable
 from backends.analysis.moves.batches import with_history_cleared
 from backends.analysis.op_history import calls
 from backends.analysis.stops import stopped_guests
@@ -68,6 +69,7 @@ def _require_at_rest(cluster: Cluster, name: str) -> VM:
     vm = require_vm(cluster, name)
     if vm.orphan:
         raise Refused(f"{name} is no longer in the configuration")
+    require_readable(cluster, name)
     if cluster.migration(name) or any(each.resource == name for each in cluster.records):
         fix = "wait for its end; `vmferry status` says whether it was abandoned"
         raise Refused(f"another operation on {name} has not ended", fix=fix)

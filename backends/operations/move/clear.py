@@ -8,6 +8,7 @@ from msgspec import Struct
 
 from backends.analysis.constraints import clearing_all, clearing_own, why_on_purpose
 from backends.analysis.health.assessment import confined_by_bans
+from backends.analysis.health.leftovers import require_readable
 from backends.analysis.moves.batches import with_history_cleared
 from backends.analysis.moves.outcome import is_preferred_on
 from backends.analysis.op_history import calls
@@ -50,13 +51,14 @@ class Leftovers(Struct, frozen=True):
 def find_abandoned(cluster: Cluster, name: str) -> tuple[Record, ...]:
     """All records of the abandoned operations that have one on this resource, or for its sake."""
     runs = {r.run for r in cluster.records if r.is_abandoned and name in (r.resource, r.cause)}
-    return tuple(record for record in cluster.records if record.run in runs)
+    return tuple(record for record in cluster.records if record.run in runs and record.is_abandoned)
 
 
 async def propose_clear(context: Context, name: str) -> AnyProposal:
     """A VM that an abandoned operation has left blocked or in maintenance is recovered instead.
-    Raises `Unknown`, and `Refused` while a move needs the constraints."""
+    Raises `Unknown`, and `Refused` while a move needs the constraints or a record is unreadable."""
     backend, cluster = context.backend, context.backend.cluster
+    require_readable(cluster, name)
     abandoned = find_abandoned(cluster, name)
     vm = cluster.vm(name) if abandoned else require_vm(cluster, name)
     _require_at_rest(context, name)

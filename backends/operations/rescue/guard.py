@@ -8,6 +8,7 @@ from contextlib import aclosing
 
 from backends.backend import ticking
 from backends.model.errors import Refused, VmferryError
+from backends.model.record import Life
 from backends.operations.core.run import Run
 from backends.operations.core.steps import Stage
 from backends.operations.rescue.hazards import EndangeredCopies, UntrackedCopies
@@ -18,7 +19,7 @@ from backends.operations.rescue.steps import RescueMode
 def list_taken(run: Run) -> set[str]:
     """The VMs that another operation has in hand now. That one guards and recovers them."""
     others = (each for each in run.cluster.records if each.run != run.life.run)
-    return {each.resource for each in others if not each.is_abandoned}
+    return {each.resource for each in others if each.life is not Life.ABANDONED}
 
 
 class MigrationGuard:

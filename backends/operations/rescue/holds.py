@@ -157,7 +157,7 @@ async def _end_hold(run: Run, intent: RescueIntent, hold: Hold) -> bool:
     except Refused as error:
         run.say(Stage.RELEASING, f"{hold.resource} has to wait: {error.what}")
         return False
-    is_over = partial(_is_released, hold)
+    is_over = partial(_is_released, run, hold)
     if not await run.until(is_over, within_s=SHOWN_WITHIN_S):
         raise WorkflowFailed(f"{hold.resource} is still in maintenance mode after {hold.end.name}")
     if actions:
@@ -193,16 +193,21 @@ def require_no_holds(run: Run, intent: RescueIntent, problem: str | None = None)
 
 
 def remaining_holds(run: Run) -> list[Hold]:
-    return [hold for hold in recorded_holds(run.entry) if not _is_released(hold, run.cluster)]
+    return [hold for hold in recorded_holds(run.entry) if not _is_released(run, hold, run.cluster)]
 
 
 def _is_all_fenced(cluster: Cluster) -> bool:
     return not any(node.unclean for node in cluster.nodes)
 
 
-def _is_released(hold: Hold, cluster: Cluster) -> bool:
+def _is_released(run: Run, hold: Hold, cluster: Cluster) -> bool:
     resource = cluster.vm(hold.resource) or cluster.resource(hold.resource)
-    return resource is None or resource.own_maintenance != "true"
+    value = resource.own_maintenance if resource else None
+    if value != "true":
+        return value != commands.HELD
+    # Colleagues write this spelling. So did earlier releases, the first of them without a record.
+    is_recorded = any(r.resource == hold.resource and r.maintenance for r in cluster.records)
+    return not is_recorded and run.entry.intent.run is not None
 
 
 def _unconfirmed_stops(cluster: Cluster, intent: RescueIntent, actions: Sequence[Action]) -> str:

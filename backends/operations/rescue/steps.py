@@ -225,7 +225,8 @@ async def _report_ended_maintenance(run: Run, intent: RescueIntent) -> None:
 async def _release(run: Run, intent: RescueIntent, found: VM, last_node: str | None) -> None:
     """End the maintenance, unless that would harm a guest. `found`: the VM after its probe.
     `last_node`: where it has run last, if that is known. Raises `WorkflowFailed`."""
-    vm, before = intent.vm, intent.maintenance
+    vm, guard = intent.vm, find_guard(run.cluster, intent.vm)
+    before = guard.maintenance.before if guard and guard.maintenance else intent.maintenance
     command, planned = commands.release(vm, before), list[Action]()
     await require_maintenance(run.backend, vm)
     if await _is_moved_by_group(run.backend, found, command):
@@ -243,7 +244,7 @@ async def _release(run: Run, intent: RescueIntent, found: VM, last_node: str | N
         await settled(run.backend, [vm])
     now = await run.until_vm(
         vm,
-        lambda vm: vm.own_maintenance == before and (rests(vm) or _is_blocked(vm)),
+        lambda vm: _is_handed_back(run.cluster, vm, before) and (rests(vm) or _is_blocked(vm)),
         "it to settle outside maintenance mode",
         within_s=ENDED_WITHIN_S if planned else RELEASED_WITHIN_S,
         idle=True,
@@ -272,9 +273,18 @@ async def _release(run: Run, intent: RescueIntent, found: VM, last_node: str | N
     else:
         text = f"{vm} is on {now.node}; its guest was not restarted"
     if now.maintenance:
-        text += f". It was in maintenance mode before, and stays: `vmferry maintenance {vm} --end`"
+        why = "It was in maintenance mode before, and stays"
+        if now.own_maintenance != intent.maintenance:
+            why = "Somebody has put it into maintenance mode meanwhile, and that stays"
+        text += f". {why}: `vmferry maintenance {vm} --end`"
     run.entry.close(f"on {now.node}")
     run.say(Stage.DONE, text)
+
+
+def _is_handed_back(cluster: Cluster, vm: VM, before: str | None) -> bool:
+    """Return whether the guard has ended. A colleague's maintenance may have taken its place."""
+    is_held = vm.own_maintenance == commands.HELD or find_guard(cluster, vm.id) is not None
+    return vm.own_maintenance == before or not is_held
 
 
 def _is_blocked(vm: VM) -> bool:

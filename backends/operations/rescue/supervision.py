@@ -15,6 +15,7 @@ from contextlib import aclosing, asynccontextmanager
 
 from backends.aio.limits import stretch
 from backends.aio.race import cancel
+from backends.analysis.health.leftovers import advise_on_unreadable
 from backends.analysis.op_history import calls
 from backends.backend import Backend, ticking
 from backends.journal.intents import Evacuee, SupervisionIntent
@@ -186,6 +187,9 @@ async def _wind_up(
         await settled(run.backend, [vm.id for vm in run.cluster.vms])
         await run.until(is_calm, within_s=FENCED_WITHIN_S)
         await _take_back(run)
+    for record in (each for each in run.records if each.unreadable):
+        what = f"{record.resource} keeps {describe_settings(record)}"
+        raise WorkflowFailed(what, fix=advise_on_unreadable(record))
     if left := [each for each in run.records if each.settings and _is_safeguard_left(each)]:
         what = "; ".join(f"{each.resource} keeps {describe_settings(each)}" for each in left)
         fix = f"`vmferry clear {left[0].cause}` takes that back once it is safe"

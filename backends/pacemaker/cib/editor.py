@@ -15,7 +15,7 @@ from lxml import etree
 from backends.model import commands
 from backends.model.errors import BadAnswer
 from backends.model.plan import Command
-from backends.model.record import CREATED, PARAMETERS, TURN, Record, Setting
+from backends.model.record import CREATED, MAINTENANCE, PARAMETERS, TURN, Record, Setting
 from backends.model.replace import replace
 from backends.pacemaker.cib import patches, records
 from backends.pacemaker.cib.edits import apply_commands, merge_into
@@ -52,9 +52,12 @@ class Editor:
         edits: Sequence[Command],
         taken_back: Iterable[Record] = (),
         unrecorded: Iterable[str] = (),
+        followed_by: Sequence[Command] = (),
     ) -> Command | None:
         """The command that makes these edits, and takes these records back; `None` if it would
-        change nothing. `unrecorded`: the VMs on which this login may write no record."""
+        change nothing. `unrecorded`: the VMs on which this login may write no record.
+        `followed_by`: the commands that are sent next. `crm_resource` refuses an attribute that a
+        colleague has also written into a record, so their resources are tidied."""
         constraints = self._root.find("configuration/constraints")
         if constraints is None or (configuration := constraints.getparent()) is None:
             raise BadAnswer("the CIB has no constraints section")
@@ -68,6 +71,9 @@ class Editor:
         except ValueError as error:
             raise BadAnswer(str(error)) from error
         purposes = [*(edit.purpose for edit in edits), *lowered]
+        for name in commands.meta_changed_by(followed_by):
+            if name in self._resources and self._tidy(name):
+                purposes.append(f"move the meta attributes of {name} out of vmferry's record")
         for record in taken_back:
             if self._take_back(record):
                 purposes.append(f"restore the migration settings of {record.resource}")
@@ -92,14 +98,18 @@ class Editor:
             raise ValueError(f"the CIB has no resource {name}")
         if name not in self._before:
             self._before[name] = deepcopy(self._resources[name])
+            records.tidy(self._resources[name])
         return self._resources[name]
+
+    def _tidy(self, name: str) -> bool:
+        """Tidy the resource, and return whether that changes it."""
+        before = etree.tostring(self._resources[name])
+        return etree.tostring(self._open(name)) != before
 
     def _apply(self, edit: Command, constraints: etree._Element, unrecorded: set[str]) -> None:
         lasts, cause = (edit.edit.lasts, edit.edit.cause) if edit.edit else (True, None)
         match edit.argv:
             case (_, "--resource", name, "--meta", "--set-parameter", key, _, value):
-                if lasts and _find_pair(self._open(name), key) is None:
-                    apply_commands(self._root, [edit])  # not into the set of a record
                 self._set(self._open(name), Setting(key, value, cause=cause), lasts=lasts)
             case (_, "--resource", name, "--meta", "--delete-parameter", key):
                 self._set(self._open(name), Setting(key, ""), lasts=True, unset=True)
@@ -155,7 +165,7 @@ class Editor:
         name = wanted.get("id", "")
         if not lasts:
             self._take_over(resource)
-        if _find_operation(resource, name) is None:
+        if records.find_operation(resource, name) is None:
             operations = resource.find("operations")
             if operations is None:
                 operations = etree.SubElement(resource, "operations")
@@ -181,12 +191,23 @@ class Editor:
     def _set(
         self, resource: etree._Element, setting: Setting, *, lasts: bool, unset: bool = False
     ) -> None:
-        now, earlier = _read(resource, setting), self._forget(resource, setting)
-        before = earlier.before if earlier is not None and earlier.value == now else now
-        if setting.name not in (CREATED, PARAMETERS, TURN):
-            _write(resource, setting, None if unset else setting.value, self._owner.run)
-        if not lasts and before != setting.value:
+        now, earlier = _read(resource, setting), _find_recorded(resource, setting)
+        is_in_force = earlier is not None and earlier.value == now
+        before = earlier.before if earlier is not None and is_in_force else now
+        value = None if unset else setting.value
+        if setting.name == MAINTENANCE:
+            if lasts and earlier is not None:
+                value = before  # a colleague may have written it since the release was planned
+            elif not lasts and earlier is None and now == "true":
+                return  # a colleague's maintenance, or a hold that only an old journal knows
+        is_value = setting.name not in (CREATED, PARAMETERS, TURN)
+        if is_value and is_in_force:
+            _write(resource, setting, before)
+        self._forget(resource, setting)
+        if is_temporary := not lasts and before != setting.value:
             self._note(resource, replace(setting, before=before))
+        if is_value:
+            _write(resource, setting, value, self._owner.run if is_temporary else None)
 
     def _note(self, resource: etree._Element, setting: Setting) -> None:
         self._update(resource, lambda own: replace(own, settings=(*own.settings, setting)))
@@ -199,7 +220,7 @@ class Editor:
         """Remove it from the record that has it, and return it as it stood there."""
         for record in records.records_of(resource):
             for each in record.settings:
-                if (each.name, each.operation) == (setting.name, setting.operation):
+                if each.key == setting.key:
                     rest = tuple(other for other in record.settings if other is not each)
                     records.store(resource, replace(record, settings=rest))
                     return each
@@ -208,7 +229,7 @@ class Editor:
     def _take_back(self, record: Record) -> bool:
         """Restore its protection and tuning where they are as it has set them, and return whether
         it had any. Its constraint, and meta attributes that make Pacemaker act, need edits."""
-        if record.resource not in self._resources:
+        if record.resource not in self._resources or record.unreadable is not None:
             return False
         resource = self._open(record.resource)
         stored = [each for each in records.records_of(resource) if each.run == record.run]
@@ -237,12 +258,14 @@ def _is_safeguard(setting: Setting) -> bool:
     return setting.operation is not None or setting.name in (EXPIRY, STICKINESS, TURN)
 
 
-def _find_operation(resource: etree._Element, name: str | None) -> etree._Element | None:
-    return next((op for op in resource.iterfind("operations/op") if op.get("id") == name), None)
+def _find_recorded(resource: etree._Element, setting: Setting) -> Setting | None:
+    """Return what a record says about the same attribute or option."""
+    settings = (each for record in records.records_of(resource) for each in record.settings)
+    return next((each for each in settings if each.key == setting.key), None)
 
 
 def _require_operation(resource: etree._Element, name: str | None) -> etree._Element:
-    if (operation := _find_operation(resource, name)) is None:
+    if (operation := records.find_operation(resource, name)) is None:
         raise ValueError(f"the CIB has no operation {name}")
     return operation
 
@@ -277,14 +300,16 @@ def _read(resource: etree._Element, setting: Setting) -> str | None:
     if setting.operation is None:
         pair = _find_pair(resource, setting.name)
         return None if pair is None else pair.get("value")
-    if (operation := _find_operation(resource, setting.operation)) is None:
+    if (operation := records.find_operation(resource, setting.operation)) is None:
         return None
     if setting.name == PARAMETERS:
         return setting.value if any(each.get("id") == setting.value for each in operation) else None
     return _options(operation) if setting.name == CREATED else operation.get(setting.name)
 
 
-def _write(resource: etree._Element, setting: Setting, value: str | None, run: str = "") -> None:
+def _write(
+    resource: etree._Element, setting: Setting, value: str | None, run: str | None = None
+) -> None:
     if setting.operation is not None:
         options = _require_operation(resource, setting.operation).attrib
         if value is None:
@@ -293,7 +318,7 @@ def _write(resource: etree._Element, setting: Setting, value: str | None, run: s
             options[setting.name] = value
     elif (pair := _find_pair(resource, setting.name)) is None:
         if value is not None:
-            records.add_pair(records.find_set(resource, run), setting.name, value)
+            records.add_meta(resource, setting.name, value, run)
     elif value is None:
         _remove(pair)
     else:

@@ -13,6 +13,7 @@ from lxml import etree
 from backends.model.commands import SET_CONSTRAINTS, SET_OPERATION, unprobed_id
 from backends.model.errors import BadAnswer
 from backends.model.plan import Command
+from backends.pacemaker.cib import records
 from backends.pacemaker.cib.locations import is_cli_constraint, node_of
 from backends.pacemaker.cib.patches import apply_patch
 from backends.pacemaker.cib.stickiness import lower_stickiness
@@ -290,7 +291,8 @@ def _resource(cib: etree._Element, name: str) -> etree._Element:
 
 
 def _set_meta(cib: etree._Element, vm: str, name: str, value: str) -> None:
-    _set(_resource(cib, vm), "meta_attributes", vm, name, value)
+    records.tidy(resource := _resource(cib, vm))  # as `Editor` does before this is sent
+    _set(resource, "meta_attributes", vm, name, value)
 
 
 def _set(primitive: etree._Element, tag: str, vm: str, name: str, value: str) -> None:

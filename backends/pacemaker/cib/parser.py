@@ -24,7 +24,7 @@ from backends.pacemaker.agents import KNOWN, Agents
 from backends.pacemaker.cib import op_history
 from backends.pacemaker.cib.locations import is_cli_constraint, members_of, node_of, unprobed
 from backends.pacemaker.cib.obstacles import Obstacles, obstacles
-from backends.pacemaker.cib.records import RUN, read_records
+from backends.pacemaker.cib.records import PREFIX, read_records
 from backends.pacemaker.cib.resources import configured_resources
 from backends.pacemaker.cib.vm_settings import read_parameters, settings
 from backends.pacemaker.config.node_attributes import (
@@ -185,7 +185,7 @@ def parse_cib(
         standby_until_reboot=standby_until_reboot(root),
         standby_in_the_way=dict(standby_in_the_way(root)),
         rolling_reboots=rolling_reboots(root),
-        records=read_records(root) if RUN.encode() in data else (),
+        records=read_records(root) if PREFIX.encode() in data else (),
         read=read,
         told=told,
         frame=_frame(taken),

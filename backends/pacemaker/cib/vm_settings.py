@@ -8,7 +8,7 @@ from lxml import etree
 
 from backends.model.vm_settings import Options, VMSettings
 from backends.pacemaker.agents import Agents
-from backends.pacemaker.cib.records import PREFIX, records_of
+from backends.pacemaker.cib.records import PREFIX, list_ordinary_sets, records_of
 from backends.pacemaker.config.nvpairs import INFINITY, Values, score_of
 from backends.pacemaker.config.resolver import Primitive
 from backends.pacemaker.dates import parse_interval
@@ -69,8 +69,8 @@ def _yields(parameters: etree._Element) -> bool:
 def _maintenance_in_the_way(own: etree._Element) -> tuple[str, ...]:
     """The ids of values that keep a command from setting maintenance reliably. If several sets of
     the resource contain it, `crm_resource` exits with 109. If a set has a rule, its value counts
-    only while that rule holds."""
-    sets = own.iterchildren("meta_attributes")
+    only while that rule holds. The sets of records are tidied before each write."""
+    sets = list_ordinary_sets(own)
     pairs = [p for each in sets for p in each.iterfind("nvpair") if p.get("name") == MAINTENANCE]
     ruled = any(pair.getparent().find("rule") is not None for pair in pairs)  # type: ignore[union-attr]
     return tuple(pair.get("id", "") for pair in pairs) if ruled or len(pairs) > 1 else ()

@@ -13,7 +13,8 @@ from backends.model.errors import Refused
 from backends.model.findings import State
 from backends.model.migration import MigrationPolicy
 from backends.model.record import Life
-from support.operations.acts import clear, move, planned_move
+from backends.operations.rescue.steps import RescueMode
+from support.operations.acts import clear, move, planned_move, rescue
 from support.operations.scene import calm, configured, place, typed
 from support.workflow_helpers import (
     carry_out,
@@ -121,3 +122,28 @@ async def test_without_tuning_a_copy_that_cannot_arrive_is_given_up_early(backen
     assert backend.world.state.now - began < guest.migrate_to_timeout_s / 2
     assert (place(backend, "web1"), guest.boots) == ("alpha", 1)
     assert not any("timeout=" in each and "before=" in each for each in written(backend))
+
+
+def maintain_once_held(backend, name):
+    """Let a colleague put the VM into maintenance mode as soon as vmferry holds it."""
+    due = [commands.set_maintenance(name)]
+
+    def on_progress(_):
+        if due and backend.world.guest(name).maintenance:
+            typed(backend, *due.pop().argv)
+
+    return on_progress
+
+
+async def test_colleagues_maintenance_outlasts_the_hold_of_a_move(backend, journal, before):
+    await move(backend, "web1", "bravo", journal, maintain_once_held(backend, "web2"))
+    assert (found(backend, "web2").own_maintenance, backend.cluster.records) == ("true", ())
+
+
+@pytest.mark.parametrize("name", ["web1", "web2"], ids=["guarded", "held"])
+async def test_colleagues_maintenance_outlasts_an_abort(backend, journal, theirs, before, name):
+    await cut_short(is_copying, move, backend, "web1", "bravo", journal)
+    await backend.refresh()
+    await rescue(backend, "web1", RescueMode.ABORT, theirs, maintain_once_held(backend, name))
+    assert [vm.id for vm in backend.cluster.vms if vm.maintenance] == [name]
+    assert backend.cluster.records == ()

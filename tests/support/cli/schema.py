@@ -190,6 +190,7 @@ class RecordSchema(Strict):
     by: str
     since: str
     state: Literal["running", "abandoned", "unknown"]
+    unreadable: str | None
     prefers: str | None
     settings: list[SettingSchema]
 

@@ -85,7 +85,11 @@ def in_maintenance(lab: Lab) -> list[str]:
     """What has a maintenance attribute that is true."""
     pairs = lab.cib().iterfind("./configuration//nvpair")
     names = ("maintenance", "maintenance-mode")
-    on = (pair for pair in pairs if pair.get("name") in names and pair.get("value") == "true")
+    on = (
+        pair
+        for pair in pairs
+        if pair.get("name") in names and pair.get("value", "").lower() == "true"
+    )
     return [pair.get("id", "") for pair in on]
 
 

@@ -6,6 +6,7 @@ from functools import partial
 
 import click
 
+from backends.analysis.health.leftovers import require_readable
 from backends.guest import identify_vm
 from backends.operations.move.clear import find_abandoned, propose_clear
 from tui.cli.completion import names_of
@@ -37,9 +38,11 @@ def clear(session: Session, given: ChangeOptions, vm: str) -> int:
 
 
 async def _clear(typed: str, cli: Invocation) -> None:
-    is_left = find_abandoned(cli.backend.cluster, typed)  # it may be no VM
+    # A resource with a record need not be a VM.
+    is_left = any(typed in (r.resource, r.cause) for r in cli.backend.cluster.records)
     name = typed if is_left else await identify_vm(cli.backend, typed)
     await cli.prepare()
+    require_readable(cli.backend.cluster, name)
     vm, subject = cli.backend.cluster.vm(name), vm_subject(cli.backend, name)
     constraints = vm.constraints if vm is not None else ()
     if not constraints and not find_abandoned(cli.backend.cluster, name):

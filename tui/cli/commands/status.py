@@ -9,12 +9,13 @@ import click
 
 from backends.analysis.health.assessment import judge_health
 from backends.analysis.health.causes import Errors
-from backends.analysis.health.leftovers import clear_command, describe_record
+from backends.analysis.health.leftovers import advise_on_record, describe_record
 from backends.analysis.health.problems import Assessment, HealthInputs
 from backends.analysis.health.sightings import sighting_text
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.op_history import in_words_where
 from backends.model.cluster import VM, Cluster, Node, NodeState, StaleSource, VMState
+from backends.model.record import Life
 from backends.model.replace import replace
 from backends.model.text import UNKNOWN, bytes_text, clock_text, moment_text, percent_text
 from tui.cli.context import run, takes_hosts
@@ -221,7 +222,10 @@ def _migrations(cluster: Cluster) -> Iterator[str]:
 
 def _operations(cluster: Cluster) -> Iterator[str]:
     for record in cluster.records:
-        step = f"; `{clear_command(record)}` takes it back" if record.is_abandoned else ""
+        advice = advise_on_record(cluster, record)
+        step = f"; `{advice.command}` takes it back" if record.is_abandoned else ""
+        if record.unreadable and record.life is Life.ABANDONED:
+            step = f"; {advice.text}"
         yield f"{describe_record(record)}{step}"
 
 

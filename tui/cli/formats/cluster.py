@@ -26,7 +26,7 @@ from backends.model.cluster import (
 )
 from backends.model.migration import Estimate, MigrationResult
 from backends.model.plan import Action, Command, Plan, VerdictKind
-from backends.model.record import Life, Record
+from backends.model.record import Life, Record, describe_settings
 
 if TYPE_CHECKING:
     from backends.analysis.health.events import Event
@@ -60,6 +60,7 @@ def _record(record: Record) -> Document:
         "by": record.by,
         "since": record.since,
         "state": (Life.UNKNOWN if record.life is Life.NOT_ASKED else record.life).value,
+        "unreadable": describe_settings(record) if record.unreadable else None,
         "prefers": record.prefers,
         "settings": [
             {"name": s.name, "value": s.value, "before": s.before, "operation": s.operation}

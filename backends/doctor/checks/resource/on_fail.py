@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 
 from backends.analysis.health.leftovers import (
-    clear_command,
+    advise_on_record,
     describe_cost,
     describe_record,
     list_leftovers,
@@ -88,14 +88,15 @@ def judge(context: CheckContext) -> Iterator[Finding]:
             if finding.state is State.OK:
                 yield from _judge_expiry(vm.id, resource)
     for record in list_leftovers(context.cluster):
+        step = advise_on_record(context.cluster, record)
         yield Finding(
             Topic.RESOURCE,
             "abandoned operation",
             State.WARNING,
             describe_record(record),
-            describe_cost(record),
+            describe_cost(record) + (f": {step.text}" if record.unreadable else ""),
             vm=record.resource if context.cluster.vm(record.resource) else None,
-            fixes=(Fix((clear_command(record),)),),
+            fixes=(Fix((step.command,)),) if step.command else (),
             effect=Effect.NONE,
         )
 
