@@ -17,8 +17,8 @@ async def _nothing(*_) -> None:
 
 
 async def _take_back_at_once(operation) -> None:
-    editor = await operation._open_editor()
-    await operation._write(editor, (), (), operation.records, Stage.CLEARING)
+    cib = await operation.backend.configuration()
+    await operation._write(cib, (), (), operation.records, Stage.CLEARING)
 
 
 def _keep_maintenance(cluster, vm, way):

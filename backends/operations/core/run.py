@@ -36,6 +36,7 @@ from backends.model.errors import (
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
 from backends.model.replace import replace
+from backends.operations.core.baseline import Baseline, require_only_patched, take_baseline
 from backends.operations.core.facts import require_live, require_newest_data
 from backends.operations.core.life import SignOfLife
 from backends.operations.core.safeguards import (
@@ -67,7 +68,9 @@ from backends.writer import Writer
 
 PROBED_WITHIN_S = 30.0
 _ATTEMPTS = 40
-"""Agents and cleanups change the configuration too, so a write often comes too late."""
+"""How often the checks of one write are made, if the cluster keeps changing."""
+_WRITES_PER_CHECK = 6
+"""How often a write is made for a new epoch before the answers of the nodes count as too old."""
 _AGAIN_AFTER_S = 1.0
 """The cluster state may not show yet that the node which took the command is lost."""
 
@@ -172,7 +175,7 @@ class Run(Waiter, frozen=True):
         taken_back: TakenBack = lambda _: (),
     ) -> tuple[Action, ...]:
         """Wait until nothing migrates, simulate, check guests and data, journal, and send. The
-        migrations that follow get their safeguards. If somebody was faster, all is done again.
+        migrations that follow get their safeguards. A relevant change meanwhile restarts it all.
 
         `taken_back`: the records that end in the same write, unless their VM migrates again.
         Returns what Pacemaker will do. Raises `Refused` if that harms a guest without consent, and
@@ -187,32 +190,25 @@ class Run(Waiter, frozen=True):
         probed: set[tuple[str, str]] = set()
         for _ in range(_ATTEMPTS):
             await self.wait_for_migrations(Stage.PREPARING if stage is Stage.MOVING else stage)
-            editor, wanted = await self._open_editor(), _list(commands, self.cluster)
-            if check is not None:
-                await check()
-            actions = await self._simulate(wanted)
-            migrating = {each.resource for each in actions if each.kind is ActionKind.MIGRATE}
-            spent = [each for each in taken_back(self.cluster) if each.cause not in migrating]
-            if releases := list_releases(spent):
-                wanted, actions = await self._add_releases(releases, wanted, actions)
-            unprobed = [each for each in self.safeguards.list_probes(actions) if each not in probed]
-            if stays := [*earlier_stays(self.cluster, actions)] or unprobed:
-                with suppress(Outdated):
-                    for vm, node in stays:
-                        await self._clear_history(vm, node)
-                        probed.add((vm, node))
-                continue
-            guards = await choose_safeguards(self.backend, self.safeguards, wanted, actions)
-            if held := _list_held((*wanted, *guards)):  # a migration would never end then
-                await self.let_migrations_begin(partial(_is_among, held))
-            if wanted:
-                await self.backend.refresh()  # a migration begins without a new epoch
-            if not has_no_migration(self.cluster) or self._epoch != editor.epoch:
-                continue
-            spent = drop_needed(self.cluster, spent, actions)
-            with suppress(Outdated):
-                await self._write(editor, wanted, guards, spent, stage)
-                return actions
+            async with take_baseline(self.backend) as baseline:
+                wanted = _list(commands, self.cluster)
+                if check is not None:
+                    await check()
+                actions = await self._simulate(wanted)
+                migrating = {each.resource for each in actions if each.kind is ActionKind.MIGRATE}
+                spent = [each for each in taken_back(self.cluster) if each.cause not in migrating]
+                if releases := list_releases(spent):
+                    wanted, actions = await self._add_releases(releases, wanted, actions)
+                if await self._clear_histories(actions, probed):
+                    continue
+                guards = await choose_safeguards(self.backend, self.safeguards, wanted, actions)
+                if held := _list_held((*wanted, *guards)):  # a migration would never end then
+                    await self.let_migrations_begin(partial(_is_among, held))
+                if wanted:
+                    await self.backend.refresh()  # a migration begins without a new epoch
+                spent = drop_needed(self.cluster, spent, actions)
+                if await self._commit(baseline, has_no_migration, wanted, guards, spent, stage):
+                    return actions
         raise _restless()
 
     async def _add_releases(
@@ -243,20 +239,22 @@ class Run(Waiter, frozen=True):
     async def _rescue(
         self, commands: Commands, stage: Stage, check: Check | None, *, is_urgent: bool
     ) -> None:
+        def may_write(cluster: Cluster) -> bool:
+            return is_urgent or not has_fragile_copy(cluster)
+
         for _ in range(_ATTEMPTS):
-            if not is_urgent and has_fragile_copy(self.cluster):
+            if not may_write(self.cluster):
                 self.say(stage, WAITING)
-                await self.until(lambda now: not has_fragile_copy(now))
-            editor, wanted = await self._open_editor(), _list(commands, self.cluster)
-            actions = (await check() if check is not None else None) or ()
-            guards = await choose_safeguards(self.backend, self.safeguards, wanted, actions)
-            if wanted and not is_urgent:
-                await self.let_migrations_begin(partial(is_fragile, self.cluster))
-                await self.backend.refresh()
-            if is_urgent or not has_fragile_copy(self.cluster):
-                with suppress(Outdated):
-                    return await self._write(editor, wanted, guards, (), stage)
-                await self.backend.refresh()
+                await self.until(may_write)
+            async with take_baseline(self.backend) as baseline:
+                wanted = _list(commands, self.cluster)
+                actions = (await check() if check is not None else None) or ()
+                guards = await choose_safeguards(self.backend, self.safeguards, wanted, actions)
+                if wanted and not is_urgent:
+                    await self.let_migrations_begin(partial(is_fragile, self.cluster))
+                    await self.backend.refresh()
+                if await self._commit(baseline, may_write, wanted, guards, (), stage):
+                    return
         raise _restless()
 
     async def on_node(self, command: Command, stage: Stage) -> None:
@@ -265,10 +263,6 @@ class Run(Waiter, frozen=True):
         if command.node is None:
             raise ValueError(f"`{command}` is for Pacemaker")
         await self._send(command, stage)
-
-    async def _open_editor(self) -> Editor:
-        cib = await self.backend.configuration()
-        return await run_in_thread(Editor, cib, self.life.owner)
 
     @property
     def _epoch(self) -> int | None:
@@ -309,6 +303,19 @@ class Run(Waiter, frozen=True):
             unchecked=self.unchecked,
         )
 
+    async def _clear_histories(
+        self, actions: Sequence[Action], probed: set[tuple[str, str]]
+    ) -> bool:
+        """Clear the histories that endanger these migrations, and add their VMs and nodes to
+        `probed`. Return whether there were any."""
+        unprobed = [each for each in self.safeguards.list_probes(actions) if each not in probed]
+        stays = [*earlier_stays(self.cluster, actions)] or unprobed
+        with suppress(Outdated):
+            for vm, node in stays:
+                await self._clear_history(vm, node)
+                probed.add((vm, node))
+        return bool(stays)
+
     async def _clear_history(self, vm: str, node: str) -> None:
         """See `commands.clear_node_history`."""
         command = build.clear_node_history(vm, node)
@@ -325,12 +332,36 @@ class Run(Waiter, frozen=True):
         is_cleared = partial(_is_forgotten, self.backend, node)
         await self.until_vm(vm, is_cleared, what, within_s=PROBED_WITHIN_S, idle=True)
 
-    async def _write(
+    async def _commit(
         self,
-        editor: Editor,
+        baseline: Baseline,
+        may_write: Callable[[Cluster], bool],
         wanted: Sequence[Command],
         guards: Sequence[Command],
-        taken_back: Iterable[Record],
+        taken_back: Sequence[Record],
+        stage: Stage,
+    ) -> bool:
+        """Write for the newest epoch, and again if an irrelevant change was faster. Return `False`
+        if the checks have to be made again."""
+        tried = None
+        for _ in range(_WRITES_PER_CHECK):
+            baseline.add(await self.backend.configuration())
+            is_valid = await baseline.advance(wanted)
+            if not is_valid or baseline.cib is tried or not may_write(self.cluster):
+                break
+            with suppress(Outdated):
+                await self._write(tried := baseline.cib, wanted, guards, taken_back, stage)
+                return True
+            await self.backend.wait_for_answer()
+            await self.backend.refresh()
+        return False
+
+    async def _write(
+        self,
+        cib: bytes,
+        wanted: Sequence[Command],
+        guards: Sequence[Command],
+        taken_back: Sequence[Record],
         stage: Stage,
     ) -> None:
         """All edits in one conditional write, then a command that is none. Raises `Outdated`."""
@@ -338,29 +369,29 @@ class Run(Waiter, frozen=True):
         edits = [each for each in wanted if each.edit is not None]
         rest = [each for each in wanted if each.edit is None]
         all_edits = (*edits, *guards)
-        write = partial(
-            Editor.write,
-            edits=all_edits,
-            taken_back=[*taken_back],
-            unrecorded=self.safeguards.denied,
-            followed_by=rest,
-        )
-        patch = await run_in_thread(write, editor)
+
+        def make_patch(cib: bytes) -> tuple[Command | None, int]:
+            editor = Editor(cib, self.life.owner)
+            patch = editor.write(all_edits, taken_back, self.safeguards.denied, followed_by=rest)
+            return patch, editor.epoch
+
+        patch, epoch = await run_in_thread(make_patch, cib)
         if patch is not None:
             if any(each.edit and not each.edit.lasts for each in all_edits):
                 await self.life.show()
             try:
                 own_stage = Stage.PREPARING if rest and not edits else stage
-                await self._patch(patch, editor.epoch, edits, own_stage)
-                if rest and self._epoch != editor.epoch + 1:
-                    raise Outdated("somebody else has changed the configuration meanwhile")
+                await self._patch(patch, epoch, edits, own_stage)
+                if rest and self._epoch != epoch + 1:
+                    await require_only_patched(self.backend, cib, patch, rest)
             except (Unreachable, TimedOut) as error:
                 # Only the answer may have been lost. A patch cannot take effect twice.
                 await self.backend.wait_for_answer()
                 await self.backend.refresh()
                 if self.cluster.stale_pacemaker() is not None:
                     raise
-                if await run_in_thread(write, await self._open_editor()) is not None:
+                missing, _ = await run_in_thread(make_patch, await self.backend.configuration())
+                if missing is not None:
                     raise Outdated(error.what) from error
             except NotPermitted as error:
                 is_one = any(each.edit and each.edit.write for each in wanted)
@@ -395,7 +426,7 @@ class Run(Waiter, frozen=True):
         with suppress(VmferryError):
             await self.backend.refresh()
         # A node that lags behind the patch's epoch reports success, and changes nothing.
-        if not await self.until(lambda _: self._epoch != epoch, within_s=SHOWN_WITHIN_S):
+        if not await self.until(lambda _: (self._epoch or 0) > epoch, within_s=SHOWN_WITHIN_S):
             raise Outdated(f"{patch.name} has had no effect")
 
     async def _send(self, command: Command, stage: Stage, edits: Sequence[Command] = ()) -> None:
@@ -467,7 +498,7 @@ def _is_among(vms: Collection[str], vm: str, _target: str | None) -> bool:
 
 def _restless() -> Refused:
     return Refused(
-        f"the configuration has changed {_ATTEMPTS} times before it could be written",
+        f"the configuration keeps changing: {_ATTEMPTS} attempts to write it came too late",
         fix="find out what keeps changing it: `vmferry watch`",
     )
 

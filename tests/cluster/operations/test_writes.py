@@ -2,7 +2,10 @@
 
 import json
 import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
+from threading import Event
 
 import pytest
 
@@ -63,6 +66,35 @@ def test_a_routine_move_changes_the_configuration_twice(operator, aftermath, lab
         before = epoch(lab)
         operator.run("migrate", "web2", "bravo", "--yes").expect(DONE)
         assert (lab.where("web2"), epoch(lab) - before) == ("bravo", 2)
+
+
+@contextmanager
+def changing_attribute(lab):
+    """Change a permanent node attribute each second."""
+    attribute, stop = ("crm_attribute", "--node", "charlie", "--name", "backup-age"), Event()
+
+    def change():
+        while not stop.wait(1 - time.monotonic() % 1):
+            lab.cluster.ask(*attribute, "--update", str(time.monotonic()))
+
+    with ThreadPoolExecutor() as pool:
+        changing = pool.submit(change)
+        try:
+            yield
+        finally:
+            stop.set()
+            changing.result()
+            lab.cluster.ask(*attribute, "--delete")
+
+
+@pytest.mark.long
+def test_a_move_succeeds_while_a_node_attribute_changes_each_second(operator, aftermath, lab):
+    with changing_attribute(lab), hurried(lab):
+        for node in ("bravo", "alpha"):
+            ended = operator.run("migrate", "web2", node, "--yes")
+            ended.expect(DONE)
+            assert (lab.where("web2"), preferred(lab, "web2")) == (node, None)
+    aftermath.check()
 
 
 @pytest.mark.variant

@@ -1,0 +1,91 @@
+"""Tells whether the checks of a write are still valid after the configuration has changed."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import AsyncIterator, Iterable
+from contextlib import asynccontextmanager
+
+from lxml import etree
+
+from backends.aio.race import cancel
+from backends.aio.threads import run_in_thread
+from backends.backend import Backend
+from backends.model.errors import Outdated
+from backends.model.plan import Command
+from backends.pacemaker.cib.patches import apply_patch
+from backends.pacemaker.cib.relevance import is_relevant_change
+from backends.pacemaker.xml import parse
+
+_EPOCHS = re.compile(rb'\s((?:admin_)?epoch)="(\d+)"')
+_HEAD = re.compile(rb"<cib\s[^>]*")
+
+
+class Baseline:
+    """The CIB with which the checks began, and each configuration that was read since.
+
+    The checks use whichever CIB is the newest. So a relevant change invalidates them even if it has
+    been reverted by the time of the write.
+    """
+
+    def __init__(self, cib: bytes) -> None:
+        self.cib = cib
+        """The CIB for which the checks are known to be valid."""
+        self._later: list[bytes] = []
+
+    def add(self, cib: bytes) -> None:
+        """Remember this CIB, unless only the status has changed since the baseline."""
+        if self._later or _read_epochs(cib) != _read_epochs(self.cib):
+            self._later.append(cib)
+
+    async def advance(self, commands: Iterable[Command]) -> bool:
+        """Advance to the CIB that was added last. Return `False` if a change on the way matters to
+        these commands."""
+        planned = " ".join(word for each in commands for word in each.argv)
+        for cib in [*self._later]:
+            if await run_in_thread(is_relevant_change, self.cib, cib, planned):
+                return False
+            self.cib = self._later.pop(0)
+        return True
+
+
+@asynccontextmanager
+async def take_baseline(backend: Backend) -> AsyncIterator[Baseline]:
+    """Begin with the present CIB, and add each new configuration until the context ends."""
+    version = backend.cluster.version
+    baseline = Baseline(await backend.configuration())
+
+    async def follow() -> None:
+        epoch = version and version.epoch
+        async for cluster in backend.states():
+            if cluster.version is not None and cluster.version.epoch != epoch:
+                epoch = cluster.version.epoch
+                baseline.add(await backend.configuration())
+
+    following = asyncio.create_task(follow())
+    try:
+        yield baseline
+    finally:
+        await cancel(following)
+
+
+async def require_only_patched(
+    backend: Backend, cib: bytes, patch: Command, commands: Iterable[Command]
+) -> None:
+    """Raise `Outdated` if, since `cib`, more than this patch has changed for these commands."""
+    baseline = Baseline(await run_in_thread(_apply, cib, patch))
+    baseline.add(await backend.configuration())
+    if not await baseline.advance(commands):
+        raise Outdated("somebody else has changed the configuration meanwhile")
+
+
+def _apply(cib: bytes, patch: Command) -> bytes:
+    root = parse(cib, "cibadmin")
+    apply_patch(root, patch.argv[-1])
+    return etree.tostring(root)
+
+
+def _read_epochs(cib: bytes) -> dict[bytes, bytes]:
+    head = _HEAD.search(cib)
+    return dict(_EPOCHS.findall(head[0])) if head else {}
