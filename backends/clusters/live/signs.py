@@ -1,6 +1,7 @@
 """Signs of life of running operations: private node attributes, which never reach the CIB.
 
-The value is the time by the clock of the node that took it, or 0 once the operation has ended.
+The value is the time by the clock of the node that took it, or 0 once the operation has ended and
+has left records. If it has left none, the attribute is deleted.
 Nothing waits for such a sign, so a vmferry that has died blocks nobody.
 """
 
@@ -8,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+import time
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress
 
@@ -18,6 +20,7 @@ from backends.model.record import ABANDONED_AFTER_S, SIGN_EVERY_S, Life, sign_na
 from backends.model.replace import replace
 
 _GIVE = 'exec attrd_updater --private --name "$1" --update "${2:-$(date +%s)}"'
+_DELETE = 'exec attrd_updater --private --name "$1" --delete'
 _ASK = r"""
 command -v attrd_updater >/dev/null || PATH=$PATH:/usr/sbin
 command -v attrd_updater >/dev/null || exit
@@ -48,6 +51,10 @@ class Signs:
         self._others: Mapping[str, Life] = {}
         self._wanted: Collection[str] = ()
         self._is_due = asyncio.Event()
+        self._recorded: Collection[str] | None = None
+        """The operations that have records; `None` if the cluster state is not current."""
+        self._last_seen: dict[str, tuple[str, float]] = {}
+        """By operation, the node that had its last fresh heartbeat, and when that was read."""
 
     async def give(self, run: str, *, is_running: bool) -> None:
         self._own[run] = Life.RUNNING
@@ -55,12 +62,16 @@ class Signs:
             del self._own[run]
             self._others = {**self._others, run: Life.ABANDONED}
             self._on_change()
-        argv = ("sh", "-c", _GIVE, "vmferry", sign_name(run), "" if is_running else "0")
+        is_needed = is_running or self._recorded is None or run in self._recorded
+        script = _GIVE if is_needed else _DELETE
+        argv = ("sh", "-c", script, "vmferry", sign_name(run), "" if is_running else "0")
         await (await self._queried()).run(argv)
 
     def add_to(self, cluster: Cluster) -> Cluster:
         """The cluster with the life of each record."""
-        self._wanted = sorted({each.run for each in cluster.records} - self._own.keys())
+        runs = {each.run for each in cluster.records}
+        self._recorded = runs if cluster.stale_pacemaker() is None else None
+        self._wanted = sorted(runs - self._own.keys())
         if not cluster.records:
             return cluster
         if self._wanted and not self._others.keys() >= {*self._wanted}:
@@ -100,7 +111,19 @@ class Signs:
             at, by = max(signs, default=(0, ""))
             if abs(int(now) - at) <= ABANDONED_AFTER_S:
                 lives[run] = Life.RUNNING
+                self._last_seen[run] = by, time.monotonic()
+            elif self._has_just_vanished(run, signs):
+                lives[run] = Life.RUNNING
             elif at and again and self._host_of(by) is not host:  # its clock may differ
                 with suppress(VmferryError):
                     lives |= await self._ask(self._host_of(by), [run], again=False)
         return lives
+
+    def _has_just_vanished(self, run: str, signs: Collection[tuple[int, str]]) -> bool:
+        """Return whether the operation still has time to send its heartbeat through another node.
+        Pacemaker drops the attributes of a lost node at once."""
+        if run not in self._last_seen:
+            return False
+        node, seen_at = self._last_seen[run]
+        is_gone = all(at != 0 and by != node for at, by in signs)
+        return is_gone and time.monotonic() - seen_at <= SIGN_EVERY_S + ABANDONED_AFTER_S

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+from types import SimpleNamespace
 
 import pytest
 
@@ -12,31 +13,76 @@ from backends.model.cluster import Cluster
 from backends.model.record import Life, Record
 
 SIGN = 'echo "name=\\"$4\\" host=\\"alpha\\" value=\\"{}\\""'
+FRESH = SIGN.format("$(date +%s)")
+RECORDED = Cluster(records=(Record("web1", "1f", "ann@desk", "2026-01-01T00:00:00Z"),))
+
+
+class Attrd:
+    """Runs `Signs` against a script that stands in for `attrd_updater`."""
+
+    def __init__(self, tool):
+        self.tool, self.has_answer = tool, asyncio.Event()
+        host = LocalHost("alpha", CommandLog())
+
+        async def queried():
+            return host
+
+        self.signs = Signs(queried, lambda _: host, self.has_answer.set)
+
+    def install(self, script):
+        self.tool.write_text(f"#!/bin/sh\n{script}\n")
+        self.tool.chmod(0o755)
+
+    async def read_life(self, answer):
+        self.install(answer)
+        self.has_answer.clear()
+        self.signs.add_to(RECORDED)
+        self.signs._is_due.set()
+        following = asyncio.create_task(self.signs.follow())
+        await self.has_answer.wait()
+        following.cancel()
+        return self.signs.add_to(RECORDED).records[0].life
+
+
+@pytest.fixture
+def attrd(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    return Attrd(tmp_path / "attrd_updater")
 
 
 @pytest.mark.parametrize(
     ("answer", "life"),
     [
-        pytest.param(SIGN.format("$(date +%s)"), Life.RUNNING, id="a fresh sign"),
+        pytest.param(FRESH, Life.RUNNING, id="a fresh sign"),
         pytest.param(SIGN.format("0"), Life.ABANDONED, id="it has ended"),
         pytest.param("exit 78", Life.ABANDONED, id="no such attribute"),
         pytest.param("exit 102", Life.UNKNOWN, id="attrd cannot be reached"),
     ],
 )
-async def test_only_an_answer_tells_that_it_was_abandoned(answer, life, tmp_path, monkeypatch):
-    tool = tmp_path / "attrd_updater"
-    tool.write_text(f"#!/bin/sh\n{answer}\n")
-    tool.chmod(0o755)
-    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
-    host, has_answer = LocalHost("alpha", CommandLog()), asyncio.Event()
+async def test_only_an_answer_tells_that_it_was_abandoned(answer, life, attrd):
+    assert await attrd.read_life(answer) is life
 
-    async def queried():
-        return host
 
-    signs = Signs(queried, lambda _: host, has_answer.set)
-    cluster = Cluster(records=(Record("web1", "1f", "ann@desk", "2026-01-01T00:00:00Z"),))
-    signs.add_to(cluster)
-    following = asyncio.create_task(signs.follow())
-    await has_answer.wait()
-    following.cancel()
-    assert [each.life for each in signs.add_to(cluster).records] == [life]
+@pytest.mark.parametrize(
+    ("answer", "after_s", "life"),
+    [
+        pytest.param("exit 78", 19, Life.RUNNING, id="just vanished"),
+        pytest.param("exit 78", 26, Life.ABANDONED, id="not renewed"),
+        pytest.param(SIGN.format("0"), 1, Life.ABANDONED, id="ended"),
+        pytest.param(SIGN.format("1000"), 1, Life.ABANDONED, id="expired"),
+    ],
+)
+async def test_only_a_vanished_heartbeat_gets_more_time(answer, after_s, life, attrd, monkeypatch):
+    clock = SimpleNamespace(monotonic=lambda: 0)
+    monkeypatch.setattr("backends.clusters.live.signs.time", clock, raising=False)
+    assert await attrd.read_life(FRESH) is Life.RUNNING
+    clock.monotonic = lambda: after_s
+    assert await attrd.read_life(answer) is life
+
+
+@pytest.mark.parametrize(("cluster", "sent"), [(Cluster(), "--delete"), (RECORDED, "--update 0")])
+async def test_heartbeat_is_deleted_at_the_end_unless_records_remain(cluster, sent, attrd):
+    attrd.install('echo "$@" >"$0.sent"')
+    attrd.signs.add_to(cluster)
+    await attrd.signs.give("1f", is_running=False)
+    assert attrd.tool.with_suffix(".sent").read_text() == f"--private --name vmferry-1f {sent}\n"
