@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from abc import ABC, abstractmethod
-from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Collection, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, aclosing, suppress
 from itertools import chain, repeat
 from types import TracebackType
@@ -16,10 +16,18 @@ from typing import TYPE_CHECKING, Self
 
 from backends.aio.latest import Latest
 from backends.aio.limits import stretch
+from backends.analysis.hosts import find_slow_nodes
 from backends.analysis.moves.risks import also_stopped, possible_failures
 from backends.analysis.moves.verdict import assess_move, make_plan, refusal
 from backends.command_log import CommandLog
-from backends.model.cluster import LOST, Cluster, HypervisorState, Node, NodeKind
+from backends.model.cluster import (
+    LIBVIRT_HUNG_AFTER_S,
+    LOST,
+    Cluster,
+    HypervisorState,
+    Node,
+    NodeKind,
+)
 from backends.model.commands import moves
 from backends.model.errors import Refused, Unknown, VmferryError, WorkflowFailed
 from backends.model.plan import (
@@ -284,6 +292,22 @@ class Backend(ABC):
                     patience.reschedule(began + self.limit_s(limit_s))
         return self.cluster
 
+    async def wait_for_libvirt(self, nodes: Collection[str | None]) -> Cluster:
+        """Return the state once each slow libvirt on these nodes has answered or counts as hung."""
+        if slow := find_slow_nodes(self.cluster).intersection(nodes):
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self.limit_s(2 * LIBVIRT_HUNG_AFTER_S)):
+                    async for cluster in self.states():
+                        if not (slow := slow & find_slow_nodes(cluster)):
+                            break
+        return self.cluster
+
+    async def _wait_for_hosts(self, vms: Sequence[str], nodes: Sequence[str]) -> Cluster:
+        """Wait for Pacemaker, and for libvirt on these nodes and on those of these VMs."""
+        cluster = await self.wait_for_answer()
+        sources = (vm.node for vm in map(cluster.vm, vms) if vm is not None)
+        return await self.wait_for_libvirt({*nodes, *sources})
+
     async def preview(
         self, vms: Sequence[str], nodes: Sequence[str] | None = None, *, keep: bool = False
     ) -> dict[str, Verdict]:
@@ -295,8 +319,8 @@ class Backend(ABC):
 
         Raises `Unknown` for a VM or a node that is not in the cluster, and what `predict` raises.
         """
-        cluster = await self.wait_for_answer()
-        names = [node.name for node in cluster.nodes] if nodes is None else nodes
+        names = [node.name for node in self.cluster.nodes] if nodes is None else nodes
+        cluster = await self._wait_for_hosts(vms, names)
         verdicts = _refusals(cluster, vms, names)
         if asked := [name for name in names if name not in verdicts]:
             predictions = await self.predict(vms, asked)
@@ -326,7 +350,7 @@ class Backend(ABC):
     ) -> dict[str, dict[str, Verdict]]:
         """Like `preview`, by VM and node, as if each VM were the only one that moves. Faster than
         one `preview` for each."""
-        cluster = await self.wait_for_answer()
+        cluster = await self._wait_for_hosts(vms, nodes)
         verdicts = {vm: _refusals(cluster, [vm], nodes) for vm in vms}
         # VMs that are refused by the same nodes are asked about together.
         alike: dict[tuple[str, ...], list[str]] = {}

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from backends.model.cluster import Cluster, HypervisorState, NodeKind
+from collections.abc import Iterable
+
+from backends.model.cluster import LOST, Cluster, HypervisorState, NodeKind
 from backends.model.plan import Action, ActionKind
 
 NOT_INSTALLED = 5
@@ -30,12 +32,31 @@ def why_cannot_host(cluster: Cluster, name: str | None) -> str | None:
 
 
 def why_no_libvirt(cluster: Cluster, name: str | None) -> str | None:
-    """A message if libvirt is down on a node; `None` if it is up or its state is unknown."""
+    """Return a message if libvirt is down or hung on a node, but not if it is slow or unknown."""
     node = cluster.node(name or "")
     if node is None or node.hypervisor.state is not HypervisorState.DOWN:
         return None
     reason = node.hypervisor.reason
-    return f"libvirt is down on {name}{f' ({reason})' if reason else ''}"
+    state = "hung" if node.hypervisor.is_hung else "down"
+    return f"libvirt is {state} on {name}{f' ({reason})' if reason else ''}"
+
+
+def advise_on_libvirt(cluster: Cluster, name: str | None) -> str:
+    """Return what to do about a libvirt that is down or hung."""
+    node = cluster.node(name or "")
+    step = "Get libvirt to answer" if node and node.hypervisor.is_hung else "Start libvirt"
+    return f"{step} first: the guests keep running"
+
+
+def find_slow_nodes(cluster: Cluster) -> set[str]:
+    """Return the nodes whose libvirt is late, but does not count as hung yet."""
+    return {n.name for n in cluster.nodes if n.hypervisor.is_slow and n.state not in LOST}
+
+
+def find_acting_nodes(cluster: Cluster, actions: Iterable[Action]) -> set[str]:
+    """Return the nodes whose libvirt has to carry out these actions."""
+    of_vms = (each for each in actions if cluster.vm(each.resource) is not None)
+    return {name for each in of_vms for name in (each.source, each.target) if name}
 
 
 def why_start_fails(cluster: Cluster, action: Action) -> str | None:

@@ -62,6 +62,10 @@ class Phase(StrEnum):
     STOPPING = "stopping the source"
 
 
+LIBVIRT_HUNG_AFTER_S = 15.0
+"""A libvirt that has been slow for this long counts as hung."""
+
+
 class HypervisorState(StrEnum):
     UP = "up"
     DOWN = "down"
@@ -72,8 +76,8 @@ class LibvirtStatus(msgspec.Struct, frozen=True):
     """Whether libvirt on a node answers. `since`: when this state began. `libvirt` and `emulator`:
     the versions of the daemon and of QEMU, such as `9.0.0` and `7.2.22`.
 
-    `DOWN` was observed on the node itself: libvirt does not run, or does not answer. `UNKNOWN` has
-    a reason if only the way to libvirt failed, such as the connection to the node. In both cases
+    `DOWN` was observed on the node itself: libvirt does not run, or is hung. `UNKNOWN` has a reason
+    if libvirt is slow, or if only the way to it failed, such as the SSH connection. In both cases
     guests may still run: QEMU does not need libvirt.
     """
 
@@ -82,6 +86,16 @@ class LibvirtStatus(msgspec.Struct, frozen=True):
     since: float | None = None
     libvirt: str | None = None
     emulator: str | None = None
+    is_late: bool = False
+    """Whether the node answers, while a call to its libvirt has not returned."""
+
+    @property
+    def is_slow(self) -> bool:
+        return self.is_late and self.state is HypervisorState.UNKNOWN
+
+    @property
+    def is_hung(self) -> bool:
+        return self.is_late and self.state is HypervisorState.DOWN
 
     @property
     def is_silent(self) -> bool:

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from backends.analysis.constraints import deliberate_bans, describe, removed_by_move, why_on_purpose
 from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
-from backends.analysis.hosts import why_cannot_host, why_no_libvirt
+from backends.analysis.hosts import advise_on_libvirt, why_cannot_host, why_no_libvirt
 from backends.analysis.moves.batches import move_commands
 from backends.analysis.moves.risks import automatic_protection, risks, unknown_libvirt
 from backends.analysis.op_history import in_words_where, places, ran_on_before
@@ -99,7 +99,7 @@ def _objections_anywhere(cluster: Cluster, vm: VM) -> Iterator[str]:
     elif (down := why_no_libvirt(cluster, vm.node)) is not None:
         yield (
             f"{down}: the migration of {vm.id} would fail, and Pacemaker could not even shut it "
-            "down there. Start libvirt first: the guests keep running"
+            f"down there. {advise_on_libvirt(cluster, vm.node)}"
         )
 
 

@@ -30,7 +30,7 @@ from backends.clusters.hypervisor.tunnel import LibvirtDown, libvirt_socket, rel
 from backends.clusters.hypervisor.virsh import VirshClient
 from backends.clusters.ssh import Host
 from backends.clusters.ssh.backoff import Backoff
-from backends.model.cluster import HypervisorState, LibvirtStatus
+from backends.model.cluster import LIBVIRT_HUNG_AFTER_S, HypervisorState, LibvirtStatus
 from backends.model.errors import NotPermitted, Refused, TimedOut, Unreachable, VmferryError
 
 if TYPE_CHECKING:
@@ -49,7 +49,7 @@ _SLOTS = 8
 """How many different moments there are in that time. Further nodes share them."""
 LATE_AFTER_S = 2.0
 """An answer that takes longer is late: the numbers of the last sample are no longer shown."""
-HUNG_AFTER_S = 5.0
+NO_PROBES_AFTER_S = 5.0
 """A libvirt that is this late gets no probes of the doctor."""
 VERSIONS_LATE_AFTER_S = 15.0
 """A libvirtd that has just started first runs each QEMU to learn its capabilities."""
@@ -166,7 +166,7 @@ class Watcher:
         """Whether libvirt does not answer a call in time now. Without a connection no call is made:
         `True` if opening one is late or too many workers are busy, `False` if libvirt does not run
         or cannot be reached."""
-        limit_s = HUNG_AFTER_S * self._host.pace.factor
+        limit_s = NO_PROBES_AFTER_S * self._host.pace.factor
         if self._client is None and self._late_call is not None:
             await asyncio.wait({self._late_call}, timeout=limit_s)
         if self._client is None:
@@ -307,17 +307,23 @@ class Watcher:
             asked.cancel()
 
     async def _report_late(self) -> None:
-        """Blame libvirt only if the node itself answers."""
-        try:
-            await self._host.run(("true",), timeout_s=_ALIVE_WITHIN_S)
-        except (Unreachable, TimedOut):
+        """Report libvirt as slow, and later as hung. Blame it only if the node itself answers."""
+        hung_at = time.monotonic() + LIBVIRT_HUNG_AFTER_S * self._host.pace.factor
+        while not await self._is_node_answering():
             self._fail(Unreachable("the node does not answer", where=self._node))
-            return
-        except VmferryError:
-            pass  # this is an answer too
+            await asyncio.sleep(LATE_AFTER_S)
+        self._fail(TimedOut("it is slow to answer", where=self._node), is_late=True)
+        await asyncio.sleep(max(LATE_AFTER_S, hung_at - time.monotonic()))
         fix = "check whether a guest's storage is hung"
         what = "the node answers, but a call to its libvirt does not return"
-        self._fail(LibvirtDown(what, where=self._node, fix=fix))
+        self._fail(LibvirtDown(what, where=self._node, fix=fix), is_late=True)
+
+    async def _is_node_answering(self) -> bool:
+        try:
+            await self._host.run(("true",), timeout_s=_ALIVE_WITHIN_S)
+        except VmferryError as error:
+            return not isinstance(error, Unreachable | TimedOut)
+        return True
 
     async def _explained(self, error: VmferryError) -> VmferryError:
         """The error that the node itself reports, if it explains more than this one."""
@@ -341,14 +347,14 @@ class Watcher:
             async with asyncio.timeout(pause_s):
                 await self._wake.wait()
 
-    def _fail(self, error: VmferryError) -> None:
+    def _fail(self, error: VmferryError, *, is_late: bool = False) -> None:
         """Report `UNKNOWN` if libvirt only cannot be reached: it may well be running."""
         down = isinstance(error, LibvirtDown)
         state = HypervisorState.DOWN if down else HypervisorState.UNKNOWN
         now = self.view.hypervisor
         since = now.since if now.state is not HypervisorState.UP else None
         reason = f"{error.what}; {error.fix}" if error.fix else error.what
-        self._show(LibvirtStatus(state, reason, since or time.time()))
+        self._show(LibvirtStatus(state, reason, since or time.time(), is_late=is_late))
 
     def _show(self, hypervisor: LibvirtStatus, sample: Sample | None = None) -> None:
         self._sample = sample

@@ -7,6 +7,7 @@ from contextlib import suppress
 from functools import partial
 
 from backends.aio.limits import stretch
+from backends.aio.threads import run_in_thread
 from backends.analysis.op_history import calls, was_started
 from backends.analysis.states import node_state_text, standing_text
 from backends.journal.format import End
@@ -38,6 +39,7 @@ from backends.operations.core.steps import (
 from backends.operations.rescue.absence import fenced_nodes
 from backends.operations.rescue.guard import MigrationGuard
 from backends.operations.rescue.location import FENCED_WITHIN_S
+from backends.pacemaker.cib.relevance import is_relevant_change
 from backends.pacemaker.xml import truth
 
 __all__ = ["PredictedChange", "finish_change", "make_change", "predict_change"]
@@ -238,9 +240,11 @@ async def _require_next_try(run: Run, intent: ChangeIntent, earlier: Collection[
     if not nodes or is_busy(cluster) or is_reached(cluster, Outcome.RUNNING, name, ""):
         return
     with suppress(Unreachable, TimedOut):
+        before = await run.backend.configuration()
         planned = {action.primitive for action in await run.backend.simulate(())}
         await run.backend.refresh()  # it plans nothing for what has begun meanwhile
-        if own.isdisjoint(planned) and run.cluster.version == cluster.version:
+        after = await run.backend.configuration()
+        if own.isdisjoint(planned) and not await run_in_thread(is_relevant_change, before, after):
             run.entry.close("not proven")
             raise WorkflowFailed(
                 f"{name} could not be started on {all_of(nodes)}, and Pacemaker tries no more",

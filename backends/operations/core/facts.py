@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from msgspec import Struct
 
 from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
+from backends.analysis.hosts import advise_on_libvirt, find_acting_nodes, why_no_libvirt
 from backends.analysis.op_history import last_stopped_on
 from backends.analysis.stops import why_start_fences
 from backends.backend import Backend
@@ -108,6 +109,7 @@ async def require_live(
         return
     _require_in_place(backend.cluster, moves)
     findings = await _update_report(backend, moves, Report(()))
+    await _require_no_hung_libvirt(backend, [m for m in moves if m.resource not in confirmed])
     for move in moves:
         if (loss := why_data_is_lost(findings, move)) is not None:
             raise Refused(loss, fix="repair the storage first: see `vmferry doctor`")
@@ -169,11 +171,21 @@ async def _update_report(
         if standby or not is_fresh:
             report = await check_migrations(backend, targets, report)
         if any(each.needs_consent for each in list_unchecked(report, moves)):
+            await backend.wait_for_libvirt(find_acting_nodes(backend.cluster, moves))
             report = await check_migrations(backend, targets, report, patience=2)
     except VmferryError as error:
         failure = Finding.of_silence(error.what, vms=tuple(targets))
         return replace(report, findings=(failure, *report.findings))
     return report
+
+
+async def _require_no_hung_libvirt(backend: Backend, moves: Sequence[Action]) -> None:
+    """Raise `Refused` for a hung libvirt, which may only have been slow when the plan was made."""
+    names = find_acting_nodes(backend.cluster, moves)
+    cluster = await backend.wait_for_libvirt(names)
+    for name in (n.name for n in cluster.nodes if n.name in names and n.hypervisor.is_hung):
+        why = f"{why_no_libvirt(cluster, name)}: the migration would fail"
+        raise Refused(f"{why}. {advise_on_libvirt(cluster, name)}")
 
 
 def _require_in_place(cluster: Cluster, moves: Iterable[Action]) -> None:

@@ -18,6 +18,7 @@ from functools import partial
 from typing import Any
 
 from backends.aio.threads import run_in_thread
+from backends.analysis.hosts import find_acting_nodes
 from backends.analysis.moves.batches import earlier_stays
 from backends.analysis.op_history import was_only_probed
 from backends.analysis.stops import stopped_guests, why_fenced, why_start_fences
@@ -277,8 +278,9 @@ class Run(Waiter, frozen=True):
             raise Refused(f"Pacemaker would immediately stop {names}, which you did not confirm")
         diverted = await predict_diverted_starts(self.backend, commands)
         caused = (*actions, *diverted)
+        await self.backend.wait_for_libvirt(find_acting_nodes(self.cluster, caused))
         if why := why_fenced(self.cluster, stopped) or why_start_fences(self.cluster, caused):
-            raise Refused(why, fix="start libvirt there first")
+            raise Refused(why, fix="get libvirt to work there first")
         stoppable = [*self.stoppable, *(each.resource for each in diverted)]
         await self.allowing(stoppable).require_live(caused)
         return actions

@@ -6,7 +6,7 @@ import time
 from collections.abc import Collection, Mapping, Sequence
 from types import MappingProxyType
 
-from backends.analysis.hosts import why_cannot_host, why_no_libvirt
+from backends.analysis.hosts import advise_on_libvirt, why_cannot_host, why_no_libvirt
 from backends.analysis.moves.balance import best_target
 from backends.analysis.moves.memory import targets_that_fit
 from backends.analysis.moves.verdict import refusal
@@ -138,7 +138,7 @@ def objection(cluster: Cluster, name: str) -> str | None:
     if (down := why_no_libvirt(cluster, name)) is not None and on_node(cluster, name):
         return (
             f"{down}: no guest there can be migrated or shut down, and Pacemaker may fence the "
-            "node. Start libvirt first: the guests keep running"
+            f"node. {advise_on_libvirt(cluster, name)}"
         )
     if (unmet := standby_unset(node)) is not None:
         return str(unmet)

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Collection, Sequence
 from functools import partial
 
+from backends.analysis.hosts import find_acting_nodes
 from backends.analysis.op_history import calls
 from backends.analysis.states import is_down
 from backends.analysis.stops import stopped_guests, why_migration_fails, why_start_fences
@@ -168,6 +169,7 @@ async def _end_hold(run: Run, intent: RescueIntent, hold: Hold) -> bool:
 async def require_arrivals(run: Run, actions: Sequence[Action]) -> None:
     """Raises `Refused` if one of these moves and starts is sure to fail, or a move to lose data. A
     rescue does not stop at what is only likely, or not known."""
+    await run.backend.wait_for_libvirt(find_acting_nodes(run.cluster, actions))
     if fenced := why_start_fences(run.cluster, actions):
         raise Refused(fenced)
     for why in filter(None, (why_migration_fails(run.cluster, each) for each in actions)):

@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Sequence
 from contextlib import aclosing
 
-from backends.analysis.hosts import why_no_libvirt
+from backends.analysis.hosts import find_slow_nodes, why_no_libvirt
 from backends.analysis.moves.convergence import (
     RATE_WINDOW_S,
     allowed_pause_ms,
@@ -131,10 +131,14 @@ class Pilot:
     async def _would_fence(self, releases: Sequence[Command]) -> bool:
         """The scheduler is asked only while a libvirt is silent."""
         cluster = self._run.cluster
-        if not any(why_no_libvirt(cluster, node.name) for node in cluster.nodes if node.can_host):
+        slow = find_slow_nodes(cluster)
+        if not slow and not any(
+            why_no_libvirt(cluster, n.name) for n in cluster.nodes if n.can_host
+        ):
             return False
         actions = await predict_side_effects(self._run.backend, releases, at_once=True)
-        return why_start_fences(cluster, actions) is not None
+        may_hang = any(each.target in slow for each in actions)
+        return may_hang or why_start_fences(cluster, actions) is not None
 
     async def _converge(self, vm: VM, migration: Migration) -> None:
         budget_ms = self._safeguard.max_pause_ms

@@ -12,6 +12,7 @@ from backends.clusters.hypervisor.watcher import LATE_AFTER_S
 from backends.clusters.live.backend import LiveBackend
 from backends.model.cluster import HypervisorState
 from backends.model.findings import Probe
+from backends.model.plan import VerdictKind
 from lab import Lab
 from support.live.hanging import (
     blocked_domain,
@@ -38,7 +39,7 @@ async def test_one_blocked_domain_keeps_one_worker_busy_because_of_vmferry(
     async with connect("alpha") as backend:
         await until(lambda: libvirt_on_bravo(backend) is HypervisorState.UP, "libvirt up")
         with blocked_domain(settled_lab, "bravo"):
-            await until(lambda: libvirt_on_bravo(backend) is HypervisorState.DOWN, "it seen")
+            await until(lambda: backend.cluster.node("bravo").hypervisor.is_late, "it seen")
             await until(lambda: busy_workers(settled_lab, "bravo") == 2, "vmferry's call")
             for _ in range(2):  # whatever is asked meanwhile
                 facts = await backend.collect("bravo", (ASKS_LIBVIRT, ASKS_THE_NODE))
@@ -60,7 +61,7 @@ async def test_a_job_that_hangs_and_a_sample_share_one_worker(
         bravo = backend._watchers["bravo"]
         with blocked_domain(settled_lab, "bravo"):
             assert await bravo.job("hung") is None
-            await until(lambda: libvirt_on_bravo(backend) is HypervisorState.DOWN, "it seen")
+            await until(lambda: backend.cluster.node("bravo").hypervisor.is_late, "it seen")
             assert await bravo.job("hung") is None and await bravo.hangs()
             # Its call may wait at a worker for what is urgent, which is not counted.
             assert busy_workers(settled_lab, "bravo") <= 2
@@ -83,14 +84,30 @@ async def test_the_last_half_of_the_workers_is_left_to_others(
             await until(lambda: busy_workers(settled_lab, "bravo") <= 12, "no call of vmferry's")
 
 
-async def test_a_halted_libvirtd_is_not_shown_as_up(settled_lab: Lab, connect: Connect) -> None:
+async def test_a_halted_libvirtd_is_slow_at_first_and_then_hung(settled_lab, connect):
     async with connect("alpha") as backend:
         await until(lambda: libvirt_on_bravo(backend) is HypervisorState.UP, "libvirt up")
         with halted_libvirtd(settled_lab, "bravo"):
-            await until(lambda: libvirt_on_bravo(backend) is HypervisorState.DOWN, "it seen")
-            node = backend.cluster.node("bravo")
-            assert node is not None and node.cpu_percent is None
+            await until(lambda: backend.cluster.node("bravo").hypervisor.is_slow, "it seen")
+            assert backend.cluster.node("bravo").cpu_percent is None
+            verdict = (await backend.preview(["web2"], ["bravo"]))["bravo"]
+            assert "libvirt is hung on bravo" in " ".join(verdict.reasons)
         await until(lambda: libvirt_on_bravo(backend) is HypervisorState.UP, "libvirt up again")
+
+
+@pytest.mark.long
+async def test_a_move_is_not_refused_because_libvirt_is_slow(settled_lab, connect, monkeypatch):
+    sample = LibvirtClient.sample
+
+    async def slowly(client):
+        await asyncio.sleep(4 * LATE_AFTER_S)
+        return await sample(client)
+
+    async with connect("alpha") as backend:
+        await until(lambda: libvirt_on_bravo(backend) is HypervisorState.UP, "libvirt up")
+        monkeypatch.setattr(LibvirtClient, "sample", slowly)
+        await until(lambda: libvirt_on_bravo(backend) is not HypervisorState.UP, "libvirt late")
+        assert (await backend.plan(["web2"], "bravo")).verdict.kind is VerdictKind.LIVE
 
 
 async def test_a_libvirtd_that_is_slow_to_tell_its_versions_is_not_down(

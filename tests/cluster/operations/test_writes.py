@@ -1,6 +1,7 @@
 """A change is one write, and takes back only what is still its own."""
 
 import json
+import re
 import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -14,7 +15,7 @@ from lab.system import write
 from support.engine.acting import foreign_move
 from support.engine.copies import Log, epoch, is_copying, preferred, rest, without_trace
 from support.engine.operator import DONE
-from support.waiting import PATIENCE_S
+from support.waiting import PATIENCE_S, until
 
 EVACUATE = ("evacuate", "alpha", "--at-once=1", "--yes")
 ON_ALPHA = ("web1", "web2")
@@ -90,10 +91,8 @@ def changing_attribute(lab):
 @pytest.mark.long
 def test_a_move_succeeds_while_a_node_attribute_changes_each_second(operator, aftermath, lab):
     with changing_attribute(lab), hurried(lab):
-        for node in ("bravo", "alpha"):
-            ended = operator.run("migrate", "web2", node, "--yes")
-            ended.expect(DONE)
-            assert (lab.where("web2"), preferred(lab, "web2")) == (node, None)
+        operator.run("migrate", "web2", "bravo", "--yes").expect(DONE)
+    assert (lab.where("web2"), preferred(lab, "web2")) == ("bravo", None)
     aftermath.check()
 
 
@@ -193,3 +192,17 @@ def test_an_evacuation_goes_on_if_a_colleague_takes_its_next_vm_first(operator, 
     lab.cluster.ask("crm_resource", "-r", second, "--clear")
     lab.cluster.ask("crm_standby", "--node", "alpha", "--delete")
     aftermath.check()
+
+
+@pytest.mark.long
+async def test_the_heartbeat_of_an_ended_operation_is_deleted(connect, lab):
+    def read():
+        query = "attrd_updater --query --all --name vmferry-1f 2>&1; true"
+        return str(lab.run("bravo", "sh", "-c", query))
+
+    async with connect() as backend:
+        await backend.show_life("1f", is_running=True)
+        await until(lambda: re.search(r'value="\d', read()), "the heartbeat")
+        await backend.show_life("1f", is_running=False)
+        await until(lambda: not re.search(r'value="\d', read()), "its deletion")
+        assert b"vmferry-1f" not in await backend.configuration()

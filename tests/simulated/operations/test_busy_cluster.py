@@ -1,15 +1,19 @@
 """A busy cluster is no reason to refuse, and no reason to skip a check."""
 
 import asyncio
+import time
 from itertools import count
 
 import pytest
 
-from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated import SimulatedBackend, snapshot
 from backends.model import commands
+from backends.model.cluster import LIBVIRT_HUNG_AFTER_S, HypervisorState, LibvirtStatus
+from backends.model.errors import Refused
 from backends.operations.core.run import start_run
 from backends.operations.core.steps import Stage
-from support.operations.acts import evacuate, move
+from backends.operations.evacuation.rules import EvacuationWay
+from support.operations.acts import confirm, evacuate, move, planned_move
 from support.operations.scene import HookedWriter, boots, place, running_on, typed
 from support.workflow_helpers import carry_out, found
 
@@ -84,7 +88,7 @@ async def test_evacuation_succeeds_while_an_attribute_keeps_changing(
         backend.world.state.touch(guest)
     await backend.refresh()
     node, before = place(backend, "web1"), boots(backend)
-    await carry_out(evacuate, backend, node, journal)
+    await carry_out(evacuate, backend, node, EvacuationWay.STANDBY, journal)
     assert backend.cluster.node(node).standby and not running_on(backend, node)
     assert boots(backend) == before
 
@@ -124,3 +128,51 @@ async def test_write_is_not_remade_once_a_migration_has_begun_without_a_new_epoc
     overtake(backend, begin_migration)
     assert await count_checks(backend, journal, "change") == 2
     assert place(backend, "web1") == target and not backend.cluster.migrations
+
+
+def delay_libvirt(monkeypatch, node, delay_s):
+    """Show the node's libvirt as a live cluster does while a call takes this long."""
+    usual, began = snapshot._hypervisor, time.monotonic()
+
+    def status(host):
+        late_s = time.monotonic() - began
+        if host.name != node or late_s > delay_s:
+            return usual(host)
+        state = HypervisorState.DOWN if late_s > LIBVIRT_HUNG_AFTER_S else HypervisorState.UNKNOWN
+        return LibvirtStatus(state, "no answer", 1.0, is_late=True)
+
+    monkeypatch.setattr(snapshot, "_hypervisor", status)
+
+
+async def test_move_waits_for_a_slow_libvirt(backend, journal, monkeypatch):
+    delay_libvirt(monkeypatch, target := other_node(backend), 10)
+    await backend.refresh()
+    proposal = await planned_move(backend, "web1", target, journal)
+    assert backend.cluster.node(target).hypervisor.state is HypervisorState.UP
+    await carry_out(confirm, proposal)
+    assert place(backend, "web1") == target
+
+
+async def test_move_does_not_wait_for_libvirt_on_another_node(backend, journal, monkeypatch):
+    delay_libvirt(monkeypatch, "charlie", 3600)
+    await backend.refresh()
+    assert (await planned_move(backend, "web1", other_node(backend), journal)).refusal is None
+    assert backend.cluster.node("charlie").hypervisor.is_slow
+
+
+@pytest.mark.parametrize("node", ["alpha", "bravo"])
+async def test_move_is_refused_if_libvirt_hangs_after_the_plan(backend, journal, monkeypatch, node):
+    proposal = await planned_move(backend, "web1", other_node(backend), journal)
+    delay_libvirt(monkeypatch, node, 3600)
+    version = backend.cluster.version
+    with pytest.raises(Refused, match=f"libvirt is hung on {node}"):
+        await carry_out(confirm, proposal)
+    assert backend.cluster.version == version
+
+
+async def test_stop_is_refused_once_a_slow_libvirt_counts_as_hung(backend, journal, monkeypatch):
+    delay_libvirt(monkeypatch, place(backend, "web1"), 3600)
+    stop = commands.set_meta("web1", "target-role", "Stopped")
+    async with start_run(backend, journal, lambda _: None) as run:
+        with pytest.raises(Refused, match=r"libvirt is hung .* would be fenced"):
+            await run.allowing([*boots(backend)]).change(stop, Stage.CHANGING)

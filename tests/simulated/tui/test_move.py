@@ -35,6 +35,19 @@ async def test_a_vm_dragged_with_the_mouse_arrives_and_leaves_no_constraint(
         await operator.until_sees("web1 is on bravo: ")
 
 
+async def test_a_new_epoch_alone_needs_no_second_confirmation(backend, journal):
+    async with at_the_app(backend, journal) as operator:
+        await operator.drag("web1", "bravo")
+        await operator.until_sees("d Details")
+        await operator.press("d")
+        backend.world.execute(
+            ("crm_attribute", "--node", "alpha", "--name", "age", "--update", "1")
+        )
+        await backend.refresh()
+        await operator.press("enter")
+        await operator.until(lambda: arrived(operator, "web1", "bravo"), "arrived")
+
+
 async def test_a_vm_moved_with_the_keyboard_arrives(
     backend: SimulatedBackend, journal: Journal
 ) -> None:

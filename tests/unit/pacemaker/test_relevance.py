@@ -71,9 +71,7 @@ def test_any_other_change_is_relevant(change):
         {"constraints": '<expression attribute="Rack"/>'},
         {"constraints": '<rule score-attribute="rack"/>'},
         {"constraints": '<rsc_colocation node-attribute="rack"/>'},
-        {
-            "constraints": '<rsc_location rsc-pattern="(.)"><rule score-attribute="%1"/></rsc_location>'
-        },
+        {"constraints": '<rsc_location rsc-pattern="(.*)"/><rule score-attribute="%1"/>'},
         {"sections": '<fencing-level target-attribute="rack"/>'},
         {"vm": nvset("watched", "room,rack")},
         {"vm": '<meta_attributes id-ref="set"/>'},
