@@ -15,65 +15,51 @@ from collections.abc import (
 )
 from contextlib import asynccontextmanager, contextmanager, suppress
 from functools import partial
-from typing import Any
 
-from backends.aio.threads import run_in_thread
 from backends.analysis.hosts import find_acting_nodes
 from backends.analysis.moves.batches import earlier_stays
 from backends.analysis.op_history import was_only_probed
 from backends.analysis.stops import stopped_guests, why_fenced, why_start_fences
 from backends.backend import Backend
-from backends.journal.store import Intent, Journal, JournalEntry
+from backends.journal.store import Intent, Journal
 from backends.model import commands as build
 from backends.model.cluster import VM, Cluster
 from backends.model.errors import (
-    NotPermitted,
     Outdated,
     Refused,
-    TimedOut,
     Unreachable,
-    VmferryError,
 )
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
 from backends.model.replace import replace
-from backends.operations.core.baseline import Baseline, require_only_patched, take_baseline
+from backends.operations.core.baseline import take_baseline
 from backends.operations.core.facts import require_live, require_newest_data
 from backends.operations.core.life import SignOfLife
 from backends.operations.core.safeguards import (
-    Safeguards,
     choose_safeguards,
     drop_needed,
     list_releases,
 )
+from backends.operations.core.sender import Sender, read_only_error
 from backends.operations.core.simulation import predict_diverted_starts, predict_side_effects
 from backends.operations.core.steps import (
     STUCK_AFTER_S,
     WAITING,
-    Progress,
     ProgressCallback,
     Stage,
     has_no_migration,
-    sending,
 )
 from backends.operations.core.waiter import (
     SHOWN_WITHIN_S,
-    Waiter,
     expects_migration,
     has_fragile_copy,
     is_fragile,
     require_progress,
 )
-from backends.pacemaker.cib.editor import Editor
-from backends.writer import Writer
 
 PROBED_WITHIN_S = 30.0
 _ATTEMPTS = 40
 """How often the checks of one write are made, if the cluster keeps changing."""
-_WRITES_PER_CHECK = 6
-"""How often a write is made for a new epoch before the answers of the nodes count as too old."""
-_AGAIN_AFTER_S = 1.0
-"""The cluster state may not show yet that the node which took the command is lost."""
 
 Commands = Command | Callable[[Cluster], Iterable[Command]]
 """A function is asked again whenever the cluster has changed. Of several commands, all but the
@@ -82,20 +68,15 @@ Check = Callable[[], Awaitable[Sequence[Action] | None]]
 """Raises if the write may not be made in the present state. It may return what Pacemaker will do
 after it."""
 TakenBack = Callable[[Cluster], Iterable[Record]]
-_NO_SAFEGUARDS = Safeguards()
 
 
-class Run(Waiter, frozen=True):
+class Run(Sender, frozen=True, kw_only=True):
     """One confirmed operation. Its parts get copies, with their own journal entries and consent."""
 
-    journal: Journal
-    report: ProgressCallback
-    life: SignOfLife
     turn: asyncio.Lock
     """Lets its parts make their changes one by one, so that they do not outdate each other."""
     followed: list[Collection[str]]
     """The VMs whose copies its parts are guarding themselves. The supervision guards all others."""
-    safeguards: Safeguards = _NO_SAFEGUARDS
     adopted: frozenset[tuple[str, str]] = frozenset()
     """The keys of the abandoned records that it takes back."""
     bans: Collection[str] = ()
@@ -108,13 +89,6 @@ class Run(Waiter, frozen=True):
     """Further VMs whose migration is tried even if it is expected to fail."""
     crowded: Collection[str] = ()
     """The VMs whose plan says that the target has too little memory."""
-    entries: tuple[JournalEntry, ...] = ()
-    subject: str = ""
-    """The VM that its reports are about, if not that of its entry."""
-
-    @property
-    def entry(self) -> JournalEntry:
-        return self.entries[0]
 
     @property
     def records(self) -> list[Record]:
@@ -148,9 +122,6 @@ class Run(Waiter, frozen=True):
             yield
         finally:
             self.followed[:] = (each for each in self.followed if each is not vms)
-
-    def say(self, stage: Stage, text: str, **more: Any) -> None:
-        self.report(Progress(self._subject, stage, text, **more))
 
     async def require_permission(self, commands: Sequence[Command]) -> None:
         """Raises `NotPermitted` with what is missing. Reports it if that cannot be found out."""
@@ -265,10 +236,6 @@ class Run(Waiter, frozen=True):
             raise ValueError(f"`{command}` is for Pacemaker")
         await self._send(command, stage)
 
-    @property
-    def _epoch(self) -> int | None:
-        return None if self.cluster.version is None else self.cluster.version.epoch
-
     async def _simulate(self, commands: Sequence[Command]) -> tuple[Action, ...]:
         if not commands:
             return ()
@@ -334,117 +301,6 @@ class Run(Waiter, frozen=True):
         is_cleared = partial(_is_forgotten, self.backend, node)
         await self.until_vm(vm, is_cleared, what, within_s=PROBED_WITHIN_S, idle=True)
 
-    async def _commit(
-        self,
-        baseline: Baseline,
-        may_write: Callable[[Cluster], bool],
-        wanted: Sequence[Command],
-        guards: Sequence[Command],
-        taken_back: Sequence[Record],
-        stage: Stage,
-    ) -> bool:
-        """Write for the newest epoch, and again if an irrelevant change was faster. Return `False`
-        if the checks have to be made again."""
-        tried = None
-        for _ in range(_WRITES_PER_CHECK):
-            baseline.add(await self.backend.configuration())
-            is_valid = await baseline.advance(wanted)
-            if not is_valid or baseline.cib is tried or not may_write(self.cluster):
-                break
-            with suppress(Outdated):
-                await self._write(tried := baseline.cib, wanted, guards, taken_back, stage)
-                return True
-            await self.backend.wait_for_answer()
-            await self.backend.refresh()
-        return False
-
-    async def _write(
-        self,
-        cib: bytes,
-        wanted: Sequence[Command],
-        guards: Sequence[Command],
-        taken_back: Sequence[Record],
-        stage: Stage,
-    ) -> None:
-        """All edits in one conditional write, then a command that is none. Raises `Outdated`."""
-        was_migrating = bool(self.cluster.migrations)
-        edits = [each for each in wanted if each.edit is not None]
-        rest = [each for each in wanted if each.edit is None]
-        all_edits = (*edits, *guards)
-
-        def make_patch(cib: bytes) -> tuple[Command | None, int]:
-            editor = Editor(cib, self.life.owner)
-            patch = editor.write(all_edits, taken_back, self.safeguards.denied, followed_by=rest)
-            return patch, editor.epoch
-
-        patch, epoch = await run_in_thread(make_patch, cib)
-        if patch is not None:
-            if any(each.edit and not each.edit.lasts for each in all_edits):
-                await self.life.show()
-            try:
-                own_stage = Stage.PREPARING if rest and not edits else stage
-                await self._patch(patch, epoch, edits, own_stage)
-                if rest and self._epoch != epoch + 1:
-                    await require_only_patched(self.backend, cib, patch, rest)
-            except (Unreachable, TimedOut) as error:
-                # Only the answer may have been lost. A patch cannot take effect twice.
-                await self.backend.wait_for_answer()
-                await self.backend.refresh()
-                if self.cluster.stale_pacemaker() is not None:
-                    raise
-                missing, _ = await run_in_thread(make_patch, await self.backend.configuration())
-                if missing is not None:
-                    raise Outdated(error.what) from error
-            except NotPermitted as error:
-                is_one = any(each.edit and each.edit.write for each in wanted)
-                if (guards and not self.safeguards.may_be_denied) or not wanted or is_one:
-                    raise
-                if guards:
-                    self.say(Stage.PREPARING, f"the migration is not protected: {error.what}")
-                rest = [*wanted]  # Pacemaker's tools may be allowed, and they write no record
-        if rest and patch is not None and self.cluster.migrations and not was_migrating:
-            raise Outdated("a migration has begun meanwhile")
-        for command in rest:
-            await self._use_tool(command, stage)
-
-    async def _use_tool(self, command: Command, stage: Stage) -> None:
-        """Raises `Outdated` if the answer was lost, and the command can be sent twice."""
-        try:
-            await self._send(command, stage)
-        except Unreachable as error:
-            if not command.argv[0].startswith("crm_"):
-                raise
-            if (await self.backend.wait_for_answer()).stale_pacemaker() is not None:
-                raise
-            self.say(stage, f"trying again: {error}")
-            await asyncio.sleep(_AGAIN_AFTER_S)
-            raise Outdated(error.what) from error
-
-    async def _patch(
-        self, patch: Command, epoch: int, edits: Sequence[Command], stage: Stage
-    ) -> None:
-        """Returns when the cluster state shows it."""
-        await self._send(patch, stage, edits)
-        with suppress(VmferryError):
-            await self.backend.refresh()
-        # A node that lags behind the patch's epoch reports success, and changes nothing.
-        if not await self.until(lambda _: (self._epoch or 0) > epoch, within_s=SHOWN_WITHIN_S):
-            raise Outdated(f"{patch.name} has had no effect")
-
-    async def _send(self, command: Command, stage: Stage, edits: Sequence[Command] = ()) -> None:
-        writer = self.backend.writer
-        if not isinstance(writer, Writer):
-            raise _read_only()
-        self.report(sending(self._subject, stage, command))
-        for entry in self.entries:
-            parts = tuple(map(str, edits))
-            entry.note(stage, command.purpose, command=str(command), node=command.node, edits=parts)
-        await writer.send(command)
-
-    @property
-    def _subject(self) -> str:
-        return self.subject or (self.entry.intent.resource if self.entries else "")
-
     # Waiting
 
     async def wait_for_migrations(self, stage: Stage = Stage.PREPARING) -> None:
@@ -474,9 +330,9 @@ async def start_run(
 ) -> AsyncIterator[Run]:
     """`earlier`: the id of an operation that goes on. Raises `Refused` if vmferry is read-only."""
     if backend.writer is None:
-        raise _read_only()
+        raise read_only_error()
     async with SignOfLife(backend, earlier) as life:
-        yield Run(backend, journal, report, life, asyncio.Lock(), [])
+        yield Run(backend, journal, report, life, turn=asyncio.Lock(), followed=[])
 
 
 def _list(commands: Commands, cluster: Cluster) -> list[Command]:
@@ -503,7 +359,3 @@ def _restless() -> Refused:
         f"the configuration keeps changing: {_ATTEMPTS} attempts to write it came too late",
         fix="find out what keeps changing it: `vmferry watch`",
     )
-
-
-def _read_only() -> Refused:
-    return Refused("vmferry was started read-only", fix="start it without --read-only")

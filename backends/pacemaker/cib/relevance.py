@@ -48,7 +48,7 @@ def is_relevant_change(before: bytes, after: bytes, planned: str = "") -> bool:
         return True
 
 
-def _extract(cib: bytes, planned: str) -> list[tuple[str, int, dict[str, str]]]:
+def _extract(cib: bytes, planned: str) -> list[object]:
     """Return the relevant elements in order: tag, number of children, and XML attributes."""
     root = parse(cib, "cibadmin")
     etree.strip_elements(root, etree.Comment)
@@ -76,7 +76,7 @@ def _find_unread_node_attributes(root: etree._Element, planned: str) -> Iterator
     """Any mention counts as a use: in a rule, a colocation, a fencing level, or a parameter."""
     pairs = {pair for path in _NODE_ATTRIBUTES for pair in root.iterfind(path)}
     others = (each for each in root.iterfind("configuration//*") if each not in pairs)
-    values = {value for each in others for key, value in each.items() if key != "id"}
+    values = {str(value) for each in others for key, value in each.items() if key != "id"}
     text = " ".join((planned, *values)).lower()
     if _SUBMATCH.search(text) and root.find("configuration//*[@rsc-pattern]") is not None:
         return

@@ -54,6 +54,13 @@ async def test_a_migration_that_ends_after_its_history_was_deleted_is_looked_at_
 
     monkeypatch.setattr(location, "_look_anew", look_anew)
     monkeypatch.setattr(location, "require_maintenance", in_maintenance)
-    run = Run(SimpleNamespace(cluster=make_cluster(running)), None, lambda _: None, None, None, [])
+    run = Run(
+        SimpleNamespace(cluster=make_cluster(running)),
+        None,
+        lambda _: None,
+        None,
+        turn=None,
+        followed=[],
+    )
     await location.locate_guest(run, SimpleNamespace(vm="web1", source="alpha"), (), ends=False)
     assert not answers
