@@ -37,7 +37,10 @@ FAULTS = {
         "app1 was to be stopped",
     ),
     "a recovery keeps an abandoned maintenance": (
-        {"operations.rescue.run.make_intent": _keep_maintenance},
+        {
+            "operations.rescue.run.make_intent": _keep_maintenance,
+            "pacemaker.cib.editor._find_recorded": lambda *_: None,
+        },
         "recover killed-for-good",
         "what is left",
     ),
