@@ -129,10 +129,13 @@ def test_a_stopped_vm_gets_its_transport_on_the_resource(site: Lab, operator: Op
 
 @pytest.mark.variant
 def test_a_new_vm_gets_its_transport_on_the_resource(site: Lab, operator: Operator) -> None:
-    stopped = """<meta_attributes id="plain-m">
+    """Its example names no transport. Like each VM on the lab's tmpfs, it needs `--unsafe`."""
+    settings = """<instance_attributes id="plain-o">
+      <nvpair id="plain-unsafe" name="migrate_options" value="--unsafe"/></instance_attributes>
+      <meta_attributes id="plain-m"><nvpair id="plain-allow" name="allow-migrate" value="true"/>
       <nvpair id="plain-role" name="target-role" value="Stopped"/></meta_attributes><operations>"""
     plain = BARE.replace("wiki", "plain").replace("by-hand", "plain")
-    modify(site, plain.replace("<operations>", stopped))
+    modify(site, plain.replace("<operations>", settings))
     define(site)
     with one_boot(site):
         operator.run("adopt", "wiki", "--like", "plain", "--yes").expect(DONE)
