@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
+from backends.analysis.hosts import why_no_libvirt
 from backends.clusters.hypervisor.client import LibvirtClient
 from backends.clusters.hypervisor.watcher import LATE_AFTER_S
 from backends.clusters.live.backend import LiveBackend
@@ -90,8 +91,8 @@ async def test_a_halted_libvirtd_is_slow_at_first_and_then_hung(settled_lab, con
         with halted_libvirtd(settled_lab, "bravo"):
             await until(lambda: backend.cluster.node("bravo").hypervisor.is_slow, "it seen")
             assert backend.cluster.node("bravo").cpu_percent is None
-            verdict = (await backend.preview(["web2"], ["bravo"]))["bravo"]
-            assert "libvirt is hung on bravo" in " ".join(verdict.reasons)
+            await backend.preview(["web2"], ["bravo"])  # waits until that is decided
+            assert "libvirt is hung on bravo" in str(why_no_libvirt(backend.cluster, "bravo"))
         await until(lambda: libvirt_on_bravo(backend) is HypervisorState.UP, "libvirt up again")
 
 
