@@ -130,7 +130,7 @@ def _rules(cluster: Cluster, vm: VM) -> Iterator[str]:
         yield "it is in maintenance mode: Pacemaker leaves it alone"
     if not vm.managed and not vm.maintenance:
         yield "it is unmanaged: Pacemaker leaves it where it is"
-    if (vm.target_role or "").casefold() == "stopped":
+    if vm.is_disabled:
         yield "its target role is Stopped: somebody has stopped it"
     for failure in cluster.failures:
         if failure.resource == vm.id:

@@ -116,7 +116,7 @@ def standing_text(vm: VM) -> str:
 def is_down(vm: VM) -> bool:
     """Whether it should run, and runs nowhere."""
     runs_nowhere = vm.state is VMState.STOPPED and not vm.found_on
-    return runs_nowhere and (vm.target_role or "").casefold() != "stopped"
+    return runs_nowhere and not vm.is_disabled
 
 
 def is_rebooting(node: Node) -> bool:

@@ -293,6 +293,11 @@ class VM(msgspec.Struct, frozen=True):
     """Whether a move has to lower its stickiness, which is INFINITY."""
 
     @property
+    def is_disabled(self) -> bool:
+        """Whether its `target-role` tells Pacemaker to keep it stopped."""
+        return (self.target_role or "").casefold() == "stopped"
+
+    @property
     def blocks_on_failure(self) -> bool:
         """Whether a failed migration never restarts the guest. A migration has two operations, and
         both need `on-fail=block`."""
@@ -396,6 +401,9 @@ class Cluster:
     """Resources with a running operation. Pacemaker starts nothing new before these have ended."""
     pacemaker_version: str | None = None
     version: CibVersion | None = field(default=None, compare=False)
+    status_digest: int | None = field(default=None, compare=False)
+    """Changes with membership, transient node attributes and tickets, and when an operation
+    history is deleted. `None` if that is not known."""
     queried_node: str | None = None
     """The node on which Pacemaker is queried; `None` if there is none, as in a past state."""
     nodes: tuple[Node, ...] = ()

@@ -73,6 +73,7 @@ def build_cluster(status: Status, cib: Cib, agents: Agents = KNOWN) -> Cluster:
         busy_resources=tuple(_find_busy_resources(cib, states)),
         pacemaker_version=status.pacemaker_version,
         version=cib.version,
+        status_digest=hash((cib.status_digest, _list_probed(cib))),
         nodes=tuple(_build_node(node, cib) for node in status.nodes),
         vms=vms,
         resources=tuple(with_state(cib.resources, status.resources, {vm.id for vm in vms})),
@@ -82,6 +83,11 @@ def build_cluster(status: Status, cib: Cib, agents: Agents = KNOWN) -> Cluster:
         fencing=status.fencing,
         records=cib.records,
     )
+
+
+def _list_probed(cib: Cib) -> frozenset[tuple[str, str]]:
+    """Return which resource has an operation history on which node."""
+    return frozenset((name, op.node) for name, history in cib.history.items() for op in history)
 
 
 def _group_constraints(constraints: Iterable[Constraint]) -> dict[str, tuple[Constraint, ...]]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -34,7 +35,22 @@ def adopt(lab: Lab, profile: Profile | None) -> None:
     """Configure a lab at rest as this profile has it, or plainly; that is its seed from now on."""
     plain: dict[str, str] = json.loads((lab.base / "plain.json").read_text())
     text = _whole(plain) if profile is None else profiles.configured(profile, plain, lab.nodes)
-    lab.cluster.ask(*REPLACE, stdin=text)
+    _replace_seed(lab, text)
+
+
+@contextmanager
+def seeded(lab: Lab, configuration: str) -> Iterator[None]:
+    """Give the lab this seed for a while. The next `settle` after that restores the usual one."""
+    usual = (lab.base / "pristine.json").read_text()
+    try:
+        _replace_seed(lab, configuration)
+        yield
+    finally:
+        write(lab.base / "pristine.json", usual)
+
+
+def _replace_seed(lab: Lab, configuration: str) -> None:
+    lab.cluster.ask(*REPLACE, stdin=configuration)
     _wait_idle(lab)
     write(lab.base / "pristine.json", json.dumps(lab.cluster.configuration()))
 

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from random import Random
-from xml.etree.ElementTree import Element, fromstring
+from xml.etree.ElementTree import Element, fromstring, tostring
 
+from lab import Lab, reset
 from lab.cib import CLONE, VMS
 
 SINGLE_VMS = tuple(vm.name for vm in VMS if not vm.group)
@@ -51,6 +53,24 @@ def configure(configuration: Element, traits: Sequence[str]) -> None:
         _add_trait(configuration, trait)
 
 
+@contextmanager
+def configured(lab: Lab, traits: Sequence[str], slow: Sequence[str] = ()) -> Iterator[None]:
+    """Make these traits a part of the lab's seed for a while. Only the `slow` VMs keep their
+    speed limits."""
+    configuration = lab.cib().find("configuration")
+    for trait in traits:
+        _add_trait(configuration, trait)
+    for operation in configuration.iterfind(".//op[@name='migrate_to']"):
+        if operation.get("id").partition("-")[0] in slow:
+            continue
+        unlimited = fromstring(_pairs("instance_attributes", {"migration_speed": "2000"}))
+        for each in unlimited.iter():
+            each.set("id", f"{operation.get('id')}-{each.tag}")
+        operation.append(unlimited)  # on the resource, it would restart the guest
+    with reset.seeded(lab, tostring(configuration, encoding="unicode")):
+        yield
+
+
 def _add_trait(configuration: Element, trait: str) -> None:
     def add(path: str, xml: str) -> None:
         element = fromstring(xml)
@@ -70,6 +90,18 @@ def _add_trait(configuration: Element, trait: str) -> None:
             members = "".join(f'<resource_ref id="{vm}"/>' for vm in vms)
             strength = 'score="INFINITY"' if kind == "colocation" else 'kind="Mandatory"'
             constrain(kind, strength, f"<resource_set>{members}</resource_set>")
+        case ["group", *members]:
+            add("resources", '<group id="together"/>')
+            resources = configuration.find("resources")
+            for name in members:
+                if (member := resources.find(f"primitive[@id='{name}']")) is None:
+                    agent = 'class="ocf" provider="pacemaker" type="Dummy"'
+                    resources[-1].append(fromstring(f'<primitive id="{name}" {agent}/>'))
+                else:
+                    resources.remove(member)
+                    resources[-1].append(member)
+        case ["template", *vms]:
+            _share_template(configuration.find("resources"), vms)
         case ["clone", *vms]:
             for vm in vms:
                 constrain("colocation", f'rsc="{vm}" with-rsc="{CLONE}" score="INFINITY"')
@@ -105,6 +137,20 @@ def _add_trait(configuration: Element, trait: str) -> None:
             add(f".//primitive[@id='{vm}']", _pairs("meta_attributes", {"allow-migrate": "true"}))
         case _:
             raise ValueError(f"no such trait: {trait}")
+
+
+def _share_template(resources: Element, vms: Sequence[str]) -> None:
+    """Let these VMs inherit their agent, their meta attributes and their operations."""
+    template = Element("template", id="guest")
+    for vm in vms:
+        primitive = resources.find(f"primitive[@id='{vm}']")
+        template.attrib |= {key: primitive.attrib.pop(key) for key in ("class", "provider", "type")}
+        template[:] = [primitive.find("meta_attributes"), primitive.find("operations")]
+        primitive[:] = primitive.findall("instance_attributes")
+        primitive.set("template", "guest")
+    for each in template.iterfind(".//*[@id]"):
+        each.set("id", each.get("id").replace(vms[-1], "guest"))
+    resources.insert(0, template)
 
 
 def _clone(name: str, agent: str, parameters: dict[str, str], meta: dict[str, str]) -> str:

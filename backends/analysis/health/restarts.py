@@ -85,7 +85,7 @@ class RestartWatch:
 
 
 def _down(seen: _Seen, vm: VM, cluster: Cluster) -> _Seen:
-    meant = seen.meant or (vm.target_role or "").casefold() == "stopped"
+    meant = seen.meant or vm.is_disabled
     if seen.down_since is not None:
         return replace(seen, meant=meant) if meant != seen.meant else seen
     node = cluster.node(vm.node) if vm.node is not None else None

@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from backends.aio.limits import stretch
 from backends.backend import Backend, ticking
-from backends.model.cluster import VM, Cluster, Migration, Node, VMState
+from backends.model.cluster import VM, Cluster, Migration, Node, Phase, VMState
 from backends.model.errors import Unknown, VmferryError, WorkflowFailed
 from backends.model.migration import MigrationResult
 from backends.model.plan import Command
@@ -91,10 +91,28 @@ def has_no_migration(cluster: Cluster) -> bool:
 
 
 def list_stuck_migrations(cluster: Cluster) -> list[str]:
-    """The VMs whose migration Pacemaker does not finish, since they are in maintenance mode. A
-    rescue does so within seconds, unless it has given up."""
+    """Return the VMs whose migration Pacemaker does not finish, because they are in maintenance
+    mode, or wait for a VM that Pacemaker leaves alone. A rescue finishes these within seconds."""
     vms = filter(None, (cluster.vm(each.vm) for each in cluster.migrations))
-    return [vm.id for vm in vms if vm.maintenance and not any(op.pending for op in vm.history)]
+    stuck = [vm.id for vm in vms if vm.maintenance and not any(op.pending for op in vm.history)]
+    waiting = [] if cluster.busy_resources else [each.vm for each in list_due_stops(cluster)]
+    return [*stuck, *waiting] if waiting and list_left_alone(cluster) else stuck
+
+
+def list_due_stops(cluster: Cluster) -> list[Migration]:
+    """Return the migrations that lack only their stop on the source, which has not begun. That stop
+    waits for every VM that is ordered after the migrated one, as in a group."""
+    return [
+        each
+        for each in cluster.migrations
+        if each.phase is Phase.STOPPING and (vm := cluster.vm(each.vm)) is not None
+        if not vm.maintenance and not any(op.pending and op.task == "stop" for op in vm.history)
+    ]
+
+
+def list_left_alone(cluster: Cluster) -> list[str]:
+    """Return the VMs that are in maintenance mode, or blocked."""
+    return [vm.id for vm in cluster.vms if vm.maintenance or vm.state is VMState.BLOCKED]
 
 
 def require_node(cluster: Cluster, name: str) -> Node:

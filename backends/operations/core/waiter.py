@@ -23,6 +23,7 @@ from backends.model.plan import ActionKind
 from backends.operations.core.steps import (
     follow_states,
     is_busy,
+    list_left_alone,
     list_stuck_migrations,
     require_vm,
 )
@@ -135,7 +136,11 @@ def has_fragile_copy(cluster: Cluster) -> bool:
 
 def require_progress(cluster: Cluster) -> None:
     for vm in list_stuck_migrations(cluster):
+        causes = [vm] if require_vm(cluster, vm).maintenance else list_left_alone(cluster)
+        recorded = {each.resource for each in cluster.records}
+        cause = require_vm(cluster, max(causes, key=recorded.__contains__))
+        state = "in maintenance mode" if cause.maintenance else "blocked"
         raise Refused(
-            f"the migration of {vm} does not end, because {vm} is in maintenance mode",
-            fix=f"`vmferry abort {vm}` finds out where it runs",
+            f"the migration of {vm} does not end, because {cause.id} is {state}",
+            fix=f"`vmferry abort {cause.id}` finds out where it runs",
         )

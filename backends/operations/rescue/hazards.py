@@ -91,24 +91,78 @@ def _has_ended(vm: VM, copy: _Copy) -> bool:
     )
 
 
+class StandingTransitions:
+    """Finds the migrations whose transition Pacemaker has not aborted.
+
+    Pacemaker finishes these as it has planned them, whatever a simulation says meanwhile. In a
+    group, for example, the first VM's stop on the source waits for the second VM's migration. A new
+    transition would restart the second VM because of that stop.
+    """
+
+    def __init__(self) -> None:
+        self._inputs: object = None
+        self._running: set[str] = set()
+        self._standing: set[str] = set()
+
+    def find(self, cluster: Cluster) -> set[str]:
+        """Return the VMs for which nothing that aborts a transition has changed since before their
+        `migrate_to` began. Call it with each new state."""
+        inputs = _read_inputs(cluster)
+        vms = ((cluster.vm(each.vm), each.source) for each in cluster.migrations)
+        running = {vm.id for vm, source in vms if vm is not None and _asked(vm, source)}
+        is_unchanged = inputs is not None and inputs == self._inputs
+        aborted = self._running - self._standing if is_unchanged else running
+        self._inputs, self._running, self._standing = inputs, running, running - aborted
+        return self._standing
+
+
+def _read_inputs(cluster: Cluster) -> object:
+    """Return all whose change aborts a transition; `None` if that is not known."""
+    if cluster.version is None or cluster.status_digest is None:
+        return None
+    epochs = cluster.version.admin_epoch, cluster.version.epoch
+    events = cluster.failures, cluster.fencing
+    return epochs, cluster.status_digest, cluster.dc, cluster.quorum, events
+
+
 class EndangeredCopies:
     """Finds memory copies after which Pacemaker would stop the guest and start it elsewhere.
 
     That happens after a ban, a standby or a shutdown of the target, a change of its health
     attributes, or a failure of a resource there. So the scheduler is asked again whenever anything
     in the cluster has changed.
+
+    A copy that has lost its protection counts too: `pcs resource update VM op migrate_to …`
+    replaces the whole operation, with its `on-fail=block`.
     """
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
         self._asked: CibVersion | None = None
         self._unanswered_since: float | None = None
+        self._transitions = StandingTransitions()
+        self._protected: set[str] = set()
 
     async def find(self, vms: Collection[str]) -> frozenset[str]:
+        """Return those of these VMs whose copies need a guard. Call it with each new state."""
+        return self._find_exposed(vms) | await self._find_futile(vms)
+
+    def _find_exposed(self, vms: Collection[str]) -> frozenset[str]:
+        """Return the VMs that are being copied, and no longer have the protection that they had."""
+        cluster = self._backend.cluster
+        copied = [*filter(None, (cluster.vm(name) for name, _ in _copied(cluster, vms)))]
+        recorded = (r for r in cluster.records if any(s.name == "on-fail" for s in r.settings))
+        expected = self._protected.union(record.resource for record in recorded)
+        self._protected = {
+            vm.id for vm in copied if vm.blocks_on_failure and not vm.settings.forgets_failures
+        }
+        return frozenset(vm.id for vm in copied if vm.id in expected - self._protected)
+
+    async def _find_futile(self, vms: Collection[str]) -> frozenset[str]:
         """Those of these VMs that are being copied in vain. The result is empty if nothing has
         changed since the scheduler was last asked."""
         cluster, began = self._backend.cluster, time.monotonic()
-        copied = _copied(cluster, vms)
+        copied = _copied(cluster, {*vms} - self._transitions.find(cluster))
         if not copied or cluster.version == self._asked:
             self._unanswered_since = None
             return frozenset()

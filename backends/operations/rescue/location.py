@@ -18,6 +18,7 @@ from backends.model.text import all_of
 from backends.operations.core.run import Run
 from backends.operations.core.steps import (
     Stage,
+    list_due_stops,
     require_vm,
 )
 from backends.operations.rescue.absence import can_be_probed, nodes_in_doubt
@@ -28,6 +29,8 @@ ENDED_WITHIN_S = 3600.0
 PROBED_WITHIN_S = 60.0
 FENCED_WITHIN_S = 300.0
 """How long to wait until a lost node is fenced or comes back."""
+STOPS_WITHIN_S = 3.0
+"""A stop that waits for nothing has begun by then."""
 LOOK_AGAIN_S = 1.0
 MIGRATION_TASKS = ("migrate_to", "migrate_from")
 
@@ -136,6 +139,28 @@ def probe_commands(cluster: Cluster, vm: VM, nodes: Collection[str] = ()) -> tup
     known = {op.node for op in vm.history} | set(nodes)
     asked = [node.name for node in cluster.nodes if node.name in known and can_be_probed(node)]
     return tuple(commands.reprobe(vm.id, node) for node in asked)
+
+
+def skip_due_stops(cluster: Cluster) -> list[Command]:
+    """Return the commands that finish migrations by a probe on the source instead of a stop.
+
+    While such a stop is due, Pacemaker restarts every VM that is ordered after the migrated one as
+    soon as it may. The guest has left the source, so nothing is there to stop.
+    """
+    return [commands.clear_node_history(each.vm, each.source) for each in list_due_stops(cluster)]
+
+
+async def finish_arrivals(run: Run) -> None:
+    """Finish the migrations whose last stop waits for a VM that is guarded or blocked."""
+
+    def has_none(cluster: Cluster) -> bool:
+        return not list_due_stops(cluster)
+
+    if has_none(run.cluster) or await run.until(has_none, within_s=STOPS_WITHIN_S):
+        return
+    for command in skip_due_stops(run.cluster):
+        await run.after_copy(command, Stage.PROBING)
+    await run.until(has_none, within_s=PROBED_WITHIN_S)
 
 
 async def _look_anew(run: Run, intent: RescueIntent) -> VM | None:

@@ -28,12 +28,14 @@ from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.operations.core.bystanders import is_active
 from backends.operations.core.measurements import read_pause_ms, record_result
+from backends.operations.core.protection import needs_block
 from backends.operations.core.run import Run
 from backends.operations.core.safeguards import Safeguard, list_holds, list_releases
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import Stage, require_vm
 from backends.operations.rescue.absence import has_died
 from backends.operations.rescue.jobs import end_copy
+from backends.operations.rescue.location import finish_arrivals
 from backends.operations.rescue.recovery import blocking_migration, recover
 from backends.operations.rescue.run import rescue
 from backends.operations.rescue.steps import RescueMode
@@ -115,6 +117,8 @@ class Pilot:
                     await self._report_arrival(vm)
                 elif migration.phase is Phase.COPYING:
                     await self._converge(vm, migration)
+                elif any(needs_block(cluster, each) for each in self._safeguard.dependents):
+                    await finish_arrivals(self._run)
             except VmferryError as error:
                 self._run.say(Stage.FOLLOWING, f"{vm.id}: {error.text}")
 

@@ -47,7 +47,7 @@ from backends.operations.core.steps import (
 )
 from backends.operations.rescue.holds import find_diverted, find_holds, record_holds, with_holds
 from backends.operations.rescue.jobs import end_copy, require_job_control
-from backends.operations.rescue.location import PROBED_WITHIN_S, probe_commands
+from backends.operations.rescue.location import PROBED_WITHIN_S, probe_commands, skip_due_stops
 from backends.operations.rescue.steps import (
     RELEASED_WITHIN_S,
     RescueMode,
@@ -98,7 +98,7 @@ def _unmet(cluster: Cluster, vm: VM, way: RescueMode) -> str | None:
 def is_left_in_maintenance(cluster: Cluster, vm: VM) -> bool:
     """Whether nobody is going to hand it back, and no copy is left to abort."""
     guard = find_guard(cluster, vm.id)
-    if vm.id in list_stuck_migrations(cluster):
+    if vm.maintenance and vm.id in list_stuck_migrations(cluster):
         return guard is None or guard.is_abandoned
     return guard is not None and guard.is_abandoned and cluster.migration(vm.id) is None
 
@@ -162,6 +162,7 @@ def steps(
         return (abort,)
     inner = (
         *([abort] if way is RescueMode.ABORT else ()),
+        *skip_due_stops(cluster),
         *list_clearing(intent, cluster),
         *probe_commands(cluster, vm),
     )

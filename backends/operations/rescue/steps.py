@@ -63,6 +63,7 @@ from backends.operations.rescue.jobs import end_copy
 from backends.operations.rescue.location import (
     ENDED_WITHIN_S,
     MaintenanceEnded,
+    finish_arrivals,
     is_pending,
     locate_guest,
     require_maintenance,
@@ -171,6 +172,7 @@ async def _carry_out(run: Run, intent: RescueIntent, fenced_before: Collection[F
         )
     try:
         is_guarded = partial(require_maintenance, run.backend, name)
+        await finish_arrivals(run)
         await run.after_copy(partial(list_clearing, intent), Stage.CLEARING, check=is_guarded)
         async with _PROBING.setdefault(run.backend, asyncio.Lock()):
             await hold_bystanders(run, intent)
@@ -240,8 +242,8 @@ async def _release(run: Run, intent: RescueIntent, found: VM, last_node: str | N
     is_holding = bool(remaining_holds(run))  # what is held from now on is for the next migration
     await run.after_copy(command, Stage.RELEASING, check=simulate)
     too_late = _came_too_late(intent, found)
-    if planned and (too_late or found.node is None):  # until that begins, it seems to rest
-        await settled(run.backend, [vm])
+    if planned and (too_late or found.node is None or require_vm(run.cluster, vm).is_disabled):
+        await settled(run.backend, [vm])  # until that begins, it seems to rest
     now = await run.until_vm(
         vm,
         lambda vm: _is_handed_back(run.cluster, vm, before) and (rests(vm) or _is_blocked(vm)),
@@ -263,7 +265,8 @@ async def _release(run: Run, intent: RescueIntent, found: VM, last_node: str | N
         run.entry.close("restarted")
         if now.node:
             raise WorkflowFailed(f"{vm} was restarted; it is {now.state.value} on {now.node}")
-        raise WorkflowFailed(f"the guest of {vm} was stopped; Pacemaker manages it again")
+        why = ", as somebody has set target-role=Stopped" if now.is_disabled else ""
+        raise WorkflowFailed(f"the guest of {vm} was stopped{why}; Pacemaker manages it again")
     elif now.node is None:
         text = f"{vm} is stopped, and Pacemaker manages it again"
     elif intent.kind == RescueMode.ABORT and now.node != intent.source:
@@ -339,12 +342,15 @@ async def _judge_release(
     run: Run, intent: RescueIntent, release: Command, last_node: str | None
 ) -> Sequence[Action] | _Objection:
     vm = require_vm(run.cluster, intent.vm)
-    predicted = await run.backend.simulate([release])
+    # A stop that a colleague has ordered meanwhile is no harm, nor is what follows from it.
+    disabled = (each.id for each in run.cluster.vms if each.is_disabled and each.nodes)
+    edits = [*(commands.set_meta(name, "target-role", "Started") for name in disabled), release]
+    predicted = await run.backend.simulate(edits)
     planned = [action for action in predicted if action.resource == vm.id]
     # If the guest runs nowhere, a start is just what is wanted.
-    if planned and vm.node is not None and not _may_go_on(intent, vm, planned):
+    if planned and vm.node is not None and not (vm.is_disabled or _may_go_on(intent, vm, planned)):
         return _Objection(" and ".join(map(str, planned)))
-    effects = await predict_side_effects(run.backend, [release]) if predicted else ()
+    effects = await predict_side_effects(run.backend, edits, at_once=True) if predicted else ()
     others = {*stopped_guests(run.cluster, effects)} - {vm.id, *intent.confirmed}
     if names := ", ".join(sorted(others)):
         why = f"stop {names}, which was not confirmed"
@@ -356,7 +362,7 @@ async def _judge_release(
             await require_newest_data(run.backend, elsewhere)
     except Refused as error:
         return _Objection(f"{'move' if vm.node else 'start'} it, and {error.what}")
-    return predicted
+    return await run.backend.simulate([release]) if edits[1:] else predicted
 
 
 def _has_lost_source(cluster: Cluster, intent: RescueIntent) -> bool:

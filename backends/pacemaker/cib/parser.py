@@ -116,6 +116,8 @@ class Cib:
     rolling_reboots: Mapping[str, str] = field(default_factory=dict)
     """By node: the mark of the rolling reboot that is still going to reboot it."""
     records: tuple[Record, ...] = ()
+    status_digest: int = field(default=0, compare=False)
+    """Identifies the status section, without its operation histories."""
     read: VMCache | None = field(default=None, compare=False, repr=False)
     """`None` if a VM's configuration may depend on other parts of the CIB."""
     told: op_history.HistoryCache = field(default=(), compare=False, repr=False)
@@ -186,10 +188,17 @@ def parse_cib(
         standby_in_the_way=dict(standby_in_the_way(root)),
         rolling_reboots=rolling_reboots(root),
         records=read_records(root) if PREFIX.encode() in data else (),
+        status_digest=_digest_status(root),
         read=read,
         told=told,
         frame=_frame(taken),
     )
+
+
+def _digest_status(root: etree._Element) -> int:
+    paths = ("node_state", "node_state/transient_attributes/*/nvpair", "tickets/ticket_state")
+    elements = (each for path in paths for each in root.iterfind(f"status/{path}"))
+    return hash(tuple(p for each in elements for p in each.items() if p[0] != "crm-debug-origin"))
 
 
 def parse_obstacles(data: bytes) -> Obstacles:

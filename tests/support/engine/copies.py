@@ -59,6 +59,10 @@ class Log:
         logs = (read_log(self._lab, node)[size:] for node, size in self._sizes.items())
         return [found for log in logs for found in re.findall(pattern, log)]
 
+    def list_guarded(self) -> list[str]:
+        """Return the VMs that were put into maintenance mode for their own sake."""
+        return self.find(r"vmferry-(\w+)-.*maintenance=\w+ .*for=\1\b")
+
 
 def exact_configuration(lab: Lab) -> list[str]:
     """With ids, order and empty sets. Without what Pacemaker's tools and agents note there."""

@@ -2,9 +2,20 @@
 
 from __future__ import annotations
 
-from backends.model.cluster import VM, Cluster, Migration, NodeState, Operation, Phase, VMState
+import pytest
+
+from backends.model.cluster import (
+    VM,
+    CibVersion,
+    Cluster,
+    Migration,
+    NodeState,
+    Operation,
+    Phase,
+    VMState,
+)
 from backends.model.replace import replace
-from backends.operations.rescue.hazards import UntrackedCopies
+from backends.operations.rescue.hazards import StandingTransitions, UntrackedCopies
 from support.core.clusters import NODES, make_cluster, vm
 
 PENDING = Operation("alpha", "migrate_to", -1, 193, -1, 5.0, source="alpha", target="bravo")
@@ -86,6 +97,33 @@ def test_it_has_ended_when_its_source_is_back_and_it_was_started_elsewhere() -> 
     assert not copies.is_untracked(*without_source(NodeState.OFFLINE))
     again = Operation("bravo", "start", 7, 0, 0, 20.0)
     assert not copies.is_untracked(*at(vm("web1", history=(again,))))
+
+
+def known(state, **changes):
+    return replace(state[0], **{"version": CibVersion(0, 7, 1), "status_digest": 1, **changes})
+
+
+def test_a_transition_stands_while_only_its_own_results_arrive():
+    transitions = StandingTransitions()
+    assert not transitions.find(known(at(vm("web1"))))
+    for updates in (2, 3):
+        assert transitions.find(known(copying(), version=CibVersion(0, 7, updates))) == {"web1"}
+
+
+@pytest.mark.parametrize(
+    "change", [{"version": CibVersion(0, 8, 0)}, {"status_digest": 2}, {"dc": "bravo"}], ids=str
+)
+def test_a_change_aborts_the_transition_even_if_it_is_reverted(change):
+    transitions = StandingTransitions()
+    transitions.find(known(at(vm("web1"))))
+    assert transitions.find(known(copying()))
+    for changes in (change, change, {}, {}):
+        assert not transitions.find(known(copying(), **changes))
+
+
+def test_a_transition_whose_beginning_was_missed_does_not_count_as_standing():
+    transitions = StandingTransitions()
+    assert not any(transitions.find(known(copying())) for _ in range(3))
 
 
 def without_source(state: NodeState) -> tuple[Cluster, VM]:
