@@ -83,6 +83,7 @@ def one_boot(lab: Lab) -> Iterator[None]:
     assert lab.wait_guest("wiki").boot_id == before.boot_id
 
 
+@pytest.mark.short
 def test_a_guest_is_adopted_migrated_and_released(site: Lab, operator: Operator) -> None:
     define(site)
     site.run("charlie", "virsh", "autostart", "wiki")
