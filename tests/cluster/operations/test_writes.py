@@ -197,7 +197,7 @@ def test_an_evacuation_goes_on_if_a_colleague_takes_its_next_vm_first(operator, 
 @pytest.mark.long
 async def test_the_heartbeat_of_an_ended_operation_is_deleted(connect, lab):
     def read():
-        query = "attrd_updater --query --all --name vmferry-1f 2>&1; true"
+        query = "attrd_updater --query --all --name vmferry-1f 2>&1; echo exit=$?"
         return str(lab.run("bravo", "sh", "-c", query))
 
     async with connect() as backend:
@@ -205,4 +205,5 @@ async def test_the_heartbeat_of_an_ended_operation_is_deleted(connect, lab):
         await until(lambda: re.search(r'value="\d', read()), "the heartbeat")
         await backend.show_life("1f", is_running=False)
         await until(lambda: not re.search(r'value="\d', read()), "its deletion")
+        assert re.search(r"exit=(0|78|105)\b", read())
         assert b"vmferry-1f" not in await backend.configuration()
