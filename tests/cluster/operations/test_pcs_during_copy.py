@@ -19,12 +19,12 @@ def pcs(lab, line):
     resource = ("cibadmin", "--query", "--xpath", "//primitive[@id='web2']")
     with NamedTemporaryFile("w") as cib:
         cib.write(
-            '<cib validate-with="pacemaker-3.8" admin_epoch="0" epoch="1" num_updates="0">'
+            '<cib validate-with="pacemaker-3.8" crm_feature_set="3.0.14" '
+            'admin_epoch="0" epoch="1" num_updates="0">'
             f"<configuration><crm_config/><nodes/><resources>{lab.cluster.ask(*resource)}"
             "</resources><constraints/></configuration><status/></cib>"
         )
         cib.flush()
-        call("env", f"CIB_file={cib.name}", "cibadmin", "--bump")  # as Pacemaker would store it
         call("pcs", "-f", cib.name, *line.split())
         changed = call("env", f"CIB_file={cib.name}", *resource)
     lab.cluster.ask("cibadmin", "--replace", "--scope", "resources", "--xml-text", changed)
