@@ -92,4 +92,4 @@ def _short(fate: VMFate, vm: VM, left_bytes: int) -> VMFate:
         f"{bytes_text(max(0, left_bytes))} left for it, and no utilization attribute "
         "tells Pacemaker so"
     )
-    return VMFate(fate.vm, fate.node, Fate.NO_ROOM, fate.target, why, fate.barriers)
+    return replace(fate, fate=Fate.NO_ROOM, reason=why, by_doctor=False)

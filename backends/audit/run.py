@@ -9,10 +9,10 @@ from itertools import combinations
 from backends.aio.threads import run_in_thread
 from backends.analysis.fencing import is_confirmed, why_unfenced
 from backends.analysis.states import is_down
+from backends.audit.failover import with_findings
 from backends.audit.memory import with_memory
 from backends.audit.obstacles import needs_explanation, read_configured
 from backends.audit.rules import cluster_after, find_fenced_next, judge_loss, without_fencing
-from backends.audit.storage import with_storage
 from backends.audit.survey import Survey, survey_nodes
 from backends.backend import Backend
 from backends.history.protocol import HasHistory
@@ -46,13 +46,13 @@ async def audit(
 ) -> Audit:
     """What would happen if each node failed; with `pairs`, also each two nodes at the same moment.
     Nodes that are down already are left out. `planned`: moves that are carried out first.
-    `report`: the doctor's, for the storage on the remaining nodes.
+    `report`: the doctor's, for what a start on the remaining nodes would meet.
 
     Raises `Refused` if the cluster state is outdated, and what `Backend.simulate_losses` raises.
     """
     cluster = await backend.settled()
     cluster, answer = await ask_scheduler(backend, cluster, pairs=pairs, planned=planned)
-    return with_memory(cluster, with_storage(cluster, answer, report))
+    return with_memory(cluster, with_findings(cluster, answer, report))
 
 
 async def ask_scheduler(

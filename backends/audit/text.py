@@ -29,6 +29,11 @@ def summary(audit: Audit, now: float) -> str:
         return f"can lose any node, but VMs cannot start on {nodes}: libvirt is down"
     if not fatal and audit.caveats:
         return f"would restart the VMs of a lost node, but {audit.caveats[0]}"
+    if not fatal and audit.state_losses:
+        first, *others = audit.state_losses
+        more = f", and {len(others)} more would lose state" if others else ""
+        loss = f"{first.vm} would lose {all_of(first.loses)}{more}"
+        return f"would restart the VMs of a lost node, but {loss}"
     if not fatal:
         return f"can lose any node{'' if audit.is_memory_known else ', if the memory suffices'}"
     return f"cannot lose {_listed(fatal)}: {_worst(fatal[0], now)}"
@@ -55,12 +60,15 @@ def audit_change(before: Audit, after: Audit, now: float, when: str) -> AuditCha
         if len(report.down) > len(were)
     ]
     mended = [report for were, report in pairs if were and report.is_survived]
+    # The audit of a plan has no report, so it cannot tell that a fault of the doctor's has gone.
+    lasting = {r.loss.nodes for r in before.reports if any(each.by_doctor for each in r.down)}
+    mended = [report for report in mended if report.loss.nodes not in lasting]
     warnings, improvements = [], []
     if worse:
         warnings.append(f"{when} the cluster cannot lose {_listed(worse)}: {_worst(worse[0], now)}")
     # A memory shortage that cannot be measured any more is not mended.
     if mended and (after.is_memory_known or not before.is_memory_known):
-        nodes = "any node" if after.is_survived else _listed(mended)
+        nodes = "any node" if after.is_survived and not lasting else _listed(mended)
         improvements.append(f"{when} the cluster can lose {nodes} again")
     return AuditChange(tuple(warnings), tuple(improvements))
 
@@ -84,6 +92,14 @@ def reasons(fate: VMFate, now: float) -> tuple[str, ...]:
     if found:
         return tuple(found)
     return (fate.reason,) if fate.reason is not None else ()
+
+
+def describe_costs(fate: VMFate) -> Iterator[str]:
+    """Yield what a failover costs a VM besides its reboot, as phrases that follow its name."""
+    if fate.loses:
+        yield f"loses {all_of(fate.loses)}"
+    if fate.failed_start:
+        yield f"starts only after a failed attempt ({fate.failed_start})"
 
 
 def _barriers(barriers: Sequence[Barrier], now: float) -> Iterator[str]:

@@ -10,7 +10,8 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from backends.analysis.moves.estimate import can_fit_timeout
 from backends.model.cluster import VM, Cluster, ConstraintKind
-from backends.model.findings import Code, Doubt, Effect, Finding, Report, State, Topic
+from backends.model.findings import Code, Doubt, Finding, Report, State, Topic
+from backends.model.impact import Effect, Start
 from backends.model.plan import Action, ActionKind, Unchecked, Verdict, VerdictKind
 from backends.model.replace import replace
 
@@ -18,9 +19,6 @@ FRESH_S = 180.0
 """Seconds after which a report is old: plans then mention its age, and vmferry examines the cluster
 again when the report is needed."""
 _MOST_UNKNOWN = 3
-
-_BESIDE_DATA = frozenset({Code.JOBS, Code.SECRETS})
-"""Findings on storage that decide whether a migration begins, not which data the guest finds."""
 
 _REMOVE_BANS = frozenset({Code.LEFTOVERS, Code.CONFINED})
 """The findings whose fix removes the bans of a VM."""
@@ -90,9 +88,7 @@ def list_unchecked(report: Report, actions: Iterable[Action]) -> tuple[Unchecked
             continue
         can_ask = report.restricted_nodes.isdisjoint((action.source, action.target))
         for finding in _affecting(report.unchecked, action):
-            of_data = (
-                finding.topic in (Topic.STORAGE, Topic.NODE) and finding.code not in _BESIDE_DATA
-            )
+            of_data = finding.impact.start is Start.UNKNOWN_DATA
             if not (of_data or (action.kind is ActionKind.MIGRATE and _is_news(finding))):
                 continue
             grave = of_data and can_ask and finding.doubt is Doubt.NO_ANSWER

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 
 from msgspec import Struct
 
 from backends.doctor.context import CheckContext
 from backends.model.findings import Code, Finding, Probe, Topic
-from backends.model.replace import replace
+from backends.model.impact import RUN_UNKNOWN, Impact
 
 ProbeSource = Callable[[CheckContext, str], Iterable[Probe]]
 """Yields the probes for a node, given what is known so far."""
@@ -44,12 +44,9 @@ class Check(Struct, frozen=True):
     """The names of findings that a plan has anyway, from a newer cluster state."""
     on_every_node: tuple[str, ...] = ()
     """The names of findings that matter even where no VM may run. `probes` then run there too."""
+    further_on_every_node: bool = False
+    """Whether `further_probes` also run where no VM may run."""
     code: Code | None = None
     """For the findings with its `name` that have none."""
-    live_only: bool = False
-    """Whether only a live migration needs all that it checks."""
-
-
-def for_live_migration(findings: Iterable[Finding]) -> Iterator[Finding]:
-    """Mark findings about what only a live migration needs."""
-    return (replace(each, live_only=True) for each in findings)
+    unanswered: Impact = RUN_UNKNOWN
+    """The impact of a late or unreadable answer."""

@@ -17,12 +17,14 @@ from backends.backend import Backend
 from backends.doctor import probes as common_probes
 from backends.doctor.advice import keep_protective_bans
 from backends.doctor.causes import link_causes
-from backends.doctor.check import Check, for_live_migration
+from backends.doctor.check import Check
 from backends.doctor.checks.network.alternatives import drop_unneeded_tls
 from backends.doctor.checks.resource import (
     dependencies,
     domain_file,
 )
+from backends.doctor.checks.resource.on_fail import list_fallbacks
+from backends.doctor.checks.storage.servers import list_servers
 from backends.doctor.checks.storage.suite import replica_sets
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import domains
@@ -46,6 +48,7 @@ from backends.model.findings import (
     State,
     Topic,
 )
+from backends.model.impact import HARMLESS, Start
 from backends.model.plan import Prediction
 from backends.model.replace import replace
 
@@ -160,7 +163,7 @@ def probes_by_node(
 ) -> Mapping[str, tuple[Probe, ...]]:
     """The probes for each node, without duplicates. Nodes without probes are left out."""
     hosting = {node for vm, _ in context.vms for node in context.hosts(vm.id)}
-    of_any_node = [check for check in checks if check.on_every_node and not further]
+    of_any_node = [c for c in checks if (c.further_on_every_node if further else c.on_every_node)]
     asked = {
         node: tuple(
             {
@@ -201,7 +204,15 @@ def judge(context: CheckContext, checks: Sequence[Check] = CHECKS) -> Report:
     answered = [facts.answered_at for facts in context.facts.values() if facts.error is None]
     answered_at = max(answered, default=None)
     devices, replicas = guest_devices(context), replica_sets(context)
-    return Report(tuple(findings), families, answered_at, devices, replicas=replicas)
+    return Report(
+        tuple(findings),
+        families,
+        answered_at,
+        devices,
+        replicas=replicas,
+        servers=list_servers(context),
+        fallbacks=list_fallbacks(context),
+    )
 
 
 def _run_check(
@@ -212,18 +223,19 @@ def _run_check(
     `late`: the names of the probes without an answer, by node.
     """
     findings: list[Finding] = []
+    unknown = partial(Finding, check.topic, check.name, State.UNKNOWN, impact=check.unanswered)
     try:
         findings.extend(check.judge(context))
     except BadAnswer as error:
         vms = tuple(vm.id for vm, _ in context.vms)
-        findings.append(Finding(check.topic, check.name, State.UNKNOWN, error.what, concerns=vms))
+        findings.append(unknown(error.what, concerns=vms))
     for node, names in late.items():
         probes = (*check.probes(context, node), *check.further_probes(context, node))
         missing = ", ".join(sorted(names.intersection(probe.name for probe in probes)))
         if missing and not any(_explains_silence(check, each, node) for each in findings):
             seen = f"{missing}: no answer in time"
-            findings.append(Finding(check.topic, check.name, State.UNKNOWN, seen, node=node))
-    for finding in for_live_migration(findings) if check.live_only else findings:
+            findings.append(unknown(seen, node=node))
+    for finding in findings:
         if check.code and finding.code is None and finding.check == check.name:
             finding = replace(finding, code=check.code)
         if finding.state is State.WRONG:
@@ -235,6 +247,9 @@ def _run_check(
 def _explains_silence(check: Check, finding: Finding, node: str) -> bool:
     """Where data is at stake, a finding about some VMs or some moves is not enough."""
     if finding.node != node or finding.state not in (State.WRONG, State.UNKNOWN):
+        return False
+    is_of_data = finding.hinders or finding.impact.start is Start.UNKNOWN_DATA
+    if check.unanswered.start is Start.UNKNOWN_DATA and not is_of_data:
         return False
     return check.topic is not Topic.STORAGE or not (finding.vm or finding.concerns or finding.paths)
 
@@ -261,7 +276,8 @@ def _absent(context: CheckContext) -> Iterator[Finding]:
         facts = context.facts.get(node.name)
         silent = Finding.of_silence("", node.name)
         if node.kind is NodeKind.GUEST:
-            yield replace(silent, state=State.NOT_USED, seen="it is a guest node, and hosts no VM")
+            seen = "it is a guest node, and hosts no VM"
+            yield replace(silent, state=State.NOT_USED, seen=seen, impact=HARMLESS)
         elif node.name not in context.nodes:
             yield replace(silent, seen=f"it is {node_state_text(node.state)}: not examined")
         elif facts is None or facts.error is not None:
@@ -274,7 +290,7 @@ def _absent(context: CheckContext) -> Iterator[Finding]:
         ):
             seen = f"it was queried as user {user}"
             why = "only root can see some of this: log in as root, or use --sudo"
-            yield Finding(Topic.NODE, "login", State.UNKNOWN, seen, why, node.name, code=Code.LOGIN)
+            yield replace(silent, check="login", seen=seen, why=why, code=Code.LOGIN)
 
 
 class CpuMeter:

@@ -14,6 +14,7 @@ from backends.doctor.context import CheckContext, cached_per_context
 from backends.model.cluster import VM
 from backends.model.errors import BadAnswer
 from backends.model.findings import NOT_ASKED, Doubt, Finding, Probe, ProbeResult, State, Topic
+from backends.model.impact import Impact
 from backends.pacemaker import domains as config_names
 from backends.pacemaker.xml import number, parse
 
@@ -155,7 +156,9 @@ def memory_bytes(context: CheckContext, vm: VM) -> int | None:
     return kib * 1024 if kib is not None else None
 
 
-def unanswered(topic: Topic, check: str, node: str, what: str, output: ProbeResult) -> Finding:
+def unanswered(
+    topic: Topic, check: str, node: str, what: str, output: ProbeResult, impact: Impact
+) -> Finding:
     """An unknown finding, for a probe that did not answer or could not run."""
     if not output.answered:
         seen = f"{what}: {output.said if output == NOT_ASKED else 'no answer in time'}"
@@ -164,7 +167,7 @@ def unanswered(topic: Topic, check: str, node: str, what: str, output: ProbeResu
     else:
         seen = f"{what}: {output.said or f'exit code {output.exit_status}'}"
     doubt = Doubt.CANNOT_ASK if output.missing else Doubt.NO_ANSWER
-    return Finding(topic, check, State.UNKNOWN, seen, node=node, doubt=doubt)
+    return Finding(topic, check, State.UNKNOWN, seen, node=node, impact=impact, doubt=doubt)
 
 
 def decode(text: str, kind: type[T], what: str) -> T:

@@ -17,7 +17,7 @@ from backends.doctor.examine import CpuMeter, judge, probe_nodes
 from backends.doctor.probes import USER, domain_probes
 from backends.doctor.registry import CHECKS
 from backends.doctor.resources import parse_vms
-from backends.model.findings import Code, Doubt, Finding, Probe, Report, Topic
+from backends.model.findings import Code, Finding, Probe, Report, Topic
 from backends.model.replace import replace
 
 _LIMIT_S = 5
@@ -80,8 +80,7 @@ def _is_superseded(finding: Finding, context: CheckContext, report: Report) -> b
     is_open = finding.loses_data and any(
         doubt.affects(*move)
         for doubt in report.unchecked.findings
-        if doubt.code is Code.NO_ANSWER
-        or (doubt.code in (Code.DISKS, Code.REPLICA_SILENT) and doubt.doubt is Doubt.NO_ANSWER)
+        if doubt.code is Code.NO_ANSWER or doubt.doubts_storage
         for move in moves
     )
     return bool(moves) and not is_open

@@ -30,7 +30,7 @@ from backends.doctor.checks.resource import (
     shutdown,
     timeouts,
 )
-from backends.doctor.checks.storage import locking, suite
+from backends.doctor.checks.storage import locking, servers, suite
 
 CHECKS = (
     whereabouts.CHECK,
@@ -58,5 +58,6 @@ CHECKS = (
     jobs.CHECK,
     memory.CHECK,
     suite.CHECK,
+    servers.CHECK,
     locking.CHECK,
 )

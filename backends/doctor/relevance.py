@@ -12,7 +12,8 @@ from functools import partial
 
 from backends.analysis.constraints import clearing_all
 from backends.doctor.context import CheckContext
-from backends.model.findings import Code, Finding, Fix, MigrationPath, Report, State, Topic
+from backends.model.findings import TROUBLE, Code, Finding, Fix, MigrationPath, Report, State, Topic
+from backends.model.impact import UNPROTECTED, Now, Start
 from backends.model.replace import replace
 
 
@@ -42,27 +43,26 @@ def relevant(
                 yield finding if held_up == concerned else replace(finding, concerns=held_up)
 
 
-_OF_A_SITE = frozenset(
-    {Code.DISK_MISSING, Code.DISK_DIFFERS, Code.GROUP_MISSING, Code.ISCSI, Code.DEVICE_MISSING}
-)
-"""What the nodes of another site lack by design."""
-_TROUBLE = (State.WRONG, State.UNKNOWN, State.WARNING)
-
-
 def weigh(context: CheckContext, findings: Iterable[Finding]) -> list[Finding]:
-    """Lower the state of each finding for the VMs that do not depend on it. It keeps its effect, so
+    """Lower the state of each finding for the VMs that do not depend on it. It keeps its impact, so
     a move that it affects is judged as before."""
     cold = {vm.id for vm, resource in context.vms if resource.allow_migrate is False}
     weighed: list[Finding] = []
     for each in findings:
-        if each.live_only and cold and each.state in _TROUBLE:
+        if each.live_only and cold and each.state in TROUBLE:
             weighed += _lower(context, each, State.NOT_USED, cold.__contains__)
-        elif each.code in _OF_A_SITE and each.state is State.WRONG:
+        elif each.state is State.WRONG and _may_differ_by_site(each):
             weighed += _lower(context, each, State.WARNING, partial(_is_far, context, each))
         else:
             weighed.append(each)
     lacking = Report(tuple(each for each in weighed if each.live_only and each.hinders))
     return [_with_lacks(each, lacking) for each in weighed]
+
+
+def _may_differ_by_site(finding: Finding) -> bool:
+    """Return whether the nodes of another site may lack this by design: nothing there is broken."""
+    is_lack = finding.impact.start is not Start.WORKS and finding.impact.now is Now.FINE
+    return is_lack and finding.topic in (Topic.STORAGE, Topic.DEVICES)
 
 
 def _lower(
@@ -121,7 +121,9 @@ def _where_it_may_run(
     for witness in filter(context.only_votes, context.cluster.nodes):
         seen = "virsh is not installed: in its standby, this node only votes"
         why = "if the standby ends, Pacemaker may send VMs there, and their migrations fail"
-        yield Finding(Topic.LIBVIRT, "daemon", State.WARNING, seen, why, witness.name)
+        yield Finding(
+            Topic.LIBVIRT, "daemon", State.WARNING, seen, why, witness.name, impact=UNPROTECTED
+        )
     barred = context.barred
     for vm, known in hosts.items():
         allowed = [n.name for n in context.cluster.nodes if n.name not in barred.get(vm, ())]
@@ -136,5 +138,6 @@ def _where_it_may_run(
                 "it cannot be moved, and is not started again when that node is lost",
                 vm=vm,
                 fixes=Fix.of(*clear) if clear else (),
+                impact=UNPROTECTED,
                 code=Code.CONFINED,
             )

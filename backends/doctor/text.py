@@ -8,9 +8,8 @@ from msgspec import Struct
 
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.model.commands import sets_migration_parameter
-from backends.model.findings import Code, Finding, Fix, Report, State
-
-TROUBLE = (State.WRONG, State.UNKNOWN, State.WARNING)
+from backends.model.findings import TROUBLE, Code, Finding, Fix, Report, State
+from backends.model.impact import Now
 
 
 class FixLine(Struct, frozen=True):
@@ -30,7 +29,7 @@ class FixLine(Struct, frozen=True):
         return f"on {', '.join(self.nodes)}: {self.text}".rstrip() if self.nodes else self.text
 
 
-_GRAVEST = (Code.WHEREABOUTS, Code.QUORUM, Code.SPLIT_BRAIN, Code.REPLICA_LOST, Code.FENCING)
+_GRAVEST = (Now.IMPAIRED, Now.AT_RISK, Now.UNPROTECTED)
 """Errors that cost data or guests without any move."""
 
 
@@ -52,8 +51,9 @@ def group_findings(findings: Iterable[Finding]) -> list[tuple[Finding, ...]]:
 
 
 def _rank(finding: Finding) -> tuple[int, int, int, str, str]:
-    is_grave = finding.state is State.WRONG and finding.code in _GRAVEST
-    gravity = _GRAVEST.index(finding.code) if is_grave else len(_GRAVEST) + (not finding.loses_data)
+    now, lost = finding.impact.now, finding.impact.lost
+    urgency = _GRAVEST.index(now) if now in _GRAVEST else len(_GRAVEST)
+    gravity = 2 * urgency + (not lost) if finding.state is State.WRONG else 0
     return finding.state.rank, gravity, finding.topic.rank, finding.check, finding.why
 
 

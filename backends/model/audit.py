@@ -120,6 +120,12 @@ class VMFate(Struct, frozen=True):
     """Why it runs nowhere, if that does not depend on the node; or why its first start fails."""
     barriers: tuple[Barrier, ...] = ()
     """What keeps it from each of the remaining nodes."""
+    loses: tuple[str, ...] = ()
+    """The state that it would start without, such as `its UEFI variables`."""
+    failed_start: str | None = None
+    """Why it starts on `target` only after a failure on the node that the scheduler prefers."""
+    by_doctor: bool = False
+    """Whether only the doctor's report shows that it stays down."""
 
     @property
     def fails_first(self) -> bool:
@@ -171,6 +177,19 @@ class Audit:
     def is_survived(self) -> bool:
         """Whether the cluster would survive each of the losses; no, if none can be simulated."""
         return bool(self.reports) and all(report.is_survived for report in self.reports)
+
+    @cached_property
+    def state_losses(self) -> tuple[VMFate, ...]:
+        """The VMs that would lose state by the failure of a single node, each once."""
+        single = (report for report in self.reports if len(report.loss.nodes) == 1)
+        return (
+            *{each.vm: each for report in single for each in report.vms if each.loses}.values(),
+        )
+
+    @property
+    def has_reservations(self) -> bool:
+        """Whether it deserves a warning even if every loss is survived."""
+        return bool(self.nodes_without_libvirt or self.caveats or self.state_losses)
 
     @cached_property
     def nodes_without_libvirt(self) -> tuple[str, ...]:

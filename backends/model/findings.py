@@ -11,9 +11,10 @@ from functools import cached_property
 import msgspec
 from msgspec import Struct
 
+from backends.model.impact import DATA_UNKNOWN, Effect, Impact, Start, Stop
 from backends.model.plan import Command
 from backends.model.replace import replace
-from backends.model.replicas import ReplicaSet
+from backends.model.replicas import ReplicaSet, StorageServer
 
 
 class Topic(StrEnum):
@@ -54,10 +55,11 @@ class State(StrEnum):
 
 
 _STATES = tuple(State)
+TROUBLE = (State.WRONG, State.UNKNOWN, State.WARNING)
 
 
 class Code(StrEnum):
-    """What a finding is about. Decisions rest on this, never on its name or its words."""
+    """What a finding is about. It links causes and selects fixes; consequences are in `Impact`."""
 
     NO_ANSWER = "no-answer"
     LOGIN = "login"
@@ -148,21 +150,6 @@ class Fix(msgspec.Struct, frozen=True):
         )
 
 
-class Effect(StrEnum):
-    """What happens to a live migration that is affected by a finding."""
-
-    NONE = "none"
-    """The migration works. The harm comes at another time, such as the loss of a node."""
-    RESTARTS = "restarts"
-    """There is no live migration: Pacemaker stops the guest and starts it on another node."""
-    SENDING_FAILS = "sending fails"
-    """migrate_to fails while the guest runs on the source."""
-    ARRIVING_FAILS = "arriving fails"
-    """migrate_from fails when the guest already runs on the target."""
-    HARMS = "harms"
-    """The migration completes, but the guest crashes or its data is lost."""
-
-
 class Doubt(StrEnum):
     """Why the result of a check is unknown."""
 
@@ -184,6 +171,9 @@ class MigrationPath(msgspec.Struct, frozen=True):
         return self.source in (None, source) and self.target in (None, target)
 
 
+_UNSTATED = Impact()
+
+
 class Finding(msgspec.Struct, frozen=True):
     """The result of one check. `check` is its name within the topic, the same in every cluster.
 
@@ -200,8 +190,8 @@ class Finding(msgspec.Struct, frozen=True):
     fixes: tuple[Fix, ...] = ()
     concerns: tuple[str, ...] = ()
     """The VMs that it affects, if that is neither a single VM (`vm`) nor all of them."""
-    effect: Effect | None = None
-    """Required in the state `WRONG`."""
+    impact: Impact = _UNSTATED
+    """Required in the states of `TROUBLE`."""
     paths: tuple[MigrationPath, ...] = ()
     """The migrations that it affects. If empty: those from and to its node, or all if it has no
     node."""
@@ -209,9 +199,6 @@ class Finding(msgspec.Struct, frozen=True):
     """Whether it ends by itself, such as a resync."""
     at_boot: bool = False
     """Whether it shows when its node goes down, or boots again."""
-    loses_data: bool = False
-    """Whether the guest would find older or other data on the target, also after a restart. Such
-    a move is refused, whatever the operator confirms."""
     doubt: Doubt = Doubt.NO_ANSWER
     """Has a meaning only in the state `UNKNOWN`."""
     in_plan: bool = False
@@ -220,24 +207,45 @@ class Finding(msgspec.Struct, frozen=True):
     """`None` if no decision singles it out."""
     cause: Code | None = None
     """The code of the finding from which it follows."""
-    live_only: bool = False
-    """Whether a stop here and a start there does not need what it asks for. For VMs that may not
-    migrate, its state is `NOT_USED`; it keeps its effect."""
+    in_state: bool = False
+    """Whether the cluster state shows this too, and is newer."""
 
     def __post_init__(self) -> None:
-        if self.state is State.WRONG and self.effect is None:
-            raise TypeError(f"the finding {self.check!r} does not state what it does to a move")
+        if self.impact is _UNSTATED and self.state in TROUBLE:
+            raise TypeError(f"the finding {self.check!r} does not state its impact")
 
     @classmethod
     def of_silence(cls, seen: str, node: str | None = None, vms: tuple[str, ...] = ()) -> Finding:
         """That a node was not examined, or no node for these VMs."""
-        code = Code.NO_ANSWER
-        return cls(Topic.NODE, "answers", State.UNKNOWN, seen, node=node, concerns=vms, code=code)
+        silence = cls(Topic.NODE, "answers", State.UNKNOWN, seen, node=node, impact=DATA_UNKNOWN)
+        return replace(silence, concerns=vms, code=Code.NO_ANSWER)
 
     @property
     def hinders(self) -> bool:
         """Whether the migrations that it affects are not live, or do harm."""
-        return self.effect not in (None, Effect.NONE)
+        return self.impact.hinders
+
+    @property
+    def effect(self) -> Effect | None:
+        """How it hinders a live migration; `None` if it does not."""
+        return self.impact.migration if self.hinders else None
+
+    @property
+    def loses_data(self) -> bool:
+        """Whether the guest would find older or other data on the target, live or after a restart.
+        Such a move is refused, whatever the operator confirms."""
+        return self.impact.start is Start.WRONG_DATA and self.hinders
+
+    @property
+    def doubts_storage(self) -> bool:
+        """Whether the storage has left open which data a guest finds, and may answer next time."""
+        is_silent = self.state is State.UNKNOWN and self.doubt is Doubt.NO_ANSWER
+        return is_silent and self.topic is Topic.STORAGE and self.impact.start is Start.UNKNOWN_DATA
+
+    @property
+    def live_only(self) -> bool:
+        """Whether its state is `NOT_USED` for VMs that may not migrate."""
+        return self.impact.live_only
 
     def involves(self, nodes: Collection[str]) -> bool:
         """Whether it is about one of these nodes, or only about migrations from or to them."""
@@ -252,11 +260,38 @@ class Finding(msgspec.Struct, frozen=True):
         """Whether it affects this migration."""
         return self.is_between(source, target) and self.may_affect(vm)
 
+    def affects_start(self, vm: str, source: str | None, target: str) -> bool:
+        """Return whether `impact.start` applies on `target` to a VM that last ran on `source`.
+
+        It applies at the end of its paths, or else on its node. Unless it names the target, it does
+        not apply to a restart in place.
+        """
+        return self.may_affect(vm) and any(
+            way.covers(source or way.source or "", target)
+            and (way.target is not None or target != (source or way.source))
+            for way in self.paths or (MigrationPath(target=self.node),)
+        )
+
+    def affects_guest(self, vm: str, node: str | None) -> bool:
+        """Return whether `impact.stop` and `impact.now` apply to a VM that runs on `node`."""
+        return vm == self.vm or (self.may_affect(vm) and self.node in (None, node))
+
     def is_between(self, source: str, target: str) -> bool:
         """Whether it affects migrations from one of these nodes to the other."""
         if self.paths:
             return any(way.covers(source, target) for way in self.paths)
         return self.node in (None, source, target)
+
+
+class StateLoss(Struct, frozen=True):
+    """What a guest loses by a stop or a start, and the finding that says so."""
+
+    vm: str
+    what: str
+    finding: Finding
+
+    def __str__(self) -> str:
+        return f"{self.vm} loses {self.what}"
 
 
 class Probe(msgspec.Struct, frozen=True):
@@ -344,6 +379,9 @@ class Report:
     """CPU seconds that the checks took on this machine."""
     replicas: tuple[ReplicaSet, ...] = ()
     """The DRBD resources below the guests' disks, as each node sees them."""
+    servers: tuple[StorageServer, ...] = ()
+    fallbacks: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """The nodes on which Pacemaker may try each VM after its start has failed on another."""
 
     @property
     def wrong(self) -> bool:
@@ -388,6 +426,52 @@ class Report:
                 if finding.hinders and finding.effect is not Effect.RESTARTS
                 if finding.loses_data or finding.node not in self.restricted_nodes
             )
+        )
+
+    @cached_property
+    def of_restarts(self) -> Report:
+        """The findings that matter to a stop or a start."""
+        return Report(
+            tuple(
+                each
+                for each in self.findings
+                if each.impact.start is not Start.WORKS
+                or each.impact.stop in (Stop.LOSES_STATE, Stop.UNKNOWN)
+            )
+        )
+
+    def losses(
+        self, vm: str, source: str | None, target: str | None = None
+    ) -> tuple[StateLoss, ...]:
+        """Return what a VM loses if it stops on `source`, and then starts on `target`, if any."""
+        found: dict[str, StateLoss] = {}
+        for each in self.of_restarts.affecting(vm):
+            impact = each.impact
+            by_stop = impact.stop is Stop.LOSES_STATE and each.affects_guest(vm, source)
+            if by_stop or (
+                target and impact.start_loses and each.affects_start(vm, source, target)
+            ):
+                found.setdefault(impact.lost, StateLoss(vm, impact.lost, each))
+        return tuple(found.values())
+
+    def start_failures(self, vm: str, source: str | None, target: str) -> tuple[Finding, ...]:
+        """Return why a VM cannot start on `target`. As in `harmful`, only root's answers count."""
+        return tuple(
+            each
+            for each in self.of_restarts.affecting(vm)
+            if each.impact.start is Start.FAILS and each.affects_start(vm, source, target)
+            if each.node not in self.restricted_nodes
+        )
+
+    def restart_doubts(
+        self, vm: str, source: str | None, target: str | None = None
+    ) -> tuple[Finding, ...]:
+        """Return what is not known about a stop on `source`, and about a start on `target`."""
+        return tuple(
+            each
+            for each in self.of_restarts.affecting(vm)
+            if (each.impact.stop is Stop.UNKNOWN and each.affects_guest(vm, source))
+            or (target and each.impact.start_is_unknown and each.affects_start(vm, source, target))
         )
 
     @cached_property

@@ -111,3 +111,17 @@ def _needed(setting: str | None, voters: int) -> int:
     if setting.isdecimal():
         return int(setting)
     return voters if setting == "all" else voters // 2 + 1
+
+
+class StorageServer(Struct, frozen=True):
+    """A node on which Ceph or Gluster serves the disks of these VMs."""
+
+    node: str
+    system: str
+    vms: tuple[str, ...]
+    why_needed: str | None = None
+    """Why they would freeze without it."""
+    doubt: str | None = None
+    """Why that is not known."""
+    may_be_degraded: bool = False
+    """Whether the doubt comes from the storage, and not from a missing key or command."""

@@ -16,7 +16,8 @@ import pytest
 
 from backends.journal.store import Journal
 from backends.model.cluster import NodeState, Phase, VMState
-from backends.model.findings import Effect, Family, State, Topic
+from backends.model.findings import Family, State, Topic
+from backends.model.impact import Effect
 from backends.model.plan import ActionKind, VerdictKind
 from backends.operations.core.steps import Stage
 from backends.operations.evacuation.rules import EvacuationWay, Outcome

@@ -12,8 +12,8 @@ from functools import partial
 from importlib import import_module
 
 from backends.analysis.moves.verdict import deciding_for_losses
+from backends.audit.failover import with_findings
 from backends.audit.memory import memory_state, most_needed, with_memory
-from backends.audit.storage import with_storage
 from backends.model.audit import Audit
 from backends.model.cluster import CibVersion, Cluster
 from backends.model.errors import VmferryError
@@ -102,7 +102,7 @@ class AuditService:
             memory = memory_state(cluster, self._needed)
             self._with_memory = (
                 memory,
-                with_memory(cluster, with_storage(cluster, self._answer, report)),
+                with_memory(cluster, with_findings(cluster, self._answer, report)),
             )
         return self._with_memory[1]
 

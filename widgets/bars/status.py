@@ -197,13 +197,15 @@ class StatusLine(Widget):
         if audit.is_survived and audit.nodes_without_libvirt and len(text) > longest:
             # Cut off, the summary would say the opposite.
             text = f"failover at risk: libvirt is down on {all_of(audit.nodes_without_libvirt)}"
+        elif audit.is_survived and audit.has_reservations and len(text) > longest:
+            text = f"failover at risk: {text.partition(', but ')[2]}"
         if self.health.worst is not None and len(text) > longest:
             text = text.partition(":")[0]  # one message at a time
             text = text if len(text) <= longest else "failover"
         elif len(text) > longest:
             text = text.partition(" (")[0]
         text = cut(escape_control(text), longest)
-        well = audit.is_survived and not (audit.nodes_without_libvirt or audit.caveats)
+        well = audit.is_survived and not audit.has_reservations
         if well and not audit.is_memory_known:
             return Content.styled(f"? {text}", MUTED)
         return Content.styled(f"{'✔' if well else '⚠'} {text}", "$success" if well else "$warning")

@@ -8,8 +8,8 @@ from itertools import islice
 
 from textual.content import Content
 
-from backends.doctor.text import TROUBLE, by_what_was_seen, first_fix_lines
-from backends.model.findings import Finding, Report
+from backends.doctor.text import by_what_was_seen, first_fix_lines
+from backends.model.findings import TROUBLE, Finding, Report
 from backends.model.text import moment_text
 from widgets.base.content import heading, marked, styled
 from widgets.base.facts import keyed

@@ -12,8 +12,8 @@ from textual.reactive import reactive
 from textual.widget import Widget
 
 from backends.analysis.moves.mobility import UNKNOWN, Mobility
-from backends.doctor.text import TROUBLE, total, verdict
-from backends.model.findings import Finding, State
+from backends.doctor.text import total, verdict
+from backends.model.findings import TROUBLE, Finding, State
 from backends.model.text import duration_text, moment_text
 from widgets.base.content import styled
 from widgets.base.marks import MARKS, MOBILITY_MARKS, Tone

@@ -7,9 +7,9 @@ from collections.abc import Iterator, Sequence
 from msgspec import Struct, field
 
 from backends.doctor.advice import FRESH_S
-from backends.doctor.text import TROUBLE, group_findings, place, places
+from backends.doctor.text import group_findings, place, places
 from backends.doctor.throttle import pause_after
-from backends.model.findings import Finding, Report, State
+from backends.model.findings import TROUBLE, Finding, Report, State
 from widgets.base.marks import MARKS, Mark, Tone
 from widgets.base.table import Cell, Row
 from widgets.base.text import cut, escape_control

@@ -17,8 +17,8 @@ from textual.reactive import reactive
 from textual.widgets import Static
 
 from backends.analysis.moves.mobility import UNKNOWN, Mobility
-from backends.doctor.text import TROUBLE, fix_lines
-from backends.model.findings import Report
+from backends.doctor.text import fix_lines
+from backends.model.findings import TROUBLE, Report
 from backends.model.replace import replace
 from widgets.base.table import KeyedTable
 from widgets.doctor.details import details

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backends.audit.text import reasons
+from backends.audit.text import describe_costs, reasons
 from backends.model.audit import Audit, Fate, LossReport, VMFate
 from backends.model.text import some_of
 from widgets.base.marks import Tone
@@ -38,6 +38,8 @@ class LossTable(KeyedTable):
                 key = f"{report.loss} {vm}"
                 rows[key] = row
                 self._subjects[key] = vm, report.loss.nodes[0]
+        for caveat in audit.caveats if audit is not None else ():
+            rows[caveat] = _row("", Tone.WARN, what=caveat)
         for doubt in audit.doubts if audit is not None else filter(None, [failure]):
             rows[doubt] = _row("", Tone.WARN, what="not known", why=doubt)
         self.show(rows or {"": _row("", Tone.MUTED, what="not simulated yet")})
@@ -52,7 +54,9 @@ def _of_loss(report: LossReport) -> Row:
     tone, what = Tone.OK, "all would fail over" if report.vms else "no VM is affected"
     if report.down:
         tone, what = Tone.BAD, f"would stay down: {some_of([each.vm for each in report.down])}"
-    elif any(each.fails_first for each in report.vms):
+    elif losers := [each.vm for each in report.vms if each.loses]:
+        tone, what = Tone.WARN, f"all would fail over, but {some_of(losers)} would lose state"
+    elif any(each.fails_first or each.failed_start for each in report.vms):
         tone, what = Tone.WARN, "all would fail over, some after a failed start"
     return _row(
         str(report.loss), tone, f"{len(report.vms)} VM{'s' * (len(report.vms) != 1)}", what=what
@@ -66,13 +70,16 @@ def _rows(report: LossReport, now: float) -> Iterator[tuple[str | None, Row]]:
 
 
 def _of_vm(without: str, fate: VMFate, now: float) -> Row:
-    why = "; ".join(reasons(fate, now))
+    why = "; ".join((*reasons(fate, now), *describe_costs(fate)))
     if fate.fails_first:
         what = f"starts only after failing on {fate.target}"
         return _row(without, Tone.WARN, fate.vm, fate.node, what, why)
     where = f" ({fate.target})" if fate.target is not None else ""
     what = f"{fate.fate.value}{where}"
-    return _row(without, _TONES.get(fate.fate, Tone.BAD), fate.vm, fate.node, what, why)
+    tone = _TONES.get(fate.fate, Tone.BAD)
+    return _row(
+        without, Tone.WARN if why and tone is Tone.OK else tone, fate.vm, fate.node, what, why
+    )
 
 
 def _row(

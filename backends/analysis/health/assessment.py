@@ -49,7 +49,8 @@ from backends.model.cluster import (
     NodeState,
     VMState,
 )
-from backends.model.findings import Code, Report, State
+from backends.model.findings import TROUBLE, Finding, Report, State
+from backends.model.impact import Now, Stop
 from backends.model.record import Life
 from backends.model.replace import replace
 from backends.model.text import all_of, duration_text
@@ -432,12 +433,14 @@ def _of_copies(cluster: Cluster, forecasts: Mapping[str, Forecast]) -> Iterator[
 
 
 def _of_report(report: Report | None, faulty: frozenset[str]) -> Iterator[Problem]:
-    """What the doctor found wrong, for each VM concerned. Its warnings appear only in its
-    own view, and so does what follows from another error, or the fault of a `faulty` node."""
-    for finding in report.findings if report is not None else ():
-        if finding.code in (Code.QUORUM, Code.WHEREABOUTS):
-            continue  # the cluster state has it too, and is newer
-        if finding.state is State.WRONG and not (finding.cause or finding.involves(faulty)):
+    """Yield the doctor's errors and urgent warnings, for each VM concerned. What follows from
+    another error, or from the fault of a `faulty` node, appears only in the doctor's own view."""
+    report = report or Report(())
+    for finding in report.findings:
+        grade = _grade_finding(report, finding)
+        if grade is not None and not (
+            finding.in_state or finding.cause or finding.involves(faulty)
+        ):
             where = f" on {finding.node}" if finding.node else ""
             whose = f"{finding.vm}: " if finding.vm else ""
             what = f"{finding.check}{where}"
@@ -445,7 +448,19 @@ def _of_report(report: Report | None, faulty: frozenset[str]) -> Iterator[Proble
             fault = f"{finding.topic}: {finding.check}: {finding.why}"
             for vm in finding.concerns or (finding.vm,):
                 node = None if vm else finding.node
-                yield Problem(Grade.ERROR, ProblemKind.DOCTOR, text, vm, node, fault)
+                yield Problem(grade, ProblemKind.DOCTOR, text, vm, node, fault)
+
+
+def _grade_finding(report: Report, finding: Finding) -> Grade | None:
+    """Return `None` for what needs no attention before the next move."""
+    impact = finding.impact
+    if finding.state is State.WRONG:
+        return Grade.ERROR
+    is_urgent = impact.stop is Stop.LOSES_STATE or impact.now in (Now.AT_RISK, Now.IMPAIRED)
+    may_hang = impact.now is Now.UNKNOWN and finding.doubts_storage
+    if is_urgent or (may_hang and finding.node not in report.restricted_nodes):
+        return Grade.WARNING if finding.state in TROUBLE else None
+    return None
 
 
 def _of_queue(queue: QueueState | None) -> Iterator[Problem]:

@@ -14,6 +14,7 @@ from backends.model import commands
 from backends.model.cluster import LOST, Cluster, NodeKind
 from backends.model.errors import Refused, Unknown
 from backends.model.findings import Code, Topic
+from backends.model.impact import Start
 from backends.model.plan import Command
 from backends.model.text import all_of, some_of
 from backends.operations.adoption.resource import Draft
@@ -22,7 +23,6 @@ from backends.operations.fixes.fitting import Fitting
 from backends.pacemaker.secrets import redact_xml
 
 _LIBVIRTS_OWN = "/etc/libvirt/qemu"
-_TO_START = (Topic.STORAGE, Topic.DEVICES, Topic.CPU)
 
 
 def find_home(cluster: Cluster, draft: Draft, found: Mapping[str, Presence]) -> str:
@@ -71,20 +71,23 @@ def list_unfit(fitting: Fitting, name: str, home: str) -> Iterator[tuple[str, st
     """The nodes on which it could not even start, each with the reason. Raises `Refused` if that is
     not known."""
     for each in fitting.report.unchecked.affecting(name):
-        if each.code is Code.DISKS or (
+        if each.doubts_storage or (
             each.code is Code.NO_ANSWER and each.node in fitting.context.nodes
         ):
             raise Refused(f"where it could run is not known: {in_words(each)}", fix="try again")
     faults = [
         each
         for each in fitting.report.affecting(name)
-        if each.topic in _TO_START and each.hinders and not (each.live_only or each.passes)
+        if each.hinders and each.impact.start is not Start.WORKS and not each.live_only
+        if not each.passes and each.topic is not Topic.MEMORY  # a ban would outlast these
         if not any(fix.command for fix in each.fixes)
     ]
     for node in fitting.context.cluster.nodes:
         for each in faults if node.name in fitting.context.targets(name) else ():
             is_started_later = node.standby and fitting.constraints and each.node == node.name
-            if each.is_between(home, node.name) and (each.loses_data or not is_started_later):
+            if each.affects_start(name, home, node.name) and (
+                each.loses_data or not is_started_later
+            ):
                 yield node.name, each.seen
                 break
 

@@ -24,7 +24,8 @@ from backends.doctor.advice import (
 from backends.model.cluster import LOST, Cluster
 from backends.model.commands import probed_by
 from backends.model.errors import Refused, VmferryError
-from backends.model.findings import Code, Finding, Report, State, Topic
+from backends.model.findings import Finding, Report, State, Topic
+from backends.model.impact import Start
 from backends.model.plan import Action, ActionKind, Command, Unchecked
 from backends.model.replace import replace
 from backends.operations.core.copies import rule_out_copies
@@ -219,15 +220,11 @@ def _require_no_fault(report: Report, move: Action, *, needs_room: bool) -> None
 
 
 def _warn_of_starts(cluster: Cluster, report: Report, actions: Sequence[Action]) -> Iterator[str]:
-    """Faults of the storage where a VM is restarted, unless Pacemaker starts resources for it."""
+    """Name the faults where a VM is restarted, unless Pacemaker starts resources for it."""
     prepared = {action.target for action in actions if cluster.vm(action.resource) is None}
     for move in find_moves(cluster, actions):
         if move.kind is not ActionKind.MIGRATE and move.target not in prepared:
-            for fault in report.affecting(move.resource):
-                is_there = fault.node == move.target and fault.hinders and not fault.live_only
-                if (
-                    fault.topic is Topic.STORAGE
-                    and fault.state is State.WRONG
-                    and (is_there or fault.code is Code.COLOCATION)
-                ):
+            way = (move.resource, move.source, move.target or "")
+            for fault in (*report.start_failures(*way), *report.restart_doubts(*way)):
+                if fault.impact.start is Start.FAILS or fault.state is State.WRONG:
                     yield f"{move.resource} may not start on {move.target}: {in_words(fault)}"

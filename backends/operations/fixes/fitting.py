@@ -20,7 +20,8 @@ from backends.doctor.resources import Resource, parse_configuration
 from backends.doctor.text import first_fix_lines, group_findings
 from backends.model import commands
 from backends.model.cluster import VM
-from backends.model.findings import Code, Effect, Finding, Fix, Report, State, Topic
+from backends.model.findings import Code, Finding, Fix, Report, State, Topic
+from backends.model.impact import Effect
 from backends.model.plan import Command
 from backends.operations.core.proposal import Level, Remark
 from backends.operations.fixes.habits import list_peers, usual_options, usual_timeout
@@ -30,7 +31,6 @@ from backends.pacemaker.cib.reversal import ALLOW_MIGRATE
 
 _TIMEOUTS = (Code.MIGRATION_TIMEOUT, Code.ARRIVAL_TIMEOUT, Code.STOP_TIMEOUT)
 _OF_TRANSPORT = (Code.TRANSPORT, Code.NO_TLS)
-_OF_DISKS = (Code.DISKS, Code.DISK_MISSING, Code.DISK_DIFFERS, Code.CACHE)
 _MOST_ADVICE = 3
 
 
@@ -83,12 +83,20 @@ async def plan_fitting(backend: Backend, cib: bytes, vm: VM, like: str | None = 
         *(transport if connects else ()),
         *(() if obstacle else (*options, *allow)),
     )
-    unchecked = (each for each in report.unchecked.affecting(vm.id) if each.code is not Code.JOBS)
+    planned = {*settings, *constraints}
+    if obstacle and (allow or context.new_vm):
+        planned.add(commands.set_meta(vm.id, ALLOW_MIGRATE, "false"))
+    left = [
+        each
+        for each in report.affecting(vm.id)
+        if not any(fix.command in planned for fix in each.fixes)
+    ]
+    unchecked = (each for each in report.affecting(vm.id) if each.state is State.UNKNOWN)
     return Fitting(
         settings,
         tuple(constraints),
         obstacle,
-        tuple(_describe_remaining(report, vm.id)),
+        tuple(_describe_remaining(report, left)),
         tuple(_warn(settings)),
         tuple(dict.fromkeys(map(in_words, unchecked))),
         context,
@@ -113,11 +121,12 @@ def _missing_timeouts(own: Resource, peers: Sequence[Resource]) -> Iterator[Fix]
 
 
 def _usual_options(
-    own: Resource, peers: Sequence[Resource], found: Iterable[Finding], *, is_stopped: bool
+    own: Resource, peers: Sequence[Resource], found: Sequence[Finding], *, is_stopped: bool
 ) -> list[Command]:
     """`--unsafe` turns libvirt's check of the disks off, so the doctor's has to have passed."""
     options = usual_options(peers)
-    are_shared = {each.state for each in found if each.code in _OF_DISKS} == {State.OK}
+    have_passed = any(each.code is Code.DISKS and each.state is State.OK for each in found)
+    are_shared = have_passed and not any(each.doubts_storage for each in found)
     if (
         not options
         or "migrate_options" in own.parameters
@@ -135,20 +144,32 @@ def _find_obstacle(context: CheckContext, report: Report, vm: VM, *, connects: b
     if not (targets := context.targets(vm.id)):
         return "no other node may run it"
     faults = [each for each in report.affecting(vm.id) if each.hinders and not each.passes]
+    # The disks come first: what else is missing may be on the same file system.
+    faults.sort(key=lambda each: (each.cause is not None, each.topic is not Topic.STORAGE))
     by_target = [[f for f in faults if f.is_between(vm.node or "", node)] for node in targets]
     harms = [each for each in faults if each.effect is Effect.HARMS]
     if harms or all(by_target):
         return in_words((harms or by_target[0])[0])
     for each in report.unchecked.affecting(vm.id):
-        if each.topic is Topic.STORAGE and each.code is Code.DISKS:
+        if each.doubts_storage:
             return f"not checked: {in_words(each)}"
     return None if connects else "no transport is seen to work"
 
 
-def _describe_remaining(report: Report, vm: str) -> Iterator[Remark]:
-    for group in group_findings(each for each in report.affecting(vm) if each.hinders):
+def _is_warning_of_vm(finding: Finding) -> bool:
+    """Leave out what concerns the whole cluster, and what the plan of each move deals with."""
+    is_own = bool(finding.vm or finding.concerns) and not finding.in_plan
+    return finding.state is not State.UNKNOWN and (is_own or bool(finding.impact.lost))
+
+
+def _describe_remaining(report: Report, left: Iterable[Finding]) -> Iterator[Remark]:
+    for group in group_findings(each for each in left if each.hinders or _is_warning_of_vm(each)):
         lines, more = first_fix_lines(report, group, _MOST_ADVICE)
-        yield Remark(f"left to you: {in_words(group[0])}", Level.CAUTION)
+        if group[0].hinders:
+            yield Remark(f"left to you: {in_words(group[0])}", Level.CAUTION)
+        else:
+            for each in {each.seen: each for each in group}.values():
+                yield Remark(f"the doctor: {in_words(each)}; {each.why}", Level.CAUTION)
         yield from (Remark(f"{line.bullet}{line}") for line in lines)
         if more:
             yield Remark(f"→ and the like in {more} more places")

@@ -12,7 +12,8 @@ from backends.clusters.live.backend import LiveBackend
 from backends.clusters.ssh import Login
 from backends.doctor.checks.storage.lvm import GROUPS, parse_groups
 from backends.doctor.checks.storage.sanlock import LEASES, LIBVIRT
-from backends.model.findings import Effect, Finding, State, Topic
+from backends.model.findings import Finding, State, Topic
+from backends.model.impact import Effect
 from lab import Lab, LabError
 from support.doctor_report import examined
 from support.waiting import PATIENCE_S

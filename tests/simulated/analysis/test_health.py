@@ -25,7 +25,8 @@ from backends.model.cluster import (
     StaleSource,
     VMState,
 )
-from backends.model.findings import Effect, Finding, Report, State, Topic
+from backends.model.findings import Finding, Report, State, Topic
+from backends.model.impact import HARMLESS
 from backends.model.replace import replace
 from support.core.clusters import NODES, make_cluster, vm
 
@@ -115,7 +116,7 @@ def test_what_the_doctor_calls_wrong_reaches_whom_it_concerns() -> None:
             State.WRONG,
             "delta is 127.0.1.1",
             node="bravo",
-            effect=Effect.NONE,
+            impact=HARMLESS,
         ),
         Finding(
             Topic.CPU,
@@ -124,9 +125,9 @@ def test_what_the_doctor_calls_wrong_reaches_whom_it_concerns() -> None:
             "incompatible",
             node="bravo",
             concerns=("web1",),
-            effect=Effect.NONE,
+            impact=HARMLESS,
         ),
-        Finding(Topic.RESOURCE, "on-fail", State.WARNING, "not set", vm="web1"),
+        Finding(Topic.RESOURCE, "on-fail", State.WARNING, "not set", vm="web1", impact=HARMLESS),
     )
     found = health(WELL, HealthInputs(report=Report(findings)))
     assert [p.text for p in found.vms["web1"]] == ["cpu on bravo: incompatible"]
@@ -183,7 +184,7 @@ def test_one_finding_for_many_vms_is_one_problem() -> None:
     names = tuple(each.id for each in vms)
     findings = (
         Finding(
-            Topic.MEMORY, "room", State.WRONG, "overcommitted", concerns=names, effect=Effect.NONE
+            Topic.MEMORY, "room", State.WRONG, "overcommitted", concerns=names, impact=HARMLESS
         ),
     )
     found = health(replace(make_cluster(*vms), fencing_enabled=True),
@@ -249,5 +250,5 @@ def finding(number: int) -> Finding:
         State.WRONG,
         "seen",
         concerns=("web1", "web2"),
-        effect=Effect.NONE,
+        impact=HARMLESS,
     )

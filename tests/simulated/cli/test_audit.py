@@ -40,6 +40,8 @@ class FateSchema(Strict):
     target: str | None
     reason: str | None
     barriers: list[BarrierSchema]
+    loses: list[str]
+    failed_start: str | None
 
 
 class LossSchema(Strict):

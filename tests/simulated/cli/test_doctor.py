@@ -54,6 +54,7 @@ class FindingSchema(Strict):
     code: str
     cause: str | None
     live_only: bool
+    impact: dict[Literal["migration", "start", "stop", "now", "lost"], str | None]
     doubt: Literal["no answer", "cannot ask", "cannot judge"] | None
     cures: list[CureSchema]
 

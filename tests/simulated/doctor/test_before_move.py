@@ -9,8 +9,7 @@ import pytest
 from backends.clusters.simulated import SimulatedBackend
 from backends.doctor.examine import examine
 from backends.doctor.recheck import check_migrations
-from backends.doctor.text import TROUBLE
-from backends.model.findings import State
+from backends.model.findings import TROUBLE, State
 
 VM, SOURCE, TARGET = "web1", "alpha", "bravo"
 

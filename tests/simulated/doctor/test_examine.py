@@ -12,7 +12,8 @@ from backends.doctor import examine as examining
 from backends.doctor.check import Check
 from backends.doctor.examine import examine, judge, probes_by_node
 from backends.model.errors import CommandFailed
-from backends.model.findings import Effect, Facts, Family, Finding, Fix, Probe, Report, State, Topic
+from backends.model.findings import Facts, Family, Finding, Fix, Probe, Report, State, Topic
+from backends.model.impact import HARMLESS
 from backends.model.plan import Command, Prediction
 from backends.model.replace import replace
 from support.doctor.cases import make
@@ -174,7 +175,7 @@ def test_fixes_are_those_for_the_node_s_distribution() -> None:
         Fix(("any",)),
     )
     finding = Finding(
-        Topic.LIBVIRT, "x", State.WRONG, "seen", node="alpha", fixes=fixes, effect=Effect.NONE
+        Topic.LIBVIRT, "x", State.WRONG, "seen", node="alpha", fixes=fixes, impact=HARMLESS
     )
     report = Report((finding,), {"alpha": Family.RHEL})
     assert [fix.lines for fix in report.fixes(finding)] == [("dnf",), ("any",)]

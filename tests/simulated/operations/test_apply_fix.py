@@ -13,7 +13,7 @@ from backends.journal.store import Journal, JournalEntry
 from backends.model import commands
 from backends.model.cluster import VMState
 from backends.model.errors import CommandFailed, Refused, WorkflowFailed
-from backends.model.findings import Effect, Finding, Fix, Report, State, Topic
+from backends.model.findings import Finding, Fix, Report, State, Topic
 from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.operations.core.proposal import Consent, Context
@@ -89,7 +89,7 @@ def left(backend: SimulatedBackend, journal: Journal) -> JournalEntry:
 
 def finding(check: str, *told: Command, vm: str = "web1", restarts: bool = False) -> Finding:
     fixes = Fix.of(*told, restarts=restarts)
-    return Finding(Topic.RESOURCE, check, State.WARNING, "", vm=vm, fixes=fixes)
+    return Finding(Topic.RESOURCE, check, State.WARNING, "", vm=vm, fixes=fixes, impact=HARMLESS)
 
 
 def test_harmless_fixes_of_a_vm_go_together_and_what_restarts_it_apart() -> None:
@@ -106,7 +106,7 @@ def test_harmless_fixes_of_a_vm_go_together_and_what_restarts_it_apart() -> None
                 State.WRONG,
                 "",
                 fixes=(Fix(("systemctl …",)),),
-                effect=Effect.NONE,
+                impact=HARMLESS,
             ),
         )
     )

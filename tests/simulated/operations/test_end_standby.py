@@ -10,8 +10,9 @@ from backends.clusters.simulated import SimulatedBackend
 from backends.journal.store import Journal, JournalEntry
 from backends.model import commands
 from backends.model.errors import WorkflowFailed
-from backends.model.findings import Effect, Finding, Report, Topic
+from backends.model.findings import Finding, Report, Topic
 from backends.model.findings import State as DoctorState
+from backends.model.impact import MIGRATION_FAILS
 from backends.operations.core.proposal import Context
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.evacuation.rules import EvacuationWay
@@ -118,7 +119,7 @@ async def test_nobody_is_offered_to_come_home_by_a_migration_that_is_expected_to
     fit = set(await find_returns(Context(backend, journal), "alpha"))
     assert {"web1", "dns1"} < fit
     broken = Finding(
-        Topic.RESOURCE, "config file", DoctorState.WRONG, "", vm="web1", effect=Effect.SENDING_FAILS
+        Topic.RESOURCE, "config file", DoctorState.WRONG, "", vm="web1", impact=MIGRATION_FAILS
     )
     offered = await find_returns(Context(backend, journal, Report((broken,))), "alpha")
     assert set(offered) == fit - {"web1"}

@@ -14,7 +14,8 @@ from backends.doctor.examine import examine
 from backends.journal.store import Journal
 from backends.model.change import ChangeKind
 from backends.model.errors import Refused, WorkflowFailed
-from backends.model.findings import Effect, Facts, Finding, ProbeResult, Report, State, Topic
+from backends.model.findings import Facts, Finding, ProbeResult, Report, State, Topic
+from backends.model.impact import MIGRATION_FAILS
 from backends.model.replace import replace
 from backends.operations.change.proposal import propose_change
 from backends.operations.change.rules import plan_change
@@ -239,7 +240,7 @@ async def test_a_start_needs_a_consent_without_the_state_of_drbd(backend, contex
 
 @pytest.mark.parametrize(("minutes", "faults"), [(1, 1), (12, 1), (12, 0)])
 async def test_an_old_fault_is_in_the_plan_with_its_age(context, minutes, faults):
-    fault = Finding(Topic.CPU, "cpu", State.WRONG, "older", vm="web1", effect=Effect.SENDING_FAILS)
+    fault = Finding(Topic.CPU, "cpu", State.WRONG, "older", vm="web1", impact=MIGRATION_FAILS)
     report = Report((fault,) * faults, at=time.time() - 60 * minutes)
     proposal = await propose_move(replace(context, report=report), ["web1"], "bravo")
     assert sum("expected to fail" in step for step in proposal.steps) == faults

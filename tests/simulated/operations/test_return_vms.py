@@ -12,6 +12,7 @@ from backends.clusters.simulated.state import GiB, MiB
 from backends.doctor import examine
 from backends.journal.store import Journal
 from backends.model.findings import Finding, Report, State, Topic
+from backends.model.impact import HARMLESS
 from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.operations.core.proposal import Context
@@ -117,7 +118,9 @@ async def test_vms_return_only_after_the_storage_has_caught_up(
 
     async def resyncs_at_first(_backend: object) -> Report:
         seen.append(place(backend, VM))
-        resync = Finding(Topic.STORAGE, "drbd", State.WARNING, "resync", node="charlie")
+        resync = Finding(
+            Topic.STORAGE, "drbd", State.WARNING, "resync", node="charlie", impact=HARMLESS
+        )
         return Report((replace(resync, passes=len(seen) < 2),))
 
     await until_charlie_is_back(backend, journal)

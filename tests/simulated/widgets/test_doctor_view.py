@@ -11,7 +11,8 @@ from textual.pilot import Pilot
 
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.doctor.advice import FRESH_S
-from backends.model.findings import Effect, Family, Finding, Fix, Report, State, Topic
+from backends.model.findings import Family, Finding, Fix, Report, State, Topic
+from backends.model.impact import HARMLESS, MIGRATION_UNKNOWN, Effect, Impact
 from backends.model.plan import Command
 from backends.model.replace import replace
 from widgets.doctor.rows import ASK_AGAIN_S, Examination, PendingFix, new_and_gone
@@ -24,7 +25,9 @@ RESTART = "the guest reboots"
 
 def ours(vm: str, seen: str = "not set", why: str = RESTART) -> Finding:
     fixes = Fix.of(SET, restarts=True)
-    return Finding(Topic.RESOURCE, "on-fail", State.WARNING, seen, why, vm=vm, fixes=fixes)
+    return Finding(
+        Topic.RESOURCE, "on-fail", State.WARNING, seen, why, vm=vm, fixes=fixes, impact=HARMLESS
+    )
 
 
 LISTENS = Finding(
@@ -39,9 +42,17 @@ LISTENS = Finding(
         Fix(("apt-get install this",), family=Family.DEBIAN),
         Fix(("dnf install that",), family=Family.RHEL),
     ),
-    effect=Effect.NONE,
+    impact=HARMLESS,
 )
-NOT_KNOWN = Finding(Topic.CPU, "cpu", State.UNKNOWN, "no answer", "it might crash", "bravo")
+NOT_KNOWN = Finding(
+    Topic.CPU,
+    "cpu",
+    State.UNKNOWN,
+    "no answer",
+    "it might crash",
+    "bravo",
+    impact=MIGRATION_UNKNOWN,
+)
 FINE = Finding(Topic.NAMES, "clock", State.OK, "3 clocks agree")
 UNUSED = Finding(Topic.LOCKING, "manager", State.NOT_USED, "no lock manager")
 REPORT = Report(
@@ -214,7 +225,7 @@ async def test_what_waits_is_on_top_and_its_finding_is_marked() -> None:
 
 
 async def test_a_finding_has_the_same_state_in_the_list_and_in_the_checklist() -> None:
-    restarts = replace(ours("web1"), effect=Effect.RESTARTS)
+    restarts = replace(ours("web1"), impact=Impact(Effect.RESTARTS))
     async with reading(Examination(Report((restarts,)), NOON)) as reader:
         assert "⚠ warning" in reader.line("on-fail")
         reader.view.vm = "web1"

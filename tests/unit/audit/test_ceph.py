@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from backends.audit.replicas import judge_replicas, parse_daemons, replica_probes
+from backends.doctor.replicas import judge_replicas, parse_daemons, replica_probes
 from backends.model.findings import ProbeResult
 
 CEPH = """ceph() {

@@ -12,12 +12,19 @@ from backends.model.cluster import VM, Cluster
 from backends.model.findings import (
     Code,
     Doubt,
-    Effect,
     Finding,
     MigrationPath,
     Report,
     State,
     Topic,
+)
+from backends.model.impact import (
+    DATA_UNKNOWN,
+    HARMLESS,
+    MIGRATION_FAILS,
+    MIGRATION_UNKNOWN,
+    Effect,
+    Impact,
 )
 from backends.model.plan import Action, ActionKind, Verdict, VerdictKind
 from backends.model.replace import replace
@@ -33,7 +40,7 @@ REFUSED_THERE = Finding(
     "qemu+tcp://bravo/system cannot be reached: Connection refused",
     "a live migration from alpha to bravo over tcp fails at once",
     "alpha",
-    effect=Effect.SENDING_FAILS,
+    impact=MIGRATION_FAILS,
     paths=(MigrationPath("alpha", "bravo"),),
 )
 NO_CONFIG = Finding(
@@ -45,7 +52,7 @@ NO_CONFIG = Finding(
     "stop its guest",
     "bravo",
     "web1",
-    effect=Effect.ARRIVING_FAILS,
+    impact=Impact(Effect.ARRIVING_FAILS),
 )
 OTHER_DISK = Finding(
     Topic.STORAGE,
@@ -54,7 +61,7 @@ OTHER_DISK = Finding(
     "vda: /dev/sdb is a different disk on each node",
     "after a migration the guest would write to a different disk: its data is lost",
     vm="web1",
-    effect=Effect.HARMS,
+    impact=Impact(Effect.HARMS),
 )
 OFF = Finding(
     Topic.RESOURCE,
@@ -63,9 +70,16 @@ OFF = Finding(
     "not set",
     vm="web1",
     in_plan=True,
-    effect=Effect.RESTARTS,
+    impact=Impact(Effect.RESTARTS),
 )
-UNKNOWN = Finding(Topic.TRANSPORT, "ssh", State.UNKNOWN, "no answer in time", node="alpha")
+UNKNOWN = Finding(
+    Topic.TRANSPORT,
+    "ssh",
+    State.UNKNOWN,
+    "no answer in time",
+    node="alpha",
+    impact=MIGRATION_UNKNOWN,
+)
 
 
 def cluster(*vms: VM) -> Cluster:
@@ -150,7 +164,7 @@ def test_every_reason_is_told_and_the_harm_before_the_rest() -> None:
         replace(REFUSED_THERE, concerns=("web2",)),
         replace(NO_CONFIG, node="charlie"),
         replace(NO_CONFIG, vm="web2"),
-        replace(REFUSED_THERE, effect=Effect.NONE),
+        replace(REFUSED_THERE, impact=HARMLESS),
         replace(UNKNOWN, doubt=Doubt.CANNOT_JUDGE),
         OFF,
     ],
@@ -193,7 +207,13 @@ def test_a_migration_that_fails_for_want_of_memory_is_not_called_live() -> None:
 
 def test_what_another_login_than_root_did_not_find_proves_nothing() -> None:
     login = Finding(
-        Topic.NODE, "login", State.UNKNOWN, "as user 1000", node="bravo", code=Code.LOGIN
+        Topic.NODE,
+        "login",
+        State.UNKNOWN,
+        "as user 1000",
+        node="bravo",
+        code=Code.LOGIN,
+        impact=DATA_UNKNOWN,
     )
     assert advised(NO_CONFIG, login).title == "LIVE, NOT CHECKED"
     told = remarks(live(), Report((NO_CONFIG, login)))
@@ -247,7 +267,7 @@ FINDINGS = st.builds(
     st.just("seen"),
     node=st.sampled_from([None, "alpha", "bravo", "charlie"]),
     vm=st.sampled_from([None, "web1", "web2"]),
-    effect=st.sampled_from(Effect),
+    impact=st.builds(Impact, st.sampled_from(Effect)),
     paths=st.lists(
         st.builds(
             MigrationPath,
@@ -284,10 +304,13 @@ def test_an_advice_is_never_better_than_the_scheduler_s_word(
     ("finding", "said"),
     [
         (
-            replace(NO_CONFIG, effect=Effect.NONE, seen="it differs"),
+            replace(NO_CONFIG, impact=HARMLESS, seen="it differs"),
             "config file on bravo: it differs",
         ),
-        (Finding(Topic.STORAGE, "cache", State.WARNING, "old", "w", vm="web1"), "cache: old; w"),
+        (
+            Finding(Topic.STORAGE, "cache", State.WARNING, "old", "w", vm="web1", impact=HARMLESS),
+            "cache: old; w",
+        ),
         (replace(UNKNOWN, doubt=Doubt.CANNOT_JUDGE), "not known: ssh on alpha (no answer in time)"),
     ],
 )
@@ -300,14 +323,30 @@ def test_lesser_findings_on_the_way_are_remarks(finding: Finding, said: str) -> 
     "finding",
     [
         OFF,
-        Finding(Topic.RESOURCE, "on-fail", State.WARNING, "not set", vm="web1", in_plan=True),
         Finding(
-            Topic.RESOURCE, "timeout of migrate_to", State.UNKNOWN, "?", vm="web1", in_plan=True
+            Topic.RESOURCE,
+            "on-fail",
+            State.WARNING,
+            "not set",
+            vm="web1",
+            in_plan=True,
+            impact=HARMLESS,
         ),
-        Finding(Topic.RESOURCE, "fencing", State.WRONG, "fencing is off", effect=Effect.NONE),
-        Finding(Topic.LIBVIRT, "authentication", State.WARNING, "none", node="bravo"),
+        Finding(
+            Topic.RESOURCE,
+            "timeout of migrate_to",
+            State.UNKNOWN,
+            "?",
+            vm="web1",
+            in_plan=True,
+            impact=MIGRATION_UNKNOWN,
+        ),
+        Finding(Topic.RESOURCE, "fencing", State.WRONG, "fencing is off", impact=HARMLESS),
+        Finding(
+            Topic.LIBVIRT, "authentication", State.WARNING, "none", node="bravo", impact=HARMLESS
+        ),
         Finding(Topic.CPU, "cpu", State.OK, "fine", vm="web1"),
-        replace(NO_CONFIG, effect=Effect.NONE, node="charlie"),
+        replace(NO_CONFIG, impact=HARMLESS, node="charlie"),
     ],
 )
 def test_what_the_plan_says_or_what_is_not_about_the_move_is_no_remark(finding: Finding) -> None:

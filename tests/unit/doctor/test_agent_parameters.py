@@ -8,7 +8,8 @@ from backends.doctor.checks.resource import parameters as agent_parameters
 from backends.doctor.context import CheckContext
 from backends.doctor.examine import probes_by_node
 from backends.doctor.registry import CHECKS
-from backends.model.findings import Effect, Finding, State
+from backends.model.findings import Finding, State
+from backends.model.impact import Effect
 from support.doctor.cases import make, resource, vm
 
 WRONG, WARNING, OK, UNKNOWN = State.WRONG, State.WARNING, State.OK, State.UNKNOWN

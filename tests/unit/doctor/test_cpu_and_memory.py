@@ -11,7 +11,8 @@ from backends.doctor.context import CheckContext
 from backends.doctor.probes import domain
 from backends.doctor.probes import probes as shared_probes
 from backends.model.cluster import Node, NodeState
-from backends.model.findings import Effect, Facts, MigrationPath, Probe, ProbeResult, State
+from backends.model.findings import Facts, MigrationPath, Probe, ProbeResult, State
+from backends.model.impact import Effect
 from backends.model.replace import replace
 from support.doctor.cases import GiB, Text, found, make, only, resource, vm
 

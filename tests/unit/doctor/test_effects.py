@@ -13,7 +13,8 @@ from backends.doctor.checks.resource import config, dependencies, domain_file, t
 from backends.doctor.context import CheckContext
 from backends.doctor.examine import judge as judge_all
 from backends.doctor.text import verdict
-from backends.model.findings import Effect, Finding, ProbeResult, State
+from backends.model.findings import Finding, ProbeResult, State
+from backends.model.impact import Effect
 from backends.model.plan import Action, ActionKind, Prediction
 from backends.model.replace import replace
 from support.doctor.cases import GiB, Text, make, vm

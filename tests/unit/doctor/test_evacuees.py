@@ -6,7 +6,8 @@ import pytest
 
 from backends.doctor.examine import examine
 from backends.model.cluster import Cluster
-from backends.model.findings import Effect, Finding, MigrationPath, Report, State, Topic
+from backends.model.findings import Finding, MigrationPath, Report, State, Topic
+from backends.model.impact import MIGRATION_FAILS
 from backends.model.replace import replace
 from backends.operations.evacuation.plan import adjust_evacuation, plan_evacuation
 from backends.operations.evacuation.rules import EvacuatedVM, EvacuationPlan, EvacuationWay, Outcome
@@ -21,7 +22,7 @@ REFUSED = Finding(
     State.WRONG,
     "refused",
     node="alpha",
-    effect=Effect.SENDING_FAILS,
+    impact=MIGRATION_FAILS,
     paths=(MigrationPath("alpha", "bravo"),),
 )
 

@@ -2,13 +2,16 @@
 
 from backends.doctor.text import first_fix_lines, fix_lines
 from backends.model.findings import Finding, Fix, Report, State, Topic
+from backends.model.impact import HARMLESS
 
 BLOCK = ("disk {", "    fencing resource-only;", "}", "handlers {", "    fence-peer x;", "}")
 ADJUST = Fix(("drbdadm adjust r0",))
 
 
 def finding(node, *fixes):
-    return Finding(Topic.STORAGE, "drbd", State.WARNING, "", node=node, fixes=fixes)
+    return Finding(
+        Topic.STORAGE, "drbd", State.WARNING, "", node=node, fixes=fixes, impact=HARMLESS
+    )
 
 
 def test_equal_advice_is_given_once_with_all_its_lines():

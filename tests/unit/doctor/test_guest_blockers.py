@@ -6,7 +6,8 @@ import pytest
 from lxml import etree
 
 from backends.doctor.checks.guest import blockers
-from backends.model.findings import Effect, State
+from backends.model.findings import State
+from backends.model.impact import Effect
 from support.doctor.cases import make
 
 INVTSC = "<cpu mode='host-passthrough'><feature policy='{}' name='invtsc'/></cpu>"

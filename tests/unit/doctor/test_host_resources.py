@@ -8,7 +8,8 @@ import pytest
 
 from backends.doctor.checks.guest.devices import Needs, further_probes, judge, needs_of
 from backends.doctor.context import CheckContext
-from backends.model.findings import Effect, Finding, MigrationPath, ProbeResult, State
+from backends.model.findings import Finding, MigrationPath, ProbeResult, State
+from backends.model.impact import Effect
 from backends.pacemaker.xml import parse
 from support.doctor.cases import Text, found, make
 

@@ -8,7 +8,8 @@ from hypothesis import strategies as st
 
 from backends.doctor.checks.network.hosts import further_probes, judge, probes, resolved
 from backends.doctor.context import CheckContext
-from backends.model.findings import Effect, ProbeResult, State
+from backends.model.findings import ProbeResult, State
+from backends.model.impact import Effect
 from backends.model.replace import replace
 from support.doctor.cases import Text, found, lines, make, only, resource, vm
 

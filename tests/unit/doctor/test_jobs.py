@@ -6,7 +6,8 @@ import pytest
 
 from backends.doctor.checks.guest import jobs
 from backends.doctor.checks.guest.jobs import NAME
-from backends.model.findings import Effect, Finding, ProbeResult, State
+from backends.model.findings import Finding, ProbeResult, State
+from backends.model.impact import Effect
 from support.doctor.cases import lines, make
 
 IDLE = "Job type:         None        \n"

@@ -13,7 +13,8 @@ from backends.doctor.checks.network.listener import (
     settings_of,
 )
 from backends.doctor.resources import Resource
-from backends.model.findings import Effect, Family, ProbeResult, State
+from backends.model.findings import Family, ProbeResult, State
+from backends.model.impact import Effect
 from support.doctor.cases import Text, found, lines, make, only, resource, vm
 
 OPEN = "LISTEN 0 5 0.0.0.0:16509 0.0.0.0:*\nLISTEN 0 5 [::]:16509 [::]:*\n"

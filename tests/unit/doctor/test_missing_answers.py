@@ -7,13 +7,15 @@ from backends.doctor.checks.network import transport
 from backends.doctor.examine import judge
 from backends.doctor.registry import CHECKS
 from backends.model.errors import BadAnswer
-from backends.model.findings import Effect, Finding, MigrationPath, ProbeResult, State, Topic
+from backends.model.findings import Finding, MigrationPath, ProbeResult, State, Topic
+from backends.model.impact import Effect, Impact
 from support.doctor.cases import make
 
 
-def test_a_fault_cannot_be_built_without_its_effect():
-    with pytest.raises(TypeError, match="what it does to a move"):
-        Finding(Topic.STORAGE, "new", State.WRONG, "broken")
+@pytest.mark.parametrize("state", [State.WRONG, State.WARNING, State.UNKNOWN])
+def test_a_problem_cannot_be_built_without_its_impact(state):
+    with pytest.raises(TypeError, match="does not state its impact"):
+        Finding(Topic.STORAGE, "new", state, "broken")
 
 
 @pytest.mark.parametrize(
@@ -25,7 +27,9 @@ def test_a_fault_cannot_be_built_without_its_effect():
     ],
 )
 def test_a_name_that_is_not_resolved_means_all(scope):
-    fault = Finding(Topic.STORAGE, "new", State.WRONG, "broken", effect=Effect.HARMS, **scope)
+    fault = Finding(
+        Topic.STORAGE, "new", State.WRONG, "broken", impact=Impact(Effect.HARMS), **scope
+    )
     (finding,) = judge(make(), [Check(Topic.STORAGE, "new", lambda _: [fault])]).findings
     assert finding.affects("web1", "alpha", "bravo")
 

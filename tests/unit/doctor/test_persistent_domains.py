@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from backends.doctor.checks.guest.definitions import judge, parse_defined
-from backends.model.findings import Effect, Finding, MigrationPath, ProbeResult, State
+from backends.model.findings import Finding, MigrationPath, ProbeResult, State
+from backends.model.impact import Effect
 from support.doctor.cases import found, make
 
 UUID = "11111111-2222-3333-4444-555555555555"

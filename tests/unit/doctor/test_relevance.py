@@ -10,7 +10,8 @@ from backends.doctor.context import CheckContext
 from backends.doctor.examine import judge
 from backends.doctor.relevance import relevant
 from backends.doctor.resources import parse_configuration
-from backends.model.findings import Effect, Finding, MigrationPath, ProbeResult, State, Topic
+from backends.model.findings import Finding, MigrationPath, ProbeResult, State, Topic
+from backends.model.impact import HARMLESS, MIGRATION_FAILS
 from backends.model.replace import replace
 from support.doctor.cases import GiB, found, make, resource, vm
 
@@ -141,9 +142,7 @@ def kept(context: CheckContext, **barred: str) -> CheckContext:
 def test_a_node_that_only_votes_needs_nothing_that_vms_need() -> None:
     context = kept(make(nodes=NODES), web1="quorum")
     silent = [
-        Finding(
-            Topic.LIBVIRT, "daemon", State.WRONG, "no libvirt", node="quorum", effect=Effect.NONE
-        ),
+        Finding(Topic.LIBVIRT, "daemon", State.WRONG, "no libvirt", node="quorum", impact=HARMLESS),
         Finding(
             Topic.TRANSPORT,
             "tcp",
@@ -151,14 +150,12 @@ def test_a_node_that_only_votes_needs_nothing_that_vms_need() -> None:
             "refused",
             node="alpha",
             paths=(MigrationPath("alpha", "quorum"),),
-            effect=Effect.SENDING_FAILS,
+            impact=MIGRATION_FAILS,
         ),
     ]
     others = [
-        Finding(
-            Topic.LIBVIRT, "daemon", State.WRONG, "no libvirt", node="bravo", effect=Effect.NONE
-        ),
-        Finding(Topic.NAMES, "clock", State.WARNING, "is behind", node="quorum"),
+        Finding(Topic.LIBVIRT, "daemon", State.WRONG, "no libvirt", node="bravo", impact=HARMLESS),
+        Finding(Topic.NAMES, "clock", State.WARNING, "is behind", node="quorum", impact=HARMLESS),
     ]
     told = list(relevant(context, [*silent, *others], {"clock"}))
     assert told[-2:] == others and not set(silent) & set(told)
@@ -169,7 +166,7 @@ def test_what_holds_up_one_vm_and_not_another_says_so() -> None:
     vms = [(vm(), resource()), (vm("web2"), resource("web2"))]
     context = kept(make(nodes=NODES, vms=vms), web1="quorum")
     finding = Finding(
-        Topic.LIBVIRT, "tcp listener", State.WRONG, "silent", node="quorum", effect=Effect.NONE
+        Topic.LIBVIRT, "tcp listener", State.WRONG, "silent", node="quorum", impact=HARMLESS
     )
     (told,) = relevant(context, [finding])
     assert told.concerns == ("web2",)

@@ -10,7 +10,7 @@ import click
 
 from backends.audit.run import audit as ask
 from backends.audit.run import with_authors
-from backends.audit.text import reasons, summary
+from backends.audit.text import describe_costs, reasons, summary
 from backends.backend import Backend
 from backends.doctor.examine import examine
 from backends.journal.store import Journal
@@ -74,7 +74,7 @@ def _show_fencings(fenced: Fencings, now: float) -> None:
 
 def _show(found: Audit, now: float) -> None:
     survived = all(report.is_survived for report in found.reports if len(report.loss.nodes) == 1)
-    well = Tone.WARNING if found.nodes_without_libvirt or found.caveats else Tone.GOOD
+    well = Tone.WARNING if found.has_reservations else Tone.GOOD
     say(f"the cluster {summary(found, now)}", well if survived and found.reports else Tone.BAD)
     for report in found.reports:
         _show_loss(report, now)
@@ -101,6 +101,8 @@ def _show_loss(report: LossReport, now: float) -> None:
             say(f"  {each.vm} {each.fate.value}{f': {why}' if why else ''}", Tone.BAD)
         elif each.fate is not Fate.STARTED:
             say(f"  {each.vm} on {each.node} {each.fate.value}", Tone.WARNING)
+        for cost in describe_costs(each):
+            say(f"  {each.vm} {cost}", Tone.WARNING)
 
 
 def _counted(report: LossReport) -> str:

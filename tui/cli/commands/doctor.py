@@ -11,7 +11,6 @@ from backends.backend import Backend
 from backends.doctor.examine import examine
 from backends.doctor.mobility import best_mobility
 from backends.doctor.text import (
-    TROUBLE,
     by_what_was_seen,
     first_fix_lines,
     first_step,
@@ -22,7 +21,7 @@ from backends.doctor.text import (
 )
 from backends.guest import identify_vm
 from backends.model.errors import VmferryError
-from backends.model.findings import Finding, Report, State
+from backends.model.findings import TROUBLE, Finding, Report, State
 from tui.cli.completion import names_of
 from tui.cli.context import run, takes_hosts
 from tui.cli.exits import ExitCode

@@ -50,4 +50,6 @@ def _vm(fate: VMFate) -> Document:
             }
             for each in fate.barriers
         ],
+        "loses": list(fate.loses),
+        "failed_start": fate.failed_start,
     }

@@ -8,6 +8,7 @@
 - `effect`: what happens to a live migration that the finding affects: `restarts`, `sending fails`,
   `arriving fails` or `harms`.
 - `loses_data`: whether a move that it affects is always refused.
+- `impact`: what it means for a live migration, a start, the next stop, and the guest now.
 - `doubt`: why its state is unknown: `no answer`, `cannot ask` or `cannot judge`.
 - `ways`: the migrations that it affects; `null` is any node. Empty: those from and to its node, or
   all if it has no node.
@@ -54,7 +55,7 @@ def _finding(finding: Finding) -> Document:
         "concerns": list(finding.concerns),
         "seen": finding.seen,
         "why": finding.why or None,
-        "effect": finding.effect.value if finding.effect and finding.hinders else None,
+        "effect": finding.effect.value if finding.effect else None,
         "loses_data": finding.loses_data,
         "doubt": finding.doubt.value if finding.state is State.UNKNOWN else None,
         "ways": [{"source": way.source, "target": way.target} for way in finding.paths],
@@ -62,6 +63,13 @@ def _finding(finding: Finding) -> Document:
         "code": finding.code.value if finding.code else finding.check.replace(" ", "-"),
         "cause": finding.cause.value if finding.cause else None,
         "live_only": finding.live_only,
+        "impact": {
+            "migration": finding.impact.migration.value,
+            "start": finding.impact.start.value,
+            "stop": finding.impact.stop.value,
+            "now": finding.impact.now.value,
+            "lost": finding.impact.lost or None,
+        },
     }
 
 

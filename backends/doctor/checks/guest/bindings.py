@@ -25,7 +25,6 @@ from backends.model.cluster import VM
 from backends.model.findings import (
     Code,
     Doubt,
-    Effect,
     Finding,
     Fix,
     MigrationPath,
@@ -33,6 +32,7 @@ from backends.model.findings import (
     State,
     Topic,
 )
+from backends.model.impact import CANNOT_RUN, RUN_UNKNOWN
 from backends.model.replace import replace
 from backends.pacemaker.xml import number
 
@@ -203,20 +203,22 @@ def _of_move(finding: Finding, vm: VM, resource: Resource, target: str) -> Findi
     options = resource.parameters.get("migrate_options", "").split()
     if finding.hinders and any(option.partition("=")[0] == "--xml" for option in options):
         why = "migrate_options give the target another XML, which may change that"
-        return replace(finding, state=State.UNKNOWN, effect=None, why=why, doubt=Doubt.CANNOT_JUDGE)
+        return replace(
+            finding, state=State.UNKNOWN, impact=RUN_UNKNOWN, why=why, doubt=Doubt.CANNOT_JUDGE
+        )
     return finding
 
 
 def _wrong(check: str, code: Code, seen: str, fix: str) -> Finding:
     why = "QEMU cannot start there: a live migration fails at once"
-    finding = Finding(Topic.DEVICES, check, State.WRONG, seen, why, effect=Effect.SENDING_FAILS)
+    finding = Finding(Topic.DEVICES, check, State.WRONG, seen, why, impact=CANNOT_RUN)
     return replace(finding, code=code, fixes=(Fix((fix,)),))
 
 
 def _of_ports(context: CheckContext, target: str, sockets: list[Socket]) -> Iterator[Finding]:
     output = context.output(target, SOCKETS.name)
     if not output.ok:
-        yield unanswered(Topic.DEVICES, _PORTS, target, "which ports are free", output)
+        yield unanswered(Topic.DEVICES, _PORTS, target, "which ports are free", output, RUN_UNKNOWN)
         return
     taken = listening(output.lines)
     for each in sockets:
@@ -235,7 +237,9 @@ def _of_addresses(
     wanted = {address: each.device for each in bindings.sockets if (address := _own_address(each))}
     outputs = [context.output(node, ADDRESSES.name) for node in (home, target)]
     if wanted and (silent := [each for each in outputs if not each.ok]):
-        yield unanswered(Topic.DEVICES, _CHECK, target, "the addresses of the hosts", silent[0])
+        yield unanswered(
+            Topic.DEVICES, _CHECK, target, "the addresses of the hosts", silent[0], RUN_UNKNOWN
+        )
         return
     here, there = outputs
     defaults = re.findall(r"^\s*(\w+)_listen\s*=\s*[\"']([^\"']+)", here.stdout, re.MULTILINE)
@@ -255,7 +259,9 @@ def _of_paths(
     """What this login cannot see where the guest runs, it cannot miss elsewhere."""
     here, there = (context.output(node, PATHS) for node in (home, target))
     if bindings.paths and (silent := [each for each in (here, there) if not each.ok]):
-        yield unanswered(Topic.DEVICES, _CHECK, target, "the paths of its devices", silent[0])
+        yield unanswered(
+            Topic.DEVICES, _CHECK, target, "the paths of its devices", silent[0], RUN_UNKNOWN
+        )
         return
     for path, device in bindings.paths:
         if path in here.lines and path not in there.lines:

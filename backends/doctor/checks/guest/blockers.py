@@ -15,7 +15,8 @@ from msgspec import Struct
 from backends.doctor.check import Check, Recheck
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import Release, domain, domains, libvirt_release
-from backends.model.findings import Doubt, Effect, Finding, Fix, State, Topic
+from backends.model.findings import Doubt, Finding, Fix, State, Topic
+from backends.model.impact import MIGRATION_FAILS, MIGRATION_UNKNOWN
 from backends.model.replace import replace
 
 _TOPICS = {"cpu": Topic.CPU, "transient disk": Topic.STORAGE, "disk format": Topic.STORAGE}
@@ -80,7 +81,7 @@ def _judge_emulated_tpms(context: CheckContext) -> Iterator[Finding]:
                     why,
                     node,
                     vm,
-                    effect=Effect.SENDING_FAILS,
+                    impact=MIGRATION_FAILS,
                 )
 
 
@@ -96,7 +97,7 @@ def _finding(kept: MigrationBlocker, libvirt: Release | None) -> Finding:
         kept.seen,
         kept.why,
         fixes=(Fix((kept.fix,)),),
-        effect=Effect.SENDING_FAILS if wrong else None,
+        impact=MIGRATION_FAILS if wrong else MIGRATION_UNKNOWN,
         doubt=Doubt.CANNOT_JUDGE,
     )
 
@@ -249,5 +250,5 @@ CHECK = Check(
     "devices",
     judge,
     before_move=Recheck(("disk format", "transient disk"), judge),
-    live_only=True,
+    unanswered=MIGRATION_UNKNOWN,
 )

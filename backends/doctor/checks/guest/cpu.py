@@ -19,7 +19,6 @@ from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import DOMAINS, capabilities, domain, qemu_release, unanswered
 from backends.model.findings import (
     Doubt,
-    Effect,
     Finding,
     Fix,
     MigrationPath,
@@ -27,6 +26,15 @@ from backends.model.findings import (
     ProbeResult,
     State,
     Topic,
+)
+from backends.model.impact import (
+    CANNOT_RUN,
+    MIGRATION_RISKY,
+    MIGRATION_UNKNOWN,
+    RUN_UNKNOWN,
+    Effect,
+    Impact,
+    Start,
 )
 
 _URI = "qemu:///system"
@@ -129,9 +137,15 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         if known.node and known.id not in seen and context.answered(known.node):
             output = context.output(known.node, DOMAINS)
             what = "the CPU of its domain"
-            finding = unanswered(Topic.CPU, "cpu", known.node, what, output)
+            finding = unanswered(Topic.CPU, "cpu", known.node, what, output, RUN_UNKNOWN)
             yield Finding(
-                Topic.CPU, "cpu", State.UNKNOWN, finding.seen, node=known.node, vm=known.id
+                Topic.CPU,
+                "cpu",
+                State.UNKNOWN,
+                finding.seen,
+                node=known.node,
+                vm=known.id,
+                impact=RUN_UNKNOWN,
             )
 
 
@@ -149,7 +163,7 @@ def _judge_target(
             target,
             vm,
             (Fix((f"install the same QEMU as on {home}",)),),
-            effect=Effect.SENDING_FAILS,
+            impact=CANNOT_RUN,
             paths=(MigrationPath(target=target),),
         )
         return
@@ -171,13 +185,15 @@ def _judge_target(
                 target,
                 vm,
                 _FIXES,
-                effect=Effect.SENDING_FAILS,
-                live_only=True,
+                impact=Impact(Effect.SENDING_FAILS, Start.UNKNOWN),
                 paths=(MigrationPath(target=target),),
             )
         elif not output.ok:
             yield _unknown(
-                unanswered(Topic.CPU, "cpu", target, "whether its CPU can run", output), vm
+                unanswered(
+                    Topic.CPU, "cpu", target, "whether its CPU can run", output, RUN_UNKNOWN
+                ),
+                vm,
             )
 
 
@@ -202,7 +218,15 @@ def _lacking(output: ProbeResult) -> str:
 
 
 def _unknown(finding: Finding, vm: str) -> Finding:
-    return Finding(Topic.CPU, finding.check, State.UNKNOWN, finding.seen, node=finding.node, vm=vm)
+    return Finding(
+        Topic.CPU,
+        finding.check,
+        State.UNKNOWN,
+        finding.seen,
+        node=finding.node,
+        vm=vm,
+        impact=finding.impact,
+    )
 
 
 _NEWER_QEMU = Fix(("update QEMU there to the version of the other nodes",))
@@ -232,7 +256,7 @@ def _judge_machine(
             target,
             vm,
             (Fix(("virt-host-validate qemu",)),),
-            effect=Effect.SENDING_FAILS,
+            impact=CANNOT_RUN,
             paths=(MigrationPath(target=target),),
         )
         return
@@ -255,7 +279,7 @@ def _judge_machine(
             target,
             vm,
             (_NEWER_QEMU if older else _OTHER_MACHINE,),
-            effect=Effect.SENDING_FAILS,
+            impact=CANNOT_RUN,
             paths=(MigrationPath(target=target),),
         )
 
@@ -265,7 +289,14 @@ def _judge_passthrough(context: CheckContext, vm: str, home: str, target: str) -
     if ours is None or theirs is None:
         seen = "it uses its host's CPU, and the CPU of at least one of the nodes is not known"
         yield Finding(
-            Topic.CPU, "cpu", State.UNKNOWN, seen, node=target, vm=vm, doubt=Doubt.CANNOT_JUDGE
+            Topic.CPU,
+            "cpu",
+            State.UNKNOWN,
+            seen,
+            node=target,
+            vm=vm,
+            doubt=Doubt.CANNOT_JUDGE,
+            impact=MIGRATION_UNKNOWN,
         )
     elif ours != theirs:
         # Two releases of libvirt may name the same CPU differently, and its list of features
@@ -284,8 +315,7 @@ def _judge_passthrough(context: CheckContext, vm: str, home: str, target: str) -
             target,
             vm,
             _FIXES,
-            effect=Effect.HARMS if wrong else None,
-            live_only=True,
+            impact=Impact(Effect.HARMS) if wrong else MIGRATION_RISKY,
             paths=(MigrationPath(target=target),),
         )
 

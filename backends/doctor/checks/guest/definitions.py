@@ -17,7 +17,8 @@ from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import domain, unanswered
 from backends.model.cluster import VM
-from backends.model.findings import Effect, Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.findings import Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.impact import RUN_UNKNOWN, UNPROTECTED, Effect, Impact, Start
 
 DEFINED = Probe(
     "defined domains",
@@ -61,7 +62,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         output = context.output(node, DEFINED.name)
         if not output.ok:
             yield unanswered(
-                Topic.RESOURCE, _CHECK, node, "what libvirt itself has defined", output
+                Topic.RESOURCE, _CHECK, node, "what libvirt itself has defined", output, RUN_UNKNOWN
             )
             continue
         defined = parse_defined(output.stdout)
@@ -99,7 +100,7 @@ def _judge_vm(
             node,
             vm.id,
             (Fix((shlex.join(words),)),),
-            effect=Effect.NONE,
+            impact=UNPROTECTED,
         )
     if uuid is None or node == vm.node:
         return
@@ -115,7 +116,7 @@ def _judge_vm(
                 node,
                 vm.id,
                 (Fix((shlex.join(("virsh", "-c", "qemu:///system", "undefine", other)),)),),
-                effect=Effect.SENDING_FAILS,
+                impact=Impact(Effect.SENDING_FAILS, Start.UNKNOWN),
                 paths=(MigrationPath(target=node),),
             )
 

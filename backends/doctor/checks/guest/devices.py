@@ -13,13 +13,12 @@ from collections.abc import Iterator, Mapping
 from lxml import etree
 from msgspec import Struct
 
-from backends.doctor.check import Check, for_live_migration
+from backends.doctor.check import Check
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import Release, domain, libvirt_release, qemu_release, unanswered
 from backends.model.findings import (
     Code,
     Doubt,
-    Effect,
     Finding,
     Fix,
     MigrationPath,
@@ -27,6 +26,7 @@ from backends.model.findings import (
     State,
     Topic,
 )
+from backends.model.impact import CANNOT_RUN, MIGRATION_UNKNOWN, RUN_UNKNOWN, Effect, Impact, Start
 
 THINGS = "devices"
 NETWORKS = Probe("device networks", "virsh -q -c qemu:///system net-list --name")
@@ -128,7 +128,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
             met.add(asked)
         good = True
         for finding in (
-            *for_live_migration(_judge_passed_through(context, vm, home, needs)),
+            *_judge_passed_through(context, vm, home, needs),
             *missing,
         ):
             good = False
@@ -159,9 +159,15 @@ def _missing(context: CheckContext, vm: str, needs: Needs) -> Iterator[Finding]:
             output = context.output(target, probe)
             if not output.ok:
                 what = f"what {vm} needs there ({kind})"
-                unknown = unanswered(Topic.DEVICES, "devices", target, what, output)
+                unknown = unanswered(Topic.DEVICES, "devices", target, what, output, RUN_UNKNOWN)
                 yield Finding(
-                    Topic.DEVICES, "devices", State.UNKNOWN, unknown.seen, node=target, vm=vm
+                    Topic.DEVICES,
+                    "devices",
+                    State.UNKNOWN,
+                    unknown.seen,
+                    node=target,
+                    vm=vm,
+                    impact=RUN_UNKNOWN,
                 )
                 continue
             known = {line.strip() for line in output.lines}
@@ -192,7 +198,7 @@ def _not_there(vm: str, target: str, what: str, name: str) -> Finding:
         target,
         vm,
         tuple(fixes),
-        effect=Effect.SENDING_FAILS,
+        impact=CANNOT_RUN,
         paths=(MigrationPath(target=target),),
         code=Code.DEVICE_MISSING,
     )
@@ -212,7 +218,7 @@ def _judge_passed_through(
             if forbidden
             else "it can be migrated only if the other node has such a device and QEMU supports it",
             vm=vm,
-            effect=Effect.SENDING_FAILS if forbidden else None,
+            impact=Impact(Effect.SENDING_FAILS, Start.UNKNOWN) if forbidden else MIGRATION_UNKNOWN,
             doubt=Doubt.CANNOT_JUDGE,
         )
 

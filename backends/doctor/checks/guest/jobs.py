@@ -16,7 +16,8 @@ from backends.doctor.check import Check, Recheck
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import name_of_domain, names_of_domains, unanswered
 from backends.model.cluster import VM
-from backends.model.findings import Code, Effect, Finding, Fix, Probe, ProbeResult, State, Topic
+from backends.model.findings import Code, Finding, Fix, Probe, ProbeResult, State, Topic
+from backends.model.impact import MIGRATION_FAILS, MIGRATION_UNKNOWN
 
 NAME = "snapshots and jobs"
 _SCRIPT = r"""
@@ -106,8 +107,12 @@ def judge(context: CheckContext) -> Iterator[Finding]:
             what = "its snapshots and jobs"
             seen = f"{what}: libvirt on {vm.node} did not describe its domain"
             if not output.ok:
-                seen = unanswered(Topic.STORAGE, "jobs", vm.node, what, output).seen
-            yield Finding(Topic.STORAGE, "jobs", State.UNKNOWN, seen, vm=vm.id)
+                seen = unanswered(
+                    Topic.STORAGE, "jobs", vm.node, what, output, MIGRATION_UNKNOWN
+                ).seen
+            yield Finding(
+                Topic.STORAGE, "jobs", State.UNKNOWN, seen, vm=vm.id, impact=MIGRATION_UNKNOWN
+            )
 
 
 def _judge_vm(vm: VM, held: SnapshotsAndJobs) -> Iterator[Finding]:
@@ -151,7 +156,7 @@ def _of_snapshots(vm: VM, held: SnapshotsAndJobs, name: str) -> Finding:
         "libvirt refuses to migrate a domain with snapshots",
         vm=vm.id,
         fixes=(Fix(tuple(lines), node=vm.node),),
-        effect=Effect.SENDING_FAILS,
+        impact=MIGRATION_FAILS,
     )
 
 
@@ -164,7 +169,7 @@ def _refused(vm: VM, seen: str, why: str, fix: str) -> Finding:
         why,
         vm=vm.id,
         fixes=(Fix((fix,), node=vm.node),),
-        effect=Effect.SENDING_FAILS,
+        impact=MIGRATION_FAILS,
     )
 
 
@@ -175,5 +180,5 @@ CHECK = Check(
     probes,
     before_move=Recheck(("jobs", "snapshots"), judge, probes),
     code=Code.JOBS,
-    live_only=True,
+    unanswered=MIGRATION_UNKNOWN,
 )

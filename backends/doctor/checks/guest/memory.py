@@ -13,7 +13,8 @@ from backends.doctor.check import Check, Recheck
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import domain, memory_bytes, unanswered
 from backends.model.cluster import VM
-from backends.model.findings import Effect, Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.findings import Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.impact import CANNOT_RUN, RUN_UNKNOWN, UNPROTECTED, Effect, Impact, Start
 from backends.pacemaker.xml import number
 
 MEMORY = Probe(
@@ -87,7 +88,7 @@ def judge_room(context: CheckContext) -> Iterator[Finding]:
     for node in context.nodes:
         if node not in free and _may_host(context, node):
             output = context.output(node, MEMORY.name)
-            yield unanswered(Topic.MEMORY, "room", node, "its free memory", output)
+            yield unanswered(Topic.MEMORY, "room", node, "its free memory", output, RUN_UNKNOWN)
     taken: Counter[tuple[str | None, int | None]] = Counter()
     for vm, _ in context.vms:
         if vm.node is not None:
@@ -122,7 +123,7 @@ def _pages(context: CheckContext) -> Mapping[str, int | None]:
 def _judge_vm(vm: VM, size: int | None, others: dict[str, int], *, huge: bool) -> Iterator[Finding]:
     if size is None:
         seen = "the size of its memory is not known"
-        yield Finding(Topic.MEMORY, "room", State.UNKNOWN, seen, vm=vm.id)
+        yield Finding(Topic.MEMORY, "room", State.UNKNOWN, seen, vm=vm.id, impact=RUN_UNKNOWN)
         return
     if not others:
         return
@@ -146,7 +147,7 @@ def _judge_vm(vm: VM, size: int | None, others: dict[str, int], *, huge: bool) -
             Fix(("move another VM away from there first, or give this one less memory",)),
             *([Fix(("vm.nr_hugepages = …",), "/etc/sysctl.conf")] if huge else []),
         ),
-        effect=Effect.SENDING_FAILS if huge else Effect.NONE,
+        impact=CANNOT_RUN if huge else Impact(Effect.RISKY, Start.UNKNOWN),
         paths=tuple(MigrationPath(target=node) for node in full),
     )
 
@@ -186,6 +187,7 @@ def _judge_loss(
             lost,
             fixes=(Fix(("more memory, or fewer or smaller VMs",)),),
             concerns=tuple(left_over),
+            impact=UNPROTECTED,
         )
     else:
         count = f"{len(unplaced)} VM{'s' if len(unplaced) > 1 else ''}"

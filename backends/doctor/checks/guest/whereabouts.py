@@ -10,7 +10,8 @@ from backends.analysis.op_history import places
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
 from backends.model.cluster import VM, Cluster, VMState
-from backends.model.findings import Code, Effect, Finding, Fix, State, Topic
+from backends.model.findings import Code, Finding, Fix, State, Topic
+from backends.model.impact import UNPROTECTED, Impact, Now
 from backends.model.text import all_of
 
 CHECK_NAME = "where it runs"
@@ -32,7 +33,14 @@ def judge(context: CheckContext) -> Iterator[Finding]:
                 Fix((f"# to change that: vmferry adopt {shlex.quote(n)}",)) for n in names
             )
             yield Finding(
-                Topic.NODE, "unmanaged domains", State.WARNING, seen, why, node.name, fixes=fixes
+                Topic.NODE,
+                "unmanaged domains",
+                State.WARNING,
+                seen,
+                why,
+                node.name,
+                fixes=fixes,
+                impact=UNPROTECTED,
             )
 
 
@@ -53,7 +61,8 @@ def _report(cluster: Cluster, vm: VM, seen: str, nodes: tuple[str, ...]) -> Find
         why,
         vm=vm.id,
         fixes=fixes,
-        effect=Effect.NONE,
+        impact=Impact(now=Now.IMPAIRED),
+        in_state=True,
         code=Code.WHEREABOUTS,
     )
 

@@ -15,7 +15,8 @@ from backends.doctor.checks.resource.fixes import set_for_migrations
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.resources import Resource
 from backends.doctor.uris import SSH, TCP, TLS, TRANSPORTS, remote_uri, routes
-from backends.model.findings import Code, Effect, Finding, Fix, Probe, ProbeResult, State, Topic
+from backends.model.findings import Code, Finding, Fix, Probe, ProbeResult, State, Topic
+from backends.model.impact import MIGRATION_FAILS, MIGRATION_UNKNOWN
 from backends.model.replace import replace
 from backends.pacemaker.agents import ALTEEVE_SERVER
 
@@ -54,7 +55,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
                 why,
                 vm=vm,
                 fixes=_switch(context, vm, way or {TRANSPORT: SSH}),
-                effect=Effect.SENDING_FAILS,
+                impact=MIGRATION_FAILS,
                 code=Code.TRANSPORT if said else Code.NO_TLS,
             )
 
@@ -130,4 +131,6 @@ def _switch(context: CheckContext, vm: str, way: Way) -> tuple[Fix, ...]:
     )
 
 
-CHECK = Check(Topic.RESOURCE, TRANSPORT, judge, further_probes=further_probes, live_only=True)
+CHECK = Check(
+    Topic.RESOURCE, TRANSPORT, judge, further_probes=further_probes, unanswered=MIGRATION_UNKNOWN
+)

@@ -22,7 +22,8 @@ from backends.doctor.checks.resource.fixes import set_for_migrations
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import unanswered
 from backends.doctor.uris import SSH, TLS, host_of, remote_uri, routes, transport_of
-from backends.model.findings import Code, Effect, Finding, Fix, Probe, ProbeResult, State, Topic
+from backends.model.findings import Code, Finding, Fix, Probe, ProbeResult, State, Topic
+from backends.model.impact import MIGRATION_FAILS, MIGRATION_RISKY, MIGRATION_UNKNOWN
 
 _FUNCTIONS = r"""
 set_to() {
@@ -126,7 +127,9 @@ def _judge(context: CheckContext, probe: Probe, vms: tuple[str, ...]) -> Iterato
         return
     for node, output in outputs.items():
         if node not in stores:
-            yield unanswered(Topic.LIBVIRT, _CHECK, node, "its certificates", output)
+            yield unanswered(
+                Topic.LIBVIRT, _CHECK, node, "its certificates", output, MIGRATION_UNKNOWN
+            )
             continue
         now = datetime.fromtimestamp(context.facts[node].answered_at, UTC)
         names = _names_used(context, node) if probe is PROBE else []
@@ -142,9 +145,9 @@ def _judge(context: CheckContext, probe: Probe, vms: tuple[str, ...]) -> Iterato
                 fixes=_fixes(daemon_of(context, node).name) if probe is PROBE else _QEMU_FIXES,
                 concerns=vms,
                 # The check of the transport tries libvirt's own, in each direction.
-                effect=Effect.SENDING_FAILS
+                impact=MIGRATION_FAILS
                 if state is State.WRONG and probe is not PROBE
-                else Effect.NONE,
+                else MIGRATION_RISKY,
             )
             for state, seen in found
         )
@@ -172,7 +175,7 @@ def _without_tls(context: CheckContext, vms: tuple[str, ...]) -> Finding:
         f"a migration over TLS fails at once: use SSH, or issue certificates ({_DOC})",
         fixes=tuple(changes),
         concerns=vms,
-        effect=Effect.SENDING_FAILS,
+        impact=MIGRATION_FAILS,
         code=Code.NO_TLS,
     )
 
@@ -298,4 +301,6 @@ def _fixes(daemon: str) -> tuple[Fix, ...]:
     )
 
 
-CHECK = Check(Topic.LIBVIRT, _CHECK, judge, probes, code=Code.CERTIFICATES, live_only=True)
+CHECK = Check(
+    Topic.LIBVIRT, _CHECK, judge, probes, code=Code.CERTIFICATES, unanswered=MIGRATION_UNKNOWN
+)

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import lru_cache
 
 from backends.analysis.clocks import CLOCK, ClockOffset, clock_offset
-from backends.doctor.check import Check, for_live_migration
+from backends.doctor.check import Check
 from backends.doctor.checks.network.listener import daemon_of, migration_hosts, restart_of
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import CAPABILITIES, capabilities, unanswered
@@ -28,7 +28,6 @@ from backends.doctor.uris import (
 )
 from backends.model.findings import (
     Code,
-    Effect,
     Family,
     Finding,
     Fix,
@@ -38,6 +37,7 @@ from backends.model.findings import (
     State,
     Topic,
 )
+from backends.model.impact import HARMLESS, MIGRATION_FAILS, MIGRATION_RISKY, MIGRATION_UNKNOWN
 
 HOSTNAME = Probe("hostname", "hostname -f || uname -n")
 TOLERATED_S = 2.0
@@ -92,15 +92,17 @@ def _default_ram_hosts(context: CheckContext) -> Mapping[str, str]:
 def judge(context: CheckContext) -> Iterator[Finding]:
     for node in context.nodes:
         if context.answered(node):
-            yield from for_live_migration(_judge_node(context, node))
-    yield from for_live_migration(_judge_uuids(context))
+            yield from _judge_node(context, node)
+    yield from _judge_uuids(context)
     yield from _judge_clocks(context)
 
 
 def _judge_node(context: CheckContext, node: str) -> Iterator[Finding]:
     output = context.output(node, "names")
     if not output.ok:
-        yield unanswered(Topic.NAMES, "node names", node, "how names resolve", output)
+        yield unanswered(
+            Topic.NAMES, "node names", node, "how names resolve", output, MIGRATION_UNKNOWN
+        )
         return
     addresses = {**resolved(output), **resolved(context.output(node, "host names"))}
     good = True
@@ -132,7 +134,7 @@ def _judge_node(context: CheckContext, node: str) -> Iterator[Finding]:
             fixes=(Fix((f'migration_host = "{node}"',), "/etc/libvirt/qemu.conf"),)
             if node in migration_hosts(context)
             else (Fix((f"hostnamectl set-hostname {node}",)),),
-            effect=Effect.SENDING_FAILS,
+            impact=MIGRATION_FAILS,
             paths=(MigrationPath(target=node),),
         )
     if good:
@@ -153,7 +155,7 @@ def _judge_name(
         return None
     users = _users(context, name, other)
     is_used = bool(users or not context.vms) and node != other
-    effect = Effect.SENDING_FAILS if users and node != other else None
+    impact = MIGRATION_FAILS if users and node != other else MIGRATION_RISKY
     concerns = users if len(users) < len(context.vms) else ()
     paths = (MigrationPath(node, other),)
     if not found:
@@ -166,7 +168,7 @@ def _judge_name(
             node,
             fixes=(Fix((f"{_address(context, name)} {name}",), "/etc/hosts"),),
             concerns=concerns,
-            effect=effect,
+            impact=impact,
             paths=paths,
             code=Code.NAME,
         )
@@ -188,7 +190,7 @@ def _judge_name(
             Fix((f"getent ahosts {name}",)),
         ),
         concerns=concerns,
-        effect=effect,
+        impact=impact,
         paths=paths,
         code=Code.NAME,
     )
@@ -260,7 +262,9 @@ def _judge_uuids(context: CheckContext) -> Iterator[Finding]:
             nodes_of[uuid].append(node)
         elif context.answered(node):
             output = context.output(node, CAPABILITIES.name)
-            yield unanswered(Topic.NAMES, "host UUID", node, "its host UUID", output)
+            yield unanswered(
+                Topic.NAMES, "host UUID", node, "its host UUID", output, MIGRATION_UNKNOWN
+            )
     for uuid, nodes in nodes_of.items():
         for node in nodes if len(nodes) > 1 else ():
             others = [other for other in nodes if other != node]
@@ -275,7 +279,7 @@ def _judge_uuids(context: CheckContext) -> Iterator[Finding]:
                     Fix(('host_uuid = "what uuidgen prints"',), _settings_file(context, node)),
                     restart_of(context, node),
                 ),
-                effect=Effect.SENDING_FAILS,
+                impact=MIGRATION_FAILS,
                 paths=tuple(MigrationPath(node, other) for other in others),
             )
     if nodes_of and all(len(nodes) == 1 for nodes in nodes_of.values()):
@@ -291,7 +295,7 @@ def _judge_clocks(context: CheckContext) -> Iterator[Finding]:
         offset = clock_offset(context.facts[node])
         if offset is None:
             output = context.output(node, CLOCK.name)
-            yield unanswered(Topic.NAMES, "clock", node, "its clock", output)
+            yield unanswered(Topic.NAMES, "clock", node, "its clock", output, HARMLESS)
             continue
         ahead[node] = offset
     good = True
@@ -315,9 +319,18 @@ def _judge_clocks(context: CheckContext) -> Iterator[Finding]:
                     Fix(("systemctl enable --now chronyd",), family=Family.RHEL),
                     Fix(("systemctl enable --now chronyd",), family=Family.SUSE),
                 ),
+                impact=HARMLESS,
             )
     if good and len(ahead) > 1:
         yield Finding(Topic.NAMES, "clock", State.OK, f"{len(ahead)} clocks agree")
 
 
-CHECK = Check(Topic.NAMES, "node names", judge, probes, further_probes, on_every_node=("clock",))
+CHECK = Check(
+    Topic.NAMES,
+    "node names",
+    judge,
+    probes,
+    further_probes,
+    on_every_node=("clock",),
+    unanswered=MIGRATION_UNKNOWN,
+)

@@ -23,7 +23,6 @@ from backends.doctor.probes import CAPABILITIES, PROCESSES, VERSION, unanswered
 from backends.doctor.uris import TCP, TLS, remote_uri, routes, transport_of
 from backends.model.findings import (
     Code,
-    Effect,
     Family,
     Finding,
     Fix,
@@ -32,6 +31,14 @@ from backends.model.findings import (
     ProbeResult,
     State,
     Topic,
+)
+from backends.model.impact import (
+    CANNOT_RUN,
+    MIGRATION_FAILS,
+    MIGRATION_RISKY,
+    MIGRATION_UNKNOWN,
+    RUN_UNKNOWN,
+    UNPROTECTED,
 )
 from backends.model.replace import replace
 
@@ -106,7 +113,7 @@ def _judge_node(
             "with this combination, libvirtd will not start again once it is stopped",
             node,
             fixes=fixes_for_conflict(daemon, used),
-            effect=Effect.NONE,
+            impact=UNPROTECTED,
         )
     for transport in (TCP, TLS):
         vms = used.get(transport, ())
@@ -120,7 +127,9 @@ def judge_daemon(node: str, answer: ProbeResult, daemon: Daemon) -> Iterator[Fin
         return
     forbidden = "authentication" in answer.stderr or "ermission denied" in answer.stderr
     if not answer.answered or forbidden:
-        yield unanswered(Topic.LIBVIRT, "daemon", node, "whether libvirt answers", answer)
+        yield unanswered(
+            Topic.LIBVIRT, "daemon", node, "whether libvirt answers", answer, RUN_UNKNOWN
+        )
         return
     yield Finding(
         Topic.LIBVIRT,
@@ -130,7 +139,7 @@ def judge_daemon(node: str, answer: ProbeResult, daemon: Daemon) -> Iterator[Fin
         "no VM can be moved to or from here: the resource agent needs virsh, which needs libvirt",
         node,
         fixes=_INSTALL if answer.missing else _fixes_for_no_answer(daemon),
-        effect=Effect.SENDING_FAILS,
+        impact=CANNOT_RUN,
         code=Code.DAEMON,
     )
 
@@ -162,8 +171,9 @@ def _judge_transport(
     port = daemon.port(transport)
     if not sockets.ok:
         if vms:
-            unknown = unanswered(Topic.LIBVIRT, check, node, f"what listens on {port}", sockets)
-            yield replace(unknown, live_only=True)
+            yield unanswered(
+                Topic.LIBVIRT, check, node, f"what listens on {port}", sockets, MIGRATION_UNKNOWN
+            )
         return
     addresses = listening(sockets.lines).get(port, ())
     open_to_others = [address for address in addresses if not _loopback(address)]
@@ -186,9 +196,8 @@ def _judge_transport(
             fixes=fixes_for_silence(daemon, transport, used),
             concerns=vms,
             paths=(MigrationPath(target=node),),
-            effect=Effect.NONE if _is_reached(context, node, transport) else Effect.SENDING_FAILS,
+            impact=MIGRATION_RISKY if _is_reached(context, node, transport) else MIGRATION_FAILS,
             code=Code.LISTENER,
-            live_only=True,
         )
 
 
@@ -212,6 +221,7 @@ def _judge_authentication(
             f"anybody who reaches port {port} is root on this node: certificates are not checked",
             node,
             fixes=(Fix(("tls_no_verify_certificate = 0",), f"/etc/libvirt/{daemon.name}.conf"),),
+            impact=UNPROTECTED,
         )
     if transport == TCP and daemon.settings.get("auth_tcp", "sasl") == "none":
         yield Finding(
@@ -225,6 +235,7 @@ def _judge_authentication(
                 Fix((f"# in the firewall, let only the other nodes reach port {port}",)),
                 Fix((_TO_TLS,)),
             ),
+            impact=UNPROTECTED,
         )
 
 

@@ -13,7 +13,8 @@ from collections.abc import Iterator
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
 from backends.model.cluster import NodeKind
-from backends.model.findings import Doubt, Effect, Finding, Fix, Probe, State, Topic
+from backends.model.findings import Doubt, Finding, Fix, Probe, State, Topic
+from backends.model.impact import AT_RISK, NOW_UNKNOWN
 from backends.model.text import all_of
 from backends.pacemaker.quorum import QUORUM, Votes, majority, parse_votes
 from backends.pacemaker.sbd import SBD, parse_sbd, uses_sbd
@@ -57,7 +58,7 @@ def _agents(context: CheckContext) -> set[str]:
 
 def _fault(check: str, state: State, node: str, seen: str, why: str, *fix: str) -> Finding:
     fixes = (Fix(fix),)
-    return Finding(Topic.RESOURCE, check, state, seen, why, node, fixes=fixes, effect=Effect.NONE)
+    return Finding(Topic.RESOURCE, check, state, seen, why, node, fixes=fixes, impact=AT_RISK)
 
 
 def _judge_links(context: CheckContext, node: str) -> Iterator[Finding]:
@@ -92,7 +93,13 @@ def _judge_sbd(context: CheckContext, node: str, votes: Votes) -> Finding:
     if sbd is None or sbd.unchecked:
         seen = "the disks of SBD could not be checked"
         return Finding(
-            Topic.RESOURCE, _SBD, State.UNKNOWN, seen, node=node, doubt=Doubt.CANNOT_JUDGE
+            Topic.RESOURCE,
+            _SBD,
+            State.UNKNOWN,
+            seen,
+            node=node,
+            doubt=Doubt.CANNOT_JUDGE,
+            impact=NOW_UNKNOWN,
         )
     dumps = [f"sbd -d {shlex.quote(disk)} dump" for disk in sbd.dead]
     if votes.two_node and sbd.why_reset_alone:
@@ -107,4 +114,11 @@ def _judge_sbd(context: CheckContext, node: str, votes: Votes) -> Finding:
     return Finding(Topic.RESOURCE, _SBD, State.OK, seen, node=node)
 
 
-CHECK = Check(Topic.RESOURCE, _LINKS, judge, probes, on_every_node=(_LINKS, _DEVICE, _SBD))
+CHECK = Check(
+    Topic.RESOURCE,
+    _LINKS,
+    judge,
+    probes,
+    on_every_node=(_LINKS, _DEVICE, _SBD),
+    unanswered=NOW_UNKNOWN,
+)

@@ -41,7 +41,6 @@ from backends.doctor.uris import (
 from backends.model.findings import (
     Code,
     Doubt,
-    Effect,
     Family,
     Finding,
     Fix,
@@ -51,6 +50,7 @@ from backends.model.findings import (
     State,
     Topic,
 )
+from backends.model.impact import MIGRATION_FAILS, MIGRATION_UNKNOWN
 from backends.model.replace import replace
 from backends.pacemaker.xml import number
 
@@ -205,7 +205,7 @@ def judge_connections(context: CheckContext, source: str) -> Iterator[Finding]:
         elif why_no_libvirt(context.cluster, target) is not None:
             continue  # that is a finding of its own, and no transport could help
         elif not output.answered or output.missing:
-            unknown = unanswered(Topic.TRANSPORT, transport, source, uri, output)
+            unknown = unanswered(Topic.TRANSPORT, transport, source, uri, output, MIGRATION_UNKNOWN)
             yield replace(unknown, concerns=vms, paths=(MigrationPath(source, target),))
         else:
             yield Finding(
@@ -217,7 +217,7 @@ def judge_connections(context: CheckContext, source: str) -> Iterator[Finding]:
                 source,
                 fixes=_fixes(context, source, target, uri, output),
                 concerns=vms,
-                effect=Effect.SENDING_FAILS,
+                impact=MIGRATION_FAILS,
                 code=Code.UNREACHABLE,
                 paths=(MigrationPath(source, target),),
             )
@@ -318,6 +318,7 @@ def _judge_ports(context: CheckContext, source: str) -> Iterator[Finding]:
             "not tried while a migration runs",
             doubt=Doubt.CANNOT_JUDGE,
             node=source,
+            impact=MIGRATION_UNKNOWN,
         )
         return
     reached: list[str] = []
@@ -338,7 +339,9 @@ def _judge_ports(context: CheckContext, source: str) -> Iterator[Finding]:
             yield _blocked(source, target, (first, last), _last_error(output), vms)
         else:
             what = f"port {last} of {host}"
-            unknown = unanswered(Topic.TRANSPORT, "migration ports", source, what, output)
+            unknown = unanswered(
+                Topic.TRANSPORT, "migration ports", source, what, output, MIGRATION_UNKNOWN
+            )
             yield replace(unknown, concerns=vms, paths=(MigrationPath(source, target),))
     if reached:
         seen = f"ports {', '.join(reached)} are open"
@@ -362,7 +365,7 @@ def _blocked(
         source,
         fixes=_firewall(target, f"{first}-{last}/tcp"),
         concerns=vms,
-        effect=Effect.SENDING_FAILS,
+        impact=MIGRATION_FAILS,
         paths=(MigrationPath(source, target),),
     )
 
@@ -386,5 +389,5 @@ CHECK = Check(
     probes,
     further_probes,
     before_move=Recheck(tuple(TRANSPORTS), _judge_all_connections, connection_probes),
-    live_only=True,
+    unanswered=MIGRATION_UNKNOWN,
 )

@@ -7,7 +7,8 @@ from collections.abc import Iterator
 from backends.analysis.quorum import without_quorum
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
-from backends.model.findings import Code, Effect, Finding, Fix, State, Topic
+from backends.model.findings import Code, Finding, Fix, State, Topic
+from backends.model.impact import HARMLESS, UNPROTECTED, Impact, Now
 from backends.pacemaker.dates import parse_interval
 from backends.pacemaker.xml import truth
 
@@ -26,6 +27,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
             "the cluster is in maintenance mode",
             "Pacemaker moves nothing until maintenance mode ends",
             fixes=(Fix(("crm_attribute --type crm_config --name maintenance-mode --delete",)),),
+            impact=UNPROTECTED,
         )
 
 
@@ -40,7 +42,8 @@ def _judge_quorum(context: CheckContext) -> Iterator[Finding]:
             without_quorum(context.cluster) or "it is not known whether the cluster has quorum",
             "only a partition with a majority of the nodes may decide what runs where",
             fixes=(Fix(("corosync-quorumtool -s",)),),
-            effect=Effect.NONE,
+            impact=Impact(now=Now.IMPAIRED if known else Now.UNKNOWN),
+            in_state=True,
             code=Code.QUORUM,
         )
     elif policy == "ignore":
@@ -51,6 +54,7 @@ def _judge_quorum(context: CheckContext) -> Iterator[Finding]:
             "no-quorum-policy is ignore",
             "if the cluster splits, each half starts every VM",
             fixes=(Fix(("crm_attribute --type crm_config --name no-quorum-policy --delete",)),),
+            impact=UNPROTECTED,
         )
     else:
         yield Finding(Topic.RESOURCE, "quorum", State.OK, "the cluster has quorum")
@@ -73,6 +77,7 @@ def _judge_shutdown_lock(context: CheckContext) -> Iterator[Finding]:
         f"shutdown-lock is {options['shutdown-lock']}{until}",
         "the VMs of a node that is shut down cleanly stay stopped until it is back: empty it first",
         fixes=(Fix(("crm_attribute --type crm_config --name shutdown-lock --delete",)),),
+        impact=UNPROTECTED,
     )
 
 
@@ -87,6 +92,7 @@ def _judge_limit(context: CheckContext) -> Finding:
         "migration-limit is not set",
         "a standby moves all VMs of a node at once, and they have to share the bandwidth",
         fixes=(Fix((_LIMIT,)),),
+        impact=HARMLESS,
     )
 
 

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backends.doctor.check import Check, for_live_migration
+from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
 from backends.doctor.resources import Resource
 from backends.doctor.uris import TRANSPORTS, remote_uri, transport_of
 from backends.model import commands
 from backends.model.cluster import VM
-from backends.model.findings import Code, Effect, Finding, Fix, State, Topic
+from backends.model.findings import Code, Finding, Fix, State, Topic
+from backends.model.impact import HARMLESS, MIGRATION_UNKNOWN, RESTARTS, UNPROTECTED
 from backends.pacemaker.agents import ALTEEVE_SERVER
 from backends.pacemaker.releases import Release
 from backends.pacemaker.xml import truth
@@ -24,7 +25,7 @@ _CAPACITY = "crm_attribute --utilization --name hv_memory --update MEBIBYTES"
 def judge(context: CheckContext) -> Iterator[Finding]:
     for vm, resource in context.vms:
         yield _judge_allow_migrate(context, vm, resource)
-        yield from for_live_migration(_judge_transport(vm, resource))
+        yield from _judge_transport(vm, resource)
         yield from _judge_role(vm, resource)
         yield from _judge_recording(vm, resource, context.configuration.release)
         yield from _judge_agent(vm, resource)
@@ -40,6 +41,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
                 f"{resource.id} is run by {resource.agent}, which vmferry does not know",
                 "if it is a VM, vmferry neither shows nor checks it: name its agent in "
                 f'config.toml (agents = ["{resource.agent}"])',
+                impact=HARMLESS,
             )
     yield from _judge_utilization(context)
 
@@ -64,6 +66,7 @@ def _judge_agent(vm: VM, resource: Resource) -> Iterator[Finding]:
         "its domain is looked up by the name of the VM: say in config.toml what the parameters of "
         f'its agent mean (agents = [{{ agent = "{resource.agent}", domain = "PARAMETER" }}])',
         vm=vm.id,
+        impact=HARMLESS,
     )
 
 
@@ -71,7 +74,9 @@ def _judge_allow_migrate(context: CheckContext, vm: VM, resource: Resource) -> F
     said = resource.meta.get("allow-migrate")
     if resource.allow_migrate is None:
         seen = "allow-migrate depends on a rule that only Pacemaker can evaluate"
-        return Finding(Topic.RESOURCE, "allow-migrate", State.UNKNOWN, seen, vm=vm.id)
+        return Finding(
+            Topic.RESOURCE, "allow-migrate", State.UNKNOWN, seen, vm=vm.id, impact=MIGRATION_UNKNOWN
+        )
     if resource.allow_migrate:
         seen = f"allow-migrate is {said}"
         return Finding(Topic.RESOURCE, "allow-migrate", State.OK, seen, vm=vm.id)
@@ -86,7 +91,7 @@ def _judge_allow_migrate(context: CheckContext, vm: VM, resource: Resource) -> F
         "a move, a standby or a rebalancing shuts the guest down and boots it elsewhere",
         vm=vm.id,
         fixes=() if fails_over else Fix.of(commands.set_meta(vm.id, "allow-migrate", "true")),
-        effect=Effect.RESTARTS,
+        impact=RESTARTS,
         code=Code.NOT_PREPARED if fails_over else Code.NOT_ALLOWED,
     )
 
@@ -119,6 +124,7 @@ def _judge_role(vm: VM, resource: Resource) -> Iterator[Finding]:
         "only Started and Stopped have a meaning for a VM",
         vm=vm.id,
         fixes=Fix.of(commands.set_meta(vm.id, "target-role", "Started")),
+        impact=HARMLESS,
     )
 
 
@@ -144,6 +150,7 @@ def _judge_recording(vm: VM, resource: Resource, release: Release) -> Iterator[F
             else "the operation is not shown while it runs, and the VM looks idle",
             vm=vm.id,
             fixes=(Fix((f"record-pending=true for {', '.join(silent)}, or leave it unset",)),),
+            impact=UNPROTECTED,
         )
 
 
@@ -164,6 +171,7 @@ def _judge_utilization(context: CheckContext) -> Iterator[Finding]:
                 "capacity that is not set counts as 0: no VM with a utilization may run here",
                 node,
                 fixes=(Fix((f"{_CAPACITY} --node {node}",)),),
+                impact=HARMLESS,
             )
     for vm, resource in context.vms:
         if not resource.utilization:
@@ -174,6 +182,7 @@ def _judge_utilization(context: CheckContext) -> Iterator[Finding]:
                 f"placement-strategy is {strategy}, and it has no utilization",
                 "Pacemaker assumes that it needs nothing, and may place it on a full node",
                 vm=vm.id,
+                impact=UNPROTECTED,
             )
 
 

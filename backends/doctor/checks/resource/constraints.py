@@ -23,6 +23,7 @@ from backends.doctor.context import CheckContext
 from backends.model import commands
 from backends.model.cluster import VM, Constraint, ConstraintKind
 from backends.model.findings import Code, Finding, Fix, State, Topic
+from backends.model.impact import HARMLESS, UNPROTECTED
 from backends.model.quoting import escaped
 from backends.model.text import all_of
 from backends.pacemaker.config.nvpairs import INFINITY
@@ -60,6 +61,7 @@ def _of_leftovers(vm: VM) -> Iterator[Finding]:
         if any(map(partial(why_on_purpose, vm), vm.constraints))
         else Fix.of(*clearing_all(vm)),
         code=Code.LEFTOVERS,
+        impact=UNPROTECTED if banned else HARMLESS,
     )
 
 
@@ -76,6 +78,7 @@ def _of_nodes_that_left(vm: VM) -> Iterator[Finding]:
             vm=vm.id,
             fixes=Fix.of(*(commands.delete_constraint(each.id) for each in gone)),
             code=Code.LEFTOVERS,
+            impact=HARMLESS,
         )
 
 
@@ -99,6 +102,7 @@ def _on_purpose(vm: VM, lost: tuple[Constraint, ...]) -> Iterator[Finding]:
             "below INFINITY",
             vm=vm.id,
             fixes=tuple(Fix((line,)) for line in _renamed(vm.id, node)),
+            impact=HARMLESS,
         )
 
 

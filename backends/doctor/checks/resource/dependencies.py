@@ -10,7 +10,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext
 from backends.model.cluster import VM, VMState
-from backends.model.findings import Effect, Finding, MigrationPath, State, Topic
+from backends.model.findings import Finding, MigrationPath, State, Topic
+from backends.model.impact import MIGRATION_UNKNOWN, RESTARTS
 from backends.model.plan import Action, ActionKind, Prediction
 from backends.model.text import any_of
 
@@ -36,7 +37,9 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         predictions = context.predictions.get(vm)
         if predictions is None:
             seen = f"how its dependencies affect a move: {context.not_predicted}"
-            yield Finding(Topic.RESOURCE, _CHECK, State.UNKNOWN, seen, vm=vm)
+            yield Finding(
+                Topic.RESOURCE, _CHECK, State.UNKNOWN, seen, vm=vm, impact=MIGRATION_UNKNOWN
+            )
         elif known is not None and targets:
             yield _judge_vm(known, predictions)
 
@@ -71,7 +74,7 @@ def _judge_vm(vm: VM, predictions: Mapping[str, Prediction]) -> Finding:
         "To migrate it live, make that resource a clone that runs on both nodes, or remove the "
         "dependency",
         vm=vm.id,
-        effect=Effect.RESTARTS,
+        impact=RESTARTS,
         paths=() if len(bad) + len(unable) == len(predictions) else _to(bad),
     )
 

@@ -18,7 +18,8 @@ from backends.doctor.checks.storage import providers
 from backends.doctor.checks.storage.paths import PathInfo
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import unanswered
-from backends.model.findings import Code, Effect, Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.findings import Code, Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.impact import RUN_UNKNOWN, Effect, Impact, Start
 from backends.model.replace import replace
 
 _CHECK = "config file"
@@ -75,7 +76,7 @@ def _judge_name_lines(context: CheckContext) -> Iterator[Finding]:
                     node,
                     vm.id,
                     (fix,),
-                    effect=Effect.ARRIVING_FAILS,
+                    impact=Impact(Effect.ARRIVING_FAILS, Start.FAILS),
                 )
 
 
@@ -94,7 +95,9 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         if output.ok:
             known[node] = parse(output.stdout)
         else:
-            yield unanswered(Topic.RESOURCE, _CHECK, node, "the VMs' config files", output)
+            yield unanswered(
+                Topic.RESOURCE, _CHECK, node, "the VMs' config files", output, RUN_UNKNOWN
+            )
     for vm, resource in context.vms:
         file = resource.config
         if file is None or not known:
@@ -112,8 +115,11 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         for node, checksum in here.items():
             if checksum is None or checksum != reference:
                 finding = _bad(vm.id, node, file, checksum is None, _from(here, reference))
-                follows = node != vm.node and _is_on_failover(context, file)
-                yield replace(finding, live_only=follows)
+                if node != vm.node and _is_on_failover(context, file):
+                    # Pacemaker mounts it before a start. A copy would land below the mount point.
+                    impact = Impact(finding.effect or Effect.RISKY)
+                    finding = replace(finding, impact=impact, fixes=())
+                yield finding
 
 
 def _is_on_failover(context: CheckContext, file: str) -> bool:
@@ -151,7 +157,7 @@ def _bad(vm: str, node: str, file: str, missing: bool, source: str | None) -> Fi
             node,
             vm,
             copy,
-            effect=Effect.ARRIVING_FAILS,
+            impact=Impact(Effect.ARRIVING_FAILS, Start.FAILS),
             code=Code.CONFIG_MISSING,
         )
     return Finding(
@@ -164,7 +170,7 @@ def _bad(vm: str, node: str, file: str, missing: bool, source: str | None) -> Fi
         vm,
         (Fix((f"diff {quoted} <(ssh {source} cat {quoted})",)), *copy) if source else (),
         paths=(MigrationPath(target=node),),
-        effect=Effect.NONE,
+        impact=Impact(start=Start.UNKNOWN_DATA),
     )
 
 

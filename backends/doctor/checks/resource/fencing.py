@@ -14,7 +14,8 @@ from backends.doctor.context import CheckContext
 from backends.model import commands
 from backends.model.audit import FenceSetup
 from backends.model.cluster import NodeKind
-from backends.model.findings import Code, Effect, Finding, Fix, State, Topic
+from backends.model.findings import Code, Finding, Fix, State, Topic
+from backends.model.impact import HARMLESS, NOW_UNKNOWN, UNPROTECTED
 from backends.model.replace import replace
 from backends.pacemaker.cib.fencing import WATCHDOG, Stonith, devices_in_use, is_watchdog
 from backends.pacemaker.config.options import STARTS_UNFENCED
@@ -42,7 +43,7 @@ def _judge_devices(context: CheckContext) -> Iterator[Finding]:
     used = tuple(devices_in_use(devices, configuration.options, nodes, configuration.barred))
     if context.configuration.fences is None:
         seen = "whether fencing is on depends on a rule that only Pacemaker can evaluate"
-        yield Finding(Topic.RESOURCE, _CHECK, State.UNKNOWN, seen)
+        yield Finding(Topic.RESOURCE, _CHECK, State.UNKNOWN, seen, impact=NOW_UNKNOWN)
     elif context.configuration.fences is False:
         why = "the VMs of a lost node are started a second time while they may still run there"
         on = Fix(("crm_attribute --type crm_config --name stonith-enabled --update true",))
@@ -53,19 +54,19 @@ def _judge_devices(context: CheckContext) -> Iterator[Finding]:
             "fencing is off",
             why,
             fixes=(_ADD, on),
-            effect=Effect.NONE,
+            impact=UNPROTECTED,
         )
     elif not devices and not used:
         seen = "fencing is on, but no fence device is configured"
         yield Finding(
-            Topic.RESOURCE, _CHECK, State.WRONG, seen, _NEVER, fixes=(_ADD,), effect=Effect.NONE
+            Topic.RESOURCE, _CHECK, State.WRONG, seen, _NEVER, fixes=(_ADD,), impact=UNPROTECTED
         )
     elif not used:
         names = ", ".join(device.id for device in devices)
         seen = f"no fence device is in use; disabled, or banned from every node: {names}"
         fixes = tuple(map(_enable, devices))
         yield Finding(
-            Topic.RESOURCE, _CHECK, State.WRONG, seen, _NEVER, fixes=fixes, effect=Effect.NONE
+            Topic.RESOURCE, _CHECK, State.WRONG, seen, _NEVER, fixes=fixes, impact=UNPROTECTED
         )
     else:
         yield from _covered(context, FenceSetup(used, configuration.fence_levels))
@@ -74,7 +75,9 @@ def _judge_devices(context: CheckContext) -> Iterator[Finding]:
             seen = f"disabled, or banned from every node: {', '.join(device.id for device in idle)}"
             why = f"Pacemaker does not fence with {'them' if len(idle) > 1 else 'it'}"
             fixes = tuple(map(_enable, idle))
-            yield Finding(Topic.RESOURCE, _CHECK, State.WARNING, seen, why, fixes=fixes)
+            yield Finding(
+                Topic.RESOURCE, _CHECK, State.WARNING, seen, why, fixes=fixes, impact=HARMLESS
+            )
 
 
 def _judge_startup(context: CheckContext) -> Iterator[Finding]:
@@ -89,6 +92,7 @@ def _judge_startup(context: CheckContext) -> Iterator[Finding]:
             "a node that has not been seen since the cluster started is never fenced, though VMs "
             "may run there: they are started a second time",
             fixes=(Fix((off,)),),
+            impact=UNPROTECTED,
         )
 
 
@@ -107,7 +111,7 @@ def _judge_requires(context: CheckContext) -> Iterator[Finding]:
                 "guests write to its disks",
                 vm=vm.id,
                 fixes=Fix.of(commands.set_meta(vm.id, "requires", "fencing")),
-                effect=Effect.NONE,
+                impact=UNPROTECTED,
             )
 
 
@@ -134,7 +138,7 @@ def _covered(context: CheckContext, setup: FenceSetup) -> Iterator[Finding]:
 
 def _unfenced(state: State, node: str, seen: str, fix: Fix) -> Finding:
     why = "if it is lost, it cannot be fenced, and its VMs are never started again"
-    return Finding(Topic.RESOURCE, _CHECK, state, seen, why, node, fixes=(fix,), effect=Effect.NONE)
+    return Finding(Topic.RESOURCE, _CHECK, state, seen, why, node, fixes=(fix,), impact=UNPROTECTED)
 
 
 def _is_idle(context: CheckContext, device: Stonith, nodes: frozenset[str]) -> bool:

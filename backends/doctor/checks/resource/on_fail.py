@@ -22,9 +22,11 @@ from backends.doctor.checks.resource.fixes import set_operation
 from backends.doctor.context import CheckContext
 from backends.doctor.resources import ConfiguredOperation, Resource
 from backends.model import commands
-from backends.model.findings import Effect, Finding, Fix, State, Topic
+from backends.model.findings import Finding, Fix, State, Topic
+from backends.model.impact import MIGRATION_RISKY, MIGRATION_UNKNOWN, UNPROTECTED
 from backends.pacemaker.config.options import on_fail
 from backends.pacemaker.dates import parse_interval
+from backends.pacemaker.xml import truth
 
 _CHECK = "on-fail"
 _EXPIRY = "failure-timeout"
@@ -80,7 +82,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
                 seen,
                 _REBOOTS[1],
                 vm=vm.id,
-                effect=Effect.NONE,
+                impact=UNPROTECTED,
             )
         elif resource.allow_migrate is not False:
             finding = _judge_vm(vm.id, resource, fencing=context.configuration.fences)
@@ -97,8 +99,21 @@ def judge(context: CheckContext) -> Iterator[Finding]:
             describe_cost(record) + (f": {step.text}" if record.unreadable else ""),
             vm=record.resource if context.cluster.vm(record.resource) else None,
             fixes=(Fix((step.command,)),) if step.command else (),
-            effect=Effect.NONE,
+            impact=UNPROTECTED,
         )
+
+
+def list_fallbacks(context: CheckContext) -> dict[str, tuple[str, ...]]:
+    """Return the nodes on which Pacemaker may try each VM after its start has failed on another."""
+    configuration = context.configuration
+    is_fatal = truth(configuration.options.get("start-failure-is-fatal")) is not False
+
+    def moves_on(resource: Resource) -> bool:
+        action = on_fail(resource.operations.get("start", {}), fencing=configuration.fences)
+        has_threshold = resource.meta.get("migration-threshold", "").lstrip("0").isdecimal()
+        return action not in (_BLOCK, "stop", "ignore") and (is_fatal or has_threshold)
+
+    return {vm.id: context.hosts(vm.id) for vm, resource in context.vms if moves_on(resource)}
 
 
 def _judge_others(vm: str, resource: Resource, *, fencing: bool | None) -> Iterator[Finding]:
@@ -114,6 +129,7 @@ def _judge_others(vm: str, resource: Resource, *, fencing: bool | None) -> Itera
                 _HARMS_OTHERS[action],
                 vm=vm,
                 fixes=(Fix((f"on-fail=restart for {name}, or leave it unset",)),),
+                impact=UNPROTECTED,
             )
 
 
@@ -126,7 +142,9 @@ def _judge_vm(vm: str, resource: Resource, *, fencing: bool | None) -> Finding:
         action = on_fail(operation, fencing=fencing)
         if action is None:
             seen = f"on-fail of {name} depends on a rule that only Pacemaker can evaluate"
-            return Finding(Topic.RESOURCE, _CHECK, State.UNKNOWN, seen, vm=vm)
+            return Finding(
+                Topic.RESOURCE, _CHECK, State.UNKNOWN, seen, vm=vm, impact=MIGRATION_UNKNOWN
+            )
         state, why = consequences.get(action, _REBOOTS)
         told[name] = operation.get("on-fail", "not set")
         if state is not State.OK:
@@ -139,7 +157,9 @@ def _judge_vm(vm: str, resource: Resource, *, fencing: bool | None) -> Finding:
         return Finding(Topic.RESOURCE, _CHECK, State.OK, seen, vm=vm)
     state, why = min(found.values(), key=lambda each: each[0].rank)
     fixes = _block(resource, found)
-    return Finding(Topic.RESOURCE, _CHECK, state, seen, why, vm=vm, fixes=fixes, effect=Effect.NONE)
+    return Finding(
+        Topic.RESOURCE, _CHECK, state, seen, why, vm=vm, fixes=fixes, impact=MIGRATION_RISKY
+    )
 
 
 def _block(resource: Resource, names: Iterable[str]) -> tuple[Fix, ...]:
@@ -165,7 +185,7 @@ def _judge_expiry(vm: str, resource: Resource) -> Iterator[Finding]:
             "restarts the guest; vmferry switches it off for its own moves",
             vm=vm,
             fixes=Fix.of(commands.set_meta(resource.id, _EXPIRY, "0")),
-            effect=Effect.NONE,
+            impact=MIGRATION_RISKY,
         )
 
 

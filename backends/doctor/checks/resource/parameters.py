@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from backends.doctor.check import Check, for_live_migration
+from backends.doctor.check import Check
 from backends.doctor.checks.resource.fixes import set_for_migrations
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.resources import Resource
@@ -33,7 +33,8 @@ from backends.doctor.uris import (
     transport_of,
 )
 from backends.model import commands
-from backends.model.findings import Effect, Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.findings import Finding, Fix, Probe, State, Topic
+from backends.model.impact import CANNOT_RUN, MIGRATION_FAILS, MIGRATION_RISKY, RUN_UNKNOWN, Impact
 from backends.model.replace import replace
 from backends.pacemaker.agents import ALTEEVE_SERVER
 from backends.pacemaker.xml import truth
@@ -63,7 +64,8 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         if resource.agent != ALTEEVE_SERVER:
             for finding in (
                 *_refused(resource),
-                *for_live_migration((*_judge_uris(resource), *_user(resource))),
+                *_judge_uris(resource),
+                *_user(resource),
                 *_hypervisor(context, resource),
             ):
                 yield replace(finding, vm=vm.id)
@@ -91,13 +93,23 @@ def _refused(resource: Resource) -> Iterator[Finding]:
                 yield _wrong(name, seen, why, *set_for_migrations(resource, name, value))
             else:
                 command = commands.set_parameter(resource.id, name, value)
-                yield _wrong(name, seen, _EVERY_ACTION, *Fix.of(command, restarts=True))
+                yield _wrong(
+                    name, seen, _EVERY_ACTION, *Fix.of(command, restarts=True), impact=CANNOT_RUN
+                )
     if _set(resource, "force_stop") is True and given.get("snapshot"):
         seen = f"force_stop and snapshot are both set ({given['snapshot']})"
-        yield _wrong("snapshot", seen, _EVERY_ACTION, *_unset(resource, "force_stop", "snapshot"))
+        yield _wrong(
+            "snapshot",
+            seen,
+            _EVERY_ACTION,
+            *_unset(resource, "force_stop", "snapshot"),
+            impact=CANNOT_RUN,
+        )
     if _set(resource, "stateless") is True and not given.get("backingfile"):
         seen = "stateless is set without a backingfile"
-        yield _wrong("stateless", seen, _EVERY_ACTION, *_unset(resource, "stateless"))
+        yield _wrong(
+            "stateless", seen, _EVERY_ACTION, *_unset(resource, "stateless"), impact=CANNOT_RUN
+        )
 
 
 def _judge_uris(resource: Resource) -> Iterator[Finding]:
@@ -125,6 +137,7 @@ def _judge_uris(resource: Resource) -> Iterator[Finding]:
                 State.WARNING,
                 f"{name} is {said}, without %n",
                 "every migration goes to the host named there, even one that starts on that host",
+                impact=MIGRATION_RISKY,
             )
     port = given.get("migrateport", "")
     if port and picks_port(resource) and not _DECIMAL.fullmatch(port):
@@ -148,7 +161,9 @@ def _user(resource: Resource) -> Iterator[Finding]:
         why = f"only {SSH} logs in as a user: over {transport} it has no effect"
     else:
         return
-    yield Finding(Topic.RESOURCE, "migration_user", State.WARNING, seen, why)
+    yield Finding(
+        Topic.RESOURCE, "migration_user", State.WARNING, seen, why, impact=MIGRATION_RISKY
+    )
 
 
 def _hypervisor(context: CheckContext, resource: Resource) -> Iterator[Finding]:
@@ -166,7 +181,14 @@ def _hypervisor(context: CheckContext, resource: Resource) -> Iterator[Finding]:
             f"the nodes are queried through {hypervisor_of(context)}: nothing is known about its "
             "domain"
         )
-        yield Finding(Topic.RESOURCE, "hypervisor", State.UNKNOWN, f"hypervisor is {uri}", why)
+        yield Finding(
+            Topic.RESOURCE,
+            "hypervisor",
+            State.UNKNOWN,
+            f"hypervisor is {uri}",
+            why,
+            impact=RUN_UNKNOWN,
+        )
     elif kind != QEMU:
         why = "what QEMU needs for a migration is not checked"
         yield Finding(Topic.RESOURCE, "hypervisor", State.OK, f"hypervisor is {uri}", why)
@@ -187,8 +209,7 @@ def _no_csync2(context: CheckContext, node: str) -> Finding:
         node,
         fixes=(Fix(("install csync2 there, or unset sync_config_on_stop",)),),
         concerns=vms,
-        effect=Effect.SENDING_FAILS,
-        paths=(MigrationPath(source=node), MigrationPath(target=node)),
+        impact=CANNOT_RUN,
     )
 
 
@@ -198,10 +219,10 @@ def _unset(resource: Resource, *names: str) -> tuple[Fix, ...]:
     return tuple(Fix((line,), restarts=True) for line in lines)
 
 
-def _wrong(check: str, seen: str, why: str, *fixes: Fix) -> Finding:
-    return Finding(
-        Topic.RESOURCE, check, State.WRONG, seen, why, fixes=fixes, effect=Effect.SENDING_FAILS
-    )
+def _wrong(
+    check: str, seen: str, why: str, *fixes: Fix, impact: Impact = MIGRATION_FAILS
+) -> Finding:
+    return Finding(Topic.RESOURCE, check, State.WRONG, seen, why, fixes=fixes, impact=impact)
 
 
 CHECK = Check(Topic.RESOURCE, "parameters", judge, probes)

@@ -16,6 +16,7 @@ from backends.doctor.context import CheckContext
 from backends.doctor.resources import Resource
 from backends.model import commands
 from backends.model.findings import Code, Finding, Fix, State, Topic
+from backends.model.impact import UNCLEAN_STOP
 from backends.model.replace import replace
 from backends.pacemaker.agents import ALTEEVE_SERVER, KNOWN
 from backends.pacemaker.config.options import shutdown_limit_s, timeout_s
@@ -47,13 +48,14 @@ def _judge_stop(resource: Resource) -> Iterator[Finding]:
             "force_stop is set: every stop cuts its power",
             "the guest cannot shut down, and loses any data not yet written to disk",
             fixes=(_delete(resource, "force_stop"),),
+            impact=UNCLEAN_STOP,
         )
     elif resource.parameters.get("snapshot"):
         seen = "it is saved to a file instead of being shut down"
         yield Finding(Topic.RESOURCE, check, State.NOT_USED, seen)
     elif limit_s is None:
         seen = "it depends on a rule that only Pacemaker can evaluate"
-        yield Finding(Topic.RESOURCE, check, State.UNKNOWN, seen)
+        yield Finding(Topic.RESOURCE, check, State.UNKNOWN, seen, impact=UNCLEAN_STOP)
     else:
         default = "" if "timeout" in stop else " (Pacemaker's default, since none is set)"
         left_s = shutdown_limit_s(stop, resource.parameters) or 0.0
@@ -62,7 +64,9 @@ def _judge_stop(resource: Resource) -> Iterator[Finding]:
             yield Finding(Topic.RESOURCE, check, State.OK, seen)
         else:
             fixes = set_operation(resource, "stop", timeout=f"{ADVISED_S:.0f}s")
-            short = Finding(Topic.RESOURCE, check, State.WARNING, seen, _LOST, fixes=fixes)
+            short = Finding(
+                Topic.RESOURCE, check, State.WARNING, seen, _LOST, fixes=fixes, impact=UNCLEAN_STOP
+            )
             yield replace(short, code=Code.STOP_TIMEOUT)
 
 
@@ -78,6 +82,7 @@ def _judge_mode(resource: Resource) -> Iterator[Finding]:
             f"CRM_shutdown_mode is {said}: virsh knows only {', '.join(_MODES)}",
             "virsh refuses to shut the guest down: a stop cuts its power instead",
             fixes=(_delete(resource, "CRM_shutdown_mode"),),
+            impact=UNCLEAN_STOP,
         )
     elif ignored and not said:
         named = [mode for mode in ignored.split(",") if mode in _MODES]
@@ -92,6 +97,7 @@ def _judge_mode(resource: Resource) -> Iterator[Finding]:
             fixes=Fix.of(instead, restarts=True)
             if named
             else (_delete(resource, "shutdown_mode"),),
+            impact=UNCLEAN_STOP,
         )
 
 

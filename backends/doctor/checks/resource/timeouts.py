@@ -20,7 +20,8 @@ from backends.doctor.probes import memory_bytes
 from backends.doctor.resources import Resource
 from backends.doctor.uris import routes, suffix_of, target_name, with_suffix
 from backends.model.cluster import VM
-from backends.model.findings import Code, Effect, Finding, MigrationPath, Probe, State, Topic
+from backends.model.findings import Code, Finding, MigrationPath, Probe, State, Topic
+from backends.model.impact import MIGRATION_FAILS, MIGRATION_RISKY, MIGRATION_UNKNOWN
 from backends.pacemaker.config.options import timeout_s
 from backends.pacemaker.dates import parse_duration
 from backends.pacemaker.xml import number
@@ -93,7 +94,14 @@ def _judge_migrate_to(
     operation = resource.operations.get("migrate_to", {})
     limit_s = timeout_s(operation)
     if limit_s is None:
-        return Finding(Topic.RESOURCE, check, State.UNKNOWN, f"it {_BY_RULE}", vm=vm.id)
+        return Finding(
+            Topic.RESOURCE,
+            check,
+            State.UNKNOWN,
+            f"it {_BY_RULE}",
+            vm=vm.id,
+            impact=MIGRATION_UNKNOWN,
+        )
     given = parse_duration(operation.get("timeout"))
     told = f"{limit_s:.0f} s" + ("" if given else " (Pacemaker's default, since none is set)")
     if vm.node is None:
@@ -104,7 +112,9 @@ def _judge_migrate_to(
     if size is None or not speeds:
         missing = "the size of its RAM" if size is None else "the speed of the link"
         seen = f"{told}; {missing} is not known"
-        return Finding(Topic.RESOURCE, check, State.UNKNOWN, seen, vm=vm.id)
+        return Finding(
+            Topic.RESOURCE, check, State.UNKNOWN, seen, vm=vm.id, impact=MIGRATION_UNKNOWN
+        )
     speed = min(speeds.values())
     needed_s = size / speed
     seen = f"{told}; {size / GiB:.1f} GiB at {speed / MiB:.0f} MiB/s takes {_duration(needed_s)}"
@@ -122,7 +132,7 @@ def _judge_migrate_to(
         else "a guest that keeps dirtying its memory may not arrive in time, and is then rebooted",
         vm=vm.id,
         fixes=set_operation(resource, "migrate_to", timeout=f"{better_s}s"),
-        effect=Effect.SENDING_FAILS if wrong else None,
+        impact=MIGRATION_FAILS if wrong else MIGRATION_RISKY,
         paths=tuple(
             MigrationPath(target=node) for node, each in speeds.items() if size / each > limit_s
         ),
@@ -171,7 +181,14 @@ def _judge_migrate_from(vm: VM, resource: Resource) -> Iterator[Finding]:
     operation, check = resource.operations.get("migrate_from", {}), "timeout of migrate_from"
     limit_s = timeout_s(operation)
     if limit_s is None:
-        yield Finding(Topic.RESOURCE, check, State.UNKNOWN, f"it {_BY_RULE}", vm=vm.id)
+        yield Finding(
+            Topic.RESOURCE,
+            check,
+            State.UNKNOWN,
+            f"it {_BY_RULE}",
+            vm=vm.id,
+            impact=MIGRATION_UNKNOWN,
+        )
     elif limit_s <= DEFAULT_TIMEOUT_S:
         given = parse_duration(operation.get("timeout"))
         told = f"{given:.0f} s" if given else "none is set: Pacemaker's default of 20 s"
@@ -186,6 +203,7 @@ def _judge_migrate_from(vm: VM, resource: Resource) -> Iterator[Finding]:
             vm=vm.id,
             fixes=set_operation(resource, "migrate_from", timeout="60s"),
             code=Code.ARRIVAL_TIMEOUT,
+            impact=MIGRATION_RISKY,
         )
 
 
@@ -199,4 +217,5 @@ CHECK = Check(
     probes,
     in_plan=("timeout of migrate_to", "timeout of migrate_from"),
     code=Code.MIGRATION_TIMEOUT,
+    unanswered=MIGRATION_UNKNOWN,
 )

@@ -15,7 +15,8 @@ from backends.doctor.context import CheckContext
 from backends.doctor.probes import unanswered
 from backends.doctor.resources import Resource
 from backends.model.errors import BadAnswer
-from backends.model.findings import Code, Effect, Finding, Fix, Probe, ProbeResult, State, Topic
+from backends.model.findings import Code, Finding, Fix, Probe, ProbeResult, State, Topic
+from backends.model.impact import CANNOT_RUN, DATA_UNKNOWN, STORAGE_DOWN
 from backends.model.replace import replace
 
 MOUNTS = Probe.of(
@@ -153,7 +154,14 @@ def _of_node(context: CheckContext, node: str, mount: Mount, device: str | None)
             problems += part
         except BadAnswer as error:
             problems.append(
-                Finding(Topic.STORAGE, "file system", State.UNKNOWN, error.what, node=node)
+                Finding(
+                    Topic.STORAGE,
+                    "file system",
+                    State.UNKNOWN,
+                    error.what,
+                    node=node,
+                    impact=DATA_UNKNOWN,
+                )
             )
     seen = f"{mount.fstype} on {mount.target}: mounted, and its lock manager runs"
     return problems or [Finding(Topic.STORAGE, "file system", State.OK, seen, node=node)]
@@ -209,13 +217,22 @@ def _of_dlm(context: CheckContext, node: str) -> Iterator[Finding]:
     state = Dlm(running=False) if output.missing else parse_dlm(output.stdout)
     why = "without the dlm the file system hangs, with every guest on it"
     if not output.answered:
-        yield Finding(Topic.STORAGE, "file system", State.UNKNOWN, "dlm_tool: no answer", node=node)
+        yield Finding(
+            Topic.STORAGE,
+            "file system",
+            State.UNKNOWN,
+            "dlm_tool: no answer",
+            node=node,
+            impact=DATA_UNKNOWN,
+        )
     elif not state.running:
         yield _wrong(node, "the dlm is not running", why, _start_dlm(context, node))
     elif not state.quorate:
         yield _wrong(node, "the dlm has no quorum", why, Fix(("corosync-quorumtool -s",)))
     elif not (lockspaces := context.output(node, LOCKSPACES.name)).answered:
-        yield unanswered(Topic.STORAGE, "file system", node, "the dlm's lockspaces", lockspaces)
+        yield unanswered(
+            Topic.STORAGE, "file system", node, "the dlm's lockspaces", lockspaces, DATA_UNKNOWN
+        )
     else:
         for space in parse_lockspaces(lockspaces.stdout):
             if space.stopped:
@@ -256,6 +273,6 @@ def _wrong(
         why,
         node,
         fixes=advice,
-        effect=Effect.SENDING_FAILS,
+        impact=CANNOT_RUN if code is Code.NOT_MOUNTED else STORAGE_DOWN,
         code=code,
     )

@@ -12,7 +12,8 @@ from backends.doctor.context import CheckContext
 from backends.doctor.resources import CibResources, Resource
 from backends.model import commands
 from backends.model.cluster import VM
-from backends.model.findings import Code, Effect, Finding, Fix, State, Topic
+from backends.model.findings import Code, Finding, Fix, State, Topic
+from backends.model.impact import HARMLESS, UNCLEAN_STOP, UNPROTECTED, Impact, Start
 from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.model.text import all_of
@@ -68,6 +69,7 @@ def _of_need(
             "while it still runs",
             fixes=_unless_grouped(dependent, provider, order(dependent, provider)),
             code=Code.ORDER,
+            impact=UNCLEAN_STOP,
         )
     if not _is_colocated(configuration, dependent, provider):
         role = "its promoted instance" if provider.promotable else "it"
@@ -78,7 +80,7 @@ def _of_need(
             f"{needs}, but is not colocated with {role}",
             "Pacemaker may send it to a node without its storage, where it fails to start",
             fixes=_unless_grouped(dependent, provider, colocate(dependent, provider)),
-            effect=Effect.NONE,
+            impact=Impact(start=Start.UNKNOWN) if provider.on_one_node else UNPROTECTED,
             code=Code.COLOCATION,
         )
 
@@ -116,7 +118,14 @@ def _of_restriction(context: CheckContext, restriction: Restriction) -> Finding:
     else:
         seen = f"{name} holds {resource} on {all_of(restriction.preferred)}"
         why = "it returns there whenever it can, and takes the VMs that need it along"
-    finding = Finding(Topic.STORAGE, "constraints", State.WARNING, seen, why)
+    finding = Finding(
+        Topic.STORAGE,
+        "constraints",
+        State.WARNING,
+        seen,
+        why,
+        impact=UNPROTECTED if restriction.banned else HARMLESS,
+    )
     if name.startswith(_FENCE_HANDLER):
         return _of_fence_handler(context, restriction, finding)
     if not is_cli_constraint(name):

@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from msgspec import Struct, field
 
 from backends.doctor import probes
-from backends.doctor.check import for_live_migration
 from backends.doctor.checks.network.listener import SETTINGS, settings_of
 from backends.doctor.checks.resource.fixes import set_for_migrations
 from backends.doctor.checks.storage import paths as places
@@ -21,7 +20,19 @@ from backends.doctor.resources import Resource
 from backends.model import commands
 from backends.model.cluster import VM
 from backends.model.errors import BadAnswer
-from backends.model.findings import Code, Doubt, Effect, Finding, Fix, MigrationPath, State, Topic
+from backends.model.findings import Code, Doubt, Finding, Fix, MigrationPath, State, Topic
+from backends.model.impact import (
+    CANNOT_RUN,
+    DATA_UNKNOWN,
+    HARMLESS,
+    MIGRATION_FAILS,
+    MIGRATION_RISKY,
+    MIGRATION_UNKNOWN,
+    STORAGE_DOWN,
+    Effect,
+    Impact,
+    Start,
+)
 from backends.model.replace import replace
 
 PLACES = "storage places"
@@ -104,14 +115,16 @@ def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
             continue
         if vm.id not in storage.disks:
             seen = f"libvirt on {vm.node} did not describe the domain of {vm.id}"
-            yield Finding(Topic.STORAGE, "disks", State.UNKNOWN, seen, vm=vm.id)
+            yield Finding(
+                Topic.STORAGE, "disks", State.UNKNOWN, seen, vm=vm.id, impact=DATA_UNKNOWN
+            )
             continue
         problems = [
             finding
             for disk in storage.disks[vm.id]
             for finding in (
                 *_of_disk(context, vm, resource, disk, storage),
-                *for_live_migration(_of_cache(context, vm, resource, disk, storage)),
+                *_of_cache(context, vm, resource, disk, storage),
             )
         ]
         yield from problems
@@ -136,21 +149,34 @@ def _of_disk(
         seen = f"{disk.target}: {disk.path} cannot be read: {fault}"
         why = "QEMU cannot use the disk there: the migration fails"
         fix = Fix(("lsblk --paths --output NAME,STATE,TRAN", "journalctl -k -p warning"))
-        yield _finding(vm, State.WRONG, seen, why, node, (fix,), Effect.SENDING_FAILS)
+        impact = STORAGE_DOWN if node == vm.node else CANNOT_RUN
+        yield _finding(vm, State.WRONG, seen, why, node, (fix,), impact=impact)
         del where[node]
     if faults and (vm.node in faults or len(where) < 2):
         return
     if home is None or not home.exists or len(where) < 2:
         seen = f"{disk.target}: {disk.path} could not be checked on every node"
         unknown = _finding(
-            vm, State.UNKNOWN, seen, "only a disk that all nodes share can be migrated"
+            vm,
+            State.UNKNOWN,
+            seen,
+            "only a disk that all nodes share can be migrated",
+            impact=DATA_UNKNOWN,
         )
         yield unknown if home and not home.exists else replace(unknown, doubt=Doubt.NO_ANSWER)
         return
     for node in filter(context.answered, context.targets(vm.id)):
         if node not in where and node not in faults:
             seen = f"{disk.target}: there is no usable answer about {disk.path}"
-            yield Finding(Topic.STORAGE, "disks", State.UNKNOWN, seen, node=node, vm=vm.id)
+            yield Finding(
+                Topic.STORAGE,
+                "disks",
+                State.UNKNOWN,
+                seen,
+                node=node,
+                vm=vm.id,
+                impact=DATA_UNKNOWN,
+            )
     missing = [node for node, place in where.items() if not place.exists]
     there = {node: place for node, place in where.items() if place.exists}
     how, evidence = places.sharing(there, storage.same_groups)
@@ -166,15 +192,13 @@ def _of_disk(
         if is_the_same(how):
             seen = f"{disk.target}: {disk.path} is {evidence}, but migrate_options ask for a copy"
             why = "it would be copied onto itself: QEMU fails to lock it, or its data is lost"
-            onto_itself = _finding(vm, State.WRONG, seen, why, effect=Effect.SENDING_FAILS)
-            yield replace(onto_itself, live_only=True)
+            yield _finding(vm, State.WRONG, seen, why, impact=MIGRATION_FAILS)
         return
     if disk.writable and own and how is Sharing.LOCAL:
         lacking = f"; there is no such file on {', '.join(missing)}" if missing else ""
         seen = f"{disk.target}: {disk.path} is {evidence}{lacking}"
-        fixes, fails = _to_shared(vm, resource, disk), Effect.SENDING_FAILS
-        local = _finding(vm, State.WRONG, seen, _NOT_SHARED, vm.node, fixes, fails)
-        yield replace(local, live_only=follows)
+        local = _of_local(vm, resource, disk, seen, has_copy=len(there) > 1)
+        yield replace(local, impact=MIGRATION_FAILS) if follows else local
         return
     for node in missing:
         absent = _finding(
@@ -184,18 +208,26 @@ def _of_disk(
             "QEMU could not open the disk there: the migration fails",
             node=node,
             fixes=_to_bring(home, disk, vm, mount, node),
-            effect=Effect.SENDING_FAILS,
+            impact=MIGRATION_FAILS if follows else CANNOT_RUN,
             paths=(MigrationPath(target=node),),
         )
-        yield replace(absent, code=Code.DISK_MISSING, live_only=follows)
+        yield replace(absent, code=Code.DISK_MISSING)
     for how, targets in _by_sharing(vm, there, storage).items() if disk.writable else ():
         ends = {node: there[node] for node in there if node == vm.node or node in targets}
         evidence = places.sharing(ends, storage.same_groups)[1]
         paths = tuple(MigrationPath(target=node) for node in targets)
         for finding in _of_sharing(context, vm, resource, disk, how, evidence, home):
-            is_mounted_later = follows and how is Sharing.LOCAL
-            finding = replace(finding, live_only=finding.live_only or is_mounted_later)
+            if follows and how is Sharing.LOCAL:  # Pacemaker mounts it before a start
+                finding = replace(finding, impact=MIGRATION_FAILS)
             yield finding if len(ends) == len(where) else replace(finding, paths=paths)
+
+
+def _of_local(vm: VM, resource: Resource, disk: Disk, seen: str, *, has_copy: bool) -> Finding:
+    """Report a local disk. `has_copy`: whether another node has a file of the same name."""
+    lost = f"what was written to its local disk {disk.target}"
+    impact = Impact(Effect.SENDING_FAILS, Start.LOSES_STATE, lost=lost) if has_copy else CANNOT_RUN
+    fixes, away = _to_shared(vm, resource, disk), (MigrationPath(source=vm.node),)
+    return _finding(vm, State.WRONG, seen, _NOT_SHARED, vm.node, fixes, impact=impact, paths=away)
 
 
 def _by_sharing(
@@ -213,10 +245,10 @@ def _by_sharing(
 def _of_failover(vm: VM, resource: Resource, disk: str, mount: Resource) -> Finding:
     seen = f"{disk}, which {mount.id} mounts on one node at a time"
     if resource.allow_migrate is False:
-        return _finding(vm, State.OK, seen, "")
+        return _finding(vm, State.OK, seen, "", impact=HARMLESS)
     why = "a live migration needs it on two, and mounting it twice would destroy it"
     fixes = Fix.of(commands.set_meta(vm.id, "allow-migrate", "false"))
-    return _finding(vm, State.WRONG, seen, why, fixes=fixes, effect=Effect.SENDING_FAILS)
+    return _finding(vm, State.WRONG, seen, why, fixes=fixes, impact=MIGRATION_FAILS)
 
 
 def _of_sharing(
@@ -233,18 +265,18 @@ def _of_sharing(
     if how is Sharing.DIFFERENT:
         why = "after a migration the guest would write to a different disk: its data is lost"
         fixes = _stable_path(vm, resource, home)
-        differs = _finding(vm, State.WRONG, seen, why, fixes=fixes, effect=Effect.HARMS)
+        impact = Impact(Effect.HARMS, Start.WRONG_DATA, lost=f"the data of {disk.target}")
+        differs = _finding(vm, State.WRONG, seen, why, fixes=fixes, impact=impact)
         yield replace(differs, code=Code.DISK_DIFFERS)
     elif how is Sharing.LOCAL:
-        fixes = _to_shared(vm, resource, disk)
-        yield _finding(vm, State.WRONG, seen, _NOT_SHARED, vm.node, fixes, Effect.SENDING_FAILS)
+        yield _of_local(vm, resource, disk, seen, has_copy=True)
     elif how is Sharing.UNKNOWN:
         why = "only a disk that all nodes share can be migrated"
-        yield _finding(vm, State.UNKNOWN, seen, why)
+        yield _finding(vm, State.UNKNOWN, seen, why, impact=DATA_UNKNOWN)
     elif not _unsafe(resource) and _taken_for_local(home, release):
         settings = settings_of(context.output(vm.node or "", SETTINGS.name).lines)
         told = "shared_filesystems" in settings or release is None
-        refused = _finding(
+        yield _finding(
             vm,
             State.UNKNOWN if told else State.WRONG,
             seen,
@@ -252,9 +284,8 @@ def _of_sharing(
             if told
             else "libvirt considers this file system local and refuses to migrate",
             fixes=_to_allow(resource),
-            effect=None if told else Effect.SENDING_FAILS,
+            impact=MIGRATION_UNKNOWN if told else MIGRATION_FAILS,
         )
-        yield replace(refused, live_only=True)
 
 
 def _taken_for_local(place: PathInfo, libvirt: probes.Release | None) -> bool:
@@ -277,20 +308,22 @@ def _to_allow(resource: Resource) -> tuple[Fix, ...]:
 
 def _of_remote(vm: VM, disk: Disk) -> Iterator[Finding]:
     seen = f"{disk.target}: {disk.kind} {disk.remote or ''}".rstrip()
-    if disk.kind == "network" and not disk.only_here:
+    # Gluster asks the host only for the description of the volume, so localhost will do.
+    is_gluster = (disk.remote or "").startswith("gluster ")
+    if disk.kind == "network" and (is_gluster or not disk.only_here):
         return
     if disk.kind in ("network", "nvme"):
         why = "a disk that a node serves locally is unavailable to a guest on another node"
         seen = f"{seen}, served by the node itself"
-        failing = Effect.SENDING_FAILS
-        yield _finding(vm, State.WRONG, seen, why, node=vm.node, effect=failing)
+        away = (MigrationPath(source=vm.node),)
+        yield _finding(vm, State.WRONG, seen, why, vm.node, impact=CANNOT_RUN, paths=away)
     else:
         fix = Fix((f"virsh -c qemu:///system domblklist --details {shlex.quote(_name(vm))}",))
         why = (
             "only a disk that all nodes share can be migrated; whether this one is shared is not "
             "known"
         )
-        yield _finding(vm, State.UNKNOWN, seen, why, fixes=(fix,))
+        yield _finding(vm, State.UNKNOWN, seen, why, fixes=(fix,), impact=DATA_UNKNOWN)
 
 
 def _of_cache(
@@ -318,7 +351,7 @@ def _of_cache(
         "migration, and with --unsafe the guest's data may be damaged",
         vm=vm.id,
         fixes=(Fix((f"<driver name='qemu' cache='none'/>  (of {disk.target})",), resource.config),),
-        effect=Effect.SENDING_FAILS if refused else None,
+        impact=MIGRATION_FAILS if refused else MIGRATION_RISKY,
         code=Code.CACHE,
     )
 
@@ -371,7 +404,8 @@ def _finding(
     why: str,
     node: str | None = None,
     fixes: Iterable[Fix] = (),
-    effect: Effect | None = None,
+    *,
+    impact: Impact,
     paths: tuple[MigrationPath, ...] = (),
 ) -> Finding:
     return Finding(
@@ -383,8 +417,7 @@ def _finding(
         node,
         vm.id,
         tuple(fixes),
-        effect=effect,
+        impact=impact,
         paths=paths,
-        loses_data=effect is Effect.HARMS,
         doubt=Doubt.CANNOT_JUDGE,
     )

@@ -8,7 +8,6 @@ from typing import TypeVar
 
 from msgspec import Struct
 
-from backends.doctor.check import for_live_migration
 from backends.doctor.checks.storage import drbd_fixes
 from backends.doctor.checks.storage import drbd_status as answers
 from backends.doctor.checks.storage.disks import Storage, managed_mounts
@@ -23,7 +22,6 @@ from backends.model.errors import BadAnswer
 from backends.model.findings import (
     Code,
     Doubt,
-    Effect,
     Family,
     Finding,
     Fix,
@@ -31,6 +29,19 @@ from backends.model.findings import (
     Probe,
     State,
     Topic,
+)
+from backends.model.impact import (
+    AT_RISK,
+    DATA_UNKNOWN,
+    HARMLESS,
+    MIGRATION_FAILS,
+    MIGRATION_RISKY,
+    MIGRATION_UNKNOWN,
+    UNPROTECTED,
+    Effect,
+    Impact,
+    Now,
+    Start,
 )
 from backends.model.replace import replace
 from backends.model.replicas import ReplicaSet
@@ -53,6 +64,12 @@ CONFIGURED = Probe("storage drbd config", _LOADED + "drbdadm dump-xml")
 
 _AGENTS = ("ocf:linbit:drbd", "ocf:heartbeat:drbd")
 
+_RESYNCING = Impact(Effect.RISKY, now=Now.AT_RISK)
+_UNUSABLE = Impact(Effect.SENDING_FAILS, Start.FAILS, now=Now.AT_RISK)
+_DIVERGED = Impact(
+    Effect.HARMS, Start.WRONG_DATA, now=Now.AT_RISK, lost="the writes that were not replicated"
+)
+
 
 def probes(_case: CheckContext, _node: str) -> Iterator[Probe]:
     yield from (STATUS, SHOW, PROC, CONFIGURED)
@@ -73,14 +90,16 @@ class _Use(Struct, frozen=True):
 def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
     for minor, use in _uses(context, storage).items():
         name = next((view.resource.name for view in use.views.values()), "")
-        findings = list(for_live_migration(_of_pacemaker(context, name, use)))
+        findings = list(_of_pacemaker(context, name, use))
         for node in filter(context.answered, context.nodes):
             if node in use.views:
                 findings += _of_view(context, node, use)
             elif any(place.exists for place in _places(storage, node, minor)):
                 vms = ", ".join(use.vms)
                 seen = f"/dev/drbd{minor} ({vms}): DRBD there did not report its state"
-                silent = _finding(State.UNKNOWN, seen, "", code=Code.REPLICA_SILENT)
+                silent = _finding(
+                    State.UNKNOWN, seen, "", code=Code.REPLICA_SILENT, impact=DATA_UNKNOWN
+                )
                 findings.append(replace(silent, node=node, doubt=Doubt.NO_ANSWER))
         for finding in findings:
             yield replace(finding, concerns=use.vms, code=finding.code or Code.DRBD)
@@ -254,7 +273,7 @@ def _agent_allows_two_primaries(context: CheckContext, vms: tuple[str, ...]) -> 
 
 def _of_view(context: CheckContext, node: str, use: _Use) -> Iterator[Finding]:
     view = use.views[node]
-    problems = [*for_live_migration(_of_primaries(context, view, use)), *_of_protection(view, use)]
+    problems = [*_of_primaries(context, view, use), *_of_protection(view, use)]
     problems += _of_replica(node, view)
     problems += _of_count(use.sets[node], view, use)
     for peer in view.resource.peers:
@@ -264,7 +283,9 @@ def _of_view(context: CheckContext, node: str, use: _Use) -> Iterator[Finding]:
         primaries = "one primary"
     elif _agent_allows_two_primaries(context, use.vms):
         primaries = "the agent allows two primaries"
-    for finding in problems or [_finding(State.OK, f"{primaries}, connected, up to date", "")]:
+    for finding in problems or [
+        _finding(State.OK, f"{primaries}, connected, up to date", "", impact=HARMLESS)
+    ]:
         yield replace(finding, seen=f"{view.resource.name}: {finding.seen}", node=node)
 
 
@@ -278,19 +299,22 @@ def _of_primaries(context: CheckContext, view: View, use: _Use) -> Iterator[Find
         migrates = any(resource.allow_migrate for vm, resource in context.vms if vm.id in use.vms)
         if migrates and not net.two_primaries:
             why = f"no live migration is possible, and that has to stay so: {why}"
-            yield _finding(
-                State.WRONG, "only one node may be primary", why, effect=Effect.SENDING_FAILS
-            )
+            yield _finding(State.WRONG, "only one node may be primary", why, impact=MIGRATION_FAILS)
     elif net.two_primaries is None and not opened:
-        yield _finding(State.UNKNOWN, "it is not known whether two primaries are allowed", both)
+        yield _finding(
+            State.UNKNOWN,
+            "it is not known whether two primaries are allowed",
+            both,
+            impact=MIGRATION_UNKNOWN,
+        )
     elif not net.two_primaries and not opened:
         yield _finding(
-            State.WRONG, "allow-two-primaries is off", both, *adjust, effect=Effect.SENDING_FAILS
+            State.WRONG, "allow-two-primaries is off", both, *adjust, impact=MIGRATION_FAILS
         )
     if net.protocol not in (None, "C") and not use.local_filesystem:
         why = "with two primaries, a write must be on both nodes before it is complete: protocol C"
         yield _finding(
-            State.WRONG, f"protocol {net.protocol}", why, *adjust, effect=Effect.SENDING_FAILS
+            State.WRONG, f"protocol {net.protocol}", why, *adjust, impact=MIGRATION_FAILS
         )
 
 
@@ -300,10 +324,16 @@ def _of_protection(view: View, use: _Use) -> Iterator[Finding]:
         why = (
             f"a second mount destroys the {use.local_filesystem} on it: remove allow-two-primaries"
         )
-        yield _finding(State.WARNING, "two primaries are allowed", why)
+        yield _finding(State.WARNING, "two primaries are allowed", why, impact=UNPROTECTED)
     if net.fencing == "dont-care" and net.quorum in (None, "1"):
         why = "a lost connection may cause a split brain unless the peer is fenced"
-        yield _finding(State.WARNING, "fencing is dont-care", why, *drbd_fixes.enable_fencing(view))
+        yield _finding(
+            State.WARNING,
+            "fencing is dont-care",
+            why,
+            *drbd_fixes.enable_fencing(view),
+            impact=UNPROTECTED,
+        )
 
 
 def _of_replica(node: str, view: View) -> Iterator[Finding]:
@@ -323,7 +353,14 @@ def _of_replica(node: str, view: View) -> Iterator[Finding]:
         seen = f"its local replica is {', '.join(syncing)}, and another one is up to date"
         fix = Fix((f"drbdadm status {name}",))
         yield _finding(
-            State.WARNING, seen, why, fix, paths=here, passes=True, code=Code.REPLICA_BEHIND
+            State.WARNING,
+            seen,
+            why,
+            fix,
+            paths=here,
+            passes=True,
+            code=Code.REPLICA_BEHIND,
+            impact=_RESYNCING,
         )
 
 
@@ -343,7 +380,7 @@ def _of_count(own: ReplicaSet, view: View, use: _Use) -> Iterator[Finding]:
             whose = "it" if host is resource else host.name
             fix = _attach(view) if host is resource else status
             seen = f"{whose} has lost its local disk"
-            yield _finding(state, seen, why, fix, effect=Effect.NONE, code=Code.REPLICA_LOST)
+            yield _finding(state, seen, why, fix, impact=AT_RISK, code=Code.REPLICA_LOST)
     if not own.replicas[0].has_disk:
         if not any(each.current and each.is_reached for each in own.replicas):
             seen = "it has no disk, and reaches no replica that is up to date"
@@ -351,12 +388,14 @@ def _of_count(own: ReplicaSet, view: View, use: _Use) -> Iterator[Finding]:
             yield _unusable(seen, "the guest cannot move there", status, here)
         elif last is not None and not answers.has_lost_disk(resource, view.series):
             seen = "it has no disk of its own"
-            yield _finding(state, seen, why, status, effect=Effect.NONE, code=Code.REPLICA_LOST)
+            yield _finding(state, seen, why, status, impact=AT_RISK, code=Code.REPLICA_LOST)
     peers = sorted({node for each in own.replicas[1:] for node in each.nodes})
     if needed := [peer for peer in peers if own.loses_quorum([peer])]:
         seen = f"it has no quorum if {all_of(needed)} fails"
         why = "the writes of its guests then freeze or fail: it needs one more host that votes"
-        yield _finding(State.WARNING, seen, why, status, code=Code.REPLICA_QUORUM)
+        yield _finding(
+            State.WARNING, seen, why, status, code=Code.REPLICA_QUORUM, impact=UNPROTECTED
+        )
 
 
 def _attach(view: View) -> Fix:
@@ -367,9 +406,7 @@ def _attach(view: View) -> Fix:
 
 def _unusable(seen: str, why: str, fix: Fix, paths: tuple[MigrationPath, ...]) -> Finding:
     code = Code.REPLICA_UNUSABLE
-    return _finding(
-        State.WRONG, seen, why, fix, effect=Effect.SENDING_FAILS, paths=paths, code=code
-    )
+    return _finding(State.WRONG, seen, why, fix, impact=_UNUSABLE, paths=paths, code=code)
 
 
 def _of_peer(context: CheckContext, node: str, peer: answers.Peer, use: _Use) -> Iterator[Finding]:
@@ -396,7 +433,7 @@ def _of_peer(context: CheckContext, node: str, peer: answers.Peer, use: _Use) ->
             seen,
             why,
             *advice,
-            effect=Effect.HARMS,
+            impact=_DIVERGED,
             paths=between,
             passes=passes,
             code=code,
@@ -412,7 +449,9 @@ def _of_peer(context: CheckContext, node: str, peer: answers.Peer, use: _Use) ->
     elif syncing:
         why = "until the resync ends, disk I/O of a guest there uses the network, which is slow"
         seen = f"the replica on {peer.name} is {', '.join(syncing)}, and another one is up to date"
-        yield _finding(State.WARNING, seen, why, fix, passes=True, code=Code.REPLICA_BEHIND)
+        yield _finding(
+            State.WARNING, seen, why, fix, passes=True, code=Code.REPLICA_BEHIND, impact=_RESYNCING
+        )
 
 
 def _finding(
@@ -420,16 +459,15 @@ def _finding(
     seen: str,
     why: str,
     *fixes: Fix,
-    effect: Effect | None = None,
+    impact: Impact,
     paths: tuple[MigrationPath, ...] = (),
     passes: bool = False,
     code: Code | None = None,
 ) -> Finding:
     finding = Finding(
-        Topic.STORAGE, "drbd", state, seen, why, fixes=fixes, effect=effect, code=code
+        Topic.STORAGE, "drbd", state, seen, why, fixes=fixes, impact=impact, code=code
     )
-    loses = effect is Effect.HARMS
-    return replace(finding, paths=paths, passes=passes, loses_data=loses, doubt=Doubt.CANNOT_JUDGE)
+    return replace(finding, paths=paths, passes=passes, doubt=Doubt.CANNOT_JUDGE)
 
 
 def _is_split_brain(sides: Mapping[str, View]) -> bool:
@@ -465,7 +503,7 @@ def _of_pacemaker(context: CheckContext, name: str, use: _Use) -> Iterator[Findi
                     Fix((f"crm resource meta {clone} set promoted-max 2",), family=Family.DEBIAN),
                 ),
                 # DRBD 9 becomes primary automatically when the device is opened.
-                effect=Effect.NONE if auto_promotes else Effect.SENDING_FAILS,
+                impact=MIGRATION_RISKY if auto_promotes else MIGRATION_FAILS,
             )
 
 

@@ -15,7 +15,6 @@ from lxml import etree
 from msgspec import Struct
 
 from backends.doctor import probes
-from backends.doctor.check import for_live_migration
 from backends.doctor.checks.storage import paths as path_info
 from backends.doctor.checks.storage import tpm_lock
 from backends.doctor.checks.storage.disks import Storage
@@ -23,7 +22,8 @@ from backends.doctor.checks.storage.paths import Sharing
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.resources import Resource
 from backends.model.cluster import VM
-from backends.model.findings import Effect, Finding, Fix, Probe, State, Topic
+from backends.model.findings import Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.impact import Impact, Start
 
 _CHECK = "guest state"
 _SWTPM = "/var/lib/libvirt/swtpm"
@@ -103,8 +103,7 @@ def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
                     known = mount is not None and mount.known_to(
                         probes.libvirt_release(context, vm.node)
                     )
-                    locks = tpm_lock.judge(context, vm, each.path, seen, known=known)
-                    yield from for_live_migration(locks)
+                    yield from tpm_lock.judge(context, vm, each.path, seen, known=known)
                 else:
                     yield from _finding(vm, each, how, evidence)
 
@@ -123,5 +122,6 @@ def _finding(vm: VM, it: GuestFile, how: Sharing, evidence: str) -> Iterator[Fin
             vm.node,
             vm.id,
             (Fix((f"use a file system that all nodes share for {it.path}",)),),
-            effect=Effect.NONE,
+            impact=Impact(start=Start.LOSES_STATE, lost=it.what),
+            paths=(MigrationPath(),),
         )

@@ -13,7 +13,6 @@ from backends.doctor.context import CheckContext
 from backends.model.errors import BadAnswer
 from backends.model.findings import (
     Code,
-    Effect,
     Family,
     Finding,
     Fix,
@@ -22,6 +21,16 @@ from backends.model.findings import (
     ProbeResult,
     State,
     Topic,
+)
+from backends.model.impact import (
+    AT_RISK,
+    CANNOT_RUN,
+    DATA_UNKNOWN,
+    HARMLESS,
+    STORAGE_DOWN,
+    UNPROTECTED,
+    Impact,
+    Start,
 )
 from backends.model.replace import replace
 
@@ -148,7 +157,7 @@ def _sessions_down(context: CheckContext, storage: Storage, node: str) -> Iterat
             node,
             fixes=(Fix(("iscsiadm -m session -P 1", "journalctl -u iscsid.service")),),
             concerns=vms,
-            effect=Effect.SENDING_FAILS if fails else None,
+            impact=STORAGE_DOWN if fails else AT_RISK,
         )
 
 
@@ -158,7 +167,9 @@ def _judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
         try:
             sessions[node] = parse_sessions(context.output(node, SESSIONS.name))
         except BadAnswer as error:
-            yield Finding(Topic.STORAGE, "iscsi", State.UNKNOWN, error.what, node=node)
+            yield Finding(
+                Topic.STORAGE, "iscsi", State.UNKNOWN, error.what, node=node, impact=DATA_UNKNOWN
+            )
     wanted = {each.target: each for known in sessions.values() for each in known}
     managed = bool(context.configuration.of_agent(_AGENT))
     for node, known in sessions.items():
@@ -172,8 +183,7 @@ def _judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
         if problems and state is State.WRONG and (vms := _cut_off(context, storage, node)):
             here = (MigrationPath(target=node),)
             problems = [
-                replace(each, concerns=vms, effect=Effect.SENDING_FAILS, paths=here)
-                for each in problems
+                replace(each, concerns=vms, impact=CANNOT_RUN, paths=here) for each in problems
             ]
         problems += _sessions_down(context, storage, node)
         if not managed:
@@ -201,7 +211,7 @@ def _not_logged_in(node: str, session: Session, state: State) -> Finding:
                 )
             ),
         ),
-        effect=Effect.NONE,
+        impact=Impact(start=Start.UNKNOWN) if state is State.WRONG else UNPROTECTED,
     )
 
 
@@ -211,7 +221,7 @@ def _not_automatic(
     try:
         startup = parse_records(context.output(node, RECORDS.name))
     except BadAnswer as error:
-        yield Finding(Topic.STORAGE, "iscsi", State.UNKNOWN, error.what, node=node)
+        yield Finding(Topic.STORAGE, "iscsi", State.UNKNOWN, error.what, node=node, impact=HARMLESS)
         return
     services = {
         Family.DEBIAN: "open-iscsi",
@@ -237,4 +247,5 @@ def _not_automatic(
                     for family, service in services.items()
                 ),
             ),
+            impact=UNPROTECTED,
         )

@@ -19,6 +19,7 @@ from backends.doctor.probes import name_of_domain, unanswered
 from backends.doctor.resources import Resource
 from backends.model.cluster import VM
 from backends.model.findings import Finding, Fix, Probe, State, Topic
+from backends.model.impact import NOW_UNKNOWN, UNPROTECTED
 
 LOCKED_FILES = Probe(
     "locking virtlockd files",
@@ -60,7 +61,9 @@ def of_virtlockd(
     if output.missing or not guests:
         return
     if not output.ok:
-        yield unanswered(Topic.LOCKING, "leases", node, "the locks of virtlockd", output)
+        yield unanswered(
+            Topic.LOCKING, "leases", node, "the locks of virtlockd", output, NOW_UNKNOWN
+        )
         return
     locked = {line.rpartition("/")[2] for line in output.lines}
     places = disks.known_places(context).get(node, {})
@@ -97,7 +100,7 @@ def _without_lease(vm: VM, manager: str) -> Finding:
         "lease, and a paused guest takes it when it is resumed"
     )
     seen = f"its guest holds no lease of {manager}"
-    return Finding(Topic.LOCKING, "leases", State.WARNING, seen, why, vm=vm.id)
+    return Finding(Topic.LOCKING, "leases", State.WARNING, seen, why, vm=vm.id, impact=UNPROTECTED)
 
 
 def of_lockspace(
@@ -124,6 +127,7 @@ def of_lockspace(
         "boot libvirt is in no lockspace, and no guest starts",
         at_boot=True,
         fixes=tuple(_follow_mount(context, mount, settings)),
+        impact=UNPROTECTED,
     )
 
 

@@ -24,7 +24,8 @@ from backends.doctor.checks.storage.paths import Sharing
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import unanswered
 from backends.model.errors import BadAnswer
-from backends.model.findings import Doubt, Effect, Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.findings import Doubt, Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.impact import CANNOT_RUN, NOW_UNKNOWN, RUN_UNKNOWN, UNPROTECTED, Impact
 from backends.model.replace import replace
 
 _FILES = ("/etc/libvirt/qemu.conf", sanlock.CONF, virtlockd.CONF)
@@ -83,7 +84,9 @@ def judge(context: CheckContext) -> Iterator[Finding]:
     for node in filter(context.answered, context.nodes):
         if node not in known:
             output = context.output(node, SETTINGS.name)
-            yield unanswered(Topic.LOCKING, "manager", node, "the lock manager", output)
+            yield unanswered(
+                Topic.LOCKING, "manager", node, "the lock manager", output, RUN_UNKNOWN
+            )
     yield from _same(context, known)
     on_block = _vms_on_block(context)
     managers = {each.manager for each in known.values()}
@@ -175,7 +178,7 @@ def _same(context: CheckContext, known: Mapping[str, Settings]) -> Iterator[Find
                     if theirs.manager != settings.manager
                     for way in (MigrationPath(node, other), MigrationPath(other, node))
                 ),
-                effect=Effect.NONE,
+                impact=UNPROTECTED,
             )
 
 
@@ -207,6 +210,7 @@ def _none(context: CheckContext, on_block: frozenset[str]) -> Finding:
             restart_of(context, None),
         ),
         concerns=tuple(sorted(on_block)),
+        impact=UNPROTECTED,
     )
 
 
@@ -219,7 +223,9 @@ def _shared_directories(context: CheckContext, known: Mapping[str, Settings]) ->
                 looked.setdefault(path, {})[node] = answered[path]
             else:
                 seen = f"{path} could not be checked"
-                yield Finding(Topic.LOCKING, "directory", State.UNKNOWN, seen, node=node)
+                yield Finding(
+                    Topic.LOCKING, "directory", State.UNKNOWN, seen, node=node, impact=RUN_UNKNOWN
+                )
     for path, where in looked.items():
         missing = [node for node, place in where.items() if not place.exists]
         there = {node: place for node, place in where.items() if place.exists}
@@ -233,12 +239,12 @@ def _shared_directories(context: CheckContext, known: Mapping[str, Settings]) ->
                     seen,
                     why,
                     node,
-                    effect=Effect.SENDING_FAILS,
+                    impact=CANNOT_RUN,
                 )
                 continue
             fault = where[node].fault
             seen = f"{path} cannot be read: {fault}" if fault else f"there is no {path}"
-            finding = _bad_directory(node, seen, path, Effect.SENDING_FAILS)
+            finding = _bad_directory(node, seen, path, CANNOT_RUN)
             # Another mount there would hide the locks of the other nodes.
             managed = providers.filesystem(context, path_info.PathInfo(path))
             yield replace(finding, fixes=()) if fault or managed else finding
@@ -247,14 +253,19 @@ def _shared_directories(context: CheckContext, known: Mapping[str, Settings]) ->
             if how is Sharing.UNKNOWN:
                 seen = f"{path} is {evidence}"
                 yield Finding(
-                    Topic.LOCKING, "directory", State.UNKNOWN, seen, doubt=Doubt.CANNOT_JUDGE
+                    Topic.LOCKING,
+                    "directory",
+                    State.UNKNOWN,
+                    seen,
+                    doubt=Doubt.CANNOT_JUDGE,
+                    impact=NOW_UNKNOWN,
                 )
             elif how in (Sharing.LOCAL, Sharing.DIFFERENT):
                 for node in there:
-                    yield _bad_directory(node, f"{path} is {evidence}", path, Effect.NONE)
+                    yield _bad_directory(node, f"{path} is {evidence}", path, UNPROTECTED)
 
 
-def _bad_directory(node: str, seen: str, path: str, effect: Effect) -> Finding:
+def _bad_directory(node: str, seen: str, path: str, impact: Impact) -> Finding:
     why = "locks that only one node sees do not protect a disk from the other nodes"
     lines = (f"SERVER:/EXPORT {path} nfs hard,_netdev 0 0",)
     return Finding(
@@ -265,7 +276,7 @@ def _bad_directory(node: str, seen: str, path: str, effect: Effect) -> Finding:
         why,
         node,
         fixes=(Fix(lines, "/etc/fstab"), Fix((f"mount {shlex.quote(path)}",))),
-        effect=effect,
+        impact=impact,
     )
 
 

@@ -14,7 +14,6 @@ from backends.doctor.probes import decode, unanswered
 from backends.model.errors import BadAnswer
 from backends.model.findings import (
     Code,
-    Effect,
     Family,
     Finding,
     Fix,
@@ -22,6 +21,13 @@ from backends.model.findings import (
     Probe,
     State,
     Topic,
+)
+from backends.model.impact import (
+    CANNOT_RUN,
+    DATA_UNKNOWN,
+    MIGRATION_FAILS,
+    MIGRATION_UNKNOWN,
+    UNPROTECTED,
 )
 from backends.model.replace import replace
 
@@ -158,7 +164,7 @@ def _judge(context: CheckContext, volumes: _Users) -> Iterator[Finding]:
     for node in filter(context.answered, context.nodes):
         if node not in known:
             seen = "LVM did not list its volume groups"
-            yield Finding(Topic.STORAGE, "lvm", State.UNKNOWN, seen, node=node)
+            yield Finding(Topic.STORAGE, "lvm", State.UNKNOWN, seen, node=node, impact=DATA_UNKNOWN)
             continue
         problems = [
             _failing(problem, [vm for key, vms in volumes.items() if key[0] == group for vm in vms])
@@ -201,7 +207,7 @@ def _of_node(node: str, name: str, view: View) -> Finding | None:
                 Fix(("zypper install lvm2-lockd",), family=Family.SUSE),
                 Fix((f"vgchange --lock-start {group}", f"vgchange -asy {group}")),
             ),
-            effect=Effect.SENDING_FAILS,
+            impact=CANNOT_RUN,
             code=Code.LOCK_MANAGER,
         )
     return Finding(
@@ -212,7 +218,7 @@ def _of_node(node: str, name: str, view: View) -> Finding | None:
         "a guest with a disk in it cannot run on this node",
         node,
         fixes=(Fix(("pvscan --cache", f"vgs {group}")),),
-        effect=Effect.SENDING_FAILS,
+        impact=CANNOT_RUN,
         code=Code.GROUP_MISSING,
     )
 
@@ -229,11 +235,20 @@ def _exclusive(context: CheckContext, node: str, used: _Users, view: View) -> It
         volumes = parse_volumes(context.output(node, VOLUMES.name).stdout)
     except BadAnswer:
         seen = "LVM did not list its active logical volumes"
-        yield Finding(Topic.STORAGE, "lvm", State.UNKNOWN, seen, node=node)
+        yield Finding(
+            Topic.STORAGE, "lvm", State.UNKNOWN, seen, node=node, impact=MIGRATION_UNKNOWN
+        )
         return
     locks = context.output(node, LOCKS.name)
     if not locks.ok and any(group in guarded and guarded[group].shared for group, _ in used):
-        yield unanswered(Topic.STORAGE, "lvm", node, "which volumes are locked exclusively", locks)
+        yield unanswered(
+            Topic.STORAGE,
+            "lvm",
+            node,
+            "which volumes are locked exclusively",
+            locks,
+            MIGRATION_UNKNOWN,
+        )
     locked = parse_locks(locks.stdout)
     for volume in volumes:
         group = guarded.get(volume.vg_name)
@@ -261,10 +276,9 @@ def _exclusively_active(context: CheckContext, node: str, volume: Volume, group:
             Fix((f"lvchange -a{'s' if group.shared else ''}y {name}",)),
             *([Fix(agent, "the parameters of its LVM-activate resource")] if agent else []),
         ),
-        effect=Effect.SENDING_FAILS,
+        impact=MIGRATION_FAILS,
         paths=(MigrationPath(),),  # no other node can activate it
         code=Code.VOLUME_EXCLUSIVE,
-        live_only=True,
     )
 
 
@@ -285,4 +299,5 @@ def _unguarded(name: str) -> Finding:
             ),
             Fix((f"vgchange --lock-start {group} && vgchange -asy {group}    # on every node",)),
         ),
+        impact=UNPROTECTED,
     )

@@ -12,7 +12,6 @@ from msgspec import Struct
 
 from backends.model.errors import BadAnswer
 from backends.model.findings import (
-    Effect,
     Finding,
     Fix,
     MigrationPath,
@@ -21,6 +20,7 @@ from backends.model.findings import (
     State,
     Topic,
 )
+from backends.model.impact import CANNOT_RUN, NOW_UNKNOWN, RUN_UNKNOWN, UNPROTECTED
 from backends.model.replace import replace
 
 STATUS = Probe.of("locking sanlock", "sanlock", "client", "status")
@@ -123,7 +123,9 @@ def judge(
         try:
             known[node] = parse_status(statuses[node])
         except BadAnswer as error:
-            yield Finding(Topic.LOCKING, "sanlock", State.UNKNOWN, error.what, node=node)
+            yield Finding(
+                Topic.LOCKING, "sanlock", State.UNKNOWN, error.what, node=node, impact=RUN_UNKNOWN
+            )
             bad.add(node)
             continue
         for problem in _of_node(node, conf, known[node], ids, next(free_ids), restart(node)):
@@ -174,7 +176,9 @@ def _judge_visibility(
         try:
             seen = parse_hosts(hosts[node].stdout)
         except BadAnswer as error:
-            yield Finding(Topic.LOCKING, "sanlock", State.UNKNOWN, error.what, node=node)
+            yield Finding(
+                Topic.LOCKING, "sanlock", State.UNKNOWN, error.what, node=node, impact=NOW_UNKNOWN
+            )
             continue
         for name, space in spaces.items():
             others = {
@@ -197,13 +201,11 @@ def _judge_visibility(
 
 
 def _blocks_migrations_to(finding: Finding) -> Finding:
-    """Mark a problem as one that makes every migration to its node fail."""
-    return replace(
-        finding, effect=Effect.SENDING_FAILS, paths=(MigrationPath(target=finding.node),)
-    )
+    """Mark a problem as one that keeps every guest from its node."""
+    return replace(finding, impact=CANNOT_RUN, paths=(MigrationPath(target=finding.node),))
 
 
 def _wrong(node: str, seen: str, why: str, *fixes: Fix) -> Finding:
     return Finding(
-        Topic.LOCKING, "sanlock", State.WRONG, seen, why, node, fixes=fixes, effect=Effect.NONE
+        Topic.LOCKING, "sanlock", State.WRONG, seen, why, node, fixes=fixes, impact=UNPROTECTED
     )

@@ -12,7 +12,6 @@ from collections.abc import Iterator
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import domains, unanswered
 from backends.model.findings import (
-    Effect,
     Finding,
     Fix,
     MigrationPath,
@@ -21,6 +20,7 @@ from backends.model.findings import (
     State,
     Topic,
 )
+from backends.model.impact import CANNOT_RUN, RUN_UNKNOWN
 from backends.model.replace import replace
 
 _VIRSH = "virsh -q -c qemu:///system"
@@ -74,7 +74,9 @@ def _of_node(context: CheckContext, node: str, secret: str) -> Finding:
     output = context.output(node, SECRETS.name)
     arrivals = (MigrationPath(target=node),)
     if not output.ok:
-        doubt = unanswered(Topic.STORAGE, "secrets", node, "the secrets of libvirt", output)
+        doubt = unanswered(
+            Topic.STORAGE, "secrets", node, "the secrets of libvirt", output, RUN_UNKNOWN
+        )
         return replace(doubt, paths=arrivals)
     fault = _fault(output, secret)
     if fault is None:
@@ -87,7 +89,7 @@ def _of_node(context: CheckContext, node: str, secret: str) -> Finding:
         "a guest that needs it can neither migrate to this node nor start there",
         node,
         fixes=_copy(context, secret),
-        effect=Effect.SENDING_FAILS,
+        impact=CANNOT_RUN,
         paths=arrivals,
     )
 

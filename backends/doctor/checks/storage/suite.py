@@ -21,6 +21,7 @@ from backends.doctor.checks.storage.disks import Storage
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import VERSION
 from backends.model.findings import Code, Doubt, Finding, Probe, State, Topic
+from backends.model.impact import DATA_UNKNOWN, MIGRATION_FAILS, MIGRATION_UNKNOWN, Now
 from backends.model.replace import replace
 from backends.model.replicas import ReplicaSet
 
@@ -77,11 +78,11 @@ def _survey(context: CheckContext) -> Storage:
 def _judge_part(context: CheckContext, storage: Storage, part: Judge) -> Iterator[Finding]:
     """What another node lacks below disks that follow their VM, Pacemaker starts there."""
     for finding in part(context, storage):
-        if finding.code in (Code.GROUP_MISSING, Code.ISCSI) and finding.hinders:
+        if finding.code in (Code.GROUP_MISSING, Code.ISCSI, Code.NOT_MOUNTED) and finding.hinders:
             vms = [vm for vm, _ in context.vms if finding.may_affect(vm.id)]
             paths = {place.path for vm in vms for place in storage.paths_of(vm) if place.devices}
-            if paths <= storage.following and all(vm.node != finding.node for vm in vms):
-                finding = replace(finding, live_only=True)
+            if paths and paths <= storage.following and all(vm.node != finding.node for vm in vms):
+                finding = replace(finding, impact=MIGRATION_FAILS)
         yield finding
 
 
@@ -118,8 +119,9 @@ def _allow_for_standby(
             )
             if target in standby and any(layers):
                 seen = f"Pacemaker has yet to start the storage on {target}"
-                own = replace(own, state=State.UNKNOWN, seen=seen, doubt=Doubt.CANNOT_ASK)
-                own = replace(own, effect=None, loses_data=False, fixes=())
+                impact = MIGRATION_UNKNOWN if own.live_only else DATA_UNKNOWN
+                own = replace(own, state=State.UNKNOWN, seen=seen, impact=impact)
+                own = replace(own, doubt=Doubt.CANNOT_ASK, fixes=())
             yield own
 
 
@@ -135,4 +137,5 @@ CHECK = Check(
         further_probes=_state_probes,
     ),
     code=Code.DISKS,
+    unanswered=replace(DATA_UNKNOWN, now=Now.UNKNOWN),
 )

@@ -19,7 +19,8 @@ from backends.doctor.context import CheckContext
 from backends.doctor.probes import PROCESSES, decode, libvirt_release
 from backends.model.cluster import VM
 from backends.model.errors import BadAnswer
-from backends.model.findings import Doubt, Effect, Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.findings import Doubt, Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.impact import MIGRATION_FAILS, MIGRATION_UNKNOWN
 
 CAPABILITIES = Probe.of("swtpm", "swtpm", "socket", "--print-capabilities")
 """The command that libvirt uses as well."""
@@ -77,7 +78,7 @@ def _finding(vm: VM, node: str, seen: str, way: MigrationPath, *, fails: bool) -
         node,
         vm.id,
         (Fix((f"{_NEEDED}{start}",)),),
-        effect=Effect.SENDING_FAILS if fails else None,
+        impact=MIGRATION_FAILS if fails else MIGRATION_UNKNOWN,
         paths=(way,),
         doubt=Doubt.CANNOT_JUDGE,
     )

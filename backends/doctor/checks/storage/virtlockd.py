@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterator, Mapping
 from msgspec import Struct
 
 from backends.model.findings import (
-    Effect,
     Finding,
     Fix,
     MigrationPath,
@@ -16,6 +15,7 @@ from backends.model.findings import (
     State,
     Topic,
 )
+from backends.model.impact import CANNOT_RUN, RUN_UNKNOWN, UNPROTECTED
 from backends.model.replace import replace
 
 SOCKETS = Probe.of("locking sockets", "ss", "-Hlx")
@@ -83,21 +83,24 @@ def judge(
                 restart(None),
             ),
             concerns=tuple(sorted(on_block)),
+            impact=UNPROTECTED,
         )
 
 
 def _of_node(node: str, conf: Settings, listening: bool | None) -> Iterator[Finding]:
     if listening is None:
         seen = "it is not known whether virtlockd is listening"
-        yield Finding(Topic.LOCKING, "virtlockd", State.UNKNOWN, seen, node=node)
+        yield Finding(
+            Topic.LOCKING, "virtlockd", State.UNKNOWN, seen, node=node, impact=RUN_UNKNOWN
+        )
     elif not listening:
         why = "libvirt uses virtlockd there: without it no guest starts on this node"
         fix = Fix(("systemctl enable --now virtlockd.socket",))
         silent = _finding(node, State.WRONG, "virtlockd is not listening", why, fix)
-        yield replace(silent, effect=Effect.SENDING_FAILS, paths=(MigrationPath(target=node),))
+        yield replace(silent, impact=CANNOT_RUN, paths=(MigrationPath(target=node),))
 
 
 def _finding(node: str, state: State, seen: str, why: str, *fixes: Fix) -> Finding:
     return Finding(
-        Topic.LOCKING, "virtlockd", state, seen, why, node, fixes=fixes, effect=Effect.NONE
+        Topic.LOCKING, "virtlockd", state, seen, why, node, fixes=fixes, impact=UNPROTECTED
     )

@@ -17,7 +17,8 @@ from backends.doctor.checks.storage.cluster_filesystems import (
 )
 from backends.doctor.checks.storage.disks import PLACES
 from backends.doctor.resources import Resource
-from backends.model.findings import Effect, Finding, ProbeResult, State
+from backends.model.findings import Finding, ProbeResult, State
+from backends.model.impact import Effect
 from support.storage.cases import Outputs, answer, bad, context, disk, place, places
 from support.storage.recordings import recorded
 

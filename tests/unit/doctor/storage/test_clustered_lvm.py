@@ -8,7 +8,8 @@ import pytest
 from backends.doctor.checks.storage import lvm, suite
 from backends.doctor.checks.storage.disks import PLACES
 from backends.doctor.checks.storage.lvm import parse_groups, parse_locks, parse_volumes
-from backends.model.findings import Effect, Finding, ProbeResult, State
+from backends.model.findings import Finding, ProbeResult, State
+from backends.model.impact import Effect
 from support.storage.cases import Outputs, answer, bad, block, context, disk, places
 from support.storage.recordings import recorded, replay
 

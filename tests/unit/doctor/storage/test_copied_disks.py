@@ -8,7 +8,8 @@ from backends.doctor.checks.storage import suite
 from backends.doctor.checks.storage.disks import PLACES
 from backends.doctor.checks.storage.domain_disks import Disk, is_copied
 from backends.doctor.resources import Resource
-from backends.model.findings import Effect, Finding, State
+from backends.model.findings import Finding, State
+from backends.model.impact import Effect
 from backends.model.replace import replace
 from support.storage.cases import bad, block, context, disk, place, places
 

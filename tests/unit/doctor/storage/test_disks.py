@@ -9,7 +9,8 @@ from backends.doctor.checks.storage.disks import PLACES
 from backends.doctor.checks.storage.paths import Sharing, logical_volume, parse_devices, sharing
 from backends.doctor.checks.storage.paths import parse as parse_places
 from backends.doctor.probes import VERSION
-from backends.model.findings import Effect, Finding, MigrationPath, ProbeResult, State
+from backends.model.findings import Finding, MigrationPath, ProbeResult, State
+from backends.model.impact import Effect
 from backends.model.replace import replace
 from support.storage.cases import (
     QEMU,

@@ -23,7 +23,8 @@ from backends.doctor.recheck import check_migrations
 from backends.doctor.resources import Resource
 from backends.journal.store import Journal
 from backends.model.errors import Refused, WorkflowFailed
-from backends.model.findings import Effect, Finding, State
+from backends.model.findings import Finding, State
+from backends.model.impact import Effect
 from backends.model.plan import VerdictKind
 from backends.operations.core.proposal import Context
 from backends.operations.evacuation.proposal import propose_evacuation
@@ -276,7 +277,7 @@ def test_pacemaker_must_promote_two() -> None:
     assert promoted("2") == []
     (finding,) = promoted("1")
     assert finding.state is State.WRONG and "ms-web" in finding.seen
-    assert finding.effect is Effect.NONE, "DRBD 9 promotes by itself"
+    assert not finding.hinders, "DRBD 9 promotes by itself"
 
 
 def test_an_agent_that_allows_two_primaries_by_itself_is_believed() -> None:

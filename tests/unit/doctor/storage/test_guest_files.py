@@ -7,7 +7,8 @@ import pytest
 from backends.doctor.checks.storage import suite
 from backends.doctor.checks.storage.disks import PLACES
 from backends.doctor.probes import VERSION
-from backends.model.findings import Effect, Finding, ProbeResult, State
+from backends.model.findings import Finding, ProbeResult, State
+from backends.model.impact import Effect
 from support.storage.cases import QEMU, Outputs, bad, brief, context, place, places
 
 NVRAM = "/var/lib/libvirt/qemu/nvram/web_VARS.fd"

@@ -9,7 +9,8 @@ from backends.doctor.checks.storage.disks import PLACES, Storage
 from backends.doctor.checks.storage.iscsi import Session, parse_records, parse_sessions
 from backends.doctor.resources import Resource
 from backends.model.errors import BadAnswer
-from backends.model.findings import Effect, Family, Finding, ProbeResult, State
+from backends.model.findings import Family, Finding, ProbeResult, State
+from backends.model.impact import Effect
 from support.storage.cases import Outputs, answer, block, context, disk, place, places, sample
 
 VM = "iqn.2003-01.org.linux-iscsi.nas:vm"

@@ -9,7 +9,8 @@ import pytest
 from backends.doctor.checks.storage import disks, leases, locking, sanlock, virtlockd
 from backends.doctor.checks.storage.locking import PLACES, parse_settings
 from backends.doctor.checks.storage.sanlock import Lockspace, Status, parse_hosts, parse_status
-from backends.model.findings import Effect, Finding, MigrationPath, ProbeResult, State
+from backends.model.findings import Finding, MigrationPath, ProbeResult, State
+from backends.model.impact import Effect
 from support.storage.cases import Outputs, answer, bad, context, disk, place, places
 
 QEMU = '/etc/libvirt/qemu.conf:lock_manager = "{}"\n'

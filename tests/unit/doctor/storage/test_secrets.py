@@ -3,7 +3,8 @@
 import pytest
 
 from backends.doctor.checks.storage import secrets
-from backends.model.findings import Effect, ProbeResult, State
+from backends.model.findings import ProbeResult, State
+from backends.model.impact import Effect
 from support.storage.cases import bad, context, disk
 
 UUID = "5ec2e700-0000-4000-8000-000000000001"

@@ -45,6 +45,7 @@ _EAGAIN, _EBUSY = 11, 16
 _FINAL = frozenset({0, 2, 13, 22, 126, 127})
 """Exit statuses that waiting does not change: success, no such daemon, permission or command."""
 _NO_ACCESS = re.compile(r"conf_read_file|keyring|\[errno (1|2|13)\]|[Pp]ermission denied")
+_BRICK_DOWN = re.compile(r"^Status: (?!Connected)", re.MULTILINE)
 _HEALING = re.compile(r"^Number of entries: (?!0$)|^Status: (?!Connected)", re.MULTILINE)
 
 
@@ -110,6 +111,17 @@ def judge_replicas(
     for system in sorted(unchecked):
         text = f"{node} serves {system}: not checked whether the guests can do without that"
         yield Problem(f"{system} on {node}", text)
+
+
+def why_indispensable(daemons: Daemons, answers: Mapping[str, ProbeResult]) -> str | None:
+    """Return why I/O would stop without these daemons. A reboot also waits for lesser faults."""
+    for probe in replica_probes(daemons):
+        answer = answers.get(probe.name, NO_ANSWER)
+        if probe is _GLUSTER and _BRICK_DOWN.search(answer.stdout):
+            return "a brick is down"
+        if probe is not _GLUSTER and answer.exit_status == _EBUSY:
+            return _why_needed(probe, answer, daemons)
+    return None
 
 
 def _why_needed(probe: Probe, answer: ProbeResult, daemons: Daemons) -> str | None:
