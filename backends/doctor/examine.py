@@ -9,8 +9,6 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import TypeVar
 
-from lxml import etree
-
 from backends.aio.threads import run_in_thread, trim_memory
 from backends.analysis.states import node_state_text
 from backends.backend import Backend
@@ -32,6 +30,7 @@ from backends.doctor.registry import CHECKS
 from backends.doctor.relevance import relevant, weigh
 from backends.doctor.resources import parse_configuration
 from backends.doctor.uris import LOCAL_QEMU, hypervisor_of
+from backends.domain.model import Disk, Domain
 from backends.model.cluster import VM, NodeKind
 from backends.model.errors import BadAnswer, VmferryError
 from backends.model.findings import (
@@ -59,9 +58,6 @@ PREDICTIONS_S = 5.0
 busy cluster; what it has not predicted by then is unknown."""
 
 T = TypeVar("T")
-
-_SOURCES = ("file", "dev", "name", "volume", "dir", "bridge", "network", "path")
-"""The attributes of `<source>` that name it, whatever the type of the device."""
 
 
 async def examine(backend: Backend) -> Report:
@@ -317,30 +313,15 @@ def guest_devices(context: CheckContext) -> Mapping[str, GuestDevices]:
     return {vm: _devices(domain) for vm, domain in domains(context).items()}
 
 
-def _devices(domain: etree._Element) -> GuestDevices:
+def _devices(domain: Domain) -> GuestDevices:
     return GuestDevices(
-        tuple(
-            GuestDisk(_attribute(disk, "target", "dev") or "?", _source(disk))
-            for disk in domain.iterfind("devices/disk")
-        ),
-        tuple(
-            GuestInterface(
-                _source(interface),
-                _attribute(interface, "mac", "address"),
-                _attribute(interface, "model", "type"),
-            )
-            for interface in domain.iterfind("devices/interface")
-        ),
+        tuple(GuestDisk(each.target or "?", _source_name(each)) for each in domain.drives),
+        tuple(GuestInterface(each.source, each.mac, each.model) for each in domain.interfaces),
     )
 
 
-def _attribute(device: etree._Element, child: str, name: str) -> str | None:
-    found = device.find(child)
-    return found.get(name) if found is not None else None
-
-
-def _source(device: etree._Element) -> str | None:
-    source = device.find("source")
-    if source is None:
-        return None
-    return next((value for name in _SOURCES if (value := source.get(name))), None)
+def _source_name(disk: Disk) -> str | None:
+    """Return its path, or its name without the protocol or pool."""
+    if disk.kind == "network" and disk.remote:
+        return disk.remote.partition(" ")[2] or None
+    return disk.path or disk.remote

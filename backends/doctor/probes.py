@@ -11,12 +11,14 @@ import msgspec
 from lxml import etree
 
 from backends.doctor.context import CheckContext, cached_per_context
+from backends.domain.model import Domain
+from backends.domain.parser import parse_domains
 from backends.model.cluster import VM
 from backends.model.errors import BadAnswer
 from backends.model.findings import NOT_ASKED, Doubt, Finding, Probe, ProbeResult, State, Topic
 from backends.model.impact import Impact
 from backends.pacemaker import domains as config_names
-from backends.pacemaker.xml import number, parse
+from backends.pacemaker.xml import parse
 
 OS_RELEASE = Probe.of("os-release", "cat", "/etc/os-release")
 CAPABILITIES = Probe.of("capabilities", "virsh", "-c", "qemu:///system", "capabilities")
@@ -67,29 +69,17 @@ def _files_to_name(context: CheckContext) -> list[str]:
 
 
 @cached_per_context
-def domains(context: CheckContext) -> Mapping[str, etree._Element]:
-    """The live XML of each VM's domain, if libvirt on the VM's node described it."""
-    found: dict[str, etree._Element] = {}
+def domains(context: CheckContext) -> Mapping[str, Domain]:
+    """Return the running guest of each VM, if libvirt on the VM's node described it."""
+    found: dict[str, Domain] = {}
     described = {
-        node: context.parse_once(_described, context.output(node, DOMAINS).stdout)
+        node: context.parse_once(parse_domains, context.output(node, DOMAINS).stdout)
         for node in context.nodes
     }
     for vm, _ in context.vms:
-        xml = described.get(vm.node or "", {}).get(name_of_domain(context, vm))
-        if xml is not None:
-            found[vm.id] = xml
-    return found
-
-
-def _described(text: str) -> dict[str, etree._Element]:
-    """Parse the output of the probe `DOMAINS`, by the name of the domain."""
-    found: dict[str, etree._Element] = {}
-    for part in text.split("</domain>")[:-1]:
-        try:
-            root = parse((part + "</domain>").encode(), "virsh dumpxml")
-        except BadAnswer:
-            continue
-        found[root.findtext("name", "")] = root
+        guest = described.get(vm.node or "", {}).get(name_of_domain(context, vm))
+        if guest is not None:
+            found[vm.id] = guest
     return found
 
 
@@ -112,8 +102,8 @@ def _release(software: str, output: ProbeResult) -> Release | None:
     return (int(found[1]), int(found[2])) if found is not None else None
 
 
-def domain(context: CheckContext, vm: str) -> etree._Element | None:
-    """The live XML of a VM's domain; `None` if it is not known."""
+def domain(context: CheckContext, vm: str) -> Domain | None:
+    """Return the running guest of a VM; `None` if it is not known."""
     return domains(context).get(vm)
 
 
@@ -147,13 +137,11 @@ def capabilities(context: CheckContext) -> Mapping[str, etree._Element]:
 
 
 def memory_bytes(context: CheckContext, vm: VM) -> int | None:
-    """The size of a VM's memory, from the cluster state or from the live XML, where libvirt writes
-    KiB."""
+    """Return the size of a VM's memory, from the cluster state or from its domain."""
     if vm.memory_bytes is not None:
         return vm.memory_bytes
-    xml = domain(context, vm.id)
-    kib = number(xml.findtext("memory")) if xml is not None else None
-    return kib * 1024 if kib is not None else None
+    guest = domain(context, vm.id)
+    return guest.memory_bytes if guest is not None else None
 
 
 def unanswered(

@@ -12,14 +12,15 @@ from msgspec import Struct, field
 from backends.doctor.checks.storage.fixes import colocate, order
 from backends.doctor.checks.storage.leases import MEMBER
 from backends.doctor.resources import CibResources, Resource, parse_configuration
+from backends.domain.parser import parse_domain
 from backends.model import commands
 from backends.model.cluster import Cluster
-from backends.model.errors import Refused, Unknown
+from backends.model.errors import BadAnswer, Refused, Unknown
 from backends.model.plan import Command
 from backends.operations.fixes.habits import TIMEOUTS, commonest, majority, usual_timeout
 from backends.pacemaker.agents import Agents
 from backends.pacemaker.cib.edits import edited
-from backends.pacemaker.xml import number, parse, primitives
+from backends.pacemaker.xml import parse, primitives
 
 _AGENT, _FOLDER = "ocf:heartbeat:VirtualDomain", "/etc/libvirt/vms"
 _PARAMETERS = re.compile(
@@ -176,9 +177,10 @@ def _lacking(wanted: Mapping[str, str], given: Mapping[str, str]) -> dict[str, s
 
 def _utilization(peers: Sequence[Resource], xml: str) -> dict[str, str]:
     """As the agent would set it, so that the scheduler counts it in the plan."""
-    domain = parse(xml.encode(), "virsh dumpxml")
-    mib = str((number(domain.findtext("memory")) or 0) // 1024)
-    own = {"cpu": domain.findtext("vcpu", "1"), "hv_memory": mib, "host_memory": mib}
+    if (domain := parse_domain(xml)) is None:
+        raise BadAnswer("virsh dumpxml returned no domain")
+    mib = str((domain.memory_bytes or 0) >> 20)
+    own = {"cpu": str(domain.vcpus), "hv_memory": mib, "host_memory": mib}
     return {name: own[name] for name in own if majority([name in r.utilization for r in peers])}
 
 

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from lxml import etree
 from msgspec import Struct
 
 from backends.backend import Backend
+from backends.domain.parser import parse_domain
 from backends.model.cluster import LOST, Cluster, NodeKind, NodeState
 from backends.model.commands import VIRSH
-from backends.model.errors import BadAnswer, Refused
+from backends.model.errors import Refused
 from backends.model.findings import NO_ANSWER, Facts, Probe
 from backends.operations.core.guests import DOMAINS, take_census
-from backends.pacemaker.xml import parse
 
 _DEFINED = Probe.of("persistent domains", *VIRSH, "list", "--all", "--persistent", "--name")
 _AUTOSTART = Probe.of("autostarted domains", *VIRSH, "list", "--all", "--autostart", "--name")
@@ -81,11 +80,8 @@ def _parse(facts: Facts, domain: str) -> Presence:
 
 def identify(xml: str | None) -> tuple[str | None, str | None]:
     """The name and the UUID in a definition."""
-    try:
-        root = parse((xml or "").encode(), "the definition")
-    except BadAnswer:
-        root = etree.Element("domain")
-    return root.findtext("name"), root.findtext("uuid")
+    domain = parse_domain(xml)
+    return (None, None) if domain is None else (domain.name or None, domain.uuid)
 
 
 async def locate_guest(backend: Backend, domain: str) -> tuple[str, ...]:

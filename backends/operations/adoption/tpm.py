@@ -9,20 +9,18 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from backends.domain.parser import parse_domain
 from backends.model.errors import Refused
 from backends.model.text import all_of
-from backends.operations.adoption.survey import Presence, identify
-from backends.pacemaker.xml import parse
+from backends.operations.adoption.survey import Presence
 
 
 def require_persistent_tpm(domain: str, path: str, found: Mapping[str, Presence]) -> None:
     """Raise `Refused` unless the definitions, the files and the running guest all keep the TPM."""
 
     def loses_state(xml: str | None) -> bool:
-        if not xml or identify(xml)[0] != domain:
-            return False
-        tpms = parse(xml.encode(), "the definition").iterfind("devices/tpm/backend")
-        return any(t.get("type") == "emulator" and t.get("persistent_state") != "yes" for t in tpms)
+        guest = parse_domain(xml)
+        return bool(guest and guest.name == domain and guest.tpm and not guest.tpm.persistent)
 
     steps, places = [], []
     defined = [node for node, there in found.items() if loses_state(there.xml)]

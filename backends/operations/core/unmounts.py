@@ -16,8 +16,8 @@ from msgspec import Struct
 from backends.aio.threads import run_in_thread
 from backends.analysis.stops import INTERRUPTING
 from backends.backend import Backend
+from backends.domain.parser import parse_domain
 from backends.model.cluster import VM, Cluster
-from backends.model.errors import BadAnswer
 from backends.model.findings import Probe, ProbeResult
 from backends.model.plan import Action, ActionKind, Transition
 from backends.pacemaker.cib.dependencies import read_dependencies
@@ -134,14 +134,12 @@ async def _find_used_directories(
 
 def _disk_files(answer: ProbeResult | None) -> list[str] | None:
     """With backing files and UEFI variables. The path of a pool's volume is not in the XML."""
-    try:
-        domain = parse(answer.stdout.encode() if answer else b"", "virsh")
-    except BadAnswer:
+    domain = parse_domain(answer.stdout if answer else None)
+    if domain is None or any(disk.volume for disk in domain.disks):
         return None
-    sources = domain.findall("devices/disk//source")
-    if any(source.get("volume") for source in sources):
-        return None
-    return list(filter(None, [*(s.get("file") for s in sources), domain.findtext("os/nvram")]))
+    files = [disk.path for disk in domain.disks if disk.kind == "file"]
+    files += [disk.mirror for disk in domain.disks]
+    return list(filter(None, [*files, *(each.path for each in domain.state)]))
 
 
 async def _resolve_links(

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import pytest
-from lxml import etree
 
 from backends.doctor.checks.guest import blockers
+from backends.domain.parser import parse_domain
 from backends.model.findings import State
 from backends.model.impact import Effect
 from support.doctor.cases import make
@@ -55,7 +55,7 @@ def test_it_cannot_leave(check: str, inside: str) -> None:
     ],
 )
 def test_it_can_leave(inside: str) -> None:
-    assert blockers.blockers_of(etree.fromstring(domain(inside))) == ()
+    assert parse_domain(domain(inside)).blockers == ()
 
 
 @pytest.mark.parametrize(("release", "state"), [(9, State.WRONG), (11, State.UNKNOWN)])

@@ -8,9 +8,9 @@ import pytest
 
 from backends.doctor.checks.guest.devices import Needs, further_probes, judge, needs_of
 from backends.doctor.context import CheckContext
+from backends.domain.parser import parse_domain
 from backends.model.findings import Finding, MigrationPath, ProbeResult, State
 from backends.model.impact import Effect
-from backends.pacemaker.xml import parse
 from support.doctor.cases import Text, found, make
 
 VERSION = "Using library: libvirt {}\nUsing API: QEMU 9.0.0\nRunning hypervisor: QEMU {}\n"
@@ -52,7 +52,7 @@ EFI = "<loader readonly='yes' type='pflash'>/usr/share/OVMF/OVMF_CODE_4M.fd</loa
     ],
 )
 def test_needs_are_understood(devices: tuple[str, ...], os: str, needs: Needs) -> None:
-    assert needs_of(parse(domain(*devices, os=os).encode(), "virsh")) == needs
+    assert needs_of(parse_domain(domain(*devices, os=os))) == needs
 
 
 def context(

@@ -1,26 +1,21 @@
 """What ties a domain's XML to its host: addresses, fixed ports, paths, CPUs and NUMA nodes.
 
-The target starts a QEMU from the same XML, and fails if it cannot have all of these. Sources:
-"Graphical framebuffers", "Consoles, serial, parallel & channel devices", "CPU Tuning" and "NUMA
-Node Tuning" of libvirt's domain XML.
+The target starts a QEMU from the same XML, and fails if it cannot have all of these.
 """
 
 from __future__ import annotations
 
 import ipaddress
-import posixpath
 import re
 import shlex
 from collections.abc import Iterator
-
-from lxml import etree
-from msgspec import Struct
 
 from backends.doctor.check import Check, Recheck
 from backends.doctor.checks.network.listener import SOCKETS, listening
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import capabilities, domain, unanswered
 from backends.doctor.resources import Resource
+from backends.domain.model import Bindings, Socket
 from backends.model.cluster import VM
 from backends.model.findings import (
     Code,
@@ -45,94 +40,6 @@ ADDRESSES = Probe(
 )
 PATHS = "host paths"
 _ANY = frozenset({"", "0.0.0.0", "::", "*"})
-_OF_LIBVIRT = ("/var/lib/libvirt/qemu", "/var/log/libvirt", "/run/libvirt", "/var/run/libvirt")
-"""libvirt makes what it needs below these."""
-_ON_EVERY_HOST = frozenset({"/dev/null", "/dev/random", "/dev/urandom"})
-_CHARACTER_DEVICES = ("serial", "parallel", "console", "channel", "redirdev", "smartcard")
-
-
-class Socket(Struct, frozen=True):
-    """What QEMU listens on. `port` is `None` if libvirt picks a free one."""
-
-    device: str
-    address: str
-    port: int | None = None
-
-
-class Bindings(Struct, frozen=True):
-    sockets: tuple[Socket, ...] = ()
-    paths: tuple[tuple[str, str], ...] = ()
-    """Each with the device that uses it."""
-    cpus: frozenset[int] = frozenset()
-    cells: frozenset[int] = frozenset()
-
-
-def bindings_of(xml: etree._Element) -> Bindings:
-    """Read them from the live XML of a domain."""
-    pins = [*xml.iterfind("cputune/*[@cpuset]"), *xml.iterfind("vcpu[@cpuset]")]
-    cells = xml.iterfind("numatune/*[@nodeset]")
-    return Bindings(
-        tuple(dict.fromkeys(_sockets(xml))),
-        tuple(
-            (path, device)
-            for path, device in dict(_paths(xml)).items()
-            if path.startswith("/") and not path.startswith(_OF_LIBVIRT)
-            if path not in _ON_EVERY_HOST
-        ),
-        frozenset(cpu for each in pins for cpu in _numbers(each.get("cpuset", ""))),
-        frozenset(cell for each in cells for cell in _numbers(each.get("nodeset", ""))),
-    )
-
-
-def _sockets(xml: etree._Element) -> Iterator[Socket]:
-    for graphics in xml.iterfind("devices/graphics"):
-        device, listen = f"{graphics.get('type', '').upper()} console", graphics.find("listen")
-        kind = "address" if listen is None else listen.get("type")
-        if kind in ("address", "network"):  # each host has an address of its own in a network
-            given = graphics.get("listen", "") if listen is None else listen.get("address", "")
-            address = given if kind == "address" else ""
-            fixed = ("port", "tlsPort") if graphics.get("autoport") == "no" else ()
-            ports = [port for name in fixed if (port := number(graphics.get(name)) or 0) > 0]
-            yield from [Socket(device, address, port) for port in ports] or [
-                Socket(device, address)
-            ]
-    for name in _CHARACTER_DEVICES:
-        for source in xml.iterfind(f"devices/{name}[@type='tcp']/source[@mode='bind']"):
-            yield Socket("serial device", source.get("host", ""), number(source.get("service")))
-    for source in xml.iterfind("devices/interface[@type='server']/source"):
-        yield Socket("network tunnel", source.get("address", ""), number(source.get("port")))
-
-
-def _paths(xml: etree._Element) -> Iterator[tuple[str, str]]:
-    """Of a file or socket that QEMU creates, its directory has to be there."""
-    for device in xml.iterfind("devices/*"):
-        name, kind = str(device.tag), device.get("type")
-        if name in _CHARACTER_DEVICES or (name, kind) == ("interface", "vhostuser"):
-            for source in device.iterfind("source[@path]") if kind != "pty" else ():
-                path = source.get("path", "")
-                is_made = kind == "file" or source.get("mode") in ("bind", "server")
-                yield posixpath.dirname(path) if is_made else path, name
-            for log in device.iterfind("log[@file]"):
-                yield posixpath.dirname(log.get("file", "")), name
-    for where, attribute, name in (
-        ("filesystem/source", "dir", "shared directory"),
-        ("input/source", "evdev", "input device"),
-        ("input/source", "dev", "input device"),
-        ("graphics/gl", "rendernode", "console"),
-        ("interface/script", "path", "interface"),
-    ):
-        yield from ((each.get(attribute, ""), name) for each in xml.iterfind(f"devices/{where}"))
-    for where, name in (("rng/backend", "random generator"), ("memory/source/path", "NVDIMM")):
-        yield from (((each.text or "").strip(), name) for each in xml.iterfind(f"devices/{where}"))
-
-
-def _numbers(text: str) -> set[int]:
-    """Parse a set such as `0-3,^2,8`."""
-    found: set[int] = set()
-    for without, first, last in re.findall(r"(\^?)(\d{1,4})(?:-(\d{1,4}))?", text):
-        named = set(range(int(first), int(last or first) + 1))
-        found = found - named if without else found | named
-    return found
 
 
 @cached_per_context
@@ -140,8 +47,8 @@ def _bound(context: CheckContext) -> list[tuple[VM, Resource, Bindings]]:
     return [
         (vm, resource, bindings)
         for vm, resource in context.vms
-        if (xml := domain(context, vm.id)) is not None
-        if (bindings := context.parse_once(bindings_of, xml)) != Bindings()
+        if (guest := domain(context, vm.id)) is not None
+        if (bindings := guest.bindings) != Bindings()
     ]
 
 

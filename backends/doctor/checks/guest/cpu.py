@@ -11,12 +11,10 @@ import shlex
 from collections.abc import Iterator, Mapping
 from itertools import filterfalse
 
-from lxml import etree
-from msgspec import Struct
-
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import DOMAINS, capabilities, domain, qemu_release, unanswered
+from backends.domain.model import Machine
 from backends.model.findings import (
     Doubt,
     Finding,
@@ -40,47 +38,22 @@ from backends.model.impact import (
 _URI = "qemu:///system"
 
 
-class Machine(Struct, frozen=True):
-    """What a running guest needs from the QEMU of a node."""
-
-    kind: str
-    """The type of the domain: `kvm`, `qemu`, …"""
-    emulator: str
-    arch: str
-    type: str
-    cpu: str | None
-    """The `<cpu>` element; `None` if it names no model, so that the guest has QEMU's default."""
-    passthrough: bool = False
-
-    @property
-    def probe(self) -> Probe | None:
-        """The comparison of the CPU; `None` if there is no model to compare."""
-        if self.cpu is None or self.passthrough:
-            return None
-        digest = hashlib.sha256(repr(self).encode()).hexdigest()[:16]
-        words = (
-            "virsh", "-q", "-c", _URI, "hypervisor-cpu-compare", "/dev/stdin", "--error",
-            "--virttype", self.kind, "--emulator", self.emulator,
-            "--arch", self.arch, "--machine", self.type,
-        )  # fmt: skip
-        script = f"printf %s {shlex.quote(self.cpu)} | {shlex.join(words)}"
-        return Probe(f"cpu {digest}", script)
+def _comparison(machine: Machine) -> Probe | None:
+    """Return the probe that compares the CPU; `None` if there is no model to compare."""
+    if machine.cpu is None or machine.passthrough:
+        return None
+    digest = hashlib.sha256(repr(machine).encode()).hexdigest()[:16]
+    words = ("virsh", "-q", "-c", _URI, "hypervisor-cpu-compare", "/dev/stdin", "--error")
+    command = shlex.join((*words, *machine_options(machine)))
+    return Probe(f"cpu {digest}", f"printf %s {shlex.quote(machine.cpu)} | {command}")
 
 
-def machine_of(xml: etree._Element) -> Machine:
-    """Read it from the live XML of a domain."""
-    cpu, os_type = xml.find("cpu"), xml.find("os/type")
-    model = cpu is not None and cpu.find("model") is not None
-    return Machine(
-        kind=xml.get("type", "kvm"),
-        emulator=xml.findtext("devices/emulator", ""),
-        arch=os_type.get("arch", "x86_64") if os_type is not None else "x86_64",
-        type=os_type.get("machine", "") if os_type is not None else "",
-        cpu=etree.tostring(cpu, encoding="unicode", with_tail=False)
-        if cpu is not None and model
-        else None,
-        passthrough=cpu is not None and cpu.get("mode") in ("host-passthrough", "maximum"),
-    )
+def machine_options(machine: Machine) -> tuple[str, ...]:
+    """Return the options with which virsh asks a hypervisor about this kind of machine."""
+    return (
+        "--virttype", machine.kind, "--emulator", machine.emulator,
+        "--arch", machine.arch, "--machine", machine.type,
+    )  # fmt: skip
 
 
 def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
@@ -90,9 +63,7 @@ def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     if emulators:
         script = f'for e in {shlex.join(emulators)}; do [ -x "$e" ] && echo "$e"; done; true'
         yield Probe("emulators", script)
-    for machine in machines:
-        if machine.probe is not None:
-            yield machine.probe
+    yield from filter(None, map(_comparison, machines))
 
 
 @cached_per_context
@@ -109,9 +80,9 @@ def _homes(context: CheckContext) -> Mapping[Machine, set[str]]:
 def _running(context: CheckContext) -> tuple[tuple[str, str, Machine], ...]:
     """The VMs whose domain libvirt described, each with its node and its needs."""
     return tuple(
-        (vm.id, vm.node, context.parse_once(machine_of, xml))
+        (vm.id, vm.node, guest.machine)
         for vm, _ in context.vms
-        if (xml := domain(context, vm.id)) is not None and vm.node is not None
+        if (guest := domain(context, vm.id)) is not None and vm.node is not None
     )
 
 
@@ -173,8 +144,8 @@ def _judge_target(
         return
     if machine.passthrough:
         yield from _judge_passthrough(context, vm, home, target)
-    elif machine.probe is not None:
-        output = context.output(target, machine.probe.name)
+    elif (probe := _comparison(machine)) is not None:
+        output = context.output(target, probe.name)
         if output.answered and not output.ok and "incompatible" in output.stderr:
             yield Finding(
                 Topic.CPU,

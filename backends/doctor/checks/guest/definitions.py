@@ -80,10 +80,8 @@ def judge(context: CheckContext) -> Iterator[Finding]:
 
 def _known_as(context: CheckContext, vm: VM) -> tuple[str, str | None]:
     """The name of the VM's domain, and its UUID if the VM is running."""
-    xml = domain(context, vm.id)
-    if xml is None:
-        return vm.domain or "", None
-    return xml.findtext("name", ""), xml.findtext("uuid")
+    guest = domain(context, vm.id)
+    return (vm.domain or "", None) if guest is None else (guest.name, guest.uuid)
 
 
 def _judge_vm(

@@ -10,12 +10,12 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator, Mapping
 
-from lxml import etree
 from msgspec import Struct
 
 from backends.doctor.check import Check
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import Release, domain, libvirt_release, qemu_release, unanswered
+from backends.domain.model import Domain
 from backends.model.findings import (
     Code,
     Doubt,
@@ -30,7 +30,6 @@ from backends.model.impact import CANNOT_RUN, MIGRATION_UNKNOWN, RUN_UNKNOWN, Ef
 
 THINGS = "devices"
 NETWORKS = Probe("device networks", "virsh -q -c qemu:///system net-list --name")
-_FIRMWARE = ("loader", "kernel", "initrd", "dtb")
 _ASKS_QEMU = (8, 5)
 """Since this release, libvirt lets QEMU decide, if QEMU can report what blocks a migration."""
 _SAYS_WHY = (6, 0)
@@ -50,34 +49,8 @@ class Needs(Struct, frozen=True):
     """The kinds of the host's devices that are passed through to the guest."""
 
 
-def needs_of(xml: etree._Element) -> Needs:
-    """Read them from the live XML of a domain."""
-    links: dict[str, None] = {}
-    networks: dict[str, None] = {}
-    handed: list[str] = []
-    for interface in xml.iterfind("devices/interface"):
-        source, kind = interface.find("source"), interface.get("type")
-        name = None
-        if source is not None:
-            name = source.get({"bridge": "bridge", "direct": "dev"}.get(kind or "", "network"))
-        if kind == "hostdev" and not _has_teaming_partner(interface):
-            handed.append("pci")
-        elif name and kind == "network":
-            networks[name] = None
-        elif name and kind in ("bridge", "direct"):
-            links[name] = None
-    for device in xml.iterfind("devices/hostdev"):
-        if not _has_teaming_partner(device):
-            handed.append(device.get("type") or "of capabilities")
-    files = (xml.findtext(f"os/{name}") for name in _FIRMWARE)
-    return Needs(tuple(links), tuple(networks), tuple(filter(None, files)), tuple(handed))
-
-
-def _has_teaming_partner(device: etree._Element) -> bool:
-    """Whether libvirt unplugs the device before a migration, while its `<teaming>` partner keeps
-    working."""
-    team = device.find("teaming")
-    return team is not None and team.get("type") == "transient"
+def needs_of(guest: Domain) -> Needs:
+    return Needs(guest.links, guest.networks, guest.boot_files, guest.host_devices)
 
 
 def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
@@ -113,9 +86,9 @@ def _needed(context: CheckContext) -> Mapping[Needs, list[str]]:
 @cached_per_context
 def _running(context: CheckContext) -> tuple[tuple[str, str, Needs], ...]:
     return tuple(
-        (vm.id, vm.node, context.parse_once(needs_of, xml))
+        (vm.id, vm.node, needs_of(guest))
         for vm, _ in context.vms
-        if (xml := domain(context, vm.id)) is not None and vm.node is not None
+        if (guest := domain(context, vm.id)) is not None and vm.node is not None
     )
 
 

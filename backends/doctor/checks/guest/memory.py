@@ -6,12 +6,12 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Mapping
 
-from lxml import etree
 from msgspec import Struct, field
 
 from backends.doctor.check import Check, Recheck
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import domain, memory_bytes, unanswered
+from backends.domain.model import Domain
 from backends.model.cluster import VM
 from backends.model.findings import Finding, Fix, MigrationPath, Probe, State, Topic
 from backends.model.impact import CANNOT_RUN, RUN_UNKNOWN, UNPROTECTED, Effect, Impact, Start
@@ -23,8 +23,6 @@ MEMORY = Probe(
 )
 GiB = 1 << 30
 _HUGE = re.compile(r"/sys/kernel/mm/hugepages/hugepages-(\d{1,12})kB/free_hugepages:(\d{1,15})")
-_UNITS_KIB = {"b": 1 / 1024, "bytes": 1 / 1024, "KB": 1000 / 1024, "KiB": 1, "k": 1}
-_UNITS_KIB |= {"MiB": 1 << 10, "M": 1 << 10, "GiB": 1 << 20, "G": 1 << 20}
 
 
 class FreeMemory(Struct, frozen=True):
@@ -62,16 +60,10 @@ def parse_free_memory(text: str) -> FreeMemory | None:
     return FreeMemory(told["MemAvailable"] * 1024, huge, told.get("Hugepagesize"))
 
 
-def huge_pages_of(xml: etree._Element | None) -> int | None:
+def huge_pages_of(guest: Domain | None) -> int | None:
     """The size of a guest's huge pages in KiB: 0 is the default size, `None` means that it has
     none."""
-    huge = xml.find("memoryBacking/hugepages") if xml is not None else None
-    if huge is None:
-        return None
-    page = huge.find("page")
-    size = number(page.get("size")) if page is not None else None
-    unit = page.get("unit", "KiB") if page is not None else "KiB"
-    return int(size * _UNITS_KIB.get(unit, 1)) if size is not None else 0
+    return guest.huge_pages.size_kib if guest and guest.huge_pages else None
 
 
 def judge(context: CheckContext) -> Iterator[Finding]:

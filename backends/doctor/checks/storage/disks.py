@@ -11,12 +11,13 @@ from backends.doctor import probes
 from backends.doctor.checks.network.listener import SETTINGS, settings_of
 from backends.doctor.checks.resource.fixes import set_for_migrations
 from backends.doctor.checks.storage import paths as places
-from backends.doctor.checks.storage.domain_disks import Disk, disks_of, is_copied, is_the_same
+from backends.doctor.checks.storage.domain_disks import is_copied, is_the_same
 from backends.doctor.checks.storage.filesystem_types import CLUSTERED, SHARED
 from backends.doctor.checks.storage.fixes import probe_again
 from backends.doctor.checks.storage.paths import PathInfo, Sharing
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.resources import Resource
+from backends.domain.model import Disk
 from backends.model import commands
 from backends.model.cluster import VM
 from backends.model.errors import BadAnswer
@@ -75,7 +76,7 @@ class Storage(Struct, frozen=True):
 def known_disks(context: CheckContext) -> dict[str, tuple[Disk, ...]]:
     """The disks of every VM whose domain libvirt described."""
     return {
-        vm.id: context.parse_once(disks_of, domain)
+        vm.id: domain.disks
         for vm, _ in context.vms
         if (domain := probes.domain(context, vm.id)) is not None
     }

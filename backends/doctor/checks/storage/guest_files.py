@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from lxml import etree
 from msgspec import Struct
 
 from backends.doctor import probes
@@ -21,12 +20,21 @@ from backends.doctor.checks.storage.disks import Storage
 from backends.doctor.checks.storage.paths import Sharing
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.resources import Resource
+from backends.domain.model import Domain, StateKind
 from backends.model.cluster import VM
 from backends.model.findings import Finding, Fix, MigrationPath, Probe, State, Topic
 from backends.model.impact import Impact, Start
 
 _CHECK = "guest state"
-_SWTPM = "/var/lib/libvirt/swtpm"
+_TEXTS = {
+    StateKind.NVRAM: ("its UEFI variables", "it has lost its boot entries and keys"),
+    StateKind.TPM: (
+        "the state of its TPM",
+        "its TPM is empty, so disks that it unlocks stay locked",
+    ),
+    StateKind.NVDIMM: ("the content of its NVDIMM", "its persistent memory has other content"),
+    StateKind.PSTORE: ("its crash log", "the records of its last crashes are gone"),
+}
 
 
 class GuestFile(Struct, frozen=True):
@@ -51,28 +59,17 @@ def states(context: CheckContext) -> tuple[tuple[VM, tuple[GuestFile, ...]], ...
 def _of_vm(context: CheckContext, vm: VM, resource: Resource) -> Iterator[GuestFile]:
     domain = probes.domain(context, vm.id)
     if domain is not None:
-        yield from context.parse_once(_of_domain, domain)
+        yield from _of_domain(domain)
     if snapshot := resource.parameters.get("snapshot"):
         lost = "it boots, instead of resuming where it was saved"
         yield GuestFile("the file it is saved to (snapshot)", snapshot, lost, returns=True)
 
 
-def _of_domain(domain: etree._Element) -> list[GuestFile]:
-    files = []
-    nvram = domain.find("os/nvram")
-    if nvram is not None:
-        source = nvram.find("source")
-        path = (nvram.text or "").strip() or (source.get("file") if source is not None else None)
-        if path:
-            lost = "it has lost its boot entries and keys"
-            files.append(GuestFile("its UEFI variables", path, lost))
-    for backend in domain.iterfind("devices/tpm/backend[@type='emulator']"):
-        source = backend.find("source")
-        given = source.get("path") if source is not None else None
-        path = given or f"{_SWTPM}/{domain.findtext('uuid', '').strip()}"
-        lost = "its TPM is empty, so disks that it unlocks stay locked"
-        files.append(GuestFile("the state of its TPM", path, lost, is_locked=True))
-    return files
+def _of_domain(domain: Domain) -> Iterator[GuestFile]:
+    for each in domain.state:
+        if each.path:
+            what, lost = _TEXTS[each.kind]
+            yield GuestFile(what, each.path, lost, is_locked=each.kind is StateKind.TPM)
 
 
 def further_probes(context: CheckContext, _node: str) -> Iterator[Probe]:

@@ -12,11 +12,11 @@ import shlex
 from collections.abc import Iterator, Mapping
 
 from backends.doctor.checks.storage import disks, fixes, providers, sanlock, virtlockd
-from backends.doctor.checks.storage.domain_disks import Disk
 from backends.doctor.checks.storage.paths import PathInfo
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import name_of_domain, unanswered
 from backends.doctor.resources import Resource
+from backends.domain.model import Disk
 from backends.model.cluster import VM
 from backends.model.findings import Finding, Fix, Probe, State, Topic
 from backends.model.impact import NOW_UNKNOWN, UNPROTECTED

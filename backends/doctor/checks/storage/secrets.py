@@ -50,10 +50,8 @@ def _users(context: CheckContext) -> dict[str, dict[str, None]]:
     """The VMs that need each secret. A domain names it by its UUID or by its usage."""
     users: dict[str, dict[str, None]] = {}
     for vm, domain in domains(context).items():
-        for element in domain.iterfind("devices//secret"):
-            users.setdefault(element.get("uuid") or element.get("usage", ""), {})[vm] = None
-        for element in domain.iterfind("devices/tpm/backend/encryption[@secret]"):
-            users.setdefault(element.get("secret", ""), {})[vm] = None
+        for secret in domain.secrets:
+            users.setdefault(secret, {})[vm] = None
     return users
 
 

@@ -6,8 +6,9 @@ import pytest
 
 from backends.doctor.checks.storage import suite
 from backends.doctor.checks.storage.disks import PLACES
-from backends.doctor.checks.storage.domain_disks import Disk, is_copied
+from backends.doctor.checks.storage.domain_disks import is_copied
 from backends.doctor.resources import Resource
+from backends.domain.model import Disk
 from backends.model.findings import Finding, State
 from backends.model.impact import Effect
 from backends.model.replace import replace

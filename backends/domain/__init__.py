@@ -1,0 +1,1 @@
+"""The model of a guest, parsed from libvirt's domain XML. Pure."""

@@ -1,0 +1,175 @@
+"""Finds the parts of a guest that block its migration: CPU, TPM, disks, directories, encryption.
+
+Sources: `kvm_arch_init_vcpu` (invtsc) and the blockers of sev.c, 9p.c, ivshmem.c,
+virtio-gpu-base.c, dev-audio.c and the block drivers of QEMU 7 to 10; `qemuMigrationSrcIsAllowed` of
+libvirt 9 to 11; "TPM device" and "CPU model" of the domain XML.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from lxml import etree
+
+from backends.domain.model import Disk, MigrationBlocker
+from backends.domain.values import select
+
+_FORMATS = frozenset({"parallels", "qcow", "vdi", "vhdx", "vmdk", "vpc"})
+"""Disk formats whose drivers in QEMU (`block/*.c`) add a migration blocker."""
+_DOUBTFUL = {
+    "clipboard": ("devices/*[@type='qemu-vdagent']", "a qemu-vdagent channel"),
+    "crypto": ("devices/crypto", "a virtio crypto device"),
+    "nvme": ("devices/controller[@type='nvme']", "an emulated NVMe controller"),
+}
+_ASKED_FOR = frozenset({"require", "force"})
+_NO_VIRTIOFS = 9
+"""Up to this major release, libvirt refuses to migrate a guest with virtiofs. Later releases leave
+that to virtiofsd."""
+
+
+def find_blockers(xml: etree._Element, drives: Iterable[Disk]) -> tuple[MigrationBlocker, ...]:
+    return (*_by_cpu(xml), *_by_encryption(xml), *_by_disks(drives), *_by_devices(xml))
+
+
+def _by_cpu(xml: etree._Element) -> Iterator[MigrationBlocker]:
+    """An invariant TSC, which QEMU migrates only if the domain sets the frequency of the TSC.
+
+    A guest has one if its domain asks for `invtsc`. With `migratable='off'`, it has one wherever
+    the host supports it.
+    """
+    cpu = xml.find("cpu")
+    if cpu is None or _has_frequency(xml):
+        return
+    clock = "add <timer name='tsc' frequency='HZ' mode='native'/> to <clock>"
+    asked = {
+        feature.get("name")
+        for feature in cpu.iterfind("feature")
+        if feature.get("policy", "require") in _ASKED_FOR
+    }
+    if "invtsc" in asked:
+        yield MigrationBlocker(
+            "cpu",
+            "its CPU has invtsc, but its clock has no TSC frequency",
+            "QEMU refuses to migrate it: its clock could run differently on another host",
+            f"{clock}, or remove invtsc",
+        )
+    elif cpu.get("migratable") == "off":
+        yield MigrationBlocker(
+            "cpu",
+            "its CPU has migratable='off'",
+            "it has features of its host that QEMU refuses to migrate (invtsc)",
+            f"set migratable='on', or {clock}",
+        )
+
+
+def _has_frequency(xml: etree._Element) -> bool:
+    return any(
+        timer.get("name") == "tsc" and timer.get("frequency")
+        for timer in select(xml, "clock/timer")
+    )
+
+
+def _by_encryption(xml: etree._Element) -> Iterator[MigrationBlocker]:
+    security = xml.find("launchSecurity")
+    kind = security.get("type", "") if security is not None else ""
+    if kind:
+        yield MigrationBlocker(
+            "encryption",
+            f"its memory is encrypted for its host ({kind})",
+            "QEMU refuses to migrate it",
+            "without <launchSecurity> it can be moved",
+            sure=kind.startswith(("sev", "tdx")),
+        )
+
+
+def _by_disks(drives: Iterable[Disk]) -> Iterator[MigrationBlocker]:
+    for disk in drives:
+        if disk.transient:
+            yield MigrationBlocker(
+                "transient disk",
+                f"it has a <transient/> disk ({disk.target})",
+                "libvirt refuses to migrate it: what was written there would be lost",
+                "without <transient/> it can be moved",
+            )
+        if (kind := disk.format) in _FORMATS:
+            yield MigrationBlocker(
+                "disk format",
+                f"it has a disk in {kind} format ({disk.target})",
+                "QEMU refuses to migrate it",
+                f"qemu-img convert -f {kind} -O qcow2 OLD NEW, while the VM is stopped",
+            )
+
+
+def _by_devices(xml: etree._Element) -> Iterator[MigrationBlocker]:
+    for backend in select(xml, "devices/tpm/backend"):
+        if backend.get("type") == "passthrough":
+            yield MigrationBlocker(
+                "tpm",
+                "it uses the TPM of its host",
+                "QEMU refuses to migrate it: the secrets in that TPM cannot leave its host",
+                "<backend type='emulator' version='2.0'/>",
+            )
+        elif backend.get("type") == "external":
+            yield MigrationBlocker(
+                "tpm",
+                "its TPM is emulated by a process that libvirt did not start",
+                "whether its state is migrated depends on that process",
+                "<backend type='emulator' version='2.0'/>",
+                sure=False,
+            )
+    for directory in select(xml, "devices/filesystem"):
+        target = directory.find("target")
+        name = target.get("dir", "") if target is not None else ""
+        driver = directory.find("driver")
+        if driver is not None and driver.get("type") == "virtiofs":
+            yield MigrationBlocker(
+                "shared directory",
+                f"it shares a directory of its host (virtiofs {name})",
+                "it can be migrated only if libvirt and virtiofsd (1.11 or newer) support that",
+                "use a network file system inside the guest",
+                sure=False,
+                until_libvirt=_NO_VIRTIOFS,
+            )
+        elif directory.get("type", "mount") == "mount":
+            yield MigrationBlocker(
+                "shared directory",
+                f"it shares a directory of its host (9p {name})",
+                "QEMU refuses to migrate it while the guest has that mounted",
+                "use a network file system inside the guest",
+                sure=False,
+            )
+    if select(xml, "devices/video/model/acceleration[@accel3d='yes']"):
+        yield MigrationBlocker(
+            "3D acceleration",
+            "its graphics card uses the GPU of its host (accel3d)",
+            "QEMU refuses to migrate it (virgl)",
+            "without accel3d='yes' it can be moved",
+        )
+    if select(xml, "devices/sound[@model='usb']"):
+        yield MigrationBlocker(
+            "sound card",
+            "it has a USB sound card",
+            "QEMU refuses to migrate it",
+            "<sound model='ich9'/>",
+        )
+    if select(xml, "devices/interface[@type='vdpa']"):
+        yield MigrationBlocker(
+            "vdpa",
+            "it uses a vDPA device of its host",
+            "it can be migrated only if libvirt, QEMU and the device support that",
+            "<interface type='bridge'> with a virtio model",
+            sure=False,
+            until_libvirt=7,
+        )
+    for memory in select(xml, "devices/shmem"):
+        if memory.get("role") != "master":
+            yield MigrationBlocker(
+                "shared memory",
+                f"it shares memory with others on its host ({memory.get('name', '')})",
+                "libvirt refuses to migrate it",
+                "without <shmem> it can be moved",
+            )
+    for check, (path, name) in _DOUBTFUL.items():
+        if select(xml, path):
+            why = "many releases of QEMU refuse to migrate such a device"
+            yield MigrationBlocker(check, f"it has {name}", why, "remove that device", sure=False)

@@ -1,0 +1,144 @@
+"""Reads the disks, interfaces and other devices of a domain."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from lxml import etree
+
+from backends.domain.model import Device, Disk, Interface
+from backends.domain.values import select, text, texts
+from backends.model.replace import replace
+
+_LOCALHOST = frozenset({"localhost", "127.0.0.1", "::1"})
+_LINKS = {
+    "bridge": "source/@bridge",
+    "direct": "source/@dev",
+    "ethernet": "target[@managed='no']/@dev",
+}
+_NAMES = {
+    "channel": "target/@name",
+    "controller": "@index",
+    "filesystem": "target/@dir",
+    "lease": "key/text()",
+    "shmem": "@name",
+}
+_IMPLICIT = frozenset(
+    {"audio", "console", "controller", "hub", "memballoon", "panic", "serial", "video"}
+)
+
+
+def read_drive(disk: etree._Element) -> Disk:
+    """Read a `<disk>` with its backing files."""
+    drive = Disk(
+        target=text(disk, "target/@dev") or "",
+        cache=text(disk, "driver/@cache"),
+        writable=disk.find("readonly") is None,
+        shareable=disk.find("shareable") is not None,
+        device=disk.get("device", "disk"),
+        bus=text(disk, "target/@bus"),
+        transient=disk.find("transient") is not None,
+        optional=text(disk, "source/@startupPolicy") == "optional",
+    )
+    backing = tuple(
+        _with_source(replace(drive, target=f"{drive.target} ({label})", writable=False), layer)
+        for tag, label in (("backingStore", "backing file"), ("dataStore", "data file"))
+        for layer in select(disk, f".//{tag}[source][not(ancestor::mirror)]")
+    )
+    mirror = text(disk, "mirror/source/@file")
+    return _with_source(replace(drive, backing=backing, mirror=mirror), disk)
+
+
+def _with_source(disk: Disk, layer: etree._Element) -> Disk:
+    kind = layer.get("type", "file")
+    disk = replace(disk, kind=kind, format=text(layer, "driver/@type | format/@type"))
+    if (source := layer.find("source")) is None:
+        return disk
+    remote = f"{source.get('protocol', '')} {source.get('name', '')}".strip()
+    if not remote and kind not in ("file", "block", "dir", "volume"):
+        remote = source.get("path") or _read_address(source) or kind
+    hosts = source.findall("host")
+    return replace(
+        disk,
+        path=source.get("file") or source.get("dev") or source.get("dir"),
+        remote=remote or source.get("volume"),
+        pool=source.get("pool"),
+        volume=source.get("volume"),
+        only_here=bool(hosts)
+        and all(h.get("transport") == "unix" or h.get("name") in _LOCALHOST for h in hosts),
+    )
+
+
+def read_interface(interface: etree._Element) -> Interface:
+    """Read an `<interface>` as a migration sends it. The live XML also shows the bridge or device
+    to which this host has mapped a network."""
+    network = text(interface, "source/@network")
+    kind = "network" if network else interface.get("type", "")
+    link = text(interface, _LINKS[kind]) if kind in _LINKS else None
+    mac = text(interface, "mac/@address")
+    return Interface(
+        kind=kind,
+        network=network,
+        link=link,
+        portgroup=text(interface, "source/@portgroup"),
+        mac=mac and mac.lower(),
+        model=text(interface, "model/@type"),
+        source=network or link or text(interface, "source/@path | source/@dev | source/@name"),
+    )
+
+
+def list_host_devices(root: etree._Element) -> tuple[str, ...]:
+    """Return the kinds of passed-through devices, except those that libvirt unplugs before a
+    migration while their `<teaming>` partner takes over."""
+    path = "(devices/interface[@type='hostdev'] | devices/hostdev)[not(teaming/@type='transient')]"
+    return tuple(
+        "pci" if each.tag == "interface" else each.get("type") or "of capabilities"
+        for each in select(root, path)
+    )
+
+
+def list_devices(
+    root: etree._Element, drives: Iterable[Disk], interfaces: Iterable[Interface]
+) -> Iterator[Device]:
+    """Yield all devices in a form in which a running guest can be compared with its definition."""
+    for drive in drives:
+        yield Device("disk", drive.kind, "", drive.target, drive.source or "")
+    for nic in interfaces:
+        yield Device("interface", nic.kind, nic.model or "", nic.mac or "", nic.source or "")
+    for each in select(root, "devices/*[not(self::disk or self::interface or self::emulator)]"):
+        tag, model = str(each.tag), text(each, "@model | model/@type") or ""
+        yield Device(
+            tag,
+            kind=text(each, "@type | backend/@type | backend/@model") or "",
+            model=model,
+            name=text(each, _NAMES[tag]) or "" if tag in _NAMES else "",
+            source=_read_source(each) if tag in ("filesystem", "hostdev") else "",
+            implicit=tag in _IMPLICIT
+            or (tag, model) == ("watchdog", "itco")
+            or (tag == "input" and each.get("type") in ("mouse", "keyboard")),
+        )
+
+
+def _read_source(device: etree._Element) -> str:
+    if (source := device.find("source")) is None:
+        return ""
+    if vendor := text(source, "vendor/@id"):  # libvirt adds the USB address at each start
+        return f"{_hex(vendor, 4)}:{_hex(text(source, 'product/@id'), 4)}"
+    names = texts(source, "@dir | @file | @socket | @name | @wwpn | adapter/@name | */text()")
+    return " ".join((*names, _read_address(source))).strip()
+
+
+def _read_address(source: etree._Element) -> str:
+    if (address := source.find("address")) is None:
+        return ""
+    if address.get("slot") is None:
+        return ":".join(value for _, value in sorted(address.items()))
+    widths = {"domain": 4, "bus": 2, "slot": 2, "function": 1}
+    return "{}:{}:{}.{}".format(*(_hex(address.get(name), width) for name, width in widths.items()))
+
+
+def _hex(value: str | None, width: int) -> str:
+    try:
+        return f"{int(value or '0', 0):0{width}x}"
+    except ValueError:
+        return value or ""

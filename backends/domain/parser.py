@@ -1,0 +1,149 @@
+"""Parses domain XML into a `Domain`. The XML may be live, inactive, migratable or hand-written.
+
+Source: "Domain XML format" of libvirt.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from uuid import UUID
+
+from lxml import etree
+
+from backends.domain.bindings import read_bindings
+from backends.domain.blockers import find_blockers
+from backends.domain.devices import list_devices, list_host_devices, read_drive, read_interface
+from backends.domain.elements import list_unchecked
+from backends.domain.features import read_features
+from backends.domain.model import Domain, HugePages, Machine, StateFile, StateKind
+from backends.domain.values import number_set, select, size_bytes, text, texts
+from backends.model.errors import BadAnswer
+from backends.pacemaker.xml import number, parse
+
+_SWTPM = "/var/lib/libvirt/swtpm"
+_NVRAM = "/var/lib/libvirt/qemu/nvram"
+_BOOT_FILES = "(os/loader | os/kernel | os/initrd | os/dtb | os/shim | os/acpi/table)/text()"
+_SECRETS = (
+    "(devices | os)//secret/@uuid | (devices | os)//secret[not(@uuid)]/@usage"
+    " | devices/tpm/backend/encryption/@secret"
+)
+
+
+def parse_domains(output: str) -> dict[str, Domain]:
+    """Parse the output of several `virsh dumpxml`, by name. Broken documents are left out."""
+    found, document = {}, ""
+    for part in output.split("</domain>")[:-1]:
+        document += f"{part}</domain>"
+        if document.rfind("<metadata>") > document.rfind("</metadata>"):
+            continue  # this <domain> belongs to an application's metadata
+        if (domain := parse_domain(document)) is not None:
+            found[domain.name] = domain
+        document = ""
+    return found
+
+
+def parse_domain(xml: str | None) -> Domain | None:
+    """Parse one document; return `None` if it is no domain."""
+    try:
+        root = parse((xml or "").lstrip().encode(errors="replace"), "virsh dumpxml")
+    except BadAnswer:
+        return None
+    if root.tag != "domain":
+        return None
+    name, uuid = root.findtext("name", ""), _read_uuid(root)
+    memory_bytes, vcpus = _read_size(root, "memory"), number(root.findtext("vcpu")) or 1
+    drives = tuple(map(read_drive, select(root, "devices/disk")))
+    interfaces = tuple(map(read_interface, select(root, "devices/interface")))
+    is_efi = select(root, "os[@firmware='efi' or loader/@type='pflash' or varstore]")
+    return Domain(
+        name=name,
+        uuid=uuid,
+        xml=xml or "",
+        memory_bytes=memory_bytes,
+        current_memory_bytes=_read_size(root, "currentMemory") or memory_bytes,
+        vcpus=vcpus,
+        current_vcpus=number(text(root, "vcpu/@current")) or vcpus,
+        machine=_read_machine(root),
+        firmware="efi" if is_efi else "bios",
+        boot_files=texts(root, _BOOT_FILES),
+        drives=drives,
+        interfaces=interfaces,
+        console_networks=texts(root, "devices/graphics/listen[@type='network']/@network"),
+        host_devices=list_host_devices(root),
+        huge_pages=_read_huge_pages(root),
+        secrets=texts(root, _SECRETS),
+        state=(*_read_uefi_variables(root, name), *_read_device_state(root, uuid)),
+        devices=tuple(list_devices(root, drives, interfaces)),
+        bindings=read_bindings(root),
+        blockers=find_blockers(root, drives),
+        features=read_features(root),
+        unchecked=list_unchecked(root),
+    )
+
+
+def _read_uuid(root: etree._Element) -> str | None:
+    given = text(root, "uuid/text()")
+    try:
+        return str(UUID(given or ""))
+    except ValueError:
+        return given
+
+
+def _read_size(root: etree._Element, tag: str) -> int | None:
+    element = root.find(tag)
+    return None if element is None else size_bytes(element.text, element.get("unit"))
+
+
+def _read_machine(root: etree._Element) -> Machine:
+    cpus = select(root, "cpu[model]")
+    return Machine(
+        kind=root.get("type", "kvm"),
+        emulator=text(root, "devices/emulator/text()") or "",
+        arch=text(root, "os/type/@arch") or "x86_64",
+        type=text(root, "os/type/@machine") or "",
+        cpu=etree.tostring(cpus[0], encoding="unicode", with_tail=False) if cpus else None,
+        passthrough=text(root, "cpu/@mode") in ("host-passthrough", "maximum"),
+    )
+
+
+def _read_huge_pages(root: etree._Element) -> HugePages | None:
+    for pages in select(root, "memoryBacking/hugepages"):
+        size = size_bytes(text(pages, "page[1]/@size"), text(pages, "page[1]/@unit")) or 0
+        return HugePages(size // 1024, _read_strict_cells(root))
+    return None
+
+
+def _read_strict_cells(root: etree._Element) -> frozenset[int]:
+    """Return the host's NUMA nodes that all memory has to come from. `<memory>` applies to the
+    guest's cells that have no `<memnode>`."""
+    rules = select(root, "numatune/memnode")
+    if len(rules) < max(len(select(root, "cpu/numa/cell")), 1):
+        if not (default := select(root, "numatune/memory")):
+            return frozenset()
+        rules += default
+    sets = [rule.get("nodeset", "") for rule in rules]
+    is_strict = all(rule.get("mode", "strict") in ("strict", "restrictive") for rule in rules)
+    return number_set(*sets) if is_strict and all(sets) else frozenset()
+
+
+def _read_uefi_variables(root: etree._Element, name: str) -> Iterator[StateFile]:
+    default = f"{_NVRAM}/{name}_VARS.fd"
+    for store in select(root, "os/nvram | os/varstore"):
+        path = text(store, "text() | @path | source/@file | source/@dev")
+        if path is None and store.tag == "nvram" and store.get("type") != "network":
+            path = default
+        yield StateFile(StateKind.NVRAM, path, template=store.get("template"))
+        return
+    implied = select(root, "os[@firmware='efi' or loader[@type='pflash' and @readonly='yes']]")
+    if implied and not select(root, "os/loader[@stateless='yes' or @type='rom']"):
+        yield StateFile(StateKind.NVRAM, default)
+
+
+def _read_device_state(root: etree._Element, uuid: str | None) -> Iterator[StateFile]:
+    for backend in select(root, "devices/tpm/backend[@type='emulator']"):
+        path = text(backend, "source/@path") or (f"{_SWTPM}/{uuid}" if uuid else None)
+        yield StateFile(StateKind.TPM, path, backend.get("persistent_state") == "yes")
+    for path in texts(root, "devices/memory/source/path/text()"):
+        yield StateFile(StateKind.NVDIMM, path)
+    for store in select(root, "devices/pstore"):
+        yield StateFile(StateKind.PSTORE, text(store, "path/text()"))
