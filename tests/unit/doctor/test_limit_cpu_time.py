@@ -9,6 +9,7 @@ from backends.doctor.examine import CpuMeter
 from backends.doctor.throttle import SHARE, pause_after
 from backends.doctor.uris import routes
 from backends.model.findings import Finding, Report, State, Topic
+from backends.model.impact import HARMLESS
 from support.doctor.cases import make, resource, vm
 from widgets.doctor.rows import Examination
 
@@ -51,6 +52,7 @@ findings = st.builds(
     st.just(State.WARNING),
     st.just(""),
     vm=st.sampled_from([None, *VMS]),
+    impact=st.just(HARMLESS),
     concerns=st.lists(st.sampled_from(VMS), unique=True).map(tuple),
 )
 
