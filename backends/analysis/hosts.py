@@ -19,6 +19,8 @@ def why_cannot_host(cluster: Cluster, name: str | None) -> str | None:
     node = cluster.node(name or "")
     if node is None:
         return None
+    if node.is_container:
+        return f"{name} is a container of a bundle"
     if node.kind is NodeKind.GUEST:
         return f"{name} is a guest node, a virtual machine itself"
     tried = False

@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from backends.analysis.health.sightings import advise_on_sighting, describe_sighting
-from backends.analysis.hosts import why_no_libvirt
+from backends.analysis.hosts import why_cannot_host, why_no_libvirt
+from backends.analysis.pauses import UNNOTICED, advise_on_pause
 from backends.analysis.quorum import without_quorum
 from backends.analysis.states import (
     Presence,
@@ -58,6 +59,8 @@ def of_vm(cluster: Cluster, vm: VM, scores: Mapping[str, int] | None) -> Placeme
     if (words := _NOT_SIMPLY_RUNNING.get(guest)) is not None:
         text = words.format(vm=vm.id, node=vm.node, state=state_text(vm), nodes=all_of(vm.nodes))
         return PlacementReasons(vm.id, text, rules, places)
+    if guest is Presence.PAUSED:
+        rules = (advise_on_pause(vm), UNNOTICED, *rules)
     text = f"{vm.id} {'runs' if guest is Presence.RUNS else state_text(vm)} on {vm.node}"
     if (migration := cluster.migration(vm.id)) is not None:
         copied = f", {migration.percent:.0f} % copied" if migration.percent is not None else ""
@@ -71,7 +74,9 @@ def of_node(cluster: Cluster, node: Node) -> PlacementReasons:
     text = f"{node.name} is {node_state_text(node.state)}, with {there} VM{'s' * (there != 1)}"
     closed = why_no_vm_starts(node.state)
     reasons = [f"{closed}: nothing is started there"] if closed is not None else []
-    if (down := why_no_libvirt(cluster, node.name)) is not None:
+    if (unfit := why_cannot_host(cluster, node.name)) is not None:
+        reasons.append(f"{unfit}, so no VM can run there")
+    elif (down := why_no_libvirt(cluster, node.name)) is not None:
         reasons.append(f"{down}: VMs cannot be started there")
         reasons.append("running guests do not need libvirt, but cannot be migrated or stopped")
         reasons.append(f"on {node.name}, check `systemctl status libvirtd virtqemud`")

@@ -104,6 +104,8 @@ def is_stale(vm: VM, *, node_silent: bool, pacemaker_silent: bool) -> bool:
 
 def state_text(vm: VM) -> str:
     """What follows the name of the VM: `is running`, or `has failed`."""
+    if vm.state is VMState.PAUSED and vm.pause_reason:
+        return f"is paused ({vm.pause_reason})"
     return _VM_WORDS.get(vm.state, f"is {vm.state.value}")
 
 

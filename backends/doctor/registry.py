@@ -8,6 +8,7 @@ from backends.doctor.checks.guest import (
     devices,
     jobs,
     memory,
+    pauses,
     whereabouts,
 )
 from backends.doctor.checks.network import (
@@ -34,6 +35,7 @@ from backends.doctor.checks.storage import locking, servers, suite
 
 CHECKS = (
     whereabouts.CHECK,
+    pauses.CHECK,
     listener.CHECK,
     certificates.CHECK,
     transport.CHECK,

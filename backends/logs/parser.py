@@ -214,7 +214,8 @@ def _level_of_qemu(text: str) -> Level:
     wrong, and that it was told to end."""
     own = _BY_QEMU_ITSELF.match(text)
     if own is None:
-        return Level.ERROR if text.endswith("reason=crashed") else Level.NOTICE
+        has_failed = text.startswith("block I/O error") or text.endswith("reason=crashed")
+        return Level.ERROR if has_failed else Level.NOTICE
     if own[1]:
         return Level.WARNING
     return Level.NOTICE if own[2] else Level.ERROR

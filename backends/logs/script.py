@@ -108,8 +108,10 @@ read_files() {  # ORIGIN FROM TO FILE...: the first of the files that exists, wi
   done | selected "$from" "$to" | newest
 }
 
-of_domain() {  # DOMAIN FROM TO: a last word of QEMU has no time, and gets that of the next line
-  cleaned | domain=$1 awk -v from="$2" -v to="$3" -v level="$level" '
+# A message of QEMU without a time gets that of the next line. An I/O error at the end of the file
+# gets the time of the file's last change: the guest is paused, and no line follows.
+of_domain() {  # DOMAIN FROM TO CHANGED
+  cleaned | domain=$1 awk -v from="$2" -v to="$3" -v level="$level" -v last="$(clock "$4" -u)" '
     function put(line) {
       if (time >= from && time <= to) print "qemu:" ENVIRON["domain"] "\t" line
     }
@@ -123,7 +125,11 @@ of_domain() {  # DOMAIN FROM TO: a last word of QEMU has no time, and gets that 
       next
     }
     /^([^ =]*(qemu|kvm|KVM)[^ =]*|libvirt): / { undated[++held] = $0 }
-    END { flush() }'
+    /^block I.O error/ && (!held || undated[held] != $0) { undated[++held] = $0 }
+    END {
+      if (undated[held] ~ /^block/ && last > time) { time = last; stamp = last "Z" }
+      flush()
+    }'
 }
 
 read_qemu() {  # FROM TO
@@ -137,7 +143,7 @@ read_qemu() {  # FROM TO
     [ "$changed" -ge "$since" ] || continue
     domain=${each##*/}; domain=${domain%.log*}
     case /$domains/ in
-      '/*/' | *"/$domain/"*) through qemu "$each" of_domain "$domain" "$1" "$2" ;;
+      '/*/' | *"/$domain/"*) through qemu "$each" of_domain "$domain" "$1" "$2" "$changed" ;;
     esac
   done | matching "$patterns" | sort -s -t "$tab" -k 2.1,2.10 -k 2.12,2.23 | newest
 }

@@ -52,6 +52,25 @@ class VMState(StrEnum):
     UNKNOWN = "unknown"
 
 
+class PauseReason(StrEnum):
+    """Why libvirt has paused a guest."""
+
+    USER = "by a user"
+    MIGRATION = "for a migration"
+    SAVE = "being saved"
+    DUMP = "for a core dump"
+    IO_ERROR = "I/O error"
+    WATCHDOG = "by its watchdog"
+    FROM_SNAPSHOT = "restored from a snapshot"
+    SHUTTING_DOWN = "shutting down"
+    SNAPSHOT = "for a snapshot"
+    CRASHED = "crashed"
+    STARTING_UP = "starting up"
+    POSTCOPY_FAILED = "post-copy failed"
+    API_ERROR = "libvirt error"
+    SUSPENDED = "suspended to RAM"
+
+
 class Phase(StrEnum):
     """The stage of a migration."""
 
@@ -149,10 +168,12 @@ class Node(msgspec.Struct, frozen=True):
     """Available only to guests that are configured for huge pages."""
     hypervisor: LibvirtStatus = LibvirtStatus()
     unmanaged_domains: tuple[UnmanagedDomain, ...] = ()
+    is_container: bool = False
+    """Whether this guest node is a replica of a bundle."""
 
     @property
     def can_host(self) -> bool:
-        """Whether a VM can run here. A guest node is a VM itself."""
+        """Whether a VM can run here. A guest node is itself a VM or a container."""
         return self.state is NodeState.ONLINE and self.kind is not NodeKind.GUEST
 
 
@@ -291,6 +312,8 @@ class VM(msgspec.Struct, frozen=True):
     """Whether libvirt on its node answers, and does not have its guest."""
     is_stuck: bool = False
     """Whether a move has to lower its stickiness, which is INFINITY."""
+    pause_reason: PauseReason | None = None
+    """Set only while its state is `PAUSED`."""
 
     @property
     def is_disabled(self) -> bool:

@@ -113,6 +113,13 @@ def _fencing_enabled(options: etree._Element | None) -> bool | None:
     return truth(options.get("fencing-enabled") or options.get("stonith-enabled"))
 
 
+def _is_container(node: etree._Element) -> bool:
+    """Recognize a bundle's replica: its node `web-0` runs in the resource `web-podman-0`."""
+    bundle, _, replica = node.get("name", "").rpartition("-")
+    names = (f"{bundle}-{runtime}-{replica}" for runtime in ("docker", "podman", "rkt"))
+    return node.get("id_as_resource") in names
+
+
 def _parse_node(element: etree._Element) -> Node:
     kind = _KINDS.get(element.get("type", ""), NodeKind.MEMBER)
     if kind is NodeKind.REMOTE and element.get("id_as_resource"):
@@ -122,6 +129,7 @@ def _parse_node(element: etree._Element) -> Node:
         id=element.get("id", ""),
         state=_parse_node_state(element),
         kind=kind,
+        is_container=_is_container(element),
         is_dc=bool(flag(element, "is_dc")),
         standby=bool(flag(element, "standby") or flag(element, "standby_onfail")),
         standby_on_fail=bool(flag(element, "standby_onfail")),

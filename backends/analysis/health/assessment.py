@@ -36,6 +36,7 @@ from backends.analysis.moves.forecast import Forecast, ForecastKind, reboots_in_
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.moves.queue import QueueState
 from backends.analysis.op_history import failed_migration, places
+from backends.analysis.pauses import advise_on_pause
 from backends.analysis.quorum import meaning_of_no_quorum
 from backends.analysis.states import Presence, is_down, presence, state_text
 from backends.model.cluster import (
@@ -328,7 +329,9 @@ def _outage(
     )
 
 
-def _steps_if_blocked(vm: VM) -> tuple[Step, ...]:
+def _steps_for_state(vm: VM) -> tuple[Step, ...]:
+    if vm.state is VMState.PAUSED:
+        return (Step(advise_on_pause(vm)),)
     if vm.state is not VMState.BLOCKED:
         return ()
     logs = Step("show its logs, with the messages of libvirt", f"vmferry logs --vm {vm.id}", "L")
@@ -348,7 +351,7 @@ def _of_vm(known: _Judged) -> Iterator[Problem]:
         where = f" on {vm.node}" if vm.node else ""
         gone = ", where libvirt does not find its guest" if vm.missing else ""
         why = f": {failures[-1]}" if failures else ""
-        text, steps = f"{vm.id} {state_text(vm)}{where}{gone}{why}", _steps_if_blocked(vm)
+        text, steps = f"{vm.id} {state_text(vm)}{where}{gone}{why}", _steps_for_state(vm)
         yield Problem(grade, ProblemKind.STATE, text, vm.id, fault=known.fault or own, steps=steps)
     elif vm.failed and not failures:
         text = f"Pacemaker has recorded a failure of {vm.id}"

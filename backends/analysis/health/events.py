@@ -9,7 +9,7 @@ from typing import NamedTuple
 from msgspec import Struct
 
 from backends.analysis.op_history import last_operation
-from backends.analysis.states import node_state_text
+from backends.analysis.states import node_state_text, state_text
 from backends.model.cluster import VM, Author, Cluster, Failure, Migration, Node, NodeState, VMState
 from backends.model.timeline import Severity
 
@@ -267,4 +267,4 @@ def _standing(vm: VM) -> str:
         return f"it is not known {'whether' if where else 'where'} {vm.id} runs{where}"
     if vm.state in (VMState.FAILED, VMState.BLOCKED):
         return f"Pacemaker reports {vm.id} as {vm.state.value}{where}"
-    return f"{vm.id} is {vm.state.value}{where}"
+    return f"{vm.id} {state_text(vm)}{where}"

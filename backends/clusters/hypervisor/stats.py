@@ -12,7 +12,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from backends.model.cluster import LibvirtStatus
+from backends.model.cluster import LibvirtStatus, PauseReason
 from backends.model.replace import replace
 
 KiB = 1024
@@ -39,6 +39,24 @@ _STATES = {
     6: DomainState.OFF,  # VIR_DOMAIN_CRASHED
     7: DomainState.PAUSED,  # VIR_DOMAIN_PMSUSPENDED
 }
+_PAUSE_REASONS: Mapping[tuple[object, object], PauseReason] = {
+    (3, 1): PauseReason.USER,
+    (3, 2): PauseReason.MIGRATION,
+    (3, 3): PauseReason.SAVE,
+    (3, 4): PauseReason.DUMP,
+    (3, 5): PauseReason.IO_ERROR,
+    (3, 6): PauseReason.WATCHDOG,
+    (3, 7): PauseReason.FROM_SNAPSHOT,
+    (3, 8): PauseReason.SHUTTING_DOWN,
+    (3, 9): PauseReason.SNAPSHOT,
+    (3, 10): PauseReason.CRASHED,
+    (3, 11): PauseReason.STARTING_UP,
+    (3, 12): PauseReason.MIGRATION,  # post-copy
+    (3, 13): PauseReason.POSTCOPY_FAILED,
+    (3, 14): PauseReason.API_ERROR,
+    (7, 0): PauseReason.SUSPENDED,
+}
+"""By `virDomainState` and its reason, such as a `virDomainPausedReason`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,6 +71,7 @@ class Domain:
     cpu_time_ns: int | None = field(default=None, compare=False)
     cpu_percent: float | None = None
     reset_at: float | None = None
+    pause_reason: PauseReason | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,15 +118,16 @@ def domain(name: str, stats: Mapping[str, object], known: Domain | None) -> Doma
     """Convert one entry of getAllDomainStats. Sizes that it leaves out are kept from `known`."""
     vcpus = _integer(stats.get("vcpu.current"))
     memory_kib = _integer(stats.get("balloon.maximum"))
-    state = _STATES.get(_integer(stats.get("state.state")) or 0, DomainState.UNKNOWN)
+    state, reason = _integer(stats.get("state.state")), _integer(stats.get("state.reason"))
     return Domain(
         name=name,
-        state=state,
+        state=_STATES.get(state or 0, DomainState.UNKNOWN),
         vcpus=vcpus if vcpus is not None else (known.vcpus if known else None),
         memory_bytes=(
             memory_kib * KiB if memory_kib is not None else (known.memory_bytes if known else None)
         ),
         cpu_time_ns=_integer(stats.get("cpu.time")),
+        pause_reason=_PAUSE_REASONS.get((state, reason)),
     )
 
 

@@ -248,10 +248,12 @@ def _with_libvirt(
         missing = gone or (vm.state in (VMState.FAILED, VMState.BLOCKED) and name is not None)
         state = VMState.UNKNOWN if gone else vm.state
         return replace(vm, domain=name, state=state, missing=missing)
+    state = _merge_state(vm, domain)
     return replace(
         vm,
         domain=domain.name,
-        state=_merge_state(vm, domain),
+        state=state,
+        pause_reason=domain.pause_reason if state is VMState.PAUSED else None,
         vcpus=domain.vcpus,
         memory_bytes=domain.memory_bytes or vm.memory_bytes,
         cpu_percent=domain.cpu_percent,

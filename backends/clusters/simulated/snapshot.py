@@ -238,6 +238,7 @@ def vm_of(state: State, guest: Guest) -> VM:
         id=guest.id,
         state=VMState.UNKNOWN if is_missing and recorded is VMState.RUNNING else recorded,
         missing=is_missing,
+        pause_reason=guest.pause_reason if recorded is VMState.PAUSED else None,
         domain=guest.domain,
         node=node,
         nodes=_nodes(guest, node),

@@ -20,6 +20,7 @@ from backends.model.cluster import (
     Failure,
     Fencing,
     Operation,
+    PauseReason,
     StaleSource,
 )
 from backends.model.plan import ActionKind
@@ -200,6 +201,7 @@ class Guest(Struct):
     """Its domain has ended without a stop. Until a stop or a probe, `host` is only what Pacemaker
     has recorded."""
     paused: bool = False
+    pause_reason: PauseReason = PauseReason.USER
     failed: bool = False
     blocked: bool = False
     half_on: str | None = None

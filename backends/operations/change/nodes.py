@@ -45,5 +45,6 @@ def _switch(request: Request, node: str, step: Step, undo: Step, *, is_on: bool)
 
 def _why_no_host(node: Node) -> str | None:
     if node.kind is NodeKind.GUEST:
-        return f"{node.name} is a guest node: put its VM into maintenance mode instead"
+        owner = "bundle" if node.is_container else "VM"
+        return f"{node.name} is a guest node: put its {owner} into maintenance mode instead"
     return None

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from backends.analysis.health.causes import Errors, why_down
 from backends.analysis.hosts import why_no_libvirt
 from backends.analysis.states import standing_text, state_text
 from backends.model import commands
 from backends.model.change import Change, Outcome, Step
-from backends.model.cluster import VM, VMState
+from backends.model.cluster import VM, Cluster, VMState
 from backends.model.commands import MAINTENANCE, restore_meta
 from backends.model.replace import replace
 from backends.operations.change import resources
@@ -22,7 +23,7 @@ def start(request: Request) -> Change | str:
     if vm.state is not VMState.STOPPED:
         return f"{vm.id} {state_text(vm)}"
     if not is_meant_to_stop(vm):
-        return f"target-role is not what keeps {vm.id} stopped: see `vmferry why {vm.id}`"
+        return why_start_is_futile(cluster, vm, {})
     if reason := why_unmanaged(vm):
         return reason
     group, command = cluster.resource(vm.group or ""), commands.set_meta(vm.id, ROLE, "Started")
@@ -33,6 +34,16 @@ def start(request: Request) -> Change | str:
             return resources.start_or_stop(replace(request, name=group.id))
     undo = Step(restore_meta(vm.id, ROLE, vm.own_target_role), Outcome.STOPPED)
     return request.change_vm(Step(command, Outcome.RUNNING), undo=undo)
+
+
+def why_start_is_futile(cluster: Cluster, vm: VM, errors: Errors) -> str:
+    """Explain what keeps a VM down that is meant to run, and what to do about it."""
+    failures = [each for each in cluster.failures if each.resource == vm.id]
+    cause = why_down(cluster, vm, sorted(failures, key=lambda each: each.at or 0), errors)
+    if not cause.reason:
+        return f"target-role is not what keeps {vm.id} stopped: see `vmferry why {vm.id}`"
+    steps = "".join(f". Run `{s.command}` to {s.text}" for s in cause.steps if s.command)
+    return f"{vm.id} is already meant to run, but {cause.reason.rstrip('.')}{steps}"
 
 
 def stop(request: Request) -> Change | str:

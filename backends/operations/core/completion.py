@@ -19,6 +19,7 @@ from backends.analysis.moves.risks import (
     unknown_libvirt,
 )
 from backends.analysis.moves.verdict import make_plan
+from backends.analysis.pauses import warn_of_pauses
 from backends.analysis.preconditions import unprotected
 from backends.analysis.stops import limits_of, stopped_guests, why_migration_fails
 from backends.audit.impact import audit_moves
@@ -285,6 +286,7 @@ def _add_risks(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
     unanswered = {each.node for each in doubts if each.node and each.code is Code.NO_ANSWER}
     standing = (*failed_stops(cluster, live), *automatic_protection(cluster, live))
     warnings = (
+        *warn_of_pauses(cluster, targets, draft.stopped),
         *limits_of(cluster, (vm for vm in draft.stopped if vm not in draft.powered_off)),
         *filter(None, (why_start_fails(cluster, action) for action in actions)),
         *(

@@ -90,6 +90,7 @@ class VMSchema(Strict):
     state: VMStateSchema
     live_migration: LiveMigrationSchema
     found_on: list[str]
+    pause_reason: str | None
     guest: str
     moves: Literal["live", "live, with side effects", "would fail", "reboot", "stays", "not known"]
     orphan: bool

@@ -4,6 +4,7 @@ import asyncio
 import bz2
 import gzip
 import lzma
+import os
 import shutil
 import time
 
@@ -142,6 +143,16 @@ async def test_all_of_qemus_log_with_its_last_words(node):
         "qemu-system-x86_64: Assertion failed.",
         "shutting down, reason=crashed",
     ]
+
+
+async def test_an_io_error_at_the_end_of_qemus_log_gets_the_time_of_the_file(node):
+    error = "block I/O error in device 'drive-virtio-disk0': No space left on device (28)"
+    path = node.write(
+        "var/log/libvirt/qemu/web1.log", f"{DAY} 08:00:00.000+0000: starting up\n{error}\n{error}\n"
+    )
+    os.utime(path, (changed := at(f"{DAY} 10:00"), changed))
+    lines, _ = await node.read(f"{DAY} 09:00", level=Level.ERROR)
+    assert [(each.text, each.at) for each in lines] == [(error, pytest.approx(changed, abs=2))]
 
 
 async def test_a_long_line_is_shortened_and_zeros_of_a_power_cut_hide_none(node):

@@ -192,6 +192,8 @@ def _vm_row(vm: VM, mobility: Mobility) -> tuple[Cell, ...]:
 def _notes(vm: VM) -> Iterator[str]:
     if vm.found_on:
         yield sighting_text(vm)
+    if vm.pause_reason:
+        yield f"paused ({vm.pause_reason})"
     if vm.orphan:
         yield "no longer in the configuration"
     if vm.failed:

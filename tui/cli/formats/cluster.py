@@ -188,6 +188,7 @@ def vm_document(cluster: Cluster, vm: VM, mobility: Mobility) -> Document:
         "found_on": list(vm.found_on),
         "state": vm.state.value,
         "guest": presence(cluster, vm).value,
+        "pause_reason": vm.pause_reason.value if vm.pause_reason else None,
         "live_migration": _live_migration(vm, mobility),
         "moves": mobility.kind.value,
         "orphan": vm.orphan,

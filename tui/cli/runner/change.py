@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 
 import click
 
+from backends.analysis.states import is_down
 from backends.backend import Backend
 from backends.guest import name_at
 from backends.model.change import Change, ChangeKind
@@ -13,6 +14,7 @@ from backends.model.cluster import Cluster
 from backends.model.names import find_vm
 from backends.operations.change.proposal import propose_change
 from backends.operations.change.rules import plan_change
+from backends.operations.change.vms import why_start_is_futile
 from backends.operations.core.proposal import Proposal
 from tui.cli.completion import names_of
 from tui.cli.formats.proposal import actions_document
@@ -60,9 +62,23 @@ def run_change(
         choose(cli.backend.cluster, name)  # a misspelt name is an error before anything is done
         await cli.prepare()
         change = choose(cli.backend.cluster, name)
+        if isinstance(change, str) and command == "start":
+            change = await _explain_outage(cli.backend, name) or change
         await offer_change(cli, await propose_change(cli.context, change))
 
     return invoke(session, given, command, body)
+
+
+async def _explain_outage(backend: Backend, name: str) -> str | None:
+    """Return why a VM is down, with the real errors from the logs; `None` if it is not down."""
+    from backends.logs.failures import explain_failures
+
+    cluster = backend.cluster
+    vm = cluster.vm(resource_id(cluster, name))
+    if vm is None or not is_down(vm):
+        return None
+    errors = await explain_failures(backend, cluster.failures)
+    return why_start_is_futile(cluster, vm, dict(zip(cluster.failures, errors, strict=True)))
 
 
 async def offer_change(cli: Invocation, proposal: Proposal[Change]) -> None:

@@ -155,3 +155,12 @@ def test_no_value_of_libvirt_is_a_traceback(values: dict[str, object]) -> None:
     stats.domain("web1", values, None)
     stats.memory(values)
     stats.cpu(values)
+
+
+@pytest.mark.parametrize(
+    ("state", "reason", "expected"),
+    [(3, 5, "I/O error"), (7, 0, "suspended to RAM"), (3, 99, None), (1, 5, None)],
+)
+def test_only_a_paused_domain_has_a_pause_reason(state, reason, expected) -> None:
+    domain = stats.domain("web", {"state.state": state, "state.reason": reason}, None)
+    assert domain.pause_reason == expected

@@ -1,0 +1,61 @@
+"""Explains why a guest is paused, and what that means for an operation. Pure."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Collection, Iterator, Mapping
+
+from backends.analysis.states import state_text
+from backends.model.cluster import VM, Cluster, PauseReason, VMState
+
+UNNOTICED = "Pacemaker counts a paused guest as running, and does not recover it"
+_TEMPORARY = frozenset(
+    {
+        PauseReason.MIGRATION,
+        PauseReason.SAVE,
+        PauseReason.DUMP,
+        PauseReason.SHUTTING_DOWN,
+        PauseReason.SNAPSHOT,
+        PauseReason.STARTING_UP,
+    }
+)
+_RESUME = "to resume it, run `virsh resume {domain}` on {node}"
+_ADVICE: Mapping[PauseReason | None, str] = {
+    **dict.fromkeys(_TEMPORARY, "wait for libvirt: see `virsh domjobinfo {domain}` on {node}"),
+    PauseReason.IO_ERROR: (
+        "its storage is full or has failed: `virsh domblkerror {domain}` on {node} names the disk. "
+        "Fix that, then run `virsh resume {domain}`"
+    ),
+    PauseReason.WATCHDOG: "its operating system stopped responding: `vmferry restart {vm}`",
+    PauseReason.CRASHED: "its operating system has crashed: `vmferry restart {vm}`",
+    PauseReason.POSTCOPY_FAILED: (
+        "its memory is split between two nodes: stop it on neither, and finish the migration with "
+        "`virsh migrate --postcopy-resume`"
+    ),
+    PauseReason.SUSPENDED: "to wake it, run `virsh dompmwakeup {domain}` on {node}",
+}
+
+
+def stays_paused(vm: VM) -> bool:
+    """Return whether the guest is paused until somebody acts."""
+    return vm.state is VMState.PAUSED and vm.pause_reason not in _TEMPORARY
+
+
+def advise_on_pause(vm: VM) -> str:
+    """Return what to do about a paused guest."""
+    advice = _ADVICE.get(vm.pause_reason, _RESUME)
+    return advice.format(vm=vm.id, domain=shlex.quote(vm.domain or vm.id), node=vm.node)
+
+
+def warn_of_pauses(
+    cluster: Cluster, migrated: Collection[str], stopped: Collection[str]
+) -> Iterator[str]:
+    """Yield a warning for each paused guest that a plan migrates or stops."""
+    for vm in (each for each in cluster.vms if each.state is VMState.PAUSED):
+        if vm.id in stopped:
+            yield (
+                f"{vm.id} {state_text(vm)}, so it cannot shut down cleanly: what it has not "
+                "written to its disks is lost"
+            )
+        elif vm.id in migrated:
+            yield f"{vm.id} {state_text(vm)}, and a migration does not resume it"
