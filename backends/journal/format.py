@@ -56,6 +56,8 @@ class Note(msgspec.Struct, frozen=True, tag="note"):
     """VMs, and the nodes where they were."""
     accepted: tuple[str, ...] = ()
     """The problems that the operator has accepted, as `Problem.key`."""
+    losses: tuple[str, ...] = ()
+    """The losses of state that the operator has accepted when continuing a rolling reboot."""
     blocked: tuple[BlockedOperation, ...] = ()
     """Of earlier versions: the operations that have `on-fail=block` or tuning until the end."""
     trips: tuple[Trip, ...] = ()

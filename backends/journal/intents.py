@@ -34,7 +34,7 @@ class Evacuee(Struct, frozen=True):
 
 
 class Intent(Struct, frozen=True, kw_only=True):
-    """What all kinds have. `Run.begin` fills in cluster, time and run."""
+    """What all kinds have. `Run.begin` fills in cluster, time, run and losses."""
 
     kind: str
     cluster: str | None = None
@@ -45,6 +45,8 @@ class Intent(Struct, frozen=True, kw_only=True):
     """Of the cluster when it began; `None` in format 1."""
     confirmed: tuple[str, ...] = ()
     """The VMs whose guests may be stopped, as the operator confirmed."""
+    losses: tuple[str, ...] = ()
+    """The losses of state that the operator has accepted."""
 
     @property
     def resource(self) -> str:

@@ -175,7 +175,7 @@ async def resume(backend: Backend, entry: JournalEntry, report: ProgressCallback
             async with (
                 start_run(backend, journal, report, intent.run) as run,
                 ClosingCheck(backend, journal, intent.consented).watching(),
-                supervise_again(replace(run, entries=(entry,))) as supervised,
+                supervise_again(replace(run, entries=(entry,), losses=intent.losses)) as supervised,
             ):
                 await spec.finish(supervised, intent)
     finally:

@@ -11,6 +11,7 @@ from backends.model.text import all_of
 from backends.operations.core.closing import ClosingCheck
 from backends.operations.core.facts import confirm_facts
 from backends.operations.core.hindsight import bring_up_to_date
+from backends.operations.core.losses import require_accepted
 from backends.operations.core.proposal import AnyProposal, Consent
 from backends.operations.core.run import Run, start_run
 from backends.operations.core.safeguards import Safeguards
@@ -55,7 +56,14 @@ async def safe_path(
         await confirm_facts(backend, proposal.facts, allow_unchecked=consent.unchecked)
         unchecked = [action.resource for action in proposal.facts.actions if consent.unchecked]
         adopted = frozenset(record.key for record in proposal.adopted)
-        run = replace(run, unchecked=unchecked, adopted=adopted, bans=proposal.bans)
+        run = replace(
+            run,
+            unchecked=unchecked,
+            adopted=adopted,
+            bans=proposal.bans,
+            losses=consent.losses,
+            losses_checked_at=proposal.losses_checked_at,
+        )
         check = ClosingCheck(backend, journal, (*consent.stopped, *proposal.dead), proposal.actions)
         safeguards = Safeguards() if proposal.in_turns else proposal.safeguards
         async with check.watching(), supervise(run, safeguards) as supervised:
@@ -73,5 +81,6 @@ def require_possible(proposal: AnyProposal) -> None:
 def _require_consent(proposal: AnyProposal, consent: Consent) -> None:
     if missing := [vm for vm in proposal.stopped if vm not in consent.stopped]:
         raise Refused(f"the stop of {all_of(missing)} was not confirmed")
+    require_accepted(proposal.losses, consent.losses)
     if proposal.needs_unchecked and not consent.unchecked:
         raise Refused(f"not checked, and not confirmed: {'; '.join(proposal.not_checked)}")

@@ -8,7 +8,7 @@ from functools import partial
 from backends.model.plan import Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.model.text import all_of
-from backends.operations.core.proposal import UNCHECKED, AnyProposal, Level, P, Proposal
+from backends.operations.core.proposal import LOSE, UNCHECKED, AnyProposal, Level, P, Proposal
 from backends.operations.move.proposal import move_title
 from tui.dialogs.content import (
     MEANINGS,
@@ -51,17 +51,27 @@ def proposal_dialog(
     if not _takes_word(proposal):
         fails = any(verdict.expected_failures for verdict in proposal.verdicts)
         return replace(dialog, enter=answer, bad=fails)
-    words, purpose = proposal.words, proposal.purpose
-    if proposal.needs_unchecked:
-        words = (f"{words[-1]} {UNCHECKED}" if purpose else UNCHECKED,)
-        purpose = all_of(filter(None, (purpose, "go on without these checks")))
+    words, purpose = _choose_words(proposal)
     if fallback is not None and fallback.commands and not _takes_word(fallback):
         dialog = replace(dialog, enter=_answer(fallback, start))
     return replace(dialog, typed=answer, words=words, purpose=purpose, bad=True)
 
 
+def _choose_words(proposal: AnyProposal) -> tuple[tuple[str, ...], str]:
+    """Return what may be typed, and what for. Each further consent adds a word."""
+    further = {}
+    if proposal.losses:
+        further[LOSE] = "accept the loss of state"
+    if proposal.needs_unchecked:
+        further[UNCHECKED] = "go on without these checks"
+    if not further:
+        return proposal.words, proposal.purpose
+    purposes = {proposal.words[-1]: proposal.purpose, **further} if proposal.purpose else further
+    return (" ".join(purposes),), all_of(purposes.values())
+
+
 def _takes_word(proposal: AnyProposal) -> bool:
-    return bool(proposal.purpose) or proposal.needs_unchecked
+    return bool(proposal.purpose or proposal.losses) or proposal.needs_unchecked
 
 
 def _answer(proposal: Proposal[P], start: Callable[[Proposal[P]], object]) -> Answer:
@@ -70,6 +80,7 @@ def _answer(proposal: Proposal[P], start: Callable[[Proposal[P]], object]) -> An
 
 
 def _summary(proposal: AnyProposal) -> Iterator[Line]:
+    yield from (point(f"STATE LOSS: {loss}", *_MARKS[Level.HARM]) for loss in proposal.losses)
     for verdict in proposal.verdicts:
         yield from _verdict(
             verdict,

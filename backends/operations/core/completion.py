@@ -35,6 +35,7 @@ from backends.model.record import describe_settings
 from backends.model.replace import replace
 from backends.model.text import some_of
 from backends.operations.core.facts import Judgement, find_moves, judge_actions
+from backends.operations.core.losses import URGENT_WITHIN_S, WITHIN_S, find_losses
 from backends.operations.core.proposal import AnyProposal, Context, Level, P, Proposal, Remark
 from backends.operations.core.protection import with_on_fail_block
 from backends.operations.core.safeguards import Safeguards, choose_safeguards, plan_safeguards
@@ -55,7 +56,7 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
     is_by_hand = draft.context.backend.writer is None  # a patch cannot be typed, but its edits can
     main_commands = tuple(command for command in main if is_by_hand or command.edit is None)
     reading = asyncio.create_task(_read_facts(draft))
-    facts, losses, draft = await asyncio.gather(
+    facts, audit, draft = await asyncio.gather(
         reading, _audit(draft, reading), _add_safeguards(_adopt(draft))
     )
     context = replace(
@@ -66,11 +67,11 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
     proposal = _apply_findings(cluster, replace(draft, context=context, facts=facts))
     if proposal.refusal is not None:
         return proposal
-    proposal = _add_risks(cluster, proposal)
+    proposal = await _add_losses(_add_risks(cluster, proposal))
     return replace(
         proposal,
-        warnings=tuple(dict.fromkeys((*proposal.warnings, *losses.warnings))),
-        improvements=losses.improvements,
+        warnings=tuple(dict.fromkeys((*proposal.warnings, *audit.warnings))),
+        improvements=audit.improvements,
         main_commands=main_commands,
         words=draft.words or (*filter(None, [draft.name]), _word(proposal)),
     )
@@ -298,6 +299,21 @@ def _add_risks(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
         *(risk for risk in risks(cluster, live, targets) if risk not in standing),
     )
     return replace(draft, warnings=(*warnings, *draft.warnings), risks=(*draft.risks, *standing))
+
+
+async def _add_losses(draft: Proposal[P]) -> Proposal[P]:
+    """Add what guests lose when they stop, or start on another node."""
+    within_s = URGENT_WITHIN_S if draft.is_urgent else WITHIN_S
+    losses = await find_losses(
+        draft.context.backend, draft.stopped, draft.actions, draft.facts.report, within_s
+    )
+    return replace(
+        draft,
+        losses=(*draft.losses, *losses.known),
+        losses_checked_at=time.time(),
+        not_checked=(*draft.not_checked, *map(str, losses.not_checked)),
+        needs_unchecked=draft.needs_unchecked or any(e.needs_consent for e in losses.not_checked),
+    )
 
 
 def _word(proposal: AnyProposal) -> str:

@@ -19,11 +19,14 @@ from backends.model.plan import Action, ActionKind, Command, Verdict
 from backends.model.record import Record
 from backends.model.text import some_of
 from backends.operations.core.facts import Judgement
+from backends.operations.core.losses import GuestLoss
 from backends.operations.core.run import Run
 from backends.operations.core.safeguards import Safeguards
 
 UNCHECKED = "UNCHECKED"
 """The word that accepts what could not be checked."""
+LOSE = "LOSE"
+"""The word that accepts a loss of state."""
 P = TypeVar("P")
 _NO_FACTS = Judgement()
 _NO_SAFEGUARDS = Safeguards()
@@ -60,6 +63,8 @@ class Consent(Struct, frozen=True):
 
     stopped: tuple[str, ...] = ()
     unchecked: bool = False
+    losses: tuple[str, ...] = ()
+    """Each is a `GuestLoss.summary`."""
 
 
 class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
@@ -103,6 +108,8 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     """What the audit is asked about; `None` if it has no say."""
     version: CibVersion | None = None
     """Of the CIB that it was made for; `None` if there is no time to make it again."""
+    is_urgent: bool = False
+    """Whether a timeout is running, so that the nodes get little time to answer."""
 
     # What is read first
     effects: tuple[Remark, ...] = ()
@@ -130,6 +137,9 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     """Those of them that get no time to shut down."""
     dead: tuple[str, ...] = ()
     """The VMs whose guests have already ended, so that their start is no surprise."""
+    losses: tuple[GuestLoss, ...] = ()
+    """What guests lose besides their uptime. It needs a consent of its own."""
+    losses_checked_at: float | None = None
     needs_unchecked: bool = False
     """Whether something in `not_checked` needs a consent of its own."""
     hazard: str = ""
@@ -147,7 +157,7 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
 
     @property
     def full_consent(self) -> Consent:
-        return Consent(self.stopped, self.needs_unchecked)
+        return Consent(self.stopped, self.needs_unchecked, tuple(e.summary for e in self.losses))
 
     @property
     def purpose(self) -> str:

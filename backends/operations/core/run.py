@@ -35,6 +35,7 @@ from backends.model.replace import replace
 from backends.operations.core.baseline import take_baseline
 from backends.operations.core.facts import require_live, require_newest_data
 from backends.operations.core.life import SignOfLife
+from backends.operations.core.losses import find_losses, is_recent, require_accepted
 from backends.operations.core.safeguards import (
     choose_safeguards,
     drop_needed,
@@ -89,6 +90,9 @@ class Run(Sender, frozen=True, kw_only=True):
     """Further VMs whose migration is tried even if it is expected to fail."""
     crowded: Collection[str] = ()
     """The VMs whose plan says that the target has too little memory."""
+    losses: Collection[str] = ()
+    """The losses of state that the operator has accepted, as `GuestLoss.summary`."""
+    losses_checked_at: float | None = None
 
     @property
     def records(self) -> list[Record]:
@@ -109,7 +113,7 @@ class Run(Sender, frozen=True, kw_only=True):
     def begin(self, intent: Intent) -> Iterator[Run]:
         """A part with a new journal entry. Raises `BadConfiguration` if that cannot be written."""
         intent = replace(intent, cluster=self.cluster.name, at=time.time(), run=self.life.run)
-        entry = self.journal.create_entry(intent, self.cluster)
+        entry = self.journal.create_entry(replace(intent, losses=tuple(self.losses)), self.cluster)
         try:
             yield replace(self, entries=(entry,), subject="")
         finally:
@@ -250,7 +254,19 @@ class Run(Sender, frozen=True, kw_only=True):
             raise Refused(why, fix="get libvirt to work there first")
         stoppable = [*self.stoppable, *(each.resource for each in diverted)]
         await self.allowing(stoppable).require_live(caused)
+        await self._require_no_new_loss(stopped, actions)
         return actions
+
+    async def _require_no_new_loss(self, stopped: Sequence[str], actions: Sequence[Action]) -> None:
+        """Raise `Refused` if a stop would lose more than its plan named, which may be hours old.
+        A start is not refused here, since that would leave the guest of a restart down."""
+        if is_recent(self.losses_checked_at):
+            return
+        stops = [each for each in actions if each.kind is not ActionKind.START]
+        losses = await find_losses(self.backend, stopped, stops)
+        require_accepted(losses.known, self.losses)
+        for doubt in losses.not_checked:
+            self.say(Stage.PREPARING, f"not checked: {doubt}")
 
     async def require_live(self, actions: Sequence[Action]) -> None:
         """Raises `Refused` if a move or a start among these would lose data, or if a move would

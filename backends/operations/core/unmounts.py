@@ -7,8 +7,7 @@ is fenced (`heartbeat/Filesystem` of resource-agents 4.12).
 
 from __future__ import annotations
 
-import shlex
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import PurePosixPath
 
 from msgspec import Struct
@@ -16,8 +15,9 @@ from msgspec import Struct
 from backends.aio.threads import run_in_thread
 from backends.analysis.stops import INTERRUPTING
 from backends.backend import Backend
+from backends.domain.model import Domain
 from backends.domain.parser import parse_domain
-from backends.model.cluster import VM, Cluster
+from backends.model.cluster import LOST, Cluster
 from backends.model.findings import Probe, ProbeResult
 from backends.model.plan import Action, ActionKind, Transition
 from backends.pacemaker.cib.dependencies import read_dependencies
@@ -26,6 +26,7 @@ from backends.pacemaker.config.resolver import ResolvedConfig
 from backends.pacemaker.xml import parse, truth
 
 _AGENT = ":Filesystem"
+_VIRSH = ("virsh", "-c", "qemu:///system")
 
 
 class _Mount(Struct, frozen=True):
@@ -33,6 +34,14 @@ class _Mount(Struct, frozen=True):
     kills: bool
     unordered: frozenset[str]
     """The VMs for which its stop does not wait."""
+
+
+class _Guest(Struct, frozen=True):
+    """A running domain. `name` is that of its VM, or its own if it has no resource."""
+
+    name: str
+    domain: str
+    node: str
 
 
 async def add_killed_guests(backend: Backend, transitions: Sequence[Transition]) -> list[Action]:
@@ -53,6 +62,36 @@ async def add_killed_guests(backend: Backend, transitions: Sequence[Transition])
         actions += killed.values()
         places |= {each.resource: each.target for each in transition if not each.is_blocked}
     return actions
+
+
+async def find_killed_domains(backend: Backend, actions: Sequence[Action]) -> dict[str, str]:
+    """Return the domains without a resource that an unmount or a fencing ends, with the reason."""
+    cluster = backend.cluster
+    killed = {
+        guest.name: f"{guest.node} is fenced"
+        for action in actions
+        if action.kind is ActionKind.FENCE
+        for guest in _list_unmanaged(cluster, action.resource)
+    }
+    unmounts = [
+        a for a in actions if _is_unmount(cluster, a) and _list_unmanaged(cluster, a.source)
+    ]
+    if not unmounts:
+        return killed
+    mounts = await run_in_thread(_read_mounts, await backend.configuration(), cluster)
+    for unmount in unmounts:
+        if (mount := mounts.get(unmount.primitive)) is not None and mount.kills:
+            guests = _list_unmanaged(cluster, unmount.source)
+            for name, is_certain in (await _find_users(backend, guests, unmount, mounts)).items():
+                killed[name] = _describe_kill(unmount, mount, is_certain=is_certain)
+    return killed
+
+
+def _list_unmanaged(cluster: Cluster, name: str | None) -> list[_Guest]:
+    node = cluster.node(name or "")
+    if node is None or node.state in LOST:
+        return []
+    return [_Guest(each.name, each.name, node.name) for each in node.unmanaged_domains]
 
 
 def _is_unmount(cluster: Cluster, action: Action) -> bool:
@@ -92,36 +131,37 @@ async def _find_killed(
 ) -> dict[str, Action]:
     cluster, name, node = backend.cluster, unmount.primitive, unmount.source or ""
     mount = mounts[name]
-    guests = [vm for vm in cluster.vms if places[vm.id] == node and vm.node is not None]
-    exposed = [vm for vm in guests if vm.id in mount.unordered]
-    directories = {each.directory for each in mounts.values()}
+    exposed = [
+        _Guest(vm.id, vm.domain or vm.id, vm.node)
+        for vm in cluster.vms
+        if places[vm.id] == node and vm.node is not None and vm.id in mount.unordered
+    ]
+    if not mount.kills:  # otherwise they harm no VM, and `find_killed_domains` names them
+        exposed += _list_unmanaged(cluster, node)
     killed = {}
-    for vm, used in (await _find_used_directories(backend, exposed, node, directories)).items():
-        if used is not None and mount.directory not in used:
-            continue
+    for guest, is_certain in (await _find_users(backend, exposed, unmount, mounts)).items():
         if mount.kills:
-            doubt = ", if it has a disk there (not checked)" if used is None else ""
-            reason = f"{name} kills it to unmount {mount.directory}{doubt}: no order protects it"
-            killed[vm] = Action(ActionKind.STOP, vm, node, None, reason)
+            kill = _describe_kill(unmount, mount, is_certain=is_certain)
+            reason = f"{kill}: no order protects it"
+            killed[guest] = Action(ActionKind.STOP, guest, node, None, reason)
         elif cluster.fencing_enabled:
-            uses = "may use it (not checked)" if used is None else "uses it"
-            reason = f"{name} cannot unmount {mount.directory} while {vm} {uses}"
+            uses = "uses it" if is_certain else "may use it (not checked)"
+            reason = f"{name} cannot unmount {mount.directory} while {guest} {uses}"
             killed[node] = Action(ActionKind.FENCE, node, node, None, reason)
     return killed
 
 
-async def _find_used_directories(
-    backend: Backend, vms: Sequence[VM], node: str, directories: Collection[str]
-) -> dict[str, set[str] | None]:
-    """The mount points in which each VM has disks on this node; `None` if that is not known."""
-    probes: dict[str, list[Probe]] = {}
-    for vm in vms:
-        script = f"virsh -c qemu:///system dumpxml {shlex.quote(vm.domain or vm.id)}"
-        probes.setdefault(vm.node or node, []).append(Probe(f"disks of {vm.id}", script))
-    facts = await backend.examine(probes)
-    files = {
-        vm.id: _disk_files(facts[vm.node or node].outputs.get(f"disks of {vm.id}")) for vm in vms
-    }
+def _describe_kill(unmount: Action, mount: _Mount, *, is_certain: bool) -> str:
+    doubt = "" if is_certain else ", if it has a disk there (not checked)"
+    return f"{unmount.primitive} kills it to unmount {mount.directory}{doubt}"
+
+
+async def _find_users(
+    backend: Backend, guests: Sequence[_Guest], unmount: Action, mounts: Mapping[str, _Mount]
+) -> dict[str, bool]:
+    """Return the guests that may have files on this file system, and whether that is certain."""
+    node, directories = unmount.source or "", {each.directory for each in mounts.values()}
+    files = await _list_files(backend, guests)
     paths = {path for each in files.values() for path in each or ()}
     real = await _resolve_links(backend, node, sorted({*paths, *directories})) if paths else {}
 
@@ -129,17 +169,54 @@ async def _find_used_directories(
         above = [each for each in directories if real[path].is_relative_to(real[each])]
         return max(above, key=lambda each: len(real[each].parts), default="")
 
-    return {vm: None if each is None else {*map(mount_point, each)} for vm, each in files.items()}
+    return {
+        guest: each is not None
+        for guest, each in files.items()
+        if each is None or mounts[unmount.primitive].directory in map(mount_point, each)
+    }
 
 
-def _disk_files(answer: ProbeResult | None) -> list[str] | None:
-    """With backing files and UEFI variables. The path of a pool's volume is not in the XML."""
-    domain = parse_domain(answer.stdout if answer else None)
-    if domain is None or any(disk.volume for disk in domain.disks):
-        return None
+async def _list_files(backend: Backend, guests: Sequence[_Guest]) -> dict[str, list[str] | None]:
+    """Return the files that each guest has open; `None` if they are not known."""
+    dumps = {g: [Probe.of(f"disks of {g.name}", *_VIRSH, "dumpxml", g.domain)] for g in guests}
+    domains = {guest: parse_domain(xml) for guest, [xml] in (await _ask(backend, dumps)).items()}
+    volumes = await _ask(backend, {g: _volume_probes(d) for g, d in domains.items() if d})
+    return {
+        guest.name: [*_named_files(domain), *volumes[guest]]
+        if domain and all(volumes[guest])
+        else None
+        for guest, domain in domains.items()
+    }
+
+
+def _named_files(domain: Domain) -> list[str]:
+    """Return the paths in its XML, including backing files and UEFI variables."""
     files = [disk.path for disk in domain.disks if disk.kind == "file"]
     files += [disk.mirror for disk in domain.disks]
     return list(filter(None, [*files, *(each.path for each in domain.state)]))
+
+
+def _volume_probes(domain: Domain) -> list[Probe]:
+    return [
+        Probe.of(f"path of {d.source}", *_VIRSH, "vol-path", "--pool", d.pool, "--vol", d.volume)
+        for d in domain.disks
+        if d.pool and d.volume
+    ]
+
+
+async def _ask(
+    backend: Backend, probes: Mapping[_Guest, Sequence[Probe]]
+) -> dict[_Guest, list[str]]:
+    """Run the probes of each guest on its node, and return what each has printed."""
+    by_node: dict[str, list[Probe]] = {}
+    for guest, own in probes.items():
+        if own:
+            by_node.setdefault(guest.node, []).extend(own)
+    facts = await backend.examine(by_node)
+    return {
+        guest: [facts[guest.node].outputs.get(p.name, ProbeResult()).stdout.strip() for p in own]
+        for guest, own in probes.items()
+    }
 
 
 async def _resolve_links(

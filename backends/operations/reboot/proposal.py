@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from backends.journal.intents import RebootIntent
 from backends.journal.store import JournalEntry
 from backends.model.errors import Refused
-from backends.model.plan import ActionKind
+from backends.model.plan import Action, ActionKind
 from backends.model.reboot import Pause
 from backends.model.replace import replace
 from backends.operations.core.completion import complete
@@ -19,7 +19,7 @@ from backends.operations.evacuation.proposal import describe_fate
 from backends.operations.evacuation.rules import Outcome
 from backends.operations.reboot.progress import GO_ON, reboot_of, standing, unfinished_reboot
 from backends.operations.reboot.remaining import commands_to_end, plan_rest
-from backends.operations.reboot.rules import WAY, RollingRebootPlan, members
+from backends.operations.reboot.rules import WAY, RollingRebootPlan, Turn, members
 from backends.operations.reboot.run import (
     OnQueue,
     continue_rolling_reboot,
@@ -158,7 +158,7 @@ def _draft(
         in_turns=True,
         commands=plan.commands,
         main_commands=tuple(command for command in plan.commands if command.node),
-        actions=tuple(action for each in evacuations for action in each.actions(WAY, standby=True)),
+        actions=tuple(action for turn in plan.turns for action in _list_actions(turn)),
         effects=tuple(_effects(plan)),
         warnings=(
             *plan.own_node_warnings,
@@ -174,6 +174,13 @@ def _draft(
         requested=plan.stopped,
         words=("REBOOT",),
     )
+
+
+def _list_actions(turn: Turn) -> Iterator[Action]:
+    """Yield the actions of a turn. A VM that is shut down for it starts on no other node."""
+    for action in turn.evacuation.actions(WAY, standby=True):
+        is_shut_down = action.resource in turn.shut_down
+        yield replace(action, kind=ActionKind.STOP, target=None) if is_shut_down else action
 
 
 def _effects(plan: RollingRebootPlan) -> Iterator[Remark]:

@@ -34,6 +34,7 @@ from backends.model.errors import (
 from backends.model.migration import DEFAULT_POLICY, MigrationPolicy
 from backends.model.plan import Command
 from backends.model.reboot import Pause
+from backends.model.replace import replace
 from backends.operations.change.rules import plan_change
 from backends.operations.change.run import make_change
 from backends.operations.core.closing import ClosingCheck
@@ -140,8 +141,11 @@ async def continue_rolling_reboot(
 ) -> None:
     """Go on with the one whose entry `run` has. `accepted`: problems that the operator has
     confirmed meanwhile. `own_node`: where vmferry runs. Raises what `rolling_reboot` raises."""
-    if accepted:
-        run.entry.note(Mark.ACCEPTED, "accepted", accepted=tuple(accepted))
+    entry = run.entry
+    if accepted or run.losses:
+        entry.note(Mark.ACCEPTED, "accepted", accepted=tuple(accepted), losses=tuple(run.losses))
+    losses = (*entry.intent.losses, *(each for note in entry.notes for each in note.losses))
+    run = replace(run, losses=losses, losses_checked_at=None)  # its plan covers only one turn
     await _Round(run, on_queue, policy, own_node).run()
 
 

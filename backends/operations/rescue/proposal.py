@@ -86,7 +86,8 @@ def why_no_rescue(context: Context, vm: VM, mode: RescueMode) -> str | None:
 
 
 async def propose_rescue(context: Context, name: str, mode: RescueMode) -> Proposal[Rescue]:
-    """A timeout is running: only the scheduler is asked. Raises `Unknown` and `Refused`."""
+    """Plan quickly, since a timeout is running: the nodes are examined only if other guests stop.
+    Raises `Unknown` and `Refused`."""
     cluster = context.backend.cluster
     vm, migration = require_vm(cluster, name), cluster.migration(name)
     if reason := why_no_rescue(context, vm, mode):
@@ -126,6 +127,7 @@ async def propose_rescue(context: Context, name: str, mode: RescueMode) -> Propo
             for other in others
         ),
         steps=tuple(command.purpose for command in plan.commands),
+        is_urgent=True,
         refusal=plan.objection,
         stopped=(*others, *plan.stopped),
         dead=(name,) if is_dead else (),

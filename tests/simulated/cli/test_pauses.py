@@ -3,7 +3,7 @@
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
-from backends.model.cluster import PauseReason
+from backends.model.cluster import Failure, PauseReason
 
 
 @pytest.mark.parametrize(
@@ -33,5 +33,6 @@ def test_start_names_the_failed_start_and_the_cleanup(vmferry):
     backend.world.guest("web1").cannot_start_on = frozenset({"bravo", "charlie"})
     backend.world.kill("alpha")
     backend.world.advance(300)
+    backend.world.state.failures = [Failure("web1", "bravo", "start", 1, "no such disk", None)]
     said = vmferry("start", "web1", "--dry-run", on=backend).err
-    assert "start of web1 failed on" in said and "`vmferry cleanup web1`" in said
+    assert "failed on bravo: no such disk" in said and "`vmferry cleanup web1`" in said

@@ -222,6 +222,12 @@ class CommandSchema(Strict):
     purpose: str
 
 
+class StateLossSchema(Strict):
+    guest: str
+    what: str
+    why: str
+
+
 class ProposalSchema(Strict):
     """What every plan has."""
 
@@ -229,6 +235,8 @@ class ProposalSchema(Strict):
     warnings: list[str]
     not_checked: list[str]
     needs_allow_unchecked: bool
+    state_losses: list[StateLossSchema]
+    needs_allow_state_loss: bool
     refusal: str | None
     forecasts: list[ForecastSchema]
     commands: list[CommandSchema]

@@ -10,10 +10,13 @@ from lxml import etree
 from backends.analysis.stops import stopped_guests
 from backends.model import commands
 from backends.model.change import ChangeKind
+from backends.model.cluster import UnmanagedDomain
 from backends.model.findings import Facts, Probe, ProbeResult
 from backends.model.plan import Command
+from backends.model.replace import replace
 from backends.operations.change.plan import MOST_HOLDS, PredictedChange, predict_change
 from backends.operations.change.rules import plan_change
+from backends.operations.core.losses import find_losses
 from backends.operations.core.simulation import add_later_stops, predict_side_effects
 from backends.operations.rescue.run import plan_rescue
 from backends.operations.rescue.steps import RescueMode
@@ -182,6 +185,30 @@ async def test_an_unmount_kills_the_guests_that_no_order_protects(
         tools, at_rest(tools, resources, rules), commands.standby("alpha", on=True)
     )
     assert stopped == (set() if ordered else {"db", "silent"})
+
+
+@pytest.mark.parametrize(
+    ("force", "killed", "stopped"),
+    [("true", {"till", "silent"}, set()), ("false", {"till", "silent", "elsewhere"}, {"db"})],
+)
+async def test_an_unmount_ends_guests_without_a_resource(tools: Tools, force, killed, stopped):
+    class WithUnmanaged(WithDisks):
+        @property
+        def cluster(self):
+            alpha, bravo = (usual := super().cluster).nodes
+            domains = tuple(map(UnmanagedDomain, ("till", "silent", "elsewhere")))
+            return replace(
+                usual,
+                nodes=(replace(alpha, unmanaged_domains=domains), bravo),
+                fencing_enabled=True,
+            )
+
+    mount = clone("Filesystem", {"directory": "/srv/till", "force_unmount": force})
+    data = at_rest(tools, mount + vm("db"), prefers("db", "alpha"))
+    async with WithUnmanaged(tools, data) as backend:
+        stop = await predict_change(backend, plan_change(backend.cluster, ChangeKind.STOP, "one"))
+        losses = await find_losses(backend, (), stop.actions)
+    assert ({each.guest for each in losses.known}, {*stop.stopped}) == (killed, stopped)
 
 
 @pytest.mark.parametrize("name", ["service", "db"])

@@ -53,6 +53,7 @@ def test_every_node_has_the_gravest_of_its_states() -> None:
         "web-0": (NodeState.ONLINE, NodeKind.GUEST),
     }
     assert [node.name for node in status.nodes if node.can_host] == ["alpha", "remote1"]
+    assert [node.name for node in status.nodes if node.is_container] == ["web-0"]
 
 
 def test_resources_are_found_in_groups_clones_and_bundles() -> None:

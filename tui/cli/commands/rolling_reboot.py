@@ -36,7 +36,7 @@ from tui.cli.formats.reboot import plan_document
 from tui.cli.options import DRY_RUN, Command
 from tui.cli.output import say
 from tui.cli.runner.consent import ask, can_ask
-from tui.cli.runner.options import ALLOW_UNCHECKED, VERBOSE, ChangeOptions
+from tui.cli.runner.options import ALLOW_STATE_LOSS, ALLOW_UNCHECKED, VERBOSE, ChangeOptions
 from tui.cli.runner.run import Invocation, invoke
 from tui.cli.runner.subject import Subject
 from tui.cli.session import Session
@@ -117,6 +117,7 @@ class _RebootOptions(Struct, frozen=True):
 @click.option("--continue", "go_on", is_flag=True, help="Continue after a pause or a failure.")
 @click.option("--end", is_flag=True, help="Give up after a failure; the nodes stay as they are.")
 @click.option("--yes", is_flag=True, help="Do not ask.")
+@ALLOW_STATE_LOSS
 @ALLOW_UNCHECKED
 @VERBOSE
 @DRY_RUN
@@ -133,6 +134,7 @@ def rolling_reboot(
     shut_down: tuple[str, ...],
     protect: bool,
     allow_reboot: bool,
+    allow_state_loss: bool,
     allow_unchecked: bool,
     verbose: bool,
     go_on: bool,
@@ -157,7 +159,9 @@ def rolling_reboot(
     if (go_on or end) and any(others):
         raise click.UsageError("--continue and --end take no NODE, and none of the other options")
     words = () if no_reboot else _words(command)
-    given = ChangeOptions(yes, allow_reboot, dry_run, as_json, allow_unchecked, verbose)
+    given = ChangeOptions(
+        yes, allow_reboot, dry_run, as_json, allow_unchecked, verbose, allow_state_loss
+    )
     if go_on or end:
         return invoke(session, given, "rolling-reboot", _end if end else _continue)
     pauses = _PAUSES.get(pause or "", ())

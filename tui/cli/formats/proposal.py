@@ -46,6 +46,7 @@ def _summarize(proposal: AnyProposal) -> Iterator[tuple[str, Tone | None]]:
     yield from ((remark.text, _TONES[remark.level]) for remark in proposal.effects)
     if proposal.stopped:
         yield f"STOPS OR REBOOTS: {', '.join(proposal.stopped)}", Tone.BAD
+    yield from ((f"STATE LOSS: {loss}", Tone.BAD) for loss in proposal.losses)
     yield from ((text, None) for text in proposal.forecast)
     yield from ((f"warning: {text}", Tone.WARNING) for text in proposal.warnings)
     yield from ((text, Tone.GOOD) for text in proposal.improvements)
@@ -71,6 +72,10 @@ def proposal_document(proposal: AnyProposal) -> dict[str, object]:
         "warnings": [*proposal.warnings, *proposal.risks],
         "not_checked": list(proposal.not_checked),
         "needs_allow_unchecked": proposal.needs_unchecked,
+        "state_losses": [
+            {"guest": each.guest, "what": each.what, "why": each.why} for each in proposal.losses
+        ],
+        "needs_allow_state_loss": bool(proposal.losses),
         "refusal": proposal.refusal,
         "forecasts": list(map(forecast_document, proposal.safeguards.forecasts)),
         "commands": list(map(command_document, proposal.commands)),

@@ -9,7 +9,7 @@ import termios
 import click
 
 from backends.model.errors import Refused
-from backends.operations.core.proposal import UNCHECKED, AnyProposal
+from backends.operations.core.proposal import LOSE, UNCHECKED, AnyProposal
 from backends.operations.runner import require_possible
 from tui.cli.formats.proposal import show_proposal
 from tui.cli.output import literal
@@ -38,6 +38,8 @@ async def obtain_consent(proposal: AnyProposal, given: ChangeOptions) -> AnyProp
         show_proposal(proposal, err=True, details=given.shows_details)
         if await ask(f"Type {word} to {proposal.purpose}, or Enter to do without: ") == word:
             shown = proposal
+    if shown.losses and not given.allow_state_loss:
+        await _expect(shown, f"Type {LOSE} to accept that {_list_losses(shown)}: ", LOSE)
     if shown.needs_unchecked and not given.allow_unchecked:
         await _expect(shown, f"Type {UNCHECKED} to go on without these checks: ", UNCHECKED)
     return shown
@@ -59,9 +61,16 @@ def _require_options(proposal: AnyProposal, given: ChangeOptions) -> None:
     if failing and not given.allow_reboot:
         why = f"--yes does not cover a migration that is expected to fail ({', '.join(failing)})"
         raise _refuse(proposal, why, "add --allow-reboot to try it anyway; ")
+    if proposal.losses and not given.allow_state_loss:
+        why = f"--yes does not cover a loss of state: {_list_losses(proposal)}"
+        raise _refuse(proposal, why, "see `vmferry doctor`, or add --allow-state-loss; ")
     if proposal.needs_unchecked and not given.allow_unchecked:
         why = f"--yes does not cover what was not checked: {'; '.join(proposal.not_checked)}"
         raise _refuse(proposal, why, "try again, or add --allow-unchecked; ")
+
+
+def _list_losses(proposal: AnyProposal) -> str:
+    return "; ".join(each.summary for each in proposal.losses)
 
 
 async def _expect(proposal: AnyProposal, question: str, word: str) -> None:

@@ -21,6 +21,7 @@ class ChangeOptions(Struct, frozen=True):
     as_json: bool
     allow_unchecked: bool
     verbose: bool
+    allow_state_loss: bool
 
     @property
     def err(self) -> bool:
@@ -37,6 +38,11 @@ ALLOW_UNCHECKED = click.option(
     is_flag=True,
     help="With --yes: go on although it could not be checked whether a guest's data is safe.",
 )
+ALLOW_STATE_LOSS = click.option(
+    "--allow-state-loss",
+    is_flag=True,
+    help="With --yes: accept that guests lose what the plan names, such as the state of a TPM.",
+)
 VERBOSE = click.option("--verbose", is_flag=True, help="Also show the steps and the commands.")
 
 
@@ -51,6 +57,7 @@ def takes_change_options(
     options = (
         click.option("--yes", is_flag=True, help=yes),
         click.option("--allow-reboot", is_flag=True, help=allow_reboot),
+        ALLOW_STATE_LOSS,
         ALLOW_UNCHECKED,
         DRY_RUN,
         VERBOSE,

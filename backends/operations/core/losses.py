@@ -1,0 +1,195 @@
+"""Finds out what guests lose if an operation stops them, or starts them on another node."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Collection, Iterator, Mapping, Sequence
+
+from msgspec import Struct
+
+from backends.analysis.op_history import last_stopped_on
+from backends.backend import Backend
+from backends.model.cluster import LOST, Cluster
+from backends.model.errors import Refused, VmferryError
+from backends.model.findings import Code, Doubt, Finding, Report, StateLoss
+from backends.model.impact import Start
+from backends.model.plan import Action, Unchecked
+from backends.operations.core.unmounts import find_killed_domains
+
+WITHIN_S = 10.0
+URGENT_WITHIN_S = 2.0
+VALID_FOR_S = 30.0
+"""If a guest is stopped later than this after its plan was made, the nodes are asked again."""
+_NO_REPORT = Report(())
+
+
+class GuestLoss(Struct, frozen=True):
+    """What a guest loses. `guest` is a VM, or a domain without a resource."""
+
+    guest: str
+    what: str
+    why: str
+
+    @property
+    def summary(self) -> str:
+        """Return the sentence to which the operator consents. The journal keeps it."""
+        return f"{self.guest} loses {self.what}"
+
+    def __str__(self) -> str:
+        return f"{self.summary} ({self.why})"
+
+
+class Losses(Struct, frozen=True):
+    known: tuple[GuestLoss, ...] = ()
+    not_checked: tuple[Unchecked, ...] = ()
+
+
+class _Trip(Struct, frozen=True):
+    """A guest that stops or has stopped on `source`. Without `targets` it stays down."""
+
+    vm: str
+    source: str
+    targets: tuple[str, ...]
+
+
+async def find_losses(
+    backend: Backend,
+    stopped: Collection[str],
+    actions: Sequence[Action],
+    last: Report = _NO_REPORT,
+    within_s: float = WITHIN_S,
+) -> Losses:
+    """Ask the nodes what is lost by these actions, which stop the guests of `stopped`.
+
+    `last`: an earlier report. What it has found still counts where a node does not answer.
+    """
+    cluster, within_s = backend.cluster, backend.limit_s(within_s)
+    killed = await find_killed_domains(backend, actions)
+    stops = await _judge_stops(backend, [*_list_stops(cluster, stopped, actions)], last, within_s)
+    starts = await _judge_starts(backend, [*_list_starts(cluster, actions)], within_s)
+    unmanaged = (
+        GuestLoss(name, "its unsaved data, and stays down", f"it has no resource, and {why}")
+        for name, why in killed.items()
+    )
+    known = {each.summary: each for each in (*unmanaged, *stops.known, *starts.known)}
+    return Losses(tuple(known.values()), (*stops.not_checked, *starts.not_checked))
+
+
+def require_accepted(losses: Collection[GuestLoss], accepted: Collection[str]) -> None:
+    """Raise `Refused` unless the summary of each loss is among the `accepted` ones."""
+    if missing := [str(each) for each in losses if each.summary not in accepted]:
+        raise Refused(
+            f"a loss of state was not confirmed: {'; '.join(missing)}",
+            fix="see `vmferry doctor`, or confirm it in a new plan",
+        )
+
+
+def is_recent(checked_at: float | None) -> bool:
+    return checked_at is not None and 0 <= time.time() - checked_at < VALID_FOR_S
+
+
+def _list_stops(
+    cluster: Cluster, stopped: Collection[str], actions: Sequence[Action]
+) -> Iterator[_Trip]:
+    """Yield the guests that stop. One that has already ended has nothing more to lose."""
+    for vm in filter(None, map(cluster.vm, stopped)):
+        if vm.node and _is_up(cluster, vm.node) and not vm.missing:
+            own = (each for each in actions if each.resource == vm.id and not each.is_blocked)
+            yield _Trip(vm.id, vm.node, tuple(dict.fromkeys(a.target for a in own if a.target)))
+
+
+def _list_starts(cluster: Cluster, actions: Sequence[Action]) -> Iterator[_Trip]:
+    """Yield the stopped guests that start elsewhere. The stop that follows a failed start does not
+    show where a guest last ran."""
+    failed = {each.resource for each in cluster.failures if each.task == "start"}
+    for action in actions:
+        vm = cluster.vm(action.resource)
+        if action.revives and action.target and vm and vm.node is None and vm.id not in failed:
+            home = last_stopped_on(vm)
+            if home and home != action.target and _is_up(cluster, home):
+                yield _Trip(vm.id, home, (action.target,))
+
+
+def _is_up(cluster: Cluster, name: str) -> bool:
+    node = cluster.node(name)
+    return node is not None and node.state not in LOST
+
+
+async def _judge_stops(
+    backend: Backend, trips: Sequence[_Trip], last: Report, within_s: float
+) -> Losses:
+    if not trips:
+        return Losses()
+    # Imported here, so that the board appears before the doctor is loaded.
+    from backends.doctor.stops import check_stops
+
+    report, failure = _NO_REPORT, None
+    try:
+        async with asyncio.timeout(within_s):
+            report = await check_stops(backend, _homes(trips), _targets(trips))
+    except (TimeoutError, VmferryError) as error:
+        failure = _describe_failure(error, within_s)
+    losses: list[StateLoss] = []
+    not_checked = []
+    for trip in trips:
+        losses += _list_losses(report, trip)
+        doubts = report.restart_doubts(trip.vm, trip.source)
+        at_targets = (report.restart_doubts(trip.vm, trip.source, to) for to in trip.targets)
+        if failure or doubts or any(map(_is_late, at_targets)):
+            losses += _list_losses(last, trip)
+        if failure or doubts:
+            # Silence never stands in the way of a plain stop, which may be an emergency.
+            needs_consent = bool(trip.targets and (failure or _is_late(doubts)))
+            what = f"what {trip.vm} loses when it stops"
+            not_checked.append(Unchecked(what, failure or doubts[0].seen, needs_consent))
+    return Losses(tuple(map(_convert, losses)), tuple(not_checked))
+
+
+async def _judge_starts(backend: Backend, trips: Sequence[_Trip], within_s: float) -> Losses:
+    if not trips:
+        return Losses()
+    from backends.doctor.stops import check_stopped
+
+    try:
+        async with asyncio.timeout(within_s):
+            report = await check_stopped(backend, _homes(trips), _targets(trips))
+    except (TimeoutError, VmferryError) as error:
+        why = _describe_failure(error, within_s)
+        doubts = (Unchecked(f"what {each.vm} leaves on {each.source}", why) for each in trips)
+        return Losses(not_checked=tuple(doubts))
+    left_behind = (
+        _convert(loss)
+        for trip in trips
+        for loss in _list_losses(report, trip)
+        if loss.finding.impact.start is not Start.WORKS
+    )
+    return Losses(tuple(left_behind))
+
+
+def _list_losses(report: Report, trip: _Trip) -> Iterator[StateLoss]:
+    """Leave out stale replicas, for which `judge_actions` has stricter rules."""
+    for target in trip.targets or (None,):
+        for loss in report.losses(trip.vm, trip.source, target):
+            if not loss.finding.loses_data or loss.finding.code is Code.DISK_DIFFERS:
+                yield loss
+
+
+def _is_late(doubts: Sequence[Finding]) -> bool:
+    return any(each.doubt is Doubt.NO_ANSWER for each in doubts)
+
+
+def _convert(loss: StateLoss) -> GuestLoss:
+    return GuestLoss(loss.vm, loss.what, loss.finding.seen.removeprefix(f"{loss.what}: "))
+
+
+def _homes(trips: Sequence[_Trip]) -> Mapping[str, str]:
+    return {trip.vm: trip.source for trip in trips}
+
+
+def _targets(trips: Sequence[_Trip]) -> set[str]:
+    return {target for trip in trips for target in trip.targets}
+
+
+def _describe_failure(error: Exception, within_s: float) -> str:
+    return error.what if isinstance(error, VmferryError) else f"no answer within {within_s:g} s"
