@@ -163,7 +163,6 @@ class Sender(Waiter, frozen=True):
         await self._send(patch, stage, edits)
         with suppress(VmferryError):
             await self.backend.refresh()
-        # A node that lags behind the patch's epoch reports success, and changes nothing.
         if not await self.until(lambda _: (self._epoch or 0) > epoch, within_s=SHOWN_WITHIN_S):
             raise Outdated(f"{patch.name} has had no effect")
 

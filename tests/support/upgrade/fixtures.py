@@ -22,7 +22,7 @@ Connect = Callable[[str], LiveBackend]
 CLUSTERS = {
     "one of the old": "bookworm,trixie,trixie",
     "two of the old": "bookworm,bookworm,trixie",
-    "the newest": "trixie,sid,sid",
+    "the newest": "bookworm,sid,sid",
 }
 
 
