@@ -34,7 +34,7 @@ class Command(Struct, frozen=True, omit_defaults=True):
     node: str | None = None
     edit: Edit | None = None
     stdin: str = ""
-    """It may have secrets, so no plan and no journal has it."""
+    """A domain's definition. It may have secrets, so plans mask it, and no journal has it."""
 
     def __str__(self) -> str:
         """The command line, quoted for a shell."""

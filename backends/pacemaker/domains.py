@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from html import unescape
 from typing import TYPE_CHECKING
@@ -14,6 +15,15 @@ SCRIPT = "LC_ALL=C grep -aosEH '<name>[^<]*(</name>)?|<hugepages' -- \"$@\"; tru
 """One process reads all files. For each match it prints the path, a colon and the match."""
 _HUGE_PAGES = "<hugepages"
 _NAME = re.compile(r"<name>\s*(\S.*?)\s*</name>")
+
+
+def is_usable_name(domain: str) -> bool:
+    """Return whether VirtualDomain, which quotes nothing, can handle a domain of this name."""
+    return re.fullmatch(r"(?!\d+$)\w[\w.+:@-]*", domain) is not None
+
+
+def advise_renaming(domain: str) -> str:
+    return f"shut it down, and run `virsh domrename {shlex.quote(domain)} NEW-NAME`"
 
 
 def command(files: Sequence[str]) -> tuple[str, ...]:

@@ -28,6 +28,7 @@ from backends.model.replace import replace
 from tui.cli.output import STDERR, STDOUT, discard_output
 
 if TYPE_CHECKING:
+    from backends.model.cluster import Cluster
     from tui.cli.config import Target
     from tui.cli.session import Session
 
@@ -42,16 +43,16 @@ _PLAIN = re.compile(r"[\w.:@-]+")
 """Only such names are completed: a shell would treat other characters as its own."""
 
 Names = dict[str, list[str]]
-"""The names of `nodes` and of `vms`."""
+"""The names of `nodes`, of `vms`, and of running `domains` without a resource."""
 Completer = Callable[[click.Context, click.Parameter, str], list[str]]
 
 
 def names_of(*kinds: str) -> Completer:
-    """Complete the names of `nodes`, `vms`, or both."""
+    """Complete the names of these kinds: see `Names`."""
 
     def complete(ctx: click.Context, _: click.Parameter, incomplete: str) -> list[str]:
         with suppress(VmferryError, click.ClickException, OSError):
-            names = _names(ctx)
+            names = _names(ctx, needs_domains="domains" in kinds)
             return _matching(incomplete, (name for kind in kinds for name in names.get(kind, ())))
         return []
 
@@ -79,7 +80,7 @@ def _matching(incomplete: str, names: Iterable[str]) -> list[str]:
     return sorted(n for n in set(names) if n.startswith(incomplete) and _PLAIN.fullmatch(n))
 
 
-def _names(ctx: click.Context) -> Names:
+def _names(ctx: click.Context, *, needs_domains: bool) -> Names:
     """The names of the cluster that the command line means; without one, of that seen last."""
     from tui.cli.config import resolve
     from tui.cli.session import given_options
@@ -95,14 +96,14 @@ def _names(ctx: click.Context) -> Names:
     if not file.exists() or time.time() - file.stat().st_mtime > FRESH_S:
         file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
         file.touch(mode=0o600)  # a cluster that does not answer is not asked at each key
-        _ask(session, target, file)
+        _ask(session, target, file, needs_domains=needs_domains)
     found = _read(file)
     if not found and not target.hosts:
         found = next(filter(None, map(_read, _seen_files())), {})
     return found
 
 
-def _ask(session: Session, target: Target, file: Path) -> None:
+def _ask(session: Session, target: Target, file: Path, *, needs_domains: bool) -> None:
     """Have another process ask the cluster and write its names. Waits for `WAIT_S` at most."""
     written, writing = os.pipe()
     if os.fork() == 0:
@@ -111,7 +112,11 @@ def _ask(session: Session, target: Target, file: Path) -> None:
             os.environ["SSH_ASKPASS_REQUIRE"] = "never"
             signal.alarm(2 * round(ANSWER_S))  # ends it, whatever it waits for
             discard_output(0, STDOUT, STDERR)
-            asyncio.run(_query(session, target, file, lambda: os.close(writing)))
+            asyncio.run(
+                _query(
+                    session, target, file, lambda: os.close(writing), needs_domains=needs_domains
+                )
+            )
         finally:
             os._exit(0)
     os.close(writing)
@@ -119,18 +124,28 @@ def _ask(session: Session, target: Target, file: Path) -> None:
     os.close(written)
 
 
-async def _query(session: Session, target: Target, file: Path, then: Callable[[], None]) -> None:
+async def _query(
+    session: Session, target: Target, file: Path, then: Callable[[], None], *, needs_domains: bool
+) -> None:
+    """Write the names, and again once libvirt has answered. `then` lets the shell go on early."""
     target = replace(target, may_ask=False)
     async with asyncio.timeout(ANSWER_S), session.connect(target) as backend:
-        cluster = backend.cluster
-        names = {
-            "nodes": [node.name for node in cluster.nodes],
-            "vms": [vm.id for vm in cluster.vms],
-        }
-        new = file.with_suffix(".new")
-        new.write_text(json.dumps(names))
-        new.replace(file)
-        then()
+        _write(file, backend.cluster)
+        if not needs_domains:
+            then()
+        await backend.with_domains()
+        _write(file, await backend.settled())
+
+
+def _write(file: Path, cluster: Cluster) -> None:
+    names = {
+        "nodes": [node.name for node in cluster.nodes],
+        "vms": [vm.id for vm in cluster.vms],
+        "domains": [each.name for node in cluster.nodes for each in node.unmanaged_domains],
+    }
+    new = file.with_suffix(".new")
+    new.write_text(json.dumps(names))
+    new.replace(file)
 
 
 def _directory() -> Path:

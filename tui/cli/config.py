@@ -163,6 +163,14 @@ def known_clusters(path: Path | None) -> tuple[str, ...]:
     return tuple(configuration.clusters) if configuration else ()
 
 
+def advise_cluster(options: Options) -> str | None:
+    """Return how to choose a configured cluster, if this machine was asked for lack of one."""
+    if resolve(options).hosts or not (names := known_clusters(options.config)):
+        return None
+    choices = " or ".join(f"`-c {name}`" for name in names)
+    return f"choose a cluster with {choices}, or set `default` in the configuration file"
+
+
 def resolve(options: Options) -> Target:
     """Combine the options with the configuration file.
 

@@ -10,9 +10,10 @@ from typing import Any, TypeVar
 
 import click
 
+from backends.model.errors import ClusterStopped, NotACluster
 from backends.model.replace import replace
 from tui.cli.completion import host_names
-from tui.cli.config import Options
+from tui.cli.config import Options, advise_cluster
 from tui.cli.options import options_everywhere
 from tui.cli.output import discard_if_terminal_lost
 from tui.cli.session import given_options
@@ -31,7 +32,11 @@ def takes_session(function: Callable[..., int | None]) -> Callable[..., int | No
         given = given_options(parameters)
         ctx.obj = replace(ctx.obj, options=given.after(ctx.obj.options))
         own = parameters.keys() - {"host_words", *Options.__struct_fields__}
-        return function(ctx.obj, **{name: parameters[name] for name in own})
+        try:
+            return function(ctx.obj, **{name: parameters[name] for name in own})
+        except (NotACluster, ClusterStopped) as error:
+            error.fix = advise_cluster(ctx.obj.options) or error.fix
+            raise
 
     return options_everywhere(update_wrapper(called, function))
 

@@ -188,6 +188,8 @@ def commands_lines(commands: Sequence[Command]) -> Iterator[Line]:
 
 def command_line(command: Command) -> Line:
     where = styled(f"  on {command.node}" if command.node else "", Tone.MUTED)
+    if command.stdin:
+        where += styled(", with the definition on standard input", Tone.MUTED)
     return Line(styled(str(command), Tone.ACCENT) + where, styled("$", Tone.MUTED))
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import posixpath
 import re
+import unicodedata
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from lxml import etree
@@ -20,6 +21,7 @@ from backends.model.plan import Command
 from backends.operations.fixes.habits import TIMEOUTS, commonest, majority, usual_timeout
 from backends.pacemaker.agents import Agents
 from backends.pacemaker.cib.edits import edited
+from backends.pacemaker.domains import advise_renaming, is_usable_name
 from backends.pacemaker.xml import parse, primitives
 
 _AGENT, _FOLDER = "ocf:heartbeat:VirtualDomain", "/etc/libvirt/vms"
@@ -56,11 +58,14 @@ class Draft(Struct, frozen=True):
 
 def choose_names(cluster: Cluster, peers: Sequence[Resource], domain: str, wishes: Wishes) -> Draft:
     """Raises `Refused` for what VirtualDomain, which quotes nothing, or Pacemaker cannot use."""
-    if not re.fullmatch(r"(?!\d+$)\w[\w.+:@-]*", domain):
-        raise Refused(f"VirtualDomain cannot handle a domain with the name {domain!r}")
+    if not is_usable_name(domain):
+        raise Refused(
+            f"VirtualDomain cannot handle a domain with the name {domain!r}",
+            fix=advise_renaming(domain),
+        )
     domains = [vm.domain if (vm := cluster.vm(each.id)) else None for each in peers]
     name = _in_pattern(zip((each.id for each in peers), domains, strict=True), domain) or domain
-    name = wishes.name or re.sub(r"^(?=\d)", "vm-", re.sub(r"[^A-Za-z0-9_.-]", "-", name))
+    name = wishes.name or _to_id(name)
     if not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_.-]*", name):
         raise Refused(f"{name!r} cannot be the name of a resource", fix="choose another: --name")
     paths = [each.config or "" for each in peers]
@@ -71,6 +76,13 @@ def choose_names(cluster: Cluster, peers: Sequence[Resource], domain: str, wishe
         fix = "name a file by its absolute path, without blanks: --definition"
         raise Refused(f"VirtualDomain cannot read {path!r}", fix=fix)
     return Draft(name, domain, path, peers, wishes)
+
+
+def _to_id(name: str) -> str:
+    """Drop accents and replace punctuation. Other letters stay, so the operator has to choose."""
+    letters = unicodedata.normalize("NFKD", name.replace("ß", "ss"))
+    plain = "".join(each for each in letters if not unicodedata.combining(each))
+    return re.sub(r"^(?=\d)", "vm-", re.sub(r"[^\w.-]", "-", plain))
 
 
 def _in_pattern(examples: Iterable[tuple[str, str | None]], domain: str) -> str | None:
@@ -199,7 +211,8 @@ def list_needs(
     """Its orders and colocations. Besides the storage of its disks, it needs the cloned services
     that most VMs need, such as libvirtd or a lockspace. Raises `Unknown`."""
     own, resources = Resource(draft.name, ""), configuration.resources.values()
-    named = {name: each for each in resources for name in (each.id, each.outer_id)}
+    named = {name: each for each in resources for name in (each.id, each.clone) if name}
+    named |= {r.group: Resource(r.group, "") for r in resources if r.group and not r.clone}
     if wanted := draft.wishes.needs:
         for name in sorted({*wanted} - named.keys()):
             raise Unknown(f"no resource {name!r} in this cluster")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import subprocess
 
 import pytest
 from lxml import etree
@@ -115,6 +116,15 @@ def test_only_root_reads_a_definition_that_may_have_credentials(run, monkeypatch
     monkeypatch.setattr(probes, "answer", answer)
     said = run("adopt wiki --dry-run")
     assert f"{FILE} {mode} " in said and "hunter2" not in said
+    assert "hunter2" not in run("adopt wiki --dry-run --json")
+
+
+def test_the_plan_has_the_input_that_its_commands_need(run, tmp_path):
+    assert "standard input" in run("adopt wiki --dry-run")
+    write = json.loads(run("adopt wiki --dry-run --json").splitlines()[0])["commands"][0]
+    line = write["command"].replace(FILE, str(tmp_path / "wiki.xml"))
+    subprocess.run(["sh", "-c", line], input=write["stdin"], text=True, check=True)
+    assert "<name>wiki</name>" in (tmp_path / "wiki.xml").read_text()
 
 
 TPM = "<tpm><backend type='emulator' version='2.0'/></tpm>"

@@ -38,8 +38,8 @@ def ask(home: Path, line: str) -> dict[str, str]:
     } | words
 
 
-def complete(home: Path, line: str) -> list[str]:
-    with Terminal([sys.executable, str(PROGRAM), "1", "calm"], ask(home, line)) as terminal:
+def complete(home: Path, line: str, scenario: str = "calm") -> list[str]:
+    with Terminal([sys.executable, str(PROGRAM), "1", scenario], ask(home, line)) as terminal:
         assert terminal.end() == 0
     return [each.partition(",")[2] for each in terminal.written.split()]
 
@@ -49,6 +49,10 @@ def know_names(home: Path) -> None:
     while not complete(home, "vmferry migrate web1 "):
         for file in (home / ".cache/vmferry/names").iterdir():
             os.utime(file, (0, 0))
+
+
+async def test_adopt_completes_the_domains_without_a_resource(home: Path) -> None:
+    await until(lambda: complete(home, "vmferry adopt w", "by-hand") == ["wiki"], "wiki is offered")
 
 
 @pytest.mark.parametrize("shell", INSTALLED)

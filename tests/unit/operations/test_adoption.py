@@ -67,6 +67,28 @@ def test_a_new_resource_follows_the_others_but_not_their_storage_or_their_risks(
     ]
 
 
+@pytest.mark.parametrize(
+    ("domain", "name"), [("büro", "buro"), ("Übung", "Ubung"), ("7+maß", "vm-7-mass")]
+)
+def test_a_resource_name_keeps_the_letters_of_its_domain(domain, name):
+    assert choose_names(Cluster(), [], domain, Wishes()).name == name
+
+
+@pytest.mark.parametrize(("domain", "step"), [("my vm [b]", "domrename"), ("почта", "--name")])
+def test_an_unusable_name_is_refused_with_the_next_step(domain, step):
+    with pytest.raises(Refused, match=step):
+        choose_names(Cluster(), [], domain, Wishes())
+
+
+@pytest.mark.parametrize(("need", "anchor"), [("vm_b", "vm_b"), ("g", "g"), ("fs", "mounts")])
+def test_a_guest_is_tied_to_a_group_only_if_that_is_named(need, anchor):
+    draft = choose_names(Cluster(), [], "wiki", Wishes(needs=(need,)))
+    assert [each.purpose for each in list_needs(parse_configuration(CIB), draft, ())] == [
+        f"start wiki after {anchor}",
+        f"run wiki only where {anchor} is",
+    ]
+
+
 def test_a_removal_leaves_no_reference_and_keeps_the_order_of_the_others():
     removal = plan_removal(CIB, "vm_b")
     after = edited(CIB, (*removal.detachments, *removal.deletions))

@@ -42,7 +42,7 @@ def _parse_timeouts(
         "vmferry adopt wiki --like web1": "Adopt it with the settings of web1; asks first",
     },
 )
-@click.argument("domain")
+@click.argument("domain", shell_complete=names_of("domains"))
 @click.option("--name", metavar="NAME", help="The name of the resource.")
 @click.option("--like", metavar="VM", shell_complete=names_of("vms"), help="Follow this VM alone.")
 @click.option("--agent", metavar="AGENT", help="Use this agent, and no template.")

@@ -27,6 +27,7 @@ from backends.model.cluster import (
 from backends.model.migration import Estimate, MigrationResult
 from backends.model.plan import Action, Command, Plan, VerdictKind
 from backends.model.record import Life, Record, describe_settings
+from backends.pacemaker.secrets import redact_xml
 
 if TYPE_CHECKING:
     from backends.analysis.health.events import Event
@@ -308,7 +309,12 @@ def action_document(action: Action) -> Document:
 
 
 def command_document(command: Command) -> Document:
-    return {"node": command.node, "command": str(command), "purpose": command.purpose}
+    return {
+        "node": command.node,
+        "command": str(command),
+        "purpose": command.purpose,
+        "stdin": redact_xml(command.stdin) or None,
+    }
 
 
 def _tally(states: Iterable[str]) -> dict[str, int]:
@@ -317,4 +323,4 @@ def _tally(states: Iterable[str]) -> dict[str, int]:
 
 def _number(value: float | None) -> float | None:
     """Round a number. NaN and infinity become `None`, because JSON has neither."""
-    return round(value, 3) if value is not None and math.isfinite(value) else None
+    return round(float(value), 3) if value is not None and math.isfinite(value) else None

@@ -62,7 +62,9 @@ def _list_details(proposal: AnyProposal) -> Iterator[str]:
 
 
 def _format(command: Command) -> str:
-    return f"$ {command}{f' (on {command.node})' if command.node else ''}"
+    where = f" (on {command.node})" if command.node else ""
+    reads = " (reads the definition from standard input; --json has it)" if command.stdin else ""
+    return f"$ {command}{where}{reads}"
 
 
 def proposal_document(proposal: AnyProposal) -> dict[str, object]:

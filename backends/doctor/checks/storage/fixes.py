@@ -12,8 +12,13 @@ from backends.model.commands import create_element
 from backends.model.plan import Command
 
 
+def _anchor(provider: Resource) -> str:
+    """Return the id to depend on. That of a group would add its later members, such as a VM."""
+    return provider.clone or provider.id
+
+
 def order(dependent: Resource, provider: Resource) -> Command:
-    then, first = dependent.outer_id, provider.outer_id
+    then, first = dependent.outer_id, _anchor(provider)
     attributes = {"id": f"{then}-after-{first}", "first": first, "then": then}
     if provider.promotable:
         attributes |= {"first-action": "promote", "then-action": "start"}
@@ -23,7 +28,7 @@ def order(dependent: Resource, provider: Resource) -> Command:
 
 
 def colocate(dependent: Resource, provider: Resource) -> Command:
-    one, other = dependent.outer_id, provider.outer_id
+    one, other = dependent.outer_id, _anchor(provider)
     attributes = {"id": f"{one}-with-{other}", "rsc": one, "with-rsc": other, "score": "INFINITY"}
     if provider.promotable:
         attributes["with-rsc-role"] = "Master"  # the name that every schema accepts
