@@ -5,7 +5,7 @@ from __future__ import annotations
 import fcntl
 import os
 import shutil
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -15,6 +15,7 @@ from lab.system import call, write
 NODE_NAMES = ("alpha", "bravo", "charlie", "delta", "echo")
 DIRECTORY = Path(os.environ.get("VMFERRY_LAB_CACHE") or "/var/cache/vmferry-lab")
 GUEST = DIRECTORY / "guest/kernel"
+UEFI_GUEST = DIRECTORY / "guest/guest.efi"
 BIN = DIRECTORY / "bin"
 SSH = DIRECTORY / "ssh"
 CAPABILITIES = DIRECTORY / "emulators"
@@ -27,7 +28,8 @@ def prepare() -> None:
         packages.install(DIRECTORY / "apt.log")
         _keys()
         _emulator()
-        _guest()
+        _guest(GUEST, "guest.c", guest.build)
+        _guest(UEFI_GUEST, "uefi-guest.c", guest.build_for_uefi)
 
 
 def keep_capabilities(source: Path, kept: Path) -> None:
@@ -72,9 +74,9 @@ def _emulator() -> None:
         shutil.rmtree(CAPABILITIES, ignore_errors=True)
 
 
-def _guest() -> None:
-    source, built_from = files.text("guest.c"), GUEST.with_name("guest.c")
-    if not GUEST.exists() or built_from.read_text() != source:
-        GUEST.parent.mkdir(exist_ok=True)
-        guest.build(GUEST)
+def _guest(program: Path, name: str, build: Callable[[Path], None]) -> None:
+    source, built_from = files.text(name), program.with_name(name)
+    if not program.exists() or built_from.read_text() != source:
+        program.parent.mkdir(exist_ok=True)
+        build(program)
         write(built_from, source)

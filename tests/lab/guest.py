@@ -22,6 +22,12 @@ FREESTANDING = (
     "-Wl,-n,--build-id=none,-Ttext=0x100000,--no-warn-rwx-segments",
 )
 """For a program without an operating system, which is loaded at 1 MiB."""
+UEFI_OBJECT = (
+    *("-c", "-std=gnu17", "-O1", "-ffreestanding", "-fpie", "-fno-stack-protector", "-fno-ident"),
+    *("-fcf-protection=none", "-fno-asynchronous-unwind-tables", "-mgeneral-regs-only"),
+    *("-mno-red-zone", "-fno-merge-constants"),
+)
+UEFI_APPLICATION = ("-m", "i386pep", "--subsystem=10", "--entry=run", "--file-alignment=4096", "-s")
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,3 +71,11 @@ def build(kernel: Path) -> None:
     built = kernel.with_suffix(".new")
     call("gcc", *FREESTANDING, "-o", built, FILES / "guest.c")
     built.rename(kernel)
+
+
+def build_for_uefi(application: Path) -> None:
+    """Compile the program of guests with UEFI, which the firmware loads."""
+    compiled, built = application.with_suffix(".o"), application.with_suffix(".new")
+    call("gcc", *UEFI_OBJECT, "-o", compiled, FILES / "uefi-guest.c")
+    call("ld", *UEFI_APPLICATION, "-o", built, compiled)
+    built.rename(application)

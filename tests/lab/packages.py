@@ -24,6 +24,9 @@ NODE = (
     "lvm2",
     "qemu-system-x86",
     "qemu-utils",
+    "ovmf",
+    "swtpm",
+    "swtpm-tools",
     "openssh-server",
     "openssh-client",
     "iproute2",
@@ -44,6 +47,7 @@ OF_THE_HOST = (
     "libpam-oath",
     "mmdebstrap",
     "pcs",
+    "virtinst",
 )
 """What this machine needs besides: for a quorum device, guests, one-time codes, other releases, and
 a colleague's commands."""

@@ -16,10 +16,12 @@ from lab.system import write
 # Directories in which nothing of the host's own may show.
 OPAQUE = (
     "etc/libvirt/qemu",
+    "etc/libvirt/storage",
     "home",
     "root",
     "var/lib/corosync",
     "var/lib/libvirt/qemu",
+    "var/lib/libvirt/swtpm",
     "var/lib/pacemaker/cib",
     "var/lib/pacemaker/pengine",
     "var/log/corosync",
@@ -69,7 +71,8 @@ def fill_storage(shared: Path, nodes: Sequence[str]) -> None:
     shutil.rmtree(shared, ignore_errors=True)
     for directory in ("boot", "images", "vm", "console", "fence"):
         (shared / directory).mkdir(parents=True)
-    shutil.copy(cache.GUEST, shared / "boot")
+    for program in (cache.GUEST, cache.UEFI_GUEST):
+        shutil.copy(program, shared / "boot")
     for vm in cib.VMS:
         write(shared / "vm" / f"{vm.name}.xml", cib.domain_xml(vm))
         with (shared / "images" / f"{vm.name}.img").open("wb") as image:
