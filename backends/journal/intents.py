@@ -159,6 +159,9 @@ class FitIntent(VMIntent, frozen=True, kw_only=True):
     after: tuple[str, ...]
     undo: tuple[Command, ...] = ()
     undoes: float | None = None
+    definition: str | None = None
+    """The config file, if the VM's definitions are updated after the write. Their content may have
+    secrets, and is not recorded."""
 
 
 class DomainIntent(Intent, frozen=True, kw_only=True):

@@ -34,6 +34,8 @@ SET_CONSTRAINTS = (
 )
 SET_OPERATION = ("cibadmin", "--modify", "--allow-create", "--scope", "resources", "--xml-text")
 LIBVIRT_URI = "qemu:///system"
+LIBVIRT_FOLDER = "/etc/libvirt/qemu"
+"""Where libvirt stores the domains that it has defined."""
 """Without it, virsh of a login other than root asks that user's own daemon."""
 VIRSH = ("virsh", "-c", LIBVIRT_URI)
 PATCH = ("cibadmin", "--patch", "--xml-text")
@@ -527,6 +529,15 @@ def define(domain: str, node: str, file: str | None) -> Command:
     return Command(argv, f"define {domain} in libvirt on {node}, {source}", node)
 
 
+DEFINE_INPUT = ("sh", "-c", f"cat | virsh -c {LIBVIRT_URI} define /dev/stdin")
+"""The standard input of an SSH session may be a socket, which virsh cannot open."""
+
+
+def define_xml(domain: str, node: str, xml: str, how: str = "as it runs") -> Command:
+    """Give libvirt this definition of the domain. A running guest is untouched."""
+    return Command(DEFINE_INPUT, f"define {domain} in libvirt on {node}, {how}", node, stdin=xml)
+
+
 CREATE_FILE = (
     'set -e; mkdir -p "${1%/*}/"; new=$(mktemp "$1.XXXXXX"); '
     'if cat >"$new" && chmod "$2" "$new" && '
@@ -541,3 +552,27 @@ def create_definition(path: str, xml: str, node: str, *, has_secrets: bool = Fal
     mode = "600" if has_secrets or "passw" in xml.lower() else "644"
     argv = ("sh", "-c", CREATE_FILE, "vmferry", path, mode, sha256(xml.encode()).hexdigest())
     return Command(argv, f"write the definition to {path} on {node}", node, stdin=xml)
+
+
+REPLACE_FILE = (
+    'set -e; has() { [ "$(sha256sum <"$1")" = "$2  -" ]; }; '
+    'if has "$1" "$3"; then cat >/dev/null; exit; fi; '
+    'file=$(readlink -ev -- "$1"); dir=$(mktemp -d "$file.XXXXXX"); '
+    'clean() { rm -rf "$dir"; }; trap clean EXIT; '
+    'cp -a "$file" "$dir/old"; cp -a "$file" "$dir/new"; chmod "$5" "$dir/new"; '
+    'cat >"$dir/new"; has "$dir/new" "$3"; sync "$dir/old" "$dir/new"; '
+    'has "$file" "$2" || { echo "$1 has changed since the plan" >&2; exit 1; }; '
+    'mv -fT "$dir/old" "$4"; mv -fT "$dir/new" "$file"; sync "${file%/*}/" || :'
+)
+
+
+def replace_definition(
+    path: str, old: str, new: str, node: str, *, gains_secrets: bool = False
+) -> Command:
+    """Replace a file atomically if it still has the old content, and keep a copy of that. Owner,
+    mode and symbolic links stay. This succeeds if it has the new one, so nodes may share it."""
+    sums = [sha256(each.encode()).hexdigest() for each in (old, new)]
+    backup, mode = f"{path}.{sums[0][:8]}.bak", "go=" if gains_secrets else "u+r"
+    argv = ("sh", "-c", REPLACE_FILE, "vmferry", path, *sums, backup, mode)
+    purpose = f"update {path} on {node}, and keep the old file as {backup}"
+    return Command(argv, purpose, node, stdin=new)

@@ -82,6 +82,8 @@ class Code(StrEnum):
     LEFTOVERS = "leftovers"
     CONFINED = "confined"
     CONFIG_MISSING = "config-missing"
+    DRIFT = "drift"
+    """A stored definition lacks something that the running guest has."""
     ADDRESS_MISSING = "address-missing"
     PORT_TAKEN = "port-taken"
     DEVICE_MISSING = "device-missing"

@@ -51,7 +51,10 @@ _SIGNS = (
     *("privatekey", "private_key", "private key", "fence_", "ipmitool"),
 )
 """A text without any of these contains nothing that `_SPELT` finds."""
-_FREE_TEXT = re.compile(r"(<(entry|cookie)\b[^>]*(?<!/)>)[^<]*|(<qemu:\w+ [^>]*?value=')[^']*")
+_FREE_TEXT = re.compile(
+    r"(<(entry|cookie)\b[^>]*(?<!/)>)(?:<!\[CDATA\[(?s:.*?)(?:]]>|\Z)|[^<]+)*"
+    r"""|(<qemu:\w+\s[^>]*?value=['"])(?:(?<=')[^']*|[^"]*)"""
+)
 """Where sites pass credentials to a guest or to QEMU. libvirt hides only its own."""
 _NO_SECRET = frozenset({"passwd_script", "password_script"})
 """These name the program that provides the password, not the password."""

@@ -6,13 +6,15 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from getopt import GetoptError, gnu_getopt
+from hashlib import sha256
 from xml.etree import ElementTree
 
 from backends.backend import CommandResult
 from backends.clusters.simulated import cibadmin, node_faults, operations, resources, virsh
+from backends.clusters.simulated.probes import list_files
 from backends.clusters.simulated.state import Guest, Host, Location, MiB, Stage, State
 from backends.model.cluster import Author, ConstraintKind
-from backends.model.commands import CREATE_FILE, DEFINE_RUNNING
+from backends.model.commands import CREATE_FILE, DEFINE_INPUT, DEFINE_RUNNING, REPLACE_FILE
 from backends.model.replace import replace
 
 OK = 0
@@ -65,6 +67,10 @@ def execute(
     """Run a command as if this user had typed it on this node (`None`: on any node)."""
     if tuple(argv[:3]) == ("sh", "-c", CREATE_FILE) and node is not None:
         return _create_file(state.hosts[node], argv[4], stdin)
+    if tuple(argv[:3]) == ("sh", "-c", REPLACE_FILE) and node is not None:
+        return _replace_file(state, state.hosts[node], argv[4:], stdin)
+    if tuple(argv) == DEFINE_INPUT:
+        argv = ("virsh", "define", ElementTree.fromstring(stdin).findtext("name", ""))
     if tuple(argv[:3]) == ("sh", "-c", DEFINE_RUNNING):
         argv = ("virsh", "define", argv[4])
     command = _COMMANDS.get(argv[0]) if argv else None
@@ -84,6 +90,15 @@ def execute(
 def _create_file(host: Host, path: str, content: str) -> CommandResult:
     host.files = {path: content, **host.files}
     return CommandResult(OK) if host.files[path] == content else _no(1, f"{path}: FAILED")
+
+
+def _replace_file(state: State, host: Host, words: Sequence[str], new: str) -> CommandResult:
+    path, checksum, _, backup, _ = words
+    if (old := list_files(state, host, [path]).get(path, "")) != new:
+        if sha256(old.encode()).hexdigest() != checksum:
+            return _no(1, f"{path} has changed since the plan")
+        host.files = {**host.files, backup: old, path: new}
+    return CommandResult(OK)
 
 
 def _no(exit_status: int, text: str) -> CommandResult:

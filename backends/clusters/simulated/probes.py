@@ -10,7 +10,7 @@ import hashlib
 import shlex
 import time
 import uuid
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from urllib.parse import urlsplit
 
 from backends.clusters.simulated.guests import find_guests, print_addresses, print_traffic
@@ -63,9 +63,20 @@ def answer(state: State, host: Host, probe: Probe) -> ProbeResult:
     return ProbeResult(0, host.tells.get(probe.name) or tell(state, host, probe))
 
 
+def list_files(state: State, host: Host, paths: Collection[str]) -> dict[str, str]:
+    """Return the content of those config files that the node has."""
+    seeded = {path: _domain(g) for g in state.guests.values() if (path := config_file(g)) in paths}
+    return seeded | {path: xml for path, xml in host.files.items() if path in paths}
+
+
+def _contents(state: State, host: Host, probe: Probe) -> str:
+    paths = shlex.split(probe.script)[4:]
+    files, missing = list_files(state, host, {*paths}), "cat: No such file or directory\n"
+    return "".join(f"\n#file {path}\n{files.get(path, missing)}" for path in paths)
+
+
 def _read_file(state: State, host: Host, path: str) -> ProbeResult:
-    seeded = (_domain(guest) for guest in state.guests.values() if config_file(guest) == path)
-    content = host.files.get(path, next(seeded, None))
+    content = list_files(state, host, [path]).get(path)
     return ProbeResult(3) if content is None else ProbeResult(0, content)
 
 
@@ -297,14 +308,14 @@ def _clock(_state: State, host: Host, _probe: Probe) -> str:
     return f"{time.time() + host.clock_ahead_s:.9f}\n"
 
 
-def _config_files(state: State, _host: Host, _probe: Probe) -> str:
-    return config_files(state.guests.values())
+def _config_files(state: State, host: Host, _probe: Probe) -> str:
+    return config_files(state.guests.values(), host.files)
 
 
-def config_files(guests: Iterable[Guest]) -> str:
-    """The checksums on a node that has the config files of these VMs."""
-    files = sorted(map(config_file, guests))
-    return "".join(f"{hashlib.sha256(file.encode()).hexdigest()}  {file}\n" for file in files)
+def config_files(guests: Iterable[Guest], written: Mapping[str, str] | None = None) -> str:
+    """Return the checksums on a node that has the config files of these VMs."""
+    files = {path: (written or {}).get(path, path) for path in sorted(map(config_file, guests))}
+    return _lines(f"{hashlib.sha256(text.encode()).hexdigest()}  {p}" for p, text in files.items())
 
 
 def config_file(guest: Guest) -> str:
@@ -416,6 +427,9 @@ _ANSWERS: Mapping[str, Answer] = {
     "hostname": _hostname,
     "clock": _clock,
     "config files": _config_files,
+    "contents": _contents,
+    "definitions": _domains,
+    "image": _nothing,
     "defined domains": _none_defined,
     "snapshots and jobs": _snapshots_and_jobs,
     "job": _job_of,

@@ -12,6 +12,9 @@ from backends.analysis.health.leftovers import require_readable
 from backends.analysis.op_history import last_stopped_on
 from backends.analysis.states import standing_text
 from backends.backend import Backend
+from backends.domain.comparison import compare
+from backends.domain.parser import parse_domain
+from backends.domain.update import pin_identity, update_definition
 from backends.journal.format import End
 from backends.journal.intents import ReleaseIntent
 from backends.model import commands
@@ -28,7 +31,6 @@ from backends.operations.adoption.removal import (
 )
 from backends.operations.adoption.survey import (
     Presence,
-    identify,
     list_present,
     locate_guest,
     survey,
@@ -54,7 +56,8 @@ class Release(Struct, frozen=True):
     intent: ReleaseIntent
     removal: Removal
     definition: tuple[Command, ...]
-    """Empty if libvirt has one already."""
+    """Empty if libvirt has the right one already."""
+    path: str
 
 
 async def propose_release(
@@ -73,10 +76,8 @@ async def propose_release(
     intent = ReleaseIntent(
         name=name, domain=vm.domain, node=node, is_running=there.is_running, undoes=undoes
     )
-    file = None if there.is_running and identify(there.file) != identify(there.xml) else path
-    plan = Release(
-        intent, removal, () if there.is_defined else (commands.define(vm.domain, node, file),)
-    )
+    xml = _choose_definition(vm.domain, there)
+    plan = Release(intent, removal, _list_definition(intent, path, there, xml), path)
     steps = (
         *plan.definition,
         *list_detachments(name, removal),
@@ -96,7 +97,7 @@ async def propose_release(
         actions=actions,
         version=cluster.version,
         effects=(*_describe_plan(plan, path), *describe_actions(cluster, actions)),
-        warnings=(_ALONE, _FINAL),
+        warnings=(*_list_differences(there, xml, path), _ALONE, _FINAL),
         refusal=why_harmful(cluster, actions),
         dead=intent.consented,
     )
@@ -137,6 +138,47 @@ def _choose_node(vm: VM, found: Mapping[str, Presence], removal: Removal) -> str
     raise Refused(f"no node has a definition of {vm.domain}")
 
 
+def _choose_definition(domain: str, there: Presence) -> str:
+    """Return what Pacemaker would start, with all that the running guest has beyond that."""
+    file, defined = parse_domain(there.file), parse_domain(there.xml)
+    if defined is None:
+        return there.file or ""
+    if file is None or file.name != domain:
+        return update_definition(there.xml, there.live_xml)
+    if not there.is_running and any(each.is_overlay for each in compare(defined, file)):
+        return there.xml  # the file is older than a snapshot
+    return update_definition(pin_identity(file.xml, there.live_xml or there.xml), there.live_xml)
+
+
+def _list_definition(
+    intent: ReleaseIntent, path: str, there: Presence, xml: str
+) -> tuple[Command, ...]:
+    if there.is_defined and xml.strip() == there.xml.strip():
+        return ()
+    if xml == there.file:
+        return (commands.define(intent.domain, intent.node, path),)
+    how = "as it runs" if there.is_running else f"from {path}"
+    return (commands.define_xml(intent.domain, intent.node, xml, how),)
+
+
+def _list_differences(there: Presence, xml: str, path: str) -> Iterator[str]:
+    """Name what the chosen definition does not share with the guest, the file and libvirt's own."""
+    others = {
+        "the running guest": there.live_xml,
+        path: there.file,
+        "libvirt's present definition": there.xml if there.is_defined else None,
+    }
+    chosen, own = parse_domain(xml), "the released domain's definition"
+    for name, other_xml in others.items():
+        if chosen is None or (other := parse_domain(other_xml)) is None:
+            continue
+        # What libvirt has filled in goes first.
+        if name == path:
+            yield from (each.describe(name, own) for each in compare(chosen, other))
+        else:
+            yield from (each.describe(own, name) for each in compare(other, chosen))
+
+
 def _describe_plan(plan: Release, path: str) -> Iterator[Remark]:
     intent = plan.intent
     if dependents := plan.removal.dependents:
@@ -169,6 +211,7 @@ async def _run(proposal: Proposal[Release], run: Run) -> None:
         (*plan.definition, *edits, *list_forgetting(run.cluster, intent.name))
     )
     await require_as_planned()
+    await _require_same_definition(run.backend, plan)
     with run.begin(intent) as begun:
         part = begun.about(intent.name)
         try:
@@ -179,6 +222,15 @@ async def _run(proposal: Proposal[Release], run: Run) -> None:
             part.entry.close("not released", End.REJECTED)
             raise WorkflowFailed(f"{intent.name} was not released: {error.text}") from error
         await _finish(part, intent)
+
+
+async def _require_same_definition(backend: Backend, plan: Release) -> None:
+    intent = plan.intent
+    for there in (await survey(backend, [intent.node], intent.domain, plan.path)).values():
+        xml = _choose_definition(intent.domain, there)
+        if _list_definition(intent, plan.path, there, xml) not in ((), plan.definition):
+            what = f"the guest or the file of {intent.name} has changed since the plan"
+            raise Refused(what, fix="review the new plan")
 
 
 async def _finish(run: Run, intent: ReleaseIntent) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import partial
 
 from msgspec import Struct
 
@@ -12,12 +13,18 @@ from backends.model.cluster import LOST, Cluster, NodeKind, NodeState
 from backends.model.commands import VIRSH
 from backends.model.errors import Refused
 from backends.model.findings import NO_ANSWER, Facts, Probe
+from backends.operations.core.definitions import (
+    INACTIVE,
+    LIVE,
+    dump_probes,
+    file_probe,
+    read_file,
+    require_output,
+)
 from backends.operations.core.guests import DOMAINS, take_census
 
 _DEFINED = Probe.of("persistent domains", *VIRSH, "list", "--all", "--persistent", "--name")
 _AUTOSTART = Probe.of("autostarted domains", *VIRSH, "list", "--all", "--autostart", "--name")
-_READ = '[ -e "$1" ] || [ -L "$1" ] || exit 3; cat -- "$1"'
-_NO_FILE = 3
 
 
 class Presence(Struct, frozen=True):
@@ -46,12 +53,10 @@ async def survey(
     backend: Backend, nodes: Iterable[str], domain: str, path: str
 ) -> dict[str, Presence]:
     """Nodes without libvirt are left out. Raises `Refused` if an answer is missing."""
-    dump = ("dumpxml", "--inactive", "--security-info", "--domain", domain)
     probes = (
         *(Probe(DOMAINS.name, DOMAINS.script), _DEFINED, _AUTOSTART),
-        Probe.of("definition", *VIRSH, *dump),
-        Probe.of("guest xml", *VIRSH, "dumpxml", "--domain", domain),
-        Probe.of("definition file", "sh", "-c", _READ, "vmferry", path),
+        *dump_probes(domain),
+        file_probe(path),
     )
     answers = await backend.examine(dict.fromkeys(nodes, probes))
     return {
@@ -62,20 +67,14 @@ async def survey(
 
 
 def _parse(facts: Facts, domain: str) -> Presence:
-    def read(probe: str) -> str:
-        if not (output := facts.outputs.get(probe, NO_ANSWER)).ok:
-            why = facts.error or output.said or "no answer in time"
-            raise Refused(f"what {facts.node} has of {domain} is not known: {why}")
-        return output.stdout
-
+    read = partial(require_output, facts, domain)
     runs, is_defined, autostarts = (
         domain in map(str.strip, read(each.name).splitlines())
         for each in (DOMAINS, _DEFINED, _AUTOSTART)
     )
-    xml = f"{read('definition').strip()}\n" if runs or is_defined else ""
-    has_file = facts.outputs.get("definition file", NO_ANSWER).exit_status != _NO_FILE
-    file = read("definition file") if has_file else None
-    return Presence(runs, is_defined, autostarts, xml, file, read("guest xml") if runs else "")
+    xml = f"{read(INACTIVE).strip()}\n" if runs or is_defined else ""
+    file = read_file(facts, domain)
+    return Presence(runs, is_defined, autostarts, xml, file, read(LIVE) if runs else "")
 
 
 def identify(xml: str | None) -> tuple[str | None, str | None]:

@@ -1,4 +1,7 @@
-"""Makes one VM fit to migrate in a single write, or takes that back. Neither stops a guest."""
+"""Makes one VM fit to migrate in a single write, or takes that back. Neither stops a guest.
+
+After the write, it brings the VM's config file up to date with the running guest.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,8 @@ from backends.journal.format import End
 from backends.journal.intents import FitIntent
 from backends.model import commands
 from backends.model.cluster import VM, Cluster, VMState
-from backends.model.errors import CommandFailed, NotPermitted, Refused
+from backends.model.errors import CommandFailed, NotPermitted, Refused, VmferryError, WorkflowFailed
+from backends.model.findings import Code, Report
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.replace import replace
 from backends.model.text import all_of
@@ -27,6 +31,7 @@ from backends.operations.core.run import Run
 from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.spec import OperationSpec, PastAction
 from backends.operations.core.steps import Stage, require_vm
+from backends.operations.fixes.definition import DefinitionUpdate, plan_update
 from backends.pacemaker.cib.edits import edited
 from backends.pacemaker.cib.reversal import (
     are_same,
@@ -43,6 +48,7 @@ class Fit(Struct, frozen=True):
     obstacle: str | None = None
     """Why the VM cannot migrate live even afterwards."""
     remaining: tuple[Remark, ...] = ()
+    update: DefinitionUpdate = DefinitionUpdate()
 
 
 async def propose_fit(context: Context, name: str) -> Proposal[Fit]:
@@ -56,12 +62,40 @@ async def propose_fit(context: Context, name: str) -> Proposal[Fit]:
     edits = commands.together("fit", (*fitting.settings, *fitting.constraints))
     targets = fitting.context.targets(name)
     obstacle = fitting.obstacle or await _ask_scheduler(backend, vm, edits, targets)
-    plan = Fit(await run_in_thread(_make_intent, cib, vm, edits), obstacle, fitting.remaining)
-    draft = await _draft(context, plan, f"Make {name} fit to migrate", "Apply")
+    path = fitting.context.configuration.resources[name].config or ""
+    update = await _plan_update(backend, vm, path, fitting.report)
+    intent = await run_in_thread(_make_intent, cib, vm, edits)
+    intent = replace(intent, definition=path if update.commands else None)
+    title = f"Make {name} fit to migrate"
+    if update.commands and not edits:
+        title = f"Update the definition of {name}"
+    draft = await _draft(context, Fit(intent, obstacle, fitting.remaining, update), title, "Apply")
     unseen = () if vm.node else (f"the disks and devices of {name}, which is not running",)
     return await complete(
-        replace(draft, warnings=fitting.warnings, not_checked=(*fitting.not_checked, *unseen))
+        replace(
+            draft,
+            warnings=(*fitting.warnings, *update.warnings),
+            not_checked=(*fitting.not_checked, *unseen),
+        )
     )
+
+
+async def _plan_update(backend: Backend, vm: VM, path: str, report: Report) -> DefinitionUpdate:
+    """Plan an update if the doctor has found drift. An obstacle does not prevent the write."""
+    if not (drift := [each.seen for each in report.affecting(vm.id) if each.code is Code.DRIFT]):
+        return DefinitionUpdate()
+    try:
+        update = await plan_update(backend, vm, path)
+    except Refused as error:
+        why = error.what
+    else:
+        if not update.commands:
+            why = "that has to be done with `virsh edit`"
+        elif any(each.node in report.restricted_nodes for each in update.commands):
+            why = "that needs root or sudo on the nodes"
+        else:
+            return update
+    return DefinitionUpdate(obstacle=f"{drift[0]}; vmferry cannot update it: {why}")
 
 
 def _require_at_rest(cluster: Cluster, name: str) -> VM:
@@ -116,8 +150,8 @@ async def _draft(context: Context, plan: Fit, title: str, label: str) -> Proposa
     _require_no_restart(require_vm(cluster, intent.vm), intent)
     actions = await predict_side_effects(context.backend, intent.edits)
     refusal = why_harmful(cluster, actions)
-    if not intent.edits:
-        refusal = f"{intent.vm} lacks nothing that vmferry can set now"
+    if not (intent.edits or plan.update.commands):
+        refusal = plan.update.obstacle or f"{intent.vm} lacks nothing that vmferry can set now"
     return Proposal(
         context=context,
         plan=plan,
@@ -126,7 +160,7 @@ async def _draft(context: Context, plan: Fit, title: str, label: str) -> Proposa
         title=title,
         label=label,
         doing=_describe(intent),
-        commands=with_history_cleared(intent.edits, cluster, actions),
+        commands=(*with_history_cleared(intent.edits, cluster, actions), *plan.update.commands),
         main_commands=intent.edits,
         actions=actions,
         version=cluster.version,
@@ -142,14 +176,17 @@ def why_harmful(cluster: Cluster, actions: Sequence[Action]) -> str | None:
 
 
 def _describe_plan(plan: Fit) -> Iterator[Remark]:
-    yield from (Remark(each.purpose) for each in plan.intent.edits)
+    yield from (Remark(each.purpose) for each in (*plan.intent.edits, *plan.update.commands))
+    yield from map(Remark, plan.update.diff)
+    if plan.update.obstacle and plan.intent.edits:
+        yield Remark(plan.update.obstacle, Level.CAUTION)
     if plan.obstacle:
         yield Remark(f"{plan.intent.vm} still cannot migrate live: {plan.obstacle}", Level.CAUTION)
     yield from plan.remaining
 
 
 async def _run(proposal: Proposal[Fit], run: Run) -> None:
-    intent, obstacle = proposal.plan.intent, proposal.plan.obstacle
+    intent, obstacle, update = proposal.plan.intent, proposal.plan.obstacle, proposal.plan.update
 
     async def require_unchanged() -> None:
         _require_no_restart(_require_at_rest(run.cluster, intent.vm), intent)
@@ -160,14 +197,34 @@ async def _run(proposal: Proposal[Fit], run: Run) -> None:
     await run.require_permission(intent.edits)
     with run.begin(intent) as part:
         try:
-            await part.change(lambda _: intent.edits, Stage.FIXING, check=require_unchanged)
+            if intent.edits:
+                await part.change(lambda _: intent.edits, Stage.FIXING, check=require_unchanged)
         except (Refused, CommandFailed, NotPermitted):
             part.entry.close("not written", End.REJECTED)
             raise
+        if update.commands:
+            await _update_definitions(part, intent, update)
         part.entry.close("written")
         text = "has its earlier settings" if intent.undoes else "is set up for live migration"
+        if update.commands:
+            updated = "has a definition that is up to date"
+            text = f"{text}, and {updated}" if intent.edits else updated
         text = f"is changed, but cannot migrate live yet: {obstacle}" if obstacle else text
         part.say(Stage.DONE, f"{intent.vm} {text}", partial=bool(obstacle))
+
+
+async def _update_definitions(run: Run, intent: FitIntent, update: DefinitionUpdate) -> None:
+    """Send the confirmed commands, unless the guest or a file has changed since the plan."""
+    try:
+        now = await plan_update(run.backend, require_vm(run.cluster, intent.vm), update.path)
+        if not {*now.commands} <= {*update.commands}:
+            raise Refused("its guest or its file has changed since the plan")
+        for command in now.commands:
+            await run.on_node(command, Stage.FIXING)
+    except VmferryError as error:
+        run.entry.close("definition not updated")
+        what = f"the definition of {intent.vm} may still be outdated: {error.text}"
+        raise WorkflowFailed(what, fix=f"run `vmferry fix {intent.vm}` again") from error
 
 
 async def _has_settings(backend: Backend, vm: str, *any_of: tuple[str, ...]) -> bool:
@@ -176,8 +233,13 @@ async def _has_settings(backend: Backend, vm: str, *any_of: tuple[str, ...]) -> 
 
 
 async def _finish(run: Run, intent: FitIntent) -> None:
-    """Nothing is half done, and what the doctor saw may be long ago."""
-    if await _has_settings(run.backend, intent.vm, intent.before):
+    """Close the entry without sending anything: what the doctor saw may be long ago."""
+    is_unchanged = await _has_settings(run.backend, intent.vm, intent.before)
+    if intent.definition is not None and not (intent.edits and is_unchanged):
+        run.entry.close("interrupted")
+        text = f"the update of the definition of {intent.vm} was interrupted"
+        run.say(Stage.DONE, f"{text}: `vmferry fix {intent.vm}` does what is left", partial=True)
+    elif is_unchanged:
         run.entry.close("not written", End.REJECTED)
         run.say(Stage.DONE, f"{intent.vm} had not been changed yet, and stays as it is")
     else:
@@ -186,6 +248,8 @@ async def _finish(run: Run, intent: FitIntent) -> None:
 
 
 def _undo(_cluster: Cluster, intent: FitIntent, past: PastAction) -> PastAction:
+    if not intent.edits:
+        return replace(past, why_not="the earlier definition lacks a part of the running guest")
     return replace(past, propose=partial(_propose_undo, intent), edits=intent.undo)
 
 

@@ -90,6 +90,7 @@ async def plan_fitting(backend: Backend, cib: bytes, vm: VM, like: str | None = 
         each
         for each in report.affecting(vm.id)
         if not any(fix.command in planned for fix in each.fixes)
+        if each.code is not Code.DRIFT  # the plan shows its update
     ]
     unchecked = (each for each in report.affecting(vm.id) if each.state is State.UNKNOWN)
     return Fitting(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from backends.doctor.checks.guest import stored
 from backends.doctor.checks.network import alternatives
 from backends.doctor.checks.resource import (
     cluster,
@@ -202,7 +203,7 @@ class TestConfigFile:
         assert (State.UNKNOWN, "bravo", None) in found(domain_file.judge, context)
 
     def test_names_that_sha256sum_escapes(self) -> None:
-        assert domain_file.sums("\\abc  /vm/a\\\\b\\nc\n") == {"/vm/a\\b\nc": "abc"}
+        assert stored.parse_checksums("\\abc  /vm/a\\\\b\\nc\n") == {"/vm/a\\b\nc": "abc"}
 
 
 class TestCluster:

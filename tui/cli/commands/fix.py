@@ -33,7 +33,10 @@ def fix(session: Session, given: ChangeOptions, vm: str) -> int:
     """Set what VM lacks in the cluster's configuration to migrate live.
 
     That is allow-migrate, a transport that is seen to work, timeouts, and constraints on its
-    storage. Nothing is restarted, and undo takes it back. What has to be done on the nodes is only
+    storage. Nothing is restarted, and undo takes it back.
+
+    If the running guest has disks or devices that its config file lacks, fix also updates that file
+    on all nodes. It shows the difference and keeps the old file. Other work on the nodes is only
     named.
     """
     return invoke(session, given, "fix", partial(_fix, vm))
@@ -44,20 +47,25 @@ async def _fix(typed: str, cli: Invocation) -> None:
     await cli.prepare()
     proposal, subject = await propose_fit(cli.context, vm), vm_subject(cli.backend, vm)
     plan = proposal.plan
-    if not (plan.intent.edits or plan.obstacle):
+    if not (plan.intent.edits or plan.obstacle or plan.update.commands or plan.update.obstacle):
         for remark in plan.remaining:
             cli.printer.print_text(remark.text)
         cli.report_needless(subject, f"{vm} lacks nothing in the configuration")
         return
 
     def require_fit() -> None:
-        if plan.obstacle:
+        if plan.obstacle or plan.update.obstacle:
             raise WorkflowFailed(
                 f"{vm} is not fit yet", fix="mend what the plan names, and fix it again"
             )
 
     remaining = [each.text for each in plan.remaining]
-    document = {"vm": vm, "obstacle": plan.obstacle, "remaining": remaining}
+    document = {
+        "vm": vm,
+        "obstacle": plan.obstacle,
+        "remaining": remaining,
+        "diff": list(plan.update.diff),
+    }
     await cli.offer(
         proposal, document | actions_document(proposal), subject, require_complete=require_fit
     )

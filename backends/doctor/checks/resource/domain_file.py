@@ -10,10 +10,10 @@ from __future__ import annotations
 import re
 import shlex
 from collections import Counter
-from collections.abc import Iterator
-from functools import cache
+from collections.abc import Iterator, Mapping
 
 from backends.doctor.check import Check
+from backends.doctor.checks.guest import drift, stored
 from backends.doctor.checks.storage import providers
 from backends.doctor.checks.storage.paths import PathInfo
 from backends.doctor.context import CheckContext, cached_per_context
@@ -34,26 +34,9 @@ def probes(context: CheckContext, node: str) -> Iterator[Probe]:
 @cached_per_context
 def _probes(context: CheckContext) -> tuple[Probe, ...]:
     """Built once, because every node gets the same probe."""
-    files = _files(context)
-    script = f"sha256sum -- {shlex.join(files)}; true"
+    files = stored.list_paths(context)
     names = Probe.of(_NAME_LINES, "grep", "-asH", "-m1", "<name>", "--", *files)
-    return (Probe("config files", script), names) if files else ()
-
-
-def _files(context: CheckContext) -> list[str]:
-    return sorted({resource.config for _, resource in context.vms if resource.config})
-
-
-def sums(text: str) -> dict[str, str]:
-    """Parse the output of sha256sum(1): the checksum by file. It escapes names with a backslash or
-    a newline."""
-    found: dict[str, str] = {}
-    for line in text.splitlines():
-        checksum, _, name = line.partition(" ")
-        if line.startswith("\\"):
-            checksum, name = checksum[1:], name.replace("\\n", "\n").replace("\\\\", "\\")
-        found[name[1:]] = checksum
-    return found
+    return (*stored.checksum_probes(context), names) if files else ()
 
 
 def _judge_name_lines(context: CheckContext) -> Iterator[Finding]:
@@ -88,12 +71,11 @@ def _find_crowded(text: str) -> list[str]:
 def judge(context: CheckContext) -> Iterator[Finding]:
     yield from _judge_name_lines(context)
     nodes = [node for node in context.nodes if context.answered(node)]
-    known: dict[str, dict[str, str]] = {}
-    parse = cache(sums)  # usually all nodes give the same answer
-    for node in nodes if _files(context) else ():
-        output = context.output(node, "config files")
+    known: dict[str, Mapping[str, str]] = {}
+    for node in nodes if stored.list_paths(context) else ():
+        output = context.output(node, stored.CHECKSUMS)
         if output.ok:
-            known[node] = parse(output.stdout)
+            known[node] = stored.checksums(context, node)
         else:
             yield unanswered(
                 Topic.RESOURCE, _CHECK, node, "the VMs' config files", output, RUN_UNKNOWN
@@ -111,6 +93,9 @@ def judge(context: CheckContext) -> Iterator[Finding]:
             seen = f"{file} is the same on {', '.join(here)}"
             yield Finding(Topic.RESOURCE, _CHECK, State.OK, seen, vm=vm.id)
             continue
+        # A file that lacks a part of the guest is never the one to copy, and is reported as drift.
+        outdated = drift.list_outdated(context, vm)
+        here = {node: checksum for node, checksum in here.items() if node not in outdated}
         reference = _reference(here, vm.node)
         for node, checksum in here.items():
             if checksum is None or checksum != reference:

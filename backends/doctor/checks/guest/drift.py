@@ -1,0 +1,204 @@
+"""Compares each running guest with its config file, and with libvirt's definition.
+
+VirtualDomain starts a guest from the file, and discards libvirt's definition. With
+`save_config_on_stop`, it overwrites the file with `dumpxml --inactive` at each monitor, migration
+and graceful stop, if that passes virt-xml-validate. A live migration uses neither.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Sequence
+from functools import partial
+
+from backends.doctor.check import Check
+from backends.doctor.checks.guest import stored
+from backends.doctor.context import CheckContext
+from backends.doctor.probes import domain
+from backends.doctor.resources import Resource
+from backends.domain.comparison import Difference, compare
+from backends.domain.model import Domain
+from backends.model.cluster import VM
+from backends.model.findings import Code, Doubt, Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.impact import HARMLESS, Impact, Start, Stop
+from backends.model.replace import replace
+from backends.pacemaker.xml import truth
+
+_CHECK = "running guest"
+_LIBVIRT = "libvirt's definition"
+_ABSENT = "No such file or directory"
+_UNKNOWN = Impact(stop=Stop.UNKNOWN)
+_finding = partial(Finding, Topic.RESOURCE, _CHECK)
+
+
+def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    yield from stored.further_probes(context, node)
+    for vm, _ in context.vms:
+        if vm.node == node:
+            yield from map(_stat, _list_unused_images(context, vm, node))
+
+
+def _stat(path: str) -> Probe:
+    return Probe.of(f"image {path}", "stat", "-L", "-c", "%i", "--", path)
+
+
+def _list_unused_images(context: CheckContext, vm: VM, node: str) -> list[str]:
+    """List the images that only the next start needs, such as a detached disk or an ejected CD."""
+    guest, file = domain(context, vm.id), stored.file_on(context, vm, node)
+    if guest is None or file is None:
+        return []
+    used = {each.path for each in guest.disks}
+    return [d.path for d in file.drives if d.path and d.path not in used and not d.optional]
+
+
+def judge(context: CheckContext) -> Iterator[Finding]:
+    for vm, resource in context.vms:
+        if vm.node and vm.id != context.new_vm and (guest := domain(context, vm.id)) is not None:
+            findings = (
+                *_judge_file(context, vm, vm.node, guest, resource),
+                *_judge_definition(context, vm, vm.node, guest, resource),
+                *_judge_other_nodes(context, vm, resource.config or ""),
+            )
+            yield from (replace(each, vm=vm.id) for each in findings)
+
+
+def _saves_config(resource: Resource) -> bool:
+    names = ("save_config_on_stop", "sync_config_on_stop")
+    return any(truth(resource.parameters.get(name)) for name in names)
+
+
+def _judge_file(
+    context: CheckContext, vm: VM, node: str, guest: Domain, resource: Resource
+) -> Iterator[Finding]:
+    if (path := resource.config) is None:
+        return
+    if (file := stored.file_on(context, vm, node)) is None:
+        yield from _judge_unread(context, node, path, resource)
+        return
+    differences = compare(guest, file)
+    is_saved = _saves_config(resource) and not truth(resource.parameters.get("force_stop"))
+    for each in differences:
+        if each.lost:
+            why = f"its next start uses the file, so it loses {each.lost}"
+            loss = _report_loss(vm, each, path, why)
+            yield _expect_saving(loss) if is_saved else loss
+    if edits := [each for each in differences if not each.lost]:
+        why = "the file takes effect at the next start: edit it if that is not intended"
+        if _saves_config(resource):
+            why = "the agent overwrites edits of the file, because of save_config_on_stop"
+        yield _finding(State.WARNING, _describe(edits, path), why, impact=HARMLESS)
+    for image in _list_unused_images(context, vm, node):
+        output = context.output(node, _stat(image).name)
+        if output.exit_status == 1 and "Permission denied" not in output.stderr:
+            yield _report_failing_start(
+                context, f"{path} names {image}, which {node} does not have"
+            )
+    if not differences:
+        yield _finding(State.OK, f"the guest has the disks and devices of {path}")
+
+
+def _judge_unread(
+    context: CheckContext, node: str, path: str, resource: Resource
+) -> Iterator[Finding]:
+    """Say why a file cannot be compared. The check "config file" reports a missing one."""
+    content, unknown = stored.read_file(context, path, node), f"whether the guest matches {path}"
+    if content is None:
+        yield _finding(State.UNKNOWN, f"{unknown}: no answer", node=node, impact=_UNKNOWN)
+    elif content.startswith("cat: "):
+        if _ABSENT not in content:
+            seen = f"{unknown}: {content.rpartition(': ')[2].strip()}"
+            yield _finding(State.UNKNOWN, seen, node=node, impact=_UNKNOWN, doubt=Doubt.CANNOT_ASK)
+    elif resource.agent.endswith(":VirtualDomain"):
+        yield _report_failing_start(context, f"{path} is not valid domain XML on {node}")
+
+
+def _report_failing_start(context: CheckContext, seen: str) -> Finding:
+    why = "the guest runs on, but cannot be started from that file: correct it on all nodes"
+    paths = tuple(MigrationPath(target=node) for node in context.nodes)
+    return _finding(State.WRONG, seen, why, paths=paths, impact=Impact(start=Start.FAILS))
+
+
+def _report_loss(vm: VM, difference: Difference, where: str, why: str) -> Finding:
+    return _finding(
+        State.WRONG if difference.is_of_disk else State.WARNING,
+        difference.describe(where),
+        why,
+        fixes=(Fix((shlex.join(("vmferry", "fix", vm.id)),)),),
+        impact=Impact(stop=Stop.LOSES_STATE, lost=difference.lost),
+        code=Code.DRIFT,
+    )
+
+
+def _expect_saving(loss: Finding) -> Finding:
+    why = (
+        "the agent has not saved the definition yet (save_config_on_stop). If that fails, or "
+        f"if its node fails first, it loses {loss.impact.lost}"
+    )
+    impact = Impact(start=Start.LOSES_STATE, stop=Stop.UNKNOWN, lost=loss.impact.lost)
+    return replace(loss, why=why, impact=impact, doubt=Doubt.CANNOT_JUDGE)
+
+
+def _judge_definition(
+    context: CheckContext, vm: VM, node: str, guest: Domain, resource: Resource
+) -> Iterator[Finding]:
+    is_used = resource.config is None or _saves_config(resource)
+    if (definition := stored.definition_on(context, vm, node)) is None:
+        if is_used and stored.is_defined(context, guest.name, node):
+            seen = f"whether the guest matches {_LIBVIRT}: no answer"
+            yield _finding(State.UNKNOWN, seen, node=node, impact=_UNKNOWN)
+        return
+    file, where = stored.file_on(context, vm, node), f"{_LIBVIRT} on {node}"
+    reported = {each.describe("") for each in compare(guest, file)} if file and not is_used else ()
+    differences = [each for each in compare(guest, definition) if each.describe("") not in reported]
+    for each in (each for each in differences if each.lost):
+        if is_used:
+            how = "the agent copies that to the file" if resource.config else "it starts from that"
+            yield _report_loss(vm, each, where, f"{how}, so it loses {each.lost}")
+        else:
+            why = f"Pacemaker uses the file, but `virsh start` would lose {each.lost}"
+            yield replace(_report_loss(vm, each, where, why), state=State.WARNING, impact=HARMLESS)
+    if edits := [each for each in differences if not each.lost]:
+        why = f"Pacemaker starts it from {resource.config}, so `virsh edit` has no effect"
+        why = "that takes effect at its next start" if is_used else why
+        yield _finding(State.WARNING, _describe(edits, where), why, impact=HARMLESS)
+
+
+def list_outdated(context: CheckContext, vm: VM) -> set[str]:
+    """Return the nodes whose file lacks a part of the running guest."""
+    guest = domain(context, vm.id)
+    return {
+        node
+        for node in context.hosts(vm.id)
+        if guest and (file := stored.file_on(context, vm, node))
+        if any(each.lost for each in compare(guest, file))
+    }
+
+
+def _list_further_losses(context: CheckContext, vm: VM) -> Iterator[tuple[str, Difference]]:
+    """Yield what the files of other nodes would lose, beyond what the file on the guest's does."""
+    guest, own = domain(context, vm.id), stored.file_on(context, vm, vm.node or "")
+    for node in context.targets(vm.id):
+        if guest and (file := stored.file_on(context, vm, node)) and file is not own:
+            known = {"", *(each.lost for each in (compare(guest, own) if own else ()))}
+            yield from ((node, each) for each in compare(guest, file) if each.lost not in known)
+
+
+def _judge_other_nodes(context: CheckContext, vm: VM, path: str) -> Iterator[Finding]:
+    for node, each in _list_further_losses(context, vm):
+        is_replaced = each.is_of_disk and each.in_definition is not None
+        yield replace(
+            _report_loss(vm, each, path, f"a start on that node loses {each.lost}"),
+            state=State.WRONG,
+            node=node,
+            paths=(MigrationPath(target=node),),
+            impact=Impact(
+                start=Start.WRONG_DATA if is_replaced else Start.LOSES_STATE, lost=each.lost
+            ),
+        )
+
+
+def _describe(differences: Sequence[Difference], where: str) -> str:
+    return "; ".join(each.describe(where) for each in differences)
+
+
+CHECK = Check(Topic.RESOURCE, _CHECK, judge, stored.probes, further_probes, unanswered=_UNKNOWN)

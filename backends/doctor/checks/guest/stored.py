@@ -1,0 +1,142 @@
+"""Reads the stored definitions of the VMs: their config files, and what libvirt has defined.
+
+Each file is read on one node, and on others only if its checksum differs there.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
+
+from backends.doctor.checks.guest.definitions import DEFINED, parse_defined
+from backends.doctor.context import CheckContext, cached_per_context
+from backends.doctor.probes import domain
+from backends.domain.model import Domain
+from backends.domain.parser import parse_domain, parse_domains
+from backends.model.cluster import VM
+from backends.model.findings import Probe
+
+CHECKSUMS = "config files"
+_CONTENTS = "contents of config files"
+_VARIANTS = "contents of differing config files"
+_READ = r"""for file; do printf '\n#file %s\n' "$file"; cat -- "$file" 2>&1; done; true"""
+_DUMP = 'for name; do virsh -q -c qemu:///system dumpxml --inactive --domain "$name"; done'
+_DOMAINS_PER_PROBE = 20
+
+
+def probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    yield DEFINED
+    yield from checksum_probes(context)
+    yield from _read(
+        _CONTENTS, [path for path, at in _choose_readers(context).items() if at == node]
+    )
+
+
+def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    yield from _read(
+        _VARIANTS, [p for p in checksums(context, node) if _is_variant(context, p, node)]
+    )
+    yield from _list_dumps(context)[node]
+
+
+def _read(name: str, paths: Sequence[str]) -> Iterator[Probe]:
+    if paths:
+        yield Probe.of(name, "sh", "-c", _READ, "vmferry", *paths)
+
+
+def list_paths(context: CheckContext) -> list[str]:
+    return sorted({resource.config for _, resource in context.vms if resource.config})
+
+
+@cached_per_context
+def checksum_probes(context: CheckContext) -> tuple[Probe, ...]:
+    paths = list_paths(context)
+    return (Probe(CHECKSUMS, f"sha256sum -- {shlex.join(paths)}; true"),) if paths else ()
+
+
+@cached_per_context
+def _choose_readers(context: CheckContext) -> Mapping[str, str | None]:
+    """Return the node on which each file is read first: that of its guest, if it runs."""
+    first = next(iter(context.nodes), None)
+    return {own.config: vm.node or first for vm, own in context.vms if own.config}
+
+
+def _is_variant(context: CheckContext, path: str, node: str) -> bool:
+    reader = _choose_readers(context).get(path) or node
+    return checksums(context, node).get(path) != checksums(context, reader).get(path)
+
+
+def checksums(context: CheckContext, node: str) -> Mapping[str, str]:
+    return context.parse_once(parse_checksums, context.output(node, CHECKSUMS).stdout)
+
+
+def parse_checksums(text: str) -> dict[str, str]:
+    """Parse the output of sha256sum(1), which escapes names with a backslash or a newline."""
+    found: dict[str, str] = {}
+    for line in text.splitlines():
+        checksum, _, name = line.partition(" ")
+        if line.startswith("\\"):
+            checksum, name = checksum[1:], name.replace("\\n", "\n").replace("\\\\", "\\")
+        found[name[1:]] = checksum
+    return found
+
+
+def read_file(context: CheckContext, path: str, node: str) -> str | None:
+    """Return a config file's content, or the error message of cat(1); `None` without an answer."""
+    if _is_variant(context, path, node):
+        output = context.output(node, _VARIANTS)
+    else:
+        output = context.output(_choose_readers(context).get(path) or node, _CONTENTS)
+    return context.parse_once(_split_files, output.stdout).get(path) if output.ok else None
+
+
+def _split_files(text: str) -> dict[str, str]:
+    parts = (part.partition("\n") for part in text.split("\n#file ")[1:])
+    return {path: content for path, _, content in parts}
+
+
+def file_on(context: CheckContext, vm: VM, node: str) -> Domain | None:
+    """Return the VM's config file on a node; `None` if it is missing, unreadable or not known."""
+    path = context.configuration.resources[vm.id].config
+    return context.parse_once(parse_domain, path and read_file(context, path, node))
+
+
+def is_defined(context: CheckContext, name: str, node: str) -> bool:
+    """Return whether libvirt on the node is seen to have a persistent domain of this name."""
+    return (
+        name in context.parse_once(parse_defined, context.output(node, DEFINED.name).stdout).uuids
+    )
+
+
+def _identify(context: CheckContext, vm: VM) -> Domain | None:
+    """Return the guest or its file, by the answers of the first round alone."""
+    reader = _choose_readers(context).get(context.configuration.resources[vm.id].config or "")
+    return domain(context, vm.id) or (file_on(context, vm, reader) if reader else None)
+
+
+@cached_per_context
+def _list_dumps(context: CheckContext) -> Mapping[str, list[Probe]]:
+    names: dict[str, list[str]] = {node: [] for node in context.nodes}
+    for vm, _ in context.vms:
+        if (known := _identify(context, vm)) is not None:
+            for node in context.nodes if known.tpm else vm.nodes:
+                if is_defined(context, known.name, node):
+                    names[node].append(known.name)
+    return {node: list(_dump(its)) for node, its in names.items()}
+
+
+def _dump(names: Sequence[str]) -> Iterator[Probe]:
+    for start in range(0, len(names), _DOMAINS_PER_PROBE):
+        words = shlex.join(names[start : start + _DOMAINS_PER_PROBE])
+        yield Probe(f"definitions from {names[start]} on", f"set -- {words}\n{_DUMP}")
+
+
+def definition_on(context: CheckContext, vm: VM, node: str) -> Domain | None:
+    """Return libvirt's persistent definition. It is known on the guest's node, and for a VM with a
+    TPM on all nodes."""
+    known = _identify(context, vm)
+    for probe in _list_dumps(context).get(node, ()):
+        dumped = context.parse_once(parse_domains, context.output(node, probe.name).stdout)
+        if known and known.name in dumped:
+            return dumped[known.name]
+    return None

@@ -1,0 +1,37 @@
+"""Probes that read one domain's XML with its passwords, for operations that write it back."""
+
+from __future__ import annotations
+
+from backends.model.commands import VIRSH
+from backends.model.errors import Refused
+from backends.model.findings import NO_ANSWER, Facts, Probe
+
+INACTIVE, LIVE, _FILE = "definition", "guest xml", "definition file"
+_READ = '[ -e "$1" ] || [ -L "$1" ] || exit 3; cat -- "$1"'
+_NO_FILE = 3
+
+
+def dump_probes(domain: str) -> tuple[Probe, Probe]:
+    words = ("--security-info", "--domain", domain)
+    return (
+        Probe.of(INACTIVE, *VIRSH, "dumpxml", "--inactive", *words),
+        Probe.of(LIVE, *VIRSH, "dumpxml", *words),
+    )
+
+
+def file_probe(path: str) -> Probe:
+    return Probe.of(_FILE, "sh", "-c", _READ, "vmferry", path)
+
+
+def require_output(facts: Facts, domain: str, probe: str) -> str:
+    """Return what a probe printed. Raises `Refused` if it failed."""
+    if not (output := facts.outputs.get(probe, NO_ANSWER)).ok:
+        why = facts.error or output.said or "no answer in time"
+        raise Refused(f"what {facts.node} has of {domain} is not known: {why}")
+    return output.stdout
+
+
+def read_file(facts: Facts, domain: str) -> str | None:
+    """Return the file's content, or `None` if there is no such file. Raises `Refused`."""
+    is_missing = facts.outputs.get(_FILE, NO_ANSWER).exit_status == _NO_FILE
+    return None if is_missing else require_output(facts, domain, _FILE)

@@ -1,0 +1,168 @@
+"""What the commands do with a guest that differs from its config file."""
+
+import json
+
+import pytest
+
+from backends.clusters.simulated import SimulatedBackend, probes
+from backends.model.errors import Refused
+from backends.operations.core.run import Run
+
+VM, FILE = "api", "/etc/libvirt/vm/api.xml"
+DISK = "<disk type='file'><source file='/vm/new.img'/><target dev='vdb'/></disk></devices>"
+
+
+class Site:
+    def __init__(self, vmferry):
+        self.vmferry, self.world = vmferry, SimulatedBackend(3, 12, scenario="calm").world
+        self.hosts, self.guest = self.world.state.hosts, self.world.guest(VM)
+        self.home = self.hosts[self.guest.host]
+        self.current = probes.list_files(self.world.state, self.home, [FILE])[FILE]
+        self.stale = self.current.replace("vms/api", "vms/base")
+
+    def run(self, line, code=0):
+        backend = SimulatedBackend(1, 0, speed=10, scenario="calm")
+        backend.world = self.world
+        ended = self.vmferry(*line.split(), on=backend)
+        assert code in (None, ended.code), ended.out + ended.err
+        return ended.out if "--json" in line else ended.out + ended.err
+
+    def write(self, xml):
+        for host in self.hosts.values():
+            host.files = {FILE: xml}
+
+    def define(self, xml):
+        self.home.defined = frozenset({VM})
+        self.home.tells["defined domains"] = f"8a1f0000-0000-4000-8000-45b963397aa4 {VM}\n"
+        self.home.tells["definition"] = self.home.tells[f"definitions from {VM} on"] = xml
+
+    def set(self, **parameters):
+        self.guest.parameters = self.guest.started_with = {**self.guest.parameters, **parameters}
+
+    def troubles(self):
+        findings = json.loads(self.run("doctor --json", None))["findings"]
+        own = (each for each in findings if each["check"] in ("running guest", "config file"))
+        return [each["state"] for each in own if each["state"] != "ok"]
+
+
+@pytest.fixture
+def site(vmferry):
+    return Site(vmferry)
+
+
+@pytest.fixture
+def sent(monkeypatch):
+    commands, on_node = [], Run.on_node
+
+    async def record(run, command, stage):
+        commands.append(command)
+        await on_node(run, command, stage)
+
+    monkeypatch.setattr(Run, "on_node", record)
+    return commands
+
+
+def test_fix_shows_the_difference_and_updates_all_nodes(site):
+    site.write(site.stale)
+    boots = site.guest.boots
+    assert site.troubles() == ["wrong"]
+    assert "-      <source protocol='rbd' name='vms/base'>" in site.run(f"fix {VM}", 4)
+    assert site.home.files == {FILE: site.stale}
+    site.run(f"fix {VM} --yes")
+    for host in site.hosts.values():
+        assert [xml for path, xml in host.files.items() if path != FILE] == [site.stale]
+    assert (site.troubles(), site.guest.boots) == ([], boots)
+    assert "nothing to do" in site.run(f"fix {VM} --yes")
+
+
+@pytest.mark.parametrize(
+    "secret",
+    [
+        "<x passwd='hunter2'/>",
+        "<entry><![CDATA[hunter2]]></entry>",
+        '<qemu:arg xmlns:qemu="q" value="hunter2"/>',
+    ],
+)
+def test_secrets_stay_in_the_file_and_out_of_the_plan(site, secret):
+    site.write(site.stale.replace("io='native'/>", f"io='native'/>{secret}"))
+    said = site.run(f"fix {VM} --yes --json")
+    assert "******" in said
+    assert "hunter2" not in said
+    assert "hunter2" in site.home.files[FILE]
+
+
+@pytest.mark.parametrize("error", [KeyboardInterrupt, Refused("lost")])
+@pytest.mark.parametrize("written", [1, 2])
+def test_an_interrupted_update_is_reported_until_it_is_repeated(site, monkeypatch, written, error):
+    site.write(site.stale)
+    on_node = Run.on_node
+
+    async def interrupt(run, command, stage):
+        if sum(host.files[FILE] != site.stale for host in site.hosts.values()) == written:
+            raise error
+        await on_node(run, command, stage)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(Run, "on_node", interrupt)
+        assert "up to date" not in site.run(f"fix {VM} --yes", None)
+    assert site.troubles() == ["wrong"]
+    site.run(f"fix {VM} --yes")
+    assert site.troubles() == []
+
+
+def test_a_file_that_is_edited_after_the_plan_is_not_overwritten(site, monkeypatch, sent):
+    async def edit(*_):
+        site.write(f"{site.stale}<!-- edited -->")
+
+    site.write(site.stale)
+    monkeypatch.setattr(Run, "require_permission", edit)
+    assert "changed since the plan" in site.run(f"fix {VM} --yes", 1)
+    assert sent == []
+
+
+def test_a_stale_majority_is_not_copied_over_the_current_file(site):
+    site.write(site.stale)
+    site.home.files = {FILE: site.current}
+    assert site.troubles() == ["wrong", "wrong"]
+    assert "scp" not in site.run("doctor", None)
+    site.run(f"fix {VM} --yes")
+    assert {host.files[FILE] for host in site.hosts.values()} == {site.current}
+
+
+def test_a_pending_edit_does_not_hold_up_a_stop(site):
+    site.write(site.current.replace("</devices>", DISK))
+    assert site.troubles() == ["warning"]
+    site.run(f"stop {VM} --yes --allow-reboot")
+
+
+@pytest.mark.parametrize(
+    ("content", "state"), [("<domain", "wrong"), ("cat: x: Permission denied", "unknown")]
+)
+def test_a_file_that_cannot_be_compared_is_not_fine(site, content, state):
+    site.write(content)
+    assert site.troubles() == [state]
+
+
+@pytest.mark.parametrize(("force_stop", "code"), [("false", 0), ("true", 4)])
+def test_save_config_on_stop_saves_a_transient_guest_at_a_graceful_stop(site, force_stop, code):
+    site.write(site.stale)
+    site.set(save_config_on_stop="true", force_stop=force_stop)
+    assert "vms/api" in site.run(f"stop {VM} --yes --allow-reboot", code)
+
+
+@pytest.mark.parametrize(("saves", "state"), [("false", "warning"), ("true", "wrong")])
+def test_a_stale_definition_in_libvirt_is_an_error_if_the_agent_saves_it(site, sent, saves, state):
+    site.define(site.stale)
+    site.set(save_config_on_stop=saves)
+    assert site.troubles() == [state]
+    site.run(f"fix {VM} --yes")
+    assert ["vms/api" in each.stdin for each in sent] == [True]
+
+
+@pytest.mark.parametrize("is_defined", [False, True])
+def test_release_defines_the_guest_as_it_runs_with_the_edits_of_its_file(site, sent, is_defined):
+    site.write(site.stale.replace("</devices>", DISK))
+    if is_defined:
+        site.define(site.stale)
+    said = site.run(f"release {VM} --yes")
+    assert all(each in sent[0].stdin and each in said for each in ("vms/api", "new.img"))
