@@ -75,7 +75,8 @@ def adjust_verdict(cluster: Cluster, verdict: Verdict, report: Report) -> Verdic
 def why_data_is_lost(report: Report, action: Action) -> str | None:
     if action.source and action.target and action.source != action.target:
         for finding in failures(report, action):
-            if finding.loses_data:
+            is_live = action.kind is ActionKind.MIGRATE
+            if finding.loses_data or (is_live and finding.impact.migration_loses):
                 return f"{action.resource} would lose data on {action.target}: {in_words(finding)}"
     return None
 

@@ -10,6 +10,8 @@ from backends.doctor.checks.guest import (
     jobs,
     memory,
     pauses,
+    resumption,
+    tpm,
     whereabouts,
 )
 from backends.doctor.checks.network import (
@@ -27,6 +29,7 @@ from backends.doctor.checks.resource import (
     dependencies,
     domain_file,
     fencing,
+    monitor,
     on_fail,
     parameters,
     shutdown,
@@ -51,6 +54,8 @@ CHECKS = (
     domain_file.CHECK,
     definitions.CHECK,
     drift.CHECK,
+    resumption.CHECK,
+    monitor.CHECK,
     timeouts.CHECK,
     on_fail.CHECK,
     shutdown.CHECK,
@@ -59,6 +64,7 @@ CHECKS = (
     devices.CHECK,
     bindings.CHECK,
     blockers.CHECK,
+    tpm.CHECK,
     jobs.CHECK,
     memory.CHECK,
     suite.CHECK,

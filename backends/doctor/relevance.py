@@ -31,7 +31,12 @@ def relevant(
         if finding.check in everywhere or not (finding.node or finding.paths):
             yield finding
         elif finding.vm is not None:
-            if finding.vm not in hosts or _affects_migration_between(finding, hosts[finding.vm]):
+            is_about_guest = finding.impact.now is not Now.FINE
+            if (
+                is_about_guest
+                or finding.vm not in hosts
+                or _affects_migration_between(finding, hosts[finding.vm])
+            ):
                 yield finding
         else:
             concerned = finding.concerns or tuple(hosts)

@@ -59,6 +59,7 @@ class Resource(Struct, frozen=True):
 
     is_own_agent: bool = False
     """Whether vmferry knows its agent as one for VMs, or the site has named it as one."""
+    is_monitored: bool = True
 
     @property
     def is_vm(self) -> bool:
@@ -204,6 +205,7 @@ def _resources(
             group=primitive.group,
             clone=primitive.clone,
             is_own_agent=is_vm,
+            is_monitored=primitive.is_monitored(),
         )
 
 

@@ -167,6 +167,7 @@ class Domain(Struct, frozen=True):
     name: str
     uuid: str | None = None
     xml: str = ""
+    is_running: bool = False
     memory_bytes: int | None = None
     current_memory_bytes: int | None = None
     vcpus: int = 1

@@ -58,6 +58,7 @@ def parse_domain(xml: str | None) -> Domain | None:
     return Domain(
         name=name,
         uuid=uuid,
+        is_running=root.get("id", "-1") != "-1",
         xml=xml or "",
         memory_bytes=memory_bytes,
         current_memory_bytes=_read_size(root, "currentMemory") or memory_bytes,

@@ -54,6 +54,17 @@ def update_definition(xml: str, live_xml: str) -> str:
     return serialize(root, xml)
 
 
+def keep_tpm(xml: str) -> str:
+    """Return the definition with a TPM that outlasts an undefine and a transient domain's stop."""
+    definition = parse_domain(xml)
+    if definition is None or definition.tpm is None or definition.tpm.persistent:
+        return xml
+    root = _parse(xml)
+    for backend in root.iterfind("devices/tpm/backend[@type='emulator']"):
+        backend.set("persistent_state", "yes")
+    return serialize(root, xml)
+
+
 def pin_identity(xml: str, known_xml: str) -> str:
     """Give the definition the UUID of libvirt's domain, and any missing MAC addresses."""
     known, definition = parse_domain(known_xml), parse_domain(xml)

@@ -63,6 +63,7 @@ class Code(StrEnum):
 
     NO_ANSWER = "no-answer"
     LOGIN = "login"
+    RESUMPTION = "resumption"
     WHEREABOUTS = "whereabouts"
     QUORUM = "quorum"
     FENCING = "fencing"

@@ -71,7 +71,7 @@ class Impact(Struct, frozen=True):
     stop: Stop = Stop.HARMLESS
     now: Now = Now.FINE
     lost: str = ""
-    """What the start or the stop loses. It completes "web loses …"."""
+    """What the start, the stop or a harmful migration loses. It completes "web loses …"."""
 
     def __post_init__(self) -> None:
         if (self.start_loses or self.stop is Stop.LOSES_STATE) and not self.lost:
@@ -81,6 +81,10 @@ class Impact(Struct, frozen=True):
     def hinders(self) -> bool:
         """Whether a migration is not live, or does harm."""
         return self.migration in _HINDERING
+
+    @property
+    def migration_loses(self) -> bool:
+        return self.migration is Effect.HARMS and bool(self.lost)
 
     @property
     def start_loses(self) -> bool:

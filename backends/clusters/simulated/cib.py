@@ -215,6 +215,8 @@ def _vm(resources: etree._Element, guest: Guest, state: State) -> None:
     _pairs(primitive, "instance_attributes", f"{guest.id}-params", parameters)
     _meta(state, primitive)
     operations = etree.SubElement(primitive, "operations")
+    monitor = {"id": f"{guest.id}-monitor", "name": MONITOR}
+    etree.SubElement(operations, "op", monitor, interval=f"{_MONITORED_EVERY_MS // 1000}s")
     for name, timeout_s, on_fail in (
         ("stop", guest.stop_timeout_s, None),
         ("migrate_to", guest.migrate_to_timeout_s, guest.on_fail),

@@ -451,6 +451,8 @@ _ANSWERS: Mapping[str, Answer] = {
     "units at boot": _units_at_boot,
     "mounts at boot": _nothing,
     "autostart": _nothing,
+    "libvirt-guests": _nothing,
+    "managed save": _nothing,
     "boot id": _boot_id,
     "installed and running": _kernels,
 }

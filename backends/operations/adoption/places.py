@@ -6,10 +6,12 @@ import posixpath
 from collections.abc import Collection, Iterator, Mapping
 
 from backends.doctor.advice import in_words
+from backends.doctor.checks.guest.tpm import ATTRIBUTE
 from backends.doctor.checks.storage.paths import PathInfo
 from backends.doctor.checks.storage.providers import filesystem
 from backends.doctor.context import CheckContext
 from backends.doctor.resources import CibResources
+from backends.domain.update import keep_tpm, update_definition
 from backends.model import commands
 from backends.model.cluster import LOST, Cluster, NodeKind
 from backends.model.errors import Refused, Unknown
@@ -92,15 +94,51 @@ def list_unfit(fitting: Fitting, name: str, home: str) -> Iterator[tuple[str, st
                 break
 
 
+def _complete_definition(there: Presence) -> str:
+    return keep_tpm(update_definition(there.xml, there.live_xml))
+
+
+def list_definitions(draft: Draft, found: Mapping[str, Presence]) -> Iterator[Command]:
+    """Yield the updates of libvirt's own definitions. The agent's undefine goes by these, and
+    only a definition keeps the TPM of a guest that was started without `persistent_state`."""
+    for node, there in found.items():
+        if (xml := _complete_definition(there)) == there.xml:
+            continue
+        keeps_tpm = keep_tpm(there.xml) != there.xml
+        if keeps_tpm or there.is_defined:
+            if posixpath.dirname(draft.path) == _LIBVIRTS_OWN:
+                what = f"updating libvirt's definition on {node} would change {draft.path}"
+                raise Refused(what, fix=f"name a file outside {_LIBVIRTS_OWN} with --definition")
+            how = f"with {ATTRIBUTE} for its TPM" if keeps_tpm else "as it runs"
+            yield commands.define_xml(draft.domain, node, xml, how=how)
+
+
+def _require_complete(draft: Draft, xml: str, there: Presence) -> None:
+    """Raise `Refused` if the guest would lose something by a start from this existing file."""
+    lacks = there.list_lacks(xml, draft.path)
+    if keep_tpm(xml) != xml:
+        lacks.append(f"the TPM's <backend> lacks {ATTRIBUTE} in {draft.path}")
+    if lacks:
+        is_own = posixpath.dirname(draft.path) == _LIBVIRTS_OWN
+        how = f"with `virsh edit {draft.domain}`" if is_own else "on every node"
+        raise Refused(
+            f"{draft.domain} would lose state at a restart: {'; '.join(lacks)}",
+            fix=f"correct the file {how}, or name a new file with --definition",
+        )
+
+
 def list_files(
     context: CheckContext, draft: Draft, found: Mapping[str, Presence], home: str
 ) -> tuple[Command, ...]:
-    """A file that exists is used if it is what libvirt has; if it only is of the same domain, the
+    """A file that exists is used if it is what would be written; if it only is of the same domain, the
     operator has to have named it. Raises `Refused`."""
     path, there = draft.path, found[home]
     is_trusted = draft.wishes.definition or posixpath.dirname(path) == _LIBVIRTS_OWN
     is_same = identify(there.file) == identify(there.xml)
-    xml = there.file if there.file and is_trusted and is_same else there.xml
+    xml = _complete_definition(there)
+    if there.file and is_trusted and is_same:
+        xml = there.file
+        _require_complete(draft, xml, there)
     if others := [node for node, each in found.items() if each.file not in (None, xml)]:
         keep = f"--definition {path} uses it as it is; or " if is_same and not is_trusted else ""
         raise Refused(

@@ -8,13 +8,20 @@ from backends.aio.threads import run_in_thread
 from backends.backend import Backend
 from backends.doctor.checks.resource.fixes import set_operation
 from backends.doctor.resources import CibResources, parse_configuration
+from backends.domain.parser import parse_domain
 from backends.journal.intents import AdoptionIntent
 from backends.model import commands
 from backends.model.cluster import LOST, VM, Cluster, NodeKind, VMState
 from backends.model.errors import Refused
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.text import all_of
-from backends.operations.adoption.places import find_home, list_excluded, list_files, list_unfit
+from backends.operations.adoption.places import (
+    find_home,
+    list_definitions,
+    list_excluded,
+    list_files,
+    list_unfit,
+)
 from backends.operations.adoption.resource import (
     Draft,
     Wishes,
@@ -26,9 +33,16 @@ from backends.operations.adoption.resource import (
     list_needs,
 )
 from backends.operations.adoption.run import ADOPTION, Adoption, require_unclaimed, run_adoption
+from backends.operations.adoption.state import (
+    describe_remedy,
+    find_risks,
+    has_doubts,
+    require_no_resumption,
+)
 from backends.operations.adoption.survey import list_present, survey
-from backends.operations.adoption.tpm import require_persistent_tpm
+from backends.operations.adoption.utilization import derive_utilization
 from backends.operations.core.completion import complete
+from backends.operations.core.losses import GuestLoss
 from backends.operations.core.proposal import Context, Level, Proposal, Remark, describe_actions
 from backends.operations.core.steps import require_node
 from backends.operations.core.unmounts import add_killed_guests
@@ -52,7 +66,8 @@ async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Pro
     draft = _begin_draft(cluster, configuration, domain, wishes)
     found = await survey(backend, list_present(cluster), domain, draft.path)
     name, home = draft.name, find_home(cluster, draft, found)
-    require_persistent_tpm(domain, draft.path, found)
+    if (guest := parse_domain(found[home].live_xml or found[home].xml)) is None:
+        raise Refused(f"the definition of {domain} on {home} cannot be parsed")
     intent = AdoptionIntent(
         name=name,
         domain=domain,
@@ -63,7 +78,10 @@ async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Pro
     _require_probes(cluster, intent)
     limits = {n: why for n, why in list_excluded(cluster, configuration, draft, found) if n != home}
     hosts = {node: there for node, there in found.items() if node not in limits}
-    bare = await run_in_thread(draft_resource, cib, backend.agents, draft, found[home].xml)
+    needs_sizes = any(each.utilization for each in draft.peers)
+    sampled = await backend.settled() if needs_sizes else cluster
+    utilization = derive_utilization(sampled, draft.peers, guest)
+    bare = await run_in_thread(draft_resource, cib, backend.agents, draft, utilization.values)
 
     async def examine() -> Fitting:
         drafted = await run_in_thread(
@@ -73,6 +91,7 @@ async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Pro
         return await plan_fitting(backend, drafted, vm, wishes.like)
 
     fitting = await examine()
+    require_no_resumption(fitting.report, intent)
     if unfit := dict(list_unfit(fitting, name, home)):
         limits |= unfit
         fitting = await examine()
@@ -88,7 +107,17 @@ async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Pro
         "create", (create(primitive), *constraints, commands.hold(name, name))
     )
     files = list_files(fitting.context, draft, hosts, home)
-    plan = Adoption(intent, draft.path, files, edits, tuple(limits.items()), fitting.obstacle)
+    definitions, risks = tuple(list_definitions(draft, found)), find_risks(fitting.report, name)
+    plan = Adoption(
+        intent,
+        draft.path,
+        files,
+        edits,
+        tuple(limits.items()),
+        fitting.obstacle,
+        definitions,
+        found,
+    )
     away = [n.name for n in cluster.nodes if n.state in LOST and n.kind is not NodeKind.GUEST]
     proposal = Proposal(
         context=context,
@@ -107,13 +136,17 @@ async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Pro
             *map(Remark, (*describe_resource(primitive), *(each.purpose for each in needs))),
             *map(Remark, _describe_nodes(plan)),
             *fitting.remaining,
+            *describe_remedy(fitting, risks, intent, found[home]),
         ),
-        warnings=(*fitting.warnings, _BY_HAND),
+        losses=tuple(
+            GuestLoss(name, each.impact.lost, f"{each.seen}; {each.why}") for each in risks
+        ),
+        warnings=(*fitting.warnings, *utilization.warnings, _BY_HAND),
         not_checked=(
             *(f"whether {n} runs {domain}, or starts it at boot" for n in away),
             *fitting.not_checked,
         ),
-        needs_unchecked=bool(away),
+        needs_unchecked=bool(away) or has_doubts(fitting.report, name),
         risks=_RISKS,
         refusal=f"Pacemaker would {moves[0]}" if moves else why_harmful(cluster, actions),
     )
@@ -206,5 +239,9 @@ def _describe_nodes(plan: Adoption) -> Iterator[str]:
         yield f"write its definition to {plan.path} on {all_of(nodes)}"
     else:
         yield f"use {plan.path} as it is"
+    there = plan.found[plan.intent.node]
+    for lack in there.list_lacks(there.xml, "libvirt's definition"):
+        yield f"follow the running guest: {lack}"
+    yield from (each.purpose for each in plan.definitions)
     if plan.intent.autostart:
         yield f"turn libvirt's autostart off on {all_of(plan.intent.autostart)}"

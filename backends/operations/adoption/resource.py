@@ -13,10 +13,9 @@ from msgspec import Struct, field
 from backends.doctor.checks.storage.fixes import colocate, order
 from backends.doctor.checks.storage.leases import MEMBER
 from backends.doctor.resources import CibResources, Resource, parse_configuration
-from backends.domain.parser import parse_domain
 from backends.model import commands
 from backends.model.cluster import Cluster
-from backends.model.errors import BadAnswer, Refused, Unknown
+from backends.model.errors import Refused, Unknown
 from backends.model.plan import Command
 from backends.operations.fixes.habits import TIMEOUTS, commonest, majority, usual_timeout
 from backends.pacemaker.agents import Agents
@@ -94,7 +93,9 @@ def _in_pattern(examples: Iterable[tuple[str, str | None]], domain: str) -> str 
     return domain.join(parts) if parts and parts[1:] else None
 
 
-def draft_resource(cib: bytes, agents: Agents, draft: Draft, xml: str) -> Command:
+def draft_resource(
+    cib: bytes, agents: Agents, draft: Draft, utilization: Mapping[str, str]
+) -> Command:
     """It sets only what its template and the defaults do not. Raises `Refused` and `Unknown`."""
     root, name, wishes = parse(cib, "cibadmin"), draft.name, draft.wishes
     primitive = etree.Element("primitive", {"id": name, **_choose_kind(root, draft)})
@@ -113,7 +114,7 @@ def draft_resource(cib: bytes, agents: Agents, draft: Draft, xml: str) -> Comman
     _add_set(
         primitive, "meta_attributes", _lacking(_shared([r.meta for r in peers], _META), bare.meta)
     )
-    _add_set(primitive, "utilization", _utilization(peers, xml))
+    _add_set(primitive, "utilization", utilization)
     operations = etree.SubElement(primitive, "operations")
     for operation in TIMEOUTS:
         options = _choose_options(peers, operation, wishes)
@@ -185,15 +186,6 @@ def _shared(settings: Sequence[Mapping[str, str]], names: re.Pattern[str]) -> di
 
 def _lacking(wanted: Mapping[str, str], given: Mapping[str, str]) -> dict[str, str]:
     return {name: value for name, value in wanted.items() if given.get(name) != value}
-
-
-def _utilization(peers: Sequence[Resource], xml: str) -> dict[str, str]:
-    """As the agent would set it, so that the scheduler counts it in the plan."""
-    if (domain := parse_domain(xml)) is None:
-        raise BadAnswer("virsh dumpxml returned no domain")
-    mib = str((domain.memory_bytes or 0) >> 20)
-    own = {"cpu": str(domain.vcpus), "hv_memory": mib, "host_memory": mib}
-    return {name: own[name] for name in own if majority([name in r.utilization for r in peers])}
 
 
 def _add_set(primitive: etree._Element, tag: str, values: Mapping[str, str]) -> None:

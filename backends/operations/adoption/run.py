@@ -7,6 +7,7 @@ where libvirt has it, and would leave it there. Otherwise it is removed again.
 from __future__ import annotations
 
 import shlex
+from collections.abc import Mapping
 from functools import partial
 
 from msgspec import Struct
@@ -22,7 +23,7 @@ from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.adoption.release import propose_release
 from backends.operations.adoption.removal import finish_removal, list_detachments, read_removal
-from backends.operations.adoption.survey import locate_guest
+from backends.operations.adoption.survey import Presence, locate_guest, survey
 from backends.operations.core.proposal import Proposal
 from backends.operations.core.run import PROBED_WITHIN_S, Run
 from backends.operations.core.simulation import predict_side_effects
@@ -40,11 +41,15 @@ class Adoption(Struct, frozen=True):
     """The nodes that it is kept from, each with the reason."""
     obstacle: str | None
     """Why it cannot migrate live."""
+    definitions: tuple[Command, ...]
+    """The updates of libvirt's own definitions."""
+    found: Mapping[str, Presence]
 
     @property
     def commands(self) -> tuple[Command, ...]:
         autostart = _list_autostart(self.intent, on=False)
-        return (*self.files, *self.edits, *autostart, commands.release(self.intent.name, None))
+        end = commands.release(self.intent.name, None)
+        return (*self.files, *self.definitions, *self.edits, *autostart, end)
 
 
 async def run_adoption(proposal: Proposal[Adoption], run: Run) -> None:
@@ -57,10 +62,11 @@ async def run_adoption(proposal: Proposal[Adoption], run: Run) -> None:
 
     await run.require_permission(plan.commands)
     await require_as_planned()
+    await _require_unchanged(run, plan)
     with run.begin(intent) as begun:
         part = begun.about(intent.name)
         try:
-            for command in plan.files:
+            for command in (*plan.files, *plan.definitions):
                 await part.on_node(command, Stage.PREPARING)
             await part.change(lambda _: plan.edits, Stage.CHANGING, check=require_as_planned)
         except (Refused, CommandFailed, NotPermitted) as error:
@@ -86,6 +92,16 @@ async def _require_in_place(run: Run, intent: AdoptionIntent) -> tuple[str, ...]
     if nodes != ((intent.node,) if intent.is_running else ()):
         raise Refused(f"libvirt now has its guest on {all_of(nodes) if nodes else 'no node'}")
     return nodes
+
+
+async def _require_unchanged(run: Run, plan: Adoption) -> None:
+    """Raise `Refused` if the plan would overwrite a later edit, or miss a device added since."""
+    domain = plan.intent.domain
+    nodes = [node for node, there in plan.found.items() if there.xml]
+    for node, now in (await survey(run.backend, nodes, domain, plan.path)).items():
+        then = plan.found[node]
+        if (now.is_defined and now.xml != then.xml) or now.list_lacks(then.live_xml, "the plan"):
+            raise Refused(f"{domain} has changed on {node} since the plan", fix="try again")
 
 
 def _is_held(run: Run, intent: AdoptionIntent) -> bool:

@@ -8,6 +8,7 @@ from functools import partial
 from msgspec import Struct
 
 from backends.backend import Backend
+from backends.domain.comparison import compare
 from backends.domain.parser import parse_domain
 from backends.model.cluster import LOST, Cluster, NodeKind, NodeState
 from backends.model.commands import VIRSH
@@ -39,6 +40,12 @@ class Presence(Struct, frozen=True):
     """The content of the file; `None` if there is none."""
     live_xml: str
     """What the running guest uses; empty if it does not run here."""
+
+    def list_lacks(self, xml: str, where: str) -> list[str]:
+        """Describe what the running guest has, and a definition lacks. `where` names that."""
+        guest, definition = parse_domain(self.live_xml), parse_domain(xml)
+        differences = compare(guest, definition) if guest and definition else ()
+        return [each.describe(where) for each in differences if each.lost]
 
 
 def list_present(cluster: Cluster) -> list[str]:

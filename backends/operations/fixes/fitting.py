@@ -21,7 +21,7 @@ from backends.doctor.text import first_fix_lines, group_findings
 from backends.model import commands
 from backends.model.cluster import VM
 from backends.model.findings import Code, Finding, Fix, Report, State, Topic
-from backends.model.impact import Effect
+from backends.model.impact import Effect, Start
 from backends.model.plan import Command
 from backends.operations.core.proposal import Level, Remark
 from backends.operations.fixes.habits import list_peers, usual_options, usual_timeout
@@ -90,6 +90,7 @@ async def plan_fitting(backend: Backend, cib: bytes, vm: VM, like: str | None = 
         each
         for each in report.affecting(vm.id)
         if not any(fix.command in planned for fix in each.fixes)
+        if not (context.new_vm and each.impact.start is Start.LOSES_STATE)  # `adopt` has the steps
         if each.code is not Code.DRIFT  # the plan shows its update
     ]
     unchecked = (each for each in report.affecting(vm.id) if each.state is State.UNKNOWN)

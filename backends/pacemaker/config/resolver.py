@@ -32,7 +32,7 @@ from backends.pacemaker.config.set_order import in_order
 from backends.pacemaker.config.upgrade import Upgrade, is_older
 from backends.pacemaker.dates import Clock, parse_duration
 from backends.pacemaker.releases import Release, release_of
-from backends.pacemaker.xml import primitives
+from backends.pacemaker.xml import primitives, truth
 
 _PARENTS = ("group", "clone", "master", "bundle")
 _PARAMETERS = "instance_attributes"
@@ -287,6 +287,16 @@ class Primitive:
 
     def operation_names(self) -> list[str]:
         return [op.get("name", "") for op in self._entries]
+
+    def is_monitored(self) -> bool:
+        """Return whether an enabled monitor recurs while the resource runs."""
+        return any(
+            op.get("name") == "monitor"
+            and parse_duration(op.get("interval"))
+            and op.get("role") != "Stopped"
+            and truth(op.get("enabled")) is not False
+            for op in self._entries
+        )
 
     def operation_id(self, name: str) -> str | None:
         """The id of the resource's own operation; `None` if it has none, or if its operations are

@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 import json
+import re
+import shlex
 import subprocess
+import uuid
 
 import pytest
 from lxml import etree
 
 from backends.clusters.simulated import SimulatedBackend, World, cib, probes
 from backends.clusters.simulated.state import GiB
+from backends.doctor.checks.storage.disks import PLACES
 from backends.model import commands
 from backends.model.findings import ProbeResult
 from backends.model.replace import replace
 from backends.operations.core.run import Run
+from support.storage.cases import place, places
 
 DONE, FAILED, USAGE, REFUSED = 0, 1, 2, 4
 FILE, BARE = "/etc/libvirt/vm/wiki.xml", "legacy-erp"
@@ -129,35 +134,104 @@ def test_the_plan_has_the_input_that_its_commands_need(run, tmp_path):
 
 TPM = "<tpm><backend type='emulator' version='2.0'/></tpm>"
 KEPT_TPM = TPM.replace("/>", " persistent_state='yes'/>")
+CARD = (
+    "<interface type='bridge'><mac address='52:54:00:00:00:09'/><source bridge='br0'/></interface>"
+)
+LOCAL, NAS = ("/dev/vda1", "ext4", "/"), ("nas:/vm", "nfs4", "/var/lib/libvirt")
+
+
+@pytest.fixture
+def equip(monkeypatch):
+    """Add devices to wiki's definition and to its guest, whose state is on `mount`."""
+    usual_answer = probes.answer
+
+    def equip(defined="", live="", *, mount=NAS, uefi=False):
+        def answer(state, host, probe):
+            if probe.name == PLACES:
+                paths = (place(path, mount=mount) for path in shlex.split(probe.script)[4:])
+                return ProbeResult(0, places(host.name, *paths))
+            usual = usual_answer(state, host, probe)
+            added = {"definition": defined, "guest xml": live, "domains": live}.get(probe.name, "")
+            xml = usual.stdout.replace("</devices>", f"{added}</devices>")
+            if state.all_guests["wiki"].host is None:
+                xml = re.sub(r" id='\d+'", "", xml)
+            return replace(
+                usual, stdout=xml.replace("<os>", "<os firmware='efi'>" if uefi else "<os>")
+            )
+
+        monkeypatch.setattr(probes, "answer", answer)
+
+    return equip
 
 
 @pytest.mark.parametrize(
-    ("defined", "live", "file", "steps"),
+    ("guest", "steps"),
     [
-        (TPM, TPM, None, {"virsh edit wiki", "virsh start wiki"}),
-        (KEPT_TPM, TPM, None, {"virsh start wiki"}),
-        (TPM, KEPT_TPM, None, {"virsh edit wiki"}),
-        (KEPT_TPM, KEPT_TPM, TPM, {f"in {FILE}"}),
-        (KEPT_TPM, KEPT_TPM, None, set()),
+        ({"defined": TPM, "live": TPM}, ["virsh edit"]),
+        ({"defined": KEPT_TPM, "live": TPM}, []),
+        ({"defined": KEPT_TPM, "live": KEPT_TPM, "mount": LOCAL}, ["cp -aT", "mount --bind"]),
+        ({"uefi": True, "mount": LOCAL}, ["cp -aT", "virsh edit"]),
     ],
 )
-def test_a_guest_that_would_lose_its_tpm_is_refused_with_the_remaining_steps(
-    run, world, monkeypatch, defined, live, file, steps
-):
-    def answer(*asked):
-        usual = usual_answer(*asked)
-        tpm = {"definition": defined, "guest xml": live}.get(asked[2].name, "")
-        return replace(usual, stdout=usual.stdout.replace("</devices>", f"{tpm}</devices>"))
-
-    usual_answer = probes.answer
-    monkeypatch.setattr(probes, "answer", answer)
-    if file:
-        xml = f"<domain><name>wiki</name><devices>{file}</devices></domain>"
-        world.state.hosts["charlie"].files = {FILE: xml}
+def test_a_guest_that_would_lose_state_is_refused_with_the_steps(run, world, equip, guest, steps):
+    equip(**guest)
     before = everything(world)
-    said = run("adopt wiki --yes --allow-unchecked", REFUSED if steps else DONE)
-    assert {s for s in ("virsh edit wiki", "virsh start wiki", f"in {FILE}") if s in said} == steps
-    assert (everything(world) == before) == bool(steps)
+    said = run("adopt wiki --yes --allow-unchecked --allow-reboot", REFUSED)
+    printed = re.findall(r"(?m)^ +\d\. .*?(virsh \w+|cp -aT|mount --bind)", said)
+    assert printed == ["virsh shutdown", *steps, "virsh start"]
+    assert everything(world) == before
+
+
+@pytest.mark.parametrize(
+    ("live", "option"), [(KEPT_TPM, ""), (TPM, "--allow-state-loss"), (None, "")]
+)
+def test_the_file_and_libvirts_definition_get_a_persistent_tpm(run, world, equip, live, option):
+    equip(TPM, live or TPM, uefi=True)
+    if live is None:
+        world.execute(("virsh", "destroy", "wiki"))
+    plan = json.loads(run(f"adopt wiki --yes --json {option}").splitlines()[0])
+    (define,) = (each for each in plan["commands"] if each["purpose"].startswith("define"))
+    assert KEPT_TPM in define["stdin"] and KEPT_TPM in world.state.hosts["alpha"].files[FILE]
+
+
+def test_a_hot_plugged_device_is_written_to_the_file(run, world, equip):
+    equip(live=CARD)
+    assert "52:54:00:00:00:09" in run("adopt wiki --yes")
+    assert "52:54:00:00:00:09" in world.state.hosts["alpha"].files[FILE]
+
+
+@pytest.mark.parametrize(
+    ("live", "file", "lack"), [(CARD, "", ":09"), (KEPT_TPM, TPM, "persistent")]
+)
+def test_an_existing_file_that_loses_state_is_refused(run, world, equip, live, file, lack):
+    xml = json.loads(run("adopt wiki --dry-run --json").splitlines()[0])["commands"][0]["stdin"]
+    world.state.hosts["charlie"].files = {FILE: xml.replace("</devices>", f"{file}</devices>")}
+    equip(live, live)
+    assert lack in run(f"adopt wiki --yes --definition {FILE}", REFUSED)
+
+
+@pytest.mark.parametrize("change", ["defined", "live"])
+def test_a_device_that_is_added_after_the_plan_stops_the_adoption(run, equip, monkeypatch, change):
+    async def add_device(*_):
+        equip(**{change: CARD})
+
+    monkeypatch.setattr(Run, "require_permission", add_device)
+    assert "since the plan" in run("adopt wiki --yes", REFUSED)
+
+
+@pytest.mark.parametrize(
+    ("probe", "answer", "step"),
+    [
+        ("managed save", "wiki\n", "managedsave-remove wiki"),
+        ("libvirt-guests", 'enabled\nON_BOOT="start"\n', "systemctl disable libvirt-guests"),
+    ],
+)
+def test_a_guest_that_libvirt_would_resume_is_refused(run, world, probe, answer, step):
+    defined = f"{uuid.uuid5(uuid.NAMESPACE_DNS, 'wiki')} wiki\n#autostart\n"
+    world.state.hosts["charlie"].tells |= {"defined domains": defined, probe: answer}
+    before = everything(world)
+    assert step in run("adopt wiki --yes --allow-unchecked --allow-state-loss", REFUSED)
+    assert everything(world) == before
 
 
 def test_a_domain_that_is_shut_off_stays_so(run, world):

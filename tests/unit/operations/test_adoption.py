@@ -8,11 +8,13 @@ import pytest
 from lxml import etree
 
 from backends.doctor.checks.resource.fixes import set_for_migrations
-from backends.doctor.resources import parse_configuration
+from backends.doctor.resources import Resource, parse_configuration
+from backends.domain.model import Domain
 from backends.model import commands
 from backends.model.cluster import VM, Cluster, VMState
 from backends.model.errors import Refused
 from backends.operations.adoption.resource import Wishes, choose_names, draft_resource, list_needs
+from backends.operations.adoption.utilization import derive_utilization
 from backends.operations.fixes.habits import list_peers
 from backends.pacemaker.agents import KNOWN
 from backends.pacemaker.cib.edits import edited, effective_commands
@@ -58,7 +60,7 @@ def test_a_new_resource_follows_the_others_but_not_their_storage_or_their_risks(
     cluster = Cluster(vms=tuple(VM(f"vm_{name}", VMState.RUNNING, name) for name in "abc"))
     configuration = parse_configuration(CIB)
     draft = choose_names(cluster, list_peers(cluster, configuration), "wiki", Wishes())
-    own = etree.fromstring(draft_resource(CIB, KNOWN, draft, "<domain/>").argv[-1])
+    own = etree.fromstring(draft_resource(CIB, KNOWN, draft, {}).argv[-1])
     assert dict(own.attrib) == {"id": "vm_wiki", "template": "guest"}
     assert [each.get("value") for each in own.iter("nvpair")] == ["/srv/wiki/domain.xml", "kvm"]
     assert own.find(".//op[@name='migrate_to']") is None
@@ -87,6 +89,29 @@ def test_a_guest_is_tied_to_a_group_only_if_that_is_named(need, anchor):
         f"start wiki after {anchor}",
         f"run wiki only where {anchor} is",
     ]
+
+
+@pytest.mark.parametrize(
+    ("name", "values", "own", "warns"),
+    [
+        ("vcpu", (1, 2, 2), "4", False),
+        ("cpu", (100, 200, 200), "400", False),
+        ("memory", (2048, 2048, 4096), "16384", False),
+        ("size", (2, 2, 4), "16", False),
+        ("slots", (1, 1, 1), "1", False),
+        ("ram", (3, 4, 5), "24", True),
+        ("iops", (500, 30, 7), None, True),
+    ],
+)
+def test_utilization_follows_how_the_site_counts(name, values, own, warns):
+    sizes = {"a": (1, 2), "b": (2, 2), "c": (2, 4)}
+    vms = (VM(n, VMState.RUNNING, vcpus=c, memory_bytes=m << 30) for n, (c, m) in sizes.items())
+    peers = [
+        Resource(n, "", utilization={name: str(v)}) for n, v in zip(sizes, values, strict=True)
+    ]
+    guest = Domain("git", memory_bytes=16 << 30, current_vcpus=4)
+    derived = derive_utilization(Cluster(vms=tuple(vms)), peers, guest)
+    assert (derived.values.get(name), bool(derived.warnings)) == (own, warns)
 
 
 def test_a_removal_leaves_no_reference_and_keeps_the_order_of_the_others():

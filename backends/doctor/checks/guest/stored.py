@@ -108,7 +108,7 @@ def is_defined(context: CheckContext, name: str, node: str) -> bool:
     )
 
 
-def _identify(context: CheckContext, vm: VM) -> Domain | None:
+def identify(context: CheckContext, vm: VM) -> Domain | None:
     """Return the guest or its file, by the answers of the first round alone."""
     reader = _choose_readers(context).get(context.configuration.resources[vm.id].config or "")
     return domain(context, vm.id) or (file_on(context, vm, reader) if reader else None)
@@ -118,7 +118,7 @@ def _identify(context: CheckContext, vm: VM) -> Domain | None:
 def _list_dumps(context: CheckContext) -> Mapping[str, list[Probe]]:
     names: dict[str, list[str]] = {node: [] for node in context.nodes}
     for vm, _ in context.vms:
-        if (known := _identify(context, vm)) is not None:
+        if (known := identify(context, vm)) is not None:
             for node in context.nodes if known.tpm else vm.nodes:
                 if is_defined(context, known.name, node):
                     names[node].append(known.name)
@@ -134,7 +134,7 @@ def _dump(names: Sequence[str]) -> Iterator[Probe]:
 def definition_on(context: CheckContext, vm: VM, node: str) -> Domain | None:
     """Return libvirt's persistent definition. It is known on the guest's node, and for a VM with a
     TPM on all nodes."""
-    known = _identify(context, vm)
+    known = identify(context, vm)
     for probe in _list_dumps(context).get(node, ()):
         dumped = context.parse_once(parse_domains, context.output(node, probe.name).stdout)
         if known and known.name in dumped:

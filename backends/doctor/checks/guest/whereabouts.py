@@ -13,6 +13,7 @@ from backends.model.cluster import VM, Cluster, VMState
 from backends.model.findings import Code, Finding, Fix, State, Topic
 from backends.model.impact import UNPROTECTED, Impact, Now
 from backends.model.text import all_of
+from backends.pacemaker.domains import advise_renaming, is_usable_name
 
 CHECK_NAME = "where it runs"
 _AT_REST = (VMState.RUNNING, VMState.FAILED, VMState.BLOCKED)
@@ -29,9 +30,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         if names := [domain.name for domain in node.unmanaged_domains]:
             seen = f"Pacemaker does not manage {all_of(names)}"
             why = "no evacuation moves such a guest, and it ends when its node goes down"
-            fixes = tuple(
-                Fix((f"# to change that: vmferry adopt {shlex.quote(n)}",)) for n in names
-            )
+            fixes = tuple(map(_advise_adoption, names))
             yield Finding(
                 Topic.NODE,
                 "unmanaged domains",
@@ -42,6 +41,12 @@ def judge(context: CheckContext) -> Iterator[Finding]:
                 fixes=fixes,
                 impact=UNPROTECTED,
             )
+
+
+def _advise_adoption(domain: str) -> Fix:
+    if is_usable_name(domain):
+        return Fix((f"# to change that: vmferry adopt {shlex.quote(domain)}",))
+    return Fix((f"# it needs a simpler name to be adopted: {advise_renaming(domain)}",))
 
 
 def _report(cluster: Cluster, vm: VM, seen: str, nodes: tuple[str, ...]) -> Finding:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from backends.doctor.checks.storage import drbd, providers
+from backends.doctor.checks.storage import drbd, guest_files, providers
 from backends.doctor.checks.storage.disks import Storage
 from backends.doctor.checks.storage.fixes import colocate, order
 from backends.doctor.checks.storage.paths import PathInfo
@@ -26,9 +26,10 @@ def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
     configuration = context.configuration
     users: dict[tuple[str, str], list[str]] = {}
     restricted: dict[Restriction, list[str]] = {}
+    files = {vm.id: [each.path for each in its] for vm, its in guest_files.states(context)}
     for vm, resource in context.vms:
         needed = configuration.dependencies.colocated_with(vm.id)
-        for place in _places(vm, resource, storage):
+        for place in _places(vm, resource, storage, files.get(vm.id, [])):
             stack = [resource, *providers.layers(context, vm.node or "", place)]
             for dependent, provider in providers.needs(context, stack):
                 users.setdefault((dependent.id, provider.id), []).append(vm.id)
@@ -47,11 +48,11 @@ def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
         yield replace(_of_restriction(context, restriction), concerns=tuple(vms))
 
 
-def _places(vm: VM, resource: Resource, storage: Storage) -> Iterator[PathInfo]:
-    """The disks of a VM, and the file with its XML."""
+def _places(vm: VM, resource: Resource, storage: Storage, files: list[str]) -> Iterator[PathInfo]:
+    """Yield the disks of a VM, the other files of its guest, and the file with its XML."""
     examined = storage.places.get(vm.node or "", {})
     disks = (disk.path for disk in storage.disks.get(vm.id, ()))
-    for path in filter(None, (*disks, resource.config)):
+    for path in filter(None, (*disks, *files, resource.config)):
         yield examined.get(path) or PathInfo(path)
 
 

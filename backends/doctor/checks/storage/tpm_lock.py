@@ -6,6 +6,9 @@ If the state is on a file system that libvirt takes for shared, and the capabili
 include `cmdarg-migration`, libvirt starts swtpm with `--migration release-lock-outgoing`. Without
 that capability the source refuses to migrate ("the running swtpm does not support migration with
 shared storage"), and so does the target. swtpm has `--migration` since 0.8.
+
+If libvirt takes the state for local, it tries the migration. That fails at the lock, and the target
+deletes the state even with `persistent_state` (seen with libvirt 9.0).
 """
 
 from __future__ import annotations
@@ -15,12 +18,14 @@ from collections.abc import Iterator
 
 import msgspec
 
+from backends.doctor.checks.guest.tpm import LOST
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import PROCESSES, decode, libvirt_release
+from backends.model import commands
 from backends.model.cluster import VM
 from backends.model.errors import BadAnswer
 from backends.model.findings import Doubt, Finding, Fix, MigrationPath, Probe, State, Topic
-from backends.model.impact import MIGRATION_FAILS, MIGRATION_UNKNOWN
+from backends.model.impact import MIGRATION_FAILS, MIGRATION_UNKNOWN, Effect, Impact
 
 CAPABILITIES = Probe.of("swtpm", "swtpm", "socket", "--print-capabilities")
 """The command that libvirt uses as well."""
@@ -28,6 +33,12 @@ _CHECK = "guest state"
 _HANDS_OVER = "cmdarg-migration"
 _SINCE = (8, 10)
 _NEEDED = "swtpm 0.8 and libvirt 8.10, or newer"
+_DELETES = Impact(Effect.HARMS, lost=LOST)
+_CONSEQUENCES = {
+    MIGRATION_FAILS: "libvirt refuses to migrate it",
+    MIGRATION_UNKNOWN: f"a live migration needs {_NEEDED}, to hand over the lock",
+    _DELETES: "a live migration fails at the lock, and libvirt on the target then deletes the TPM",
+}
 
 
 class _Capabilities(msgspec.Struct, frozen=True):
@@ -47,38 +58,44 @@ def judge(context: CheckContext, vm: VM, path: str, seen: str, *, known: bool) -
         yield Finding(
             Topic.STORAGE, _CHECK, State.OK, f"{seen}, and its lock is handed over", vm=vm.id
         )
-    if leaves is None:
-        why = f"{seen}; the swtpm that holds it was not seen"
-        yield _finding(vm, source, why, MigrationPath(source=source), fails=False)
-    elif not leaves:
+    leaving = MigrationPath(source=source)
+    if leaves is False:
         why = f"{seen}; the swtpm that holds it was started without --migration"
-        fails = known and _hands_over(context, source) is True
-        yield _finding(vm, source, why, MigrationPath(source=source), fails=fails)
+        is_refused = known and _hands_over(context, source)
+        yield _finding(vm, source, why, leaving, MIGRATION_FAILS if is_refused else _DELETES)
+    elif leaves is None:
+        why = f"{seen}; the swtpm that holds it was not seen"
+        # A new resource gets allow-migrate only if libvirt would refuse a harmful attempt.
+        is_unsafe = vm.id == context.new_vm and not (known and _hands_over(context, source))
+        yield _finding(vm, source, why, leaving, _DELETES if is_unsafe else MIGRATION_UNKNOWN)
     for node, can in takes.items():
-        if not can:
-            there = (
-                "cannot take over its lock"
-                if can is False
-                else "might not be able to take over its lock"
-            )
-            why = f"{seen}; the swtpm on {node} {there}"
-            yield _finding(vm, node, why, MigrationPath(target=node), fails=known and can is False)
+        if can is None:
+            why = f"{seen}; the swtpm on {node} might not be able to take over its lock"
+            yield _finding(vm, node, why, MigrationPath(target=node), MIGRATION_UNKNOWN)
+        elif not can:
+            why = f"{seen}; the swtpm on {node} cannot take over its lock"
+            impact = MIGRATION_FAILS if known else _DELETES
+            yield _finding(vm, node, why, MigrationPath(target=node), impact)
 
 
-def _finding(vm: VM, node: str, seen: str, way: MigrationPath, *, fails: bool) -> Finding:
+def _finding(vm: VM, node: str, seen: str, way: MigrationPath, impact: Impact) -> Finding:
     start = "" if way.source is None else "; it takes effect at the guest's next start"
+    fixes = [Fix((f"{_NEEDED}{start}",))]
+    if impact is _DELETES:
+        fixes += (
+            Fix(("libvirt has to take it for shared: see shared_filesystems in qemu.conf",)),
+            *Fix.of(commands.set_meta(vm.id, "allow-migrate", "false")),
+        )
     return Finding(
         Topic.STORAGE,
         _CHECK,
-        State.WRONG if fails else State.UNKNOWN,
+        State.WRONG if impact.hinders else State.UNKNOWN,
         seen,
-        "libvirt refuses to migrate it"
-        if fails
-        else f"a live migration needs {_NEEDED}, to hand over the lock",
+        _CONSEQUENCES[impact],
         node,
         vm.id,
-        (Fix((f"{_NEEDED}{start}",)),),
-        impact=MIGRATION_FAILS if fails else MIGRATION_UNKNOWN,
+        tuple(fixes),
+        impact=impact,
         paths=(way,),
         doubt=Doubt.CANNOT_JUDGE,
     )

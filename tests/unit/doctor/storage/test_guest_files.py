@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import pytest
 
+from backends.doctor.advice import why_data_is_lost
 from backends.doctor.checks.storage import suite
 from backends.doctor.checks.storage.disks import PLACES
 from backends.doctor.probes import VERSION
-from backends.model.findings import Finding, ProbeResult, State
+from backends.doctor.resources import Resource
+from backends.model.findings import Finding, ProbeResult, Report, State
 from backends.model.impact import Effect
+from backends.model.plan import Action, ActionKind
 from support.storage.cases import QEMU, Outputs, bad, brief, context, place, places
 
 NVRAM = "/var/lib/libvirt/qemu/nvram/web_VARS.fd"
@@ -74,6 +77,27 @@ def test_on_shared_storage_it_is_there(domain: str) -> None:
     assert not found(SAVED, here=NAS, there=place(SAVED), domain=domain, saved=SAVED)
 
 
+@pytest.mark.parametrize("there", ["", place(NVRAM, mount=LOCAL)], ids=["missing", "local"])
+def test_shared_state_is_lost_on_a_node_that_has_not_mounted_it(there: str) -> None:
+    findings = found(NVRAM, here=NAS, there=there, domain=f"<os><nvram>{NVRAM}</nvram></os>")
+    report = Report(tuple(findings))
+    assert [each.what for each in report.losses("web", "alpha", "bravo")] == ["its UEFI variables"]
+    assert not report.losses("web", "alpha", "alpha")
+
+
+def test_state_on_a_failover_file_system_is_kept_and_needs_constraints() -> None:
+    mount = Resource("fs", "ocf:heartbeat:Filesystem", {"directory": "/var/lib"}, group="stack")
+    outputs: dict[str, Outputs] = {
+        "alpha": {
+            PLACES: places("alpha", place(NVRAM, mount=("/dev/sdb", "ext4", "/var/lib"))),
+            "domains": f"<domain><name>web</name><os><nvram>{NVRAM}</nvram></os></domain>",
+        },
+        "bravo": {PLACES: places("bravo", place(NVRAM, kind="", mount=None))},
+    }
+    fixes = [each.fixes[0].command for each in bad(suite.judge(context(outputs, others=[mount])))]
+    assert [each.purpose for each in fixes] == ["start web after fs", "run web only where fs is"]
+
+
 HANDS_OVER = '{"type": "swtpm", "features": ["tpm-2.0", "cmdarg-migration"], "version": "0.8.0"}'
 HOLDS = f"4711 swtpm swtpm socket --tpmstate dir={SWTPM}/tpm2,mode=0600 {{}} --daemon\n"
 LETS_GO = HOLDS.format("--migration release-lock-outgoing")
@@ -106,6 +130,13 @@ def test_a_tpm_on_shared_storage_whose_lock_is_handed_over_is_all_right() -> Non
     assert finding.state is State.OK and finding.vm == "web"
 
 
+def test_a_migration_that_would_delete_a_shared_tpm_is_refused_but_a_cold_move_is_not() -> None:
+    report = Report(tuple(handed(HOLDS.format(""), HANDS_OVER, libvirt=OLDER)))
+    assert why_data_is_lost(report, Action(ActionKind.MIGRATE, "web", "alpha", "bravo"))
+    assert not why_data_is_lost(report, Action(ActionKind.MOVE, "web", "alpha", "bravo"))
+    assert not report.losses("web", "alpha", "bravo")
+
+
 def test_an_swtpm_that_keeps_its_lock_is_not_migrated() -> None:
     (finding,) = handed(HOLDS.format(""), HANDS_OVER)
     assert brief([finding]) == {(State.WRONG, "alpha", "web")}
@@ -126,8 +157,8 @@ def test_nor_is_one_to_where_no_swtpm_takes_the_lock_over(swtpm: ProbeResult | s
         (HOLDS.format("").replace("5f3c", "5f3c-2"), HANDS_OVER, QEMU, {"alpha"}),
         (LETS_GO, ProbeResult(), QEMU, {"bravo"}),
         (LETS_GO, "no JSON", QEMU, {"bravo"}),
-        (HOLDS.format(""), HANDS_OVER, OLDER, {"alpha", "bravo"}),
-        (HOLDS.format(""), HANDS_OVER, "", {"alpha", "bravo"}),
+        ("", HANDS_OVER, OLDER, {"alpha", "bravo"}),
+        ("", HANDS_OVER, "", {"alpha", "bravo"}),
     ],
 )
 def test_what_was_not_learned_of_it_is_unknown(

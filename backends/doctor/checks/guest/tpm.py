@@ -1,0 +1,129 @@
+"""Whether libvirt would delete the state of an emulated TPM.
+
+Without `persistent_state='yes'`, libvirt deletes it when the domain is undefined, and when a
+transient domain stops. VirtualDomain undefines a domain before each start, and both its starts and
+its migrations create transient domains. Its undefine fails if the domain has UEFI variables.
+
+Sources: `qemuTPMEmulatorCleanupHost` of libvirt; `verify_undefined` of VirtualDomain.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator
+
+from backends.doctor import probes
+from backends.doctor.check import Check
+from backends.doctor.checks.guest import stored
+from backends.doctor.context import CheckContext
+from backends.doctor.resources import Resource
+from backends.domain.model import Domain
+from backends.model.cluster import VM
+from backends.model.commands import VIRSH
+from backends.model.findings import Finding, Fix, MigrationPath, State, Topic
+from backends.model.impact import Effect, Impact, Now, Start, Stop
+from backends.model.text import all_of
+from backends.pacemaker.agents import ALTEEVE_SERVER
+
+ATTRIBUTE = "persistent_state='yes'"
+LOST = "the state of its TPM"
+_CHECK = "TPM"
+_SINCE = (7, 0)
+_WHY = "libvirt deletes the TPM {}, and disks that it unlocks then need their recovery keys"
+
+
+def is_volatile(domain: Domain | None) -> bool:
+    """Return whether the domain has a TPM without `ATTRIBUTE`."""
+    return domain is not None and domain.tpm is not None and not domain.tpm.persistent
+
+
+def is_too_old(context: CheckContext, node: str | None) -> bool:
+    """Return whether the node's libvirt is known to ignore `ATTRIBUTE`."""
+    return (probes.libvirt_release(context, node or "") or _SINCE) < _SINCE
+
+
+def judge(context: CheckContext) -> Iterator[Finding]:
+    for vm, resource in context.vms:
+        if vm.id == context.new_vm:
+            yield from _judge_new(context, vm)
+        elif resource.agent != ALTEEVE_SERVER:
+            yield from _judge_vm(context, vm, resource)
+
+
+def _judge_new(context: CheckContext, vm: VM) -> Iterator[Finding]:
+    """Judge only the running guest, since `adopt` corrects the definitions."""
+    guest = probes.domain(context, vm.id)
+    if guest and is_volatile(guest) and (guest.is_running or is_too_old(context, vm.node)):
+        seen = f"its TPM lacks {ATTRIBUTE} in the running guest"
+        why = _WHY.format("at the first stop after a live migration")
+        impact = Impact(start=Start.LOSES_STATE, lost=LOST)
+        yield Finding(Topic.DEVICES, _CHECK, State.WARNING, seen, why, vm=vm.id, impact=impact)
+
+
+def _judge_vm(context: CheckContext, vm: VM, resource: Resource) -> Iterator[Finding]:
+    guest, hosts = probes.domain(context, vm.id), context.hosts(vm.id)
+    definitions = {n: each for n in hosts if (each := stored.definition_on(context, vm, n))}
+    defined = [node for node, each in definitions.items() if is_volatile(each)]
+    files = [node for node in hosts if is_volatile(stored.file_on(context, vm, node))]
+    places = [
+        *(["the running guest"] if is_volatile(guest) else ()),
+        *([f"{resource.config}"] if files else ()),
+        *([f"libvirt's definition on {all_of(defined)}"] if defined else ()),
+    ]
+    if not places:
+        return
+    undefining = [node for node in defined if definitions[node].nvram is None]
+    transient = [vm.node] if vm.node and vm.node not in definitions and is_volatile(guest) else []
+    if transient:
+        when = "at the guest's next stop"
+    elif undefining:
+        when = f"when Pacemaker starts the guest on {all_of(undefining)}"
+    elif is_volatile(guest):
+        when = "at the first stop after a live migration"
+    else:
+        when = "at a stop once the guest was started from that definition"
+    impact = Impact(
+        Effect.RISKY if is_volatile(guest) and not transient else Effect.NONE,
+        Start.LOSES_STATE if undefining else Start.WORKS,
+        Stop.LOSES_STATE if transient or vm.node in undefining else Stop.HARMLESS,
+        Now.AT_RISK,
+        LOST if transient or undefining else "",
+    )
+    yield Finding(
+        Topic.DEVICES,
+        _CHECK,
+        State.WARNING,
+        f"its TPM lacks {ATTRIBUTE} in {all_of(places)}",
+        _WHY.format(when),
+        vm=vm.id,
+        fixes=tuple(_advise(context, vm, resource, [*transient, *defined], files)),
+        impact=impact,
+        paths=tuple(MigrationPath(target=node) for node in undefining),
+    )
+
+
+def _advise(
+    context: CheckContext, vm: VM, resource: Resource, to_define: list[str], files: list[str]
+) -> Iterator[Fix]:
+    """Yield the steps that keep the state. A definition protects a running guest on that node."""
+    if is_too_old(context, vm.node):
+        yield Fix(("# first upgrade libvirt to 7.1 or newer",))
+    name = probes.name_of_domain(context, vm)
+    dump = shlex.join((*VIRSH, "dumpxml", "--inactive", "--security-info", name))
+    edit = f"sed \"s/<backend type='emulator'/& {ATTRIBUTE}/\""
+    for node in to_define:
+        yield Fix((f"{dump} | {edit} | {shlex.join(VIRSH)} define /dev/stdin",), node=node)
+    if files:
+        yield Fix((f"# on {all_of(files)}, add {ATTRIBUTE} to its <backend> in {resource.config}",))
+    if is_volatile(probes.domain(context, vm.id)):
+        yield Fix((f"# then, before it is moved: vmferry restart {shlex.quote(vm.id)}",))
+
+
+CHECK = Check(
+    Topic.DEVICES,
+    _CHECK,
+    judge,
+    stored.probes,
+    stored.further_probes,
+    unanswered=Impact(stop=Stop.UNKNOWN),
+)
