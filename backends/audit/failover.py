@@ -15,7 +15,9 @@ from backends.model.text import all_of, some_of
 
 def with_findings(cluster: Cluster, audit: Audit, report: Report | None) -> Audit:
     """Return the audit with the starts that fail, the state that is lost, and what is not known."""
-    if report is None or not (report.of_restarts.findings or report.replicas or report.servers):
+    if report is None or not (
+        report.of_restarts.findings or report.replicas or report.servers or report.huge_pages.needs
+    ):
         return audit
     disks = Disks(report)
     losses = tuple(
@@ -42,6 +44,7 @@ def _judge_loss(
 ) -> Iterator[VMFate]:
     lost = loss.loss.nodes
     fates = {each.vm: each for each in loss.vms}
+    placed: dict[str, str] = {}
     frozen = {
         vm: s.why_needed for s in report.servers if s.node in lost and s.why_needed for vm in s.vms
     }
@@ -51,8 +54,11 @@ def _judge_loss(
         if node is None or node in lost:
             continue
         if fate is not None and fate.fate in (Fate.STARTED, Fate.RESTARTED):
-            fates[vm.id] = fate = _judge_start(cluster, vm, fate, lost, report, disks)
+            by_then = report.with_arrivals(vm.id, vm.node, placed)
+            fates[vm.id] = fate = _judge_start(cluster, vm, fate, lost, by_then, disks)
             node = None if fate.fate.is_bad else fate.target
+        if node and node != vm.node:
+            placed[vm.id] = node
         shortage = disks.shortage(vm, node, lost) if node else None
         if reason := shortage.text if shortage else frozen.get(vm.id):
             fates[vm.id] = _stay_down(vm, lost, reason)

@@ -9,6 +9,7 @@ from backends.aio.race import cancel
 from backends.audit.text import audit_change
 from backends.backend import Backend
 from backends.model.audit import Audit, AuditChange, PlannedMoves
+from backends.model.commands import standby
 from backends.model.errors import VmferryError
 
 WITHIN_S = 10.0
@@ -37,13 +38,15 @@ async def audit_moves(
 
     if not planned.commands:
         return AuditChange()
+    nodes = (node.name for node in backend.cluster.nodes)
+    emptied = [node for node in nodes if standby(node, on=True) in planned.commands]
     after = asyncio.create_task(audit(backend, planned=planned))
     present = asyncio.create_task(audit_present())
     try:
         if beside is not None:
             await asyncio.wait([beside])
         async with asyncio.timeout(limit_s := backend.limit_s(WITHIN_S)):
-            return audit_change(await present, await after, backend.cluster.taken_at, when)
+            return audit_change(await present, await after, backend.cluster.taken_at, when, emptied)
     except TimeoutError:
         return AuditChange((f"{_NOT_KNOWN}: the scheduler did not answer within {limit_s:g} s",))
     except VmferryError as error:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 from backends.model.audit import Audit, AuditChange, Barrier, Fate, LossReport, VMFate
 from backends.model.text import all_of
@@ -48,9 +48,12 @@ def why_no_failover(audit: Audit, now: float) -> str | None:
     return _worst(single[0], now) if is_always_fatal else None
 
 
-def audit_change(before: Audit, after: Audit, now: float, when: str) -> AuditChange:
+def audit_change(
+    before: Audit, after: Audit, now: float, when: str, standby: Collection[str] = ()
+) -> AuditChange:
     """The losses that would leave more VMs down after a plan, and those that would leave none any
-    more. The sentences begin with `when`."""
+    more. The sentences begin with `when`. `standby`: the nodes that the plan takes out of service,
+    which is no way to survive their loss."""
     down = {report.loss.nodes: {each.vm for each in report.down} for report in before.reports}
     # Without quorum all VMs are down, wherever they are.
     pairs = [(down.get(r.loss.nodes, set()), r) for r in after.reports if r.loss.quorum]
@@ -60,6 +63,7 @@ def audit_change(before: Audit, after: Audit, now: float, when: str) -> AuditCha
         if len(report.down) > len(were)
     ]
     mended = [report for were, report in pairs if were and report.is_survived]
+    mended = [report for report in mended if {*report.loss.nodes}.isdisjoint(standby)]
     # The audit of a plan has no report, so it cannot tell that a fault of the doctor's has gone.
     lasting = {r.loss.nodes for r in before.reports if any(each.by_doctor for each in r.down)}
     mended = [report for report in mended if report.loss.nodes not in lasting]

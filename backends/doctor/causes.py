@@ -13,6 +13,7 @@ _CAUSES = {
     Code.LISTENER: (Code.DAEMON, Code.NO_TLS),
     Code.GROUP_MISSING: (Code.ISCSI,),
     Code.NOT_MOUNTED: _BELOW_A_MOUNT,
+    Code.POOL: (*_BELOW_A_MOUNT, Code.NOT_MOUNTED),
     Code.DISK_MISSING: (*_BELOW_A_MOUNT, Code.VOLUME_EXCLUSIVE, Code.NOT_MOUNTED),
 }
 """What may explain a finding, the deepest cause first."""

@@ -39,6 +39,9 @@ class Check(Struct, frozen=True):
     probes: ProbeSource = _no_probes
     further_probes: ProbeSource = _no_probes
     """Those that depend on the answers to the first round."""
+    last_probes: ProbeSource = _no_probes
+    """Those that depend on the answers to the second round, also before a move. Without any, there
+    is no third round."""
     before_move: Recheck | None = None
     in_plan: tuple[str, ...] = ()
     """The names of findings that a plan has anyway, from a newer cluster state."""

@@ -16,12 +16,14 @@ from backends.doctor import probes as common_probes
 from backends.doctor.advice import keep_protective_bans
 from backends.doctor.causes import link_causes
 from backends.doctor.check import Check
+from backends.doctor.checks.guest.memory import page_budget
 from backends.doctor.checks.network.alternatives import drop_unneeded_tls
 from backends.doctor.checks.resource import (
     dependencies,
     domain_file,
 )
 from backends.doctor.checks.resource.on_fail import list_fallbacks
+from backends.doctor.checks.storage.disks import known_disks
 from backends.doctor.checks.storage.servers import list_servers
 from backends.doctor.checks.storage.suite import replica_sets
 from backends.doctor.context import CheckContext
@@ -115,9 +117,12 @@ async def probe_nodes(
     effort: CpuMeter,
     limit_s: int | None = None,
 ) -> CheckContext:
-    """The context with the answers of both rounds. `limit_s` replaces the probes' own limits."""
-    for further in (False, True):
-        probes = await effort.of(partial(probes_by_node, context, checks, further=further))
+    """The context with the answers of all rounds. `limit_s` replaces the probes' own limits."""
+    last = [replace(check, further_probes=check.last_probes) for check in checks]
+    for asking, further in ((checks, False), (checks, True), (last, True)):
+        probes = await effort.of(partial(probes_by_node, context, asking, further=further))
+        if asking is last and not probes:
+            break
         if limit_s is not None:
             probes = {
                 node: tuple(replace(probe, limit_s=limit_s) for probe in its)
@@ -206,6 +211,7 @@ def judge(context: CheckContext, checks: Sequence[Check] = CHECKS) -> Report:
         answered_at,
         devices,
         replicas=replicas,
+        huge_pages=page_budget(context),
         servers=list_servers(context),
         fallbacks=list_fallbacks(context),
     )
@@ -226,7 +232,8 @@ def _run_check(
         vms = tuple(vm.id for vm, _ in context.vms)
         findings.append(unknown(error.what, concerns=vms))
     for node, names in late.items():
-        probes = (*check.probes(context, node), *check.further_probes(context, node))
+        rounds = (check.probes, check.further_probes, check.last_probes)
+        probes = (probe for each in rounds for probe in each(context, node))
         missing = ", ".join(sorted(names.intersection(probe.name for probe in probes)))
         if missing and not any(_explains_silence(check, each, node) for each in findings):
             seen = f"{missing}: no answer in time"
@@ -310,12 +317,15 @@ def _timed(work: Callable[[], T]) -> tuple[T, float]:
 
 def guest_devices(context: CheckContext) -> Mapping[str, GuestDevices]:
     """By VM; a VM whose domain libvirt did not describe is missing."""
-    return {vm: _devices(domain) for vm, domain in domains(context).items()}
+    disks = known_disks(context)
+    return {vm: _devices(domain, disks[vm]) for vm, domain in domains(context).items()}
 
 
-def _devices(domain: Domain) -> GuestDevices:
+def _devices(domain: Domain, resolved: Sequence[Disk]) -> GuestDevices:
+    volumes = {each.target: each for each in resolved if each.volume and each.path}
+    drives = (volumes.get(each.target, each) for each in domain.drives)
     return GuestDevices(
-        tuple(GuestDisk(each.target or "?", _source_name(each)) for each in domain.drives),
+        tuple(GuestDisk(each.target or "?", _source_name(each)) for each in drives),
         tuple(GuestInterface(each.source, each.mac, each.model) for each in domain.interfaces),
     )
 

@@ -6,6 +6,8 @@ from enum import StrEnum
 
 from msgspec import Struct
 
+from backends.model.huge_pages import HugePages
+
 
 class Machine(Struct, frozen=True):
     """The virtual machine that QEMU has to provide."""
@@ -69,13 +71,6 @@ class Interface(Struct, frozen=True):
     model: str | None = None
     source: str | None = None
     """The network, the link, or the path of a socket."""
-
-
-class HugePages(Struct, frozen=True):
-    size_kib: int
-    """0 means the host's default size."""
-    cells: frozenset[int] = frozenset()
-    """The host's NUMA nodes to which all memory is strictly bound; empty means any."""
 
 
 class StateKind(StrEnum):
@@ -183,7 +178,7 @@ class Domain(Struct, frozen=True):
     """The libvirt networks on which its graphical consoles listen."""
     host_devices: tuple[str, ...] = ()
     """The kinds of the host's devices that are passed through to it."""
-    huge_pages: HugePages | None = None
+    huge_pages: tuple[HugePages, ...] = ()
     secrets: tuple[str, ...] = ()
     """Each by its UUID or its usage."""
     state: tuple[StateFile, ...] = ()

@@ -15,9 +15,10 @@ from backends.domain.blockers import find_blockers
 from backends.domain.devices import list_devices, list_host_devices, read_drive, read_interface
 from backends.domain.elements import list_unchecked
 from backends.domain.features import read_features
-from backends.domain.model import Domain, HugePages, Machine, StateFile, StateKind
+from backends.domain.model import Domain, Machine, StateFile, StateKind
 from backends.domain.values import number_set, select, size_bytes, text, texts
 from backends.model.errors import BadAnswer
+from backends.model.huge_pages import HugePages
 from backends.pacemaker.xml import number, parse
 
 _SWTPM = "/var/lib/libvirt/swtpm"
@@ -71,7 +72,7 @@ def parse_domain(xml: str | None) -> Domain | None:
         interfaces=interfaces,
         console_networks=texts(root, "devices/graphics/listen[@type='network']/@network"),
         host_devices=list_host_devices(root),
-        huge_pages=_read_huge_pages(root),
+        huge_pages=tuple(_read_huge_pages(root, memory_bytes)),
         secrets=texts(root, _SECRETS),
         state=(*_read_uefi_variables(root, name), *_read_device_state(root, uuid)),
         devices=tuple(list_devices(root, drives, interfaces)),
@@ -107,24 +108,32 @@ def _read_machine(root: etree._Element) -> Machine:
     )
 
 
-def _read_huge_pages(root: etree._Element) -> HugePages | None:
-    for pages in select(root, "memoryBacking/hugepages"):
-        size = size_bytes(text(pages, "page[1]/@size"), text(pages, "page[1]/@unit")) or 0
-        return HugePages(size // 1024, _read_strict_cells(root))
-    return None
+def _read_huge_pages(root: etree._Element, memory_bytes: int | None) -> Iterator[HugePages]:
+    """Yield the pages of each NUMA cell of the guest. A `<page>` without `nodeset` is for the cells
+    that no other names. Memory devices count like memory outside all cells."""
+    if not select(root, "memoryBacking/hugepages"):
+        return
+    sizes = {
+        number(cell.get("id", str(index))): size_bytes(cell.get("memory"), cell.get("unit")) or 0
+        for index, cell in enumerate(select(root, "cpu/numa/cell"))
+    }
+    sizes[None if sizes else 0] = (memory_bytes or 0) - sum(sizes.values())
+    pages = select(root, "memoryBacking/hugepages/page")
+    for cell, size in sizes.items():
+        own = [page for page in pages if cell in number_set(page.get("nodeset", ""))]
+        own += (page for page in pages if page.get("nodeset") is None)
+        if size > 0 and (own or not pages):
+            page_bytes = size_bytes(own[0].get("size"), own[0].get("unit")) if own else None
+            yield HugePages(size, (page_bytes or 0) // 1024, _read_strict_cells(root, cell))
 
 
-def _read_strict_cells(root: etree._Element) -> frozenset[int]:
-    """Return the host's NUMA nodes that all memory has to come from. `<memory>` applies to the
-    guest's cells that have no `<memnode>`."""
-    rules = select(root, "numatune/memnode")
-    if len(rules) < max(len(select(root, "cpu/numa/cell")), 1):
-        if not (default := select(root, "numatune/memory")):
-            return frozenset()
-        rules += default
-    sets = [rule.get("nodeset", "") for rule in rules]
-    is_strict = all(rule.get("mode", "strict") in ("strict", "restrictive") for rule in rules)
-    return number_set(*sets) if is_strict and all(sets) else frozenset()
+def _read_strict_cells(root: etree._Element, cell: int | None) -> frozenset[int]:
+    """Return the host's NUMA nodes from which the memory of a guest's cell has to come."""
+    own = (each for each in select(root, "numatune/memnode") if number(each.get("cellid")) == cell)
+    rule = next(own, root.find("numatune/memory"))
+    if rule is None or rule.get("mode", "strict") not in ("strict", "restrictive"):
+        return frozenset()
+    return number_set(rule.get("nodeset", ""))
 
 
 def _read_uefi_variables(root: etree._Element, name: str) -> Iterator[StateFile]:

@@ -11,7 +11,8 @@ from functools import cached_property
 import msgspec
 from msgspec import Struct
 
-from backends.model.impact import DATA_UNKNOWN, Effect, Impact, Start, Stop
+from backends.model.huge_pages import PageBudget
+from backends.model.impact import CANNOT_RUN, DATA_UNKNOWN, Effect, Impact, Start, Stop
 from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.model.replicas import ReplicaSet, StorageServer
@@ -94,6 +95,7 @@ class Code(StrEnum):
     ORDER = "order"
     CACHE = "cache"
     DISKS = "disks"
+    POOL = "pool"
     DISK_MISSING = "disk-missing"
     DISK_DIFFERS = "disk-differs"
     GROUP_MISSING = "group-missing"
@@ -385,6 +387,7 @@ class Report:
     servers: tuple[StorageServer, ...] = ()
     fallbacks: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """The nodes on which Pacemaker may try each VM after its start has failed on another."""
+    huge_pages: PageBudget = field(default_factory=PageBudget)
 
     @property
     def wrong(self) -> bool:
@@ -456,6 +459,23 @@ class Report:
             ):
                 found.setdefault(impact.lost, StateLoss(vm, impact.lost, each))
         return tuple(found.values())
+
+    def with_arrivals(self, vm: str, source: str | None, placed: Mapping[str, str]) -> Report:
+        """Add the huge pages that a VM lacks once other VMs have reached the nodes in `placed`."""
+        shortages = tuple(
+            Finding(
+                Topic.MEMORY,
+                "room",
+                State.WRONG,
+                seen,
+                vm=vm,
+                impact=CANNOT_RUN,
+                paths=(MigrationPath(target=node),),
+            )
+            for node in (self.huge_pages.free if vm in self.huge_pages.needs else ())
+            if node != source and (seen := self.huge_pages.describe_shortage(vm, node, placed))
+        )
+        return replace(self, findings=(*self.findings, *shortages)) if shortages else self
 
     def start_failures(self, vm: str, source: str | None, target: str) -> tuple[Finding, ...]:
         """Return why a VM cannot start on `target`. As in `harmful`, only root's answers count."""

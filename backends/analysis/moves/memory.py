@@ -168,18 +168,15 @@ def _place(
 def without_room(cluster: Cluster, node: Node) -> tuple[str, ...] | None:
     """The VMs of this node for which no other node would have the memory, if each goes where most
     is left, the largest first; `None` if a size is not known."""
-    others = [other for other in cluster.nodes if other is not node and other.can_host]
-    free = {other.name: free_memory_bytes(other) for other in others}
-    sizes = {vm.id: vm.memory_bytes for vm in cluster.vms if vm.node == node.name}
-    left = {name: size for name, size in free.items() if size is not None}
-    known = {vm: size for vm, size in sizes.items() if size is not None}
-    if len(left) < len(free) or len(known) < len(sizes):
-        return None
-    unplaced = []
-    for vm, size in sorted(known.items(), key=lambda each: -each[1]):
-        roomiest = max(left, key=left.__getitem__, default=None)
-        if roomiest is None or left[roomiest] < size:
-            unplaced.append(vm)
+    others = [other.name for other in cluster.nodes if other is not node and other.can_host]
+    left, unplaced = free_memory(cluster), []
+    vms = (vm for vm in cluster.vms if vm.node == node.name)
+    for vm in sorted(vms, key=lambda vm: -(vm.memory_bytes or 0)):
+        roomiest = max((pool(vm, other) for other in others), key=left.__getitem__, default=None)
+        if vm.memory_bytes is None or (roomiest and left[roomiest] == math.inf):
+            return None
+        if roomiest is None or left[roomiest] < vm.memory_bytes:
+            unplaced.append(vm.id)
         else:
-            left[roomiest] -= size
+            left[roomiest] -= vm.memory_bytes
     return tuple(unplaced)

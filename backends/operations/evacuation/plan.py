@@ -14,7 +14,13 @@ from backends.analysis.preconditions import standby_unset, why_unsupported
 from backends.analysis.quorum import why_no_move
 from backends.analysis.stops import stopped_guests, stops_guest
 from backends.backend import Backend
-from backends.doctor.advice import adjust_verdict, age_in_words, failures, why_data_is_lost
+from backends.doctor.advice import (
+    adjust_verdict,
+    age_in_words,
+    failures,
+    in_words,
+    why_data_is_lost,
+)
 from backends.model import commands
 from backends.model import findings as doctor
 from backends.model.cluster import Cluster, NodeState
@@ -73,6 +79,7 @@ async def plan_evacuation(
     plan = make_evacuation_plan(cluster, node, standby, targets)
     if any(load.fits is False for load in plan.loads(EvacuationWay.VM_BY_VM)):
         targets = await _with_room(backend, cluster, plan, report) or targets
+    targets = await _with_huge_pages(backend, cluster, targets, report)
     moves = await _predict_moves(backend, targets)
     arriving = {each.resource for each in moves if each.target == node != each.source}
     if newcomers := {*filter(cluster.vm, arriving)} - {each.resource for each in standby}:
@@ -196,6 +203,22 @@ async def _with_room(
     return targets if targets.items() <= arrive.items() else None
 
 
+async def _with_huge_pages(
+    backend: Backend, cluster: Cluster, targets: dict[str, str], report: doctor.Report
+) -> dict[str, str]:
+    """Give another target, or none, to the VMs whose huge pages the others would have taken."""
+    placed = report.huge_pages.keep_fitting(targets)
+    if not (short := [vm for vm in targets if vm not in placed]):
+        return targets
+    names = [node.name for node in cluster.nodes]
+    for vm, verdicts in (await backend.preview_separately(short, names)).items():
+        by_then = report.with_arrivals(vm, require_vm(cluster, vm).node, placed)
+        adjusted = {name: adjust_verdict(cluster, each, by_then) for name, each in verdicts.items()}
+        if (best := best_target(cluster, adjusted)) is not None:
+            placed[vm] = best
+    return {vm: placed[vm] for vm in targets if vm in placed}
+
+
 async def _elsewhere(
     backend: Backend, cluster: Cluster, vms: Sequence[str], report: doctor.Report
 ) -> dict[str, str]:
@@ -220,15 +243,54 @@ def adjust_evacuation(
     start again is restarted, which has to be confirmed like any reboot. One that would lose data
     stays, and keeps the node out of standby.
     """
-    vms = tuple(_advised(cluster, plan.node, leaving, report) for leaving in plan.vms)
+    first_moved = sorted(plan.vms, key=lambda each: each.target is None)
+    placed = {
+        way: report.huge_pages.keep_fitting(
+            {each.vm: target for each in first_moved if (target := each.goes_to(way))}
+        )
+        for way in EvacuationWay
+    }
+    vms = tuple(_advised(cluster, plan.node, leaving, report, placed) for leaving in plan.vms)
     age = age_in_words(report, now) if vms != plan.vms else None
     plan = replace(plan, vms=vms, warnings=(*plan.warnings, *([age] if age else [])))
     return with_risks(cluster, plan)
 
 
-def _advised(cluster: Cluster, node: str, leaving: EvacuatedVM, report: Report) -> EvacuatedVM:
+def _advised(
+    cluster: Cluster,
+    node: str,
+    leaving: EvacuatedVM,
+    report: Report,
+    placed: Mapping[EvacuationWay, Mapping[str, str]],
+) -> EvacuatedVM:
+    """Adjust one VM. `placed`: where the VMs that get their huge pages go, in each way."""
     if leaving.target is not None and _verdict(cluster, leaving, node, leaving.target, report):
         leaving = replace(leaving, target=None)
+    for way in (EvacuationWay.STANDBY,) if leaving.target else EvacuationWay:
+        report = report.with_arrivals(leaving.vm, node, placed[way])
+    return _adjust_start(cluster, node, _adjust_standby(cluster, node, leaving, report), report)
+
+
+def _adjust_start(cluster: Cluster, node: str, leaving: EvacuatedVM, report: Report) -> EvacuatedVM:
+    """Turn a restart into a stop if the VM can start on no node."""
+    if (
+        leaving.by_standby is not Outcome.REBOOT
+        or leaving.is_elsewhere
+        or not leaving.standby_target
+    ):
+        return leaving
+    allowed = {*report.fallbacks.get(leaving.vm, ())} - {node}
+    others = (each.name for each in cluster.nodes if each.can_host and each.name in allowed)
+    faults = [report.start_failures(leaving.vm, node, n) for n in (leaving.standby_target, *others)]
+    if not all(faults):
+        return leaving
+    why = f"no other node can start it ({in_words(faults[0][0])})"
+    return replace(leaving, by_standby=Outcome.STOP, standby_target=None, why=why)
+
+
+def _adjust_standby(
+    cluster: Cluster, node: str, leaving: EvacuatedVM, report: Report
+) -> EvacuatedVM:
     action = Action(ActionKind.MIGRATE, leaving.vm, node, leaving.standby_target)
     if why := why_data_is_lost(report, action):
         return replace(

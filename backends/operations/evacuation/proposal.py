@@ -202,7 +202,8 @@ def describe_fate(vm: EvacuatedVM, way: EvacuationWay, width: int = 0) -> Remark
 
 
 def _describe_load(load: Load) -> str:
-    needed = f"{load.node}: {bytes_text(load.needed_bytes)} needed"
+    pages = " of huge pages" if load.huge_pages else ""
+    needed = f"{load.node}: {bytes_text(load.needed_bytes)}{pages} needed"
     if load.free_bytes is None:
         return f"{needed}; how much is free is not known"
     return f"{needed}, {bytes_text(load.free_bytes)} free"

@@ -14,7 +14,7 @@ from backends.analysis.hosts import why_no_libvirt, why_start_fails
 from backends.analysis.moves.batches import at_once, batches, needs_own_batch
 from backends.analysis.moves.queue import Move
 from backends.analysis.moves.risks import automatic_protection, risks
-from backends.analysis.moves.verdict import free_memory_bytes, ordinary_memory_bytes
+from backends.analysis.moves.verdict import free_memory_bytes
 from backends.analysis.op_history import ran_on_before
 from backends.analysis.states import state_text
 from backends.analysis.stops import (
@@ -69,6 +69,7 @@ class EvacuatedVM(Struct, frozen=True):
     """Whether it runs on another node, and is stopped because of those that leave."""
     loses_data: bool = False
     """Whether a standby would send it to a node that has older data."""
+    on_huge_pages: bool = False
 
     def fate(self, way: EvacuationWay) -> Outcome:
         moved = way is EvacuationWay.VM_BY_VM and self.target is not None
@@ -86,6 +87,7 @@ class Load(Struct, frozen=True):
     node: str
     needed_bytes: int
     free_bytes: int | None
+    huge_pages: bool = False
 
     @property
     def fits(self) -> bool | None:
@@ -120,6 +122,7 @@ class EvacuationPlan(Struct, frozen=True):
     """What the scheduler does in response to the live moves."""
     by_standby: tuple[Action, ...] = ()
     """What it does in response to the standby alone."""
+    free_huge_pages_bytes: tuple[tuple[str, int | None], ...] = ()
 
     def actions(self, way: EvacuationWay, *, standby: bool) -> tuple[Action, ...]:
         """What the scheduler does. `standby`: whether the node is put into standby."""
@@ -163,23 +166,33 @@ class EvacuationPlan(Struct, frozen=True):
 
     def loads(self, way: EvacuationWay) -> tuple[Load, ...]:
         """The memory that each target would have to provide. VMs of unknown size count as 0."""
-        needed: dict[str, int] = defaultdict(int)
+        needed: dict[tuple[str, bool], int] = defaultdict(int)
         for leaving in self.vms:
             target = leaving.goes_to(way)
             if target is not None:
-                needed[target] += leaving.memory_bytes or 0
-        free = dict(self.free_bytes)
-        return tuple(Load(node, needed[node], free.get(node)) for node in sorted(needed))
+                needed[target, leaving.on_huge_pages] += leaving.memory_bytes or 0
+        free = {False: dict(self.free_bytes), True: dict(self.free_huge_pages_bytes)}
+        return tuple(
+            Load(node, size, free[huge].get(node), huge)
+            for (node, huge), size in sorted(needed.items())
+        )
 
     @property
     def moves(self) -> tuple[Move, ...]:
         """The live moves. Each allows what was confirmed with the whole plan: live side effects,
-        and a shortage of memory where the plan shows one. The constraints are removed once the node
-        is in standby."""
+        and a shortage of ordinary memory where the plan shows one. The constraints are removed once
+        the node is in standby."""
         loads = self.loads(EvacuationWay.VM_BY_VM)
-        worst = {e.node: VerdictKind.RETURNS if e.fits else VerdictKind.NO_ROOM for e in loads}
+        worst = {
+            (e.node, e.huge_pages): VerdictKind.RETURNS
+            if e.fits or e.huge_pages
+            else VerdictKind.NO_ROOM
+            for e in loads
+        }
         return tuple(
-            Move(leaving.vm, leaving.target, worst[leaving.target], keep=True)
+            Move(
+                leaving.vm, leaving.target, worst[leaving.target, leaving.on_huge_pages], keep=True
+            )
             for leaving in self.vms
             if leaving.target is not None
         )
@@ -267,6 +280,7 @@ def make_evacuation_plan(
         by_standby=tuple(standby),
         also=tuple(action for action in standby if cluster.vm(action.resource) is None),
         free_bytes=tuple((n.name, free_memory_bytes(n)) for n in cluster.nodes if n.name != node),
+        free_huge_pages_bytes=tuple((n.name, n.free_huge_pages_bytes) for n in cluster.nodes),
         version=cluster.version,
         at_once=at_once(cluster),
         warnings=tuple(_what_a_stop_ends_in(cluster, node)) if vms else (),
@@ -337,7 +351,8 @@ def _leaving(
         target=target,
         why=None if fate is Outcome.LIVE else why,
         shutdown_limit_s=vm.shutdown_limit_s,
-        memory_bytes=ordinary_memory_bytes(vm),
+        memory_bytes=vm.memory_bytes,
+        on_huge_pages=bool(vm.on_huge_pages),
         clear=clear_command(vm, target) if target is not None else None,
         alone=needs_own_batch(vm),
         stayed_on=tuple(sorted({op.node for op in vm.history if ran_on_before(vm, op.node)})),

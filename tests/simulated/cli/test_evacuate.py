@@ -33,6 +33,7 @@ class Memory(Strict):
     node: str
     needed_bytes: int
     free_bytes: int | None
+    huge_pages: bool
 
 
 class EvacuationPlan(ProposalSchema, tag="plan", tag_field="event"):

@@ -276,6 +276,7 @@ class TestMemory:
     ) -> None:
         """Set aside, they are not available; what is available is not theirs."""
         backing = f"<memoryBacking><hugepages>{page}</hugepages></memoryBacking><os>"
+        backing = f"<memory unit='KiB'>{4 << 20}</memory>{backing}"
         huge = "".join(
             f"/sys/kernel/mm/hugepages/hugepages-{size}kB/free_hugepages:{count}\n"
             for size, count in free.items()

@@ -70,7 +70,7 @@ def context(
 
 
 def test_what_is_there_is_good() -> None:
-    answers: dict[str, Text] = {"devices": "link br-dmz\n", "device networks": "default\nlan\n"}
+    answers: dict[str, Text] = {"devices": "link br-dmz\n", "device networks": "lan\n\0lan\n"}
     assert found(judge, context(answers, BRIDGE, NETWORK)) == [(State.OK, None, "web1")]
 
 
@@ -78,7 +78,12 @@ def test_what_is_there_is_good() -> None:
     ("answers", "devices", "os", "seen"),
     [
         ({"devices": "link br-dmz2\n"}, (BRIDGE,), "", "no bridge or link br-dmz"),
-        ({"device networks": "default\n"}, (NETWORK,), "", "network lan is not active"),
+        (
+            {"device networks": "default\n\0default\nlan\n"},
+            (NETWORK,),
+            "",
+            "network lan is not active",
+        ),
         ({"devices": ""}, (), EFI, "there is no /usr/share/OVMF/OVMF_CODE_4M.fd"),
     ],
 )

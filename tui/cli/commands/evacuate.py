@@ -130,7 +130,12 @@ def _document(plan: EvacuationPlan, way: EvacuationWay) -> dict[str, object]:
         ],
         "also": [action_document(action) for action in plan.also],
         "memory": [
-            {"node": load.node, "needed_bytes": load.needed_bytes, "free_bytes": load.free_bytes}
+            {
+                "node": load.node,
+                "needed_bytes": load.needed_bytes,
+                "free_bytes": load.free_bytes,
+                "huge_pages": load.huge_pages,
+            }
             for load in plan.loads(way)
         ],
     }

@@ -13,11 +13,19 @@ from collections.abc import Iterator, Mapping
 from msgspec import Struct
 
 from backends.doctor.check import Check
+from backends.doctor.checks.guest import networks
 from backends.doctor.context import CheckContext, cached_per_context
-from backends.doctor.probes import Release, domain, libvirt_release, qemu_release, unanswered
+from backends.doctor.inventory import Lack
+from backends.doctor.probes import (
+    Release,
+    domain,
+    domains,
+    libvirt_release,
+    qemu_release,
+    unanswered,
+)
 from backends.domain.model import Domain
 from backends.model.findings import (
-    Code,
     Doubt,
     Finding,
     Fix,
@@ -26,10 +34,10 @@ from backends.model.findings import (
     State,
     Topic,
 )
-from backends.model.impact import CANNOT_RUN, MIGRATION_UNKNOWN, RUN_UNKNOWN, Effect, Impact, Start
+from backends.model.impact import MIGRATION_UNKNOWN, RUN_UNKNOWN, Effect, Impact, Start
+from backends.model.replace import replace
 
 THINGS = "devices"
-NETWORKS = Probe("device networks", "virsh -q -c qemu:///system net-list --name")
 _ASKS_QEMU = (8, 5)
 """Since this release, libvirt lets QEMU decide, if QEMU can report what blocks a migration."""
 _SAYS_WHY = (6, 0)
@@ -70,8 +78,7 @@ def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
             f"for f in {shlex.join(files)}; do"
             ' [ -e "$f" ] && printf \'file %s\\n\' "$f"; done; true',
         )
-    if any(each.networks for each in needs):
-        yield NETWORKS
+    yield from networks.probes(context, node)
 
 
 @cached_per_context
@@ -103,6 +110,9 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         for finding in (
             *_judge_passed_through(context, vm, home, needs),
             *missing,
+            *networks.judge(
+                context, context.configuration.resources[vm], domains(context)[vm], home
+            ),
         ):
             good = False
             yield finding
@@ -122,59 +132,20 @@ def _is_forbidden(kind: str, libvirt: Release | None, qemu: Release | None) -> b
 
 
 def _missing(context: CheckContext, vm: str, needs: Needs) -> Iterator[Finding]:
-    things = [("link", name, f"link {name}") for name in needs.links]
-    things += [("file", name, f"file {name}") for name in needs.files]
-    looks = [("there", THINGS, things)] if things else []
-    if networks := [("network", name, name) for name in needs.networks]:
-        looks.append(("network", NETWORKS.name, networks))
-    for target in filter(context.answered, context.targets(vm)) if looks else ():
-        for kind, probe, wanted in looks:
-            output = context.output(target, probe)
-            if not output.ok:
-                what = f"what {vm} needs there ({kind})"
-                unknown = unanswered(Topic.DEVICES, "devices", target, what, output, RUN_UNKNOWN)
-                yield Finding(
-                    Topic.DEVICES,
-                    "devices",
-                    State.UNKNOWN,
-                    unknown.seen,
-                    node=target,
-                    vm=vm,
-                    impact=RUN_UNKNOWN,
-                )
-                continue
-            known = {line.strip() for line in output.lines}
-            for what, name, line in wanted:
-                if line not in known:
-                    yield _not_there(vm, target, what, name)
-
-
-def _not_there(vm: str, target: str, what: str, name: str) -> Finding:
-    quoted = shlex.quote(name)
-    seen, fix = {
-        "link": (f"there is no bridge or link {name}", f"ip link show {quoted}"),
-        "network": (
-            f"the network {name} is not active",
-            f"virsh -c qemu:///system net-start {quoted}",
-        ),
-        "file": (f"there is no {name}", f"ls -l {quoted}"),
-    }[what]
-    fixes = [Fix((fix,))]
-    if what == "network":
-        fixes.append(Fix((f"virsh -c qemu:///system net-autostart {quoted}",)))
-    return Finding(
-        Topic.DEVICES,
-        "devices",
-        State.WRONG,
-        seen,
-        "a guest that uses it can neither be migrated there nor started there",
-        target,
-        vm,
-        tuple(fixes),
-        impact=CANNOT_RUN,
-        paths=(MigrationPath(target=target),),
-        code=Code.DEVICE_MISSING,
-    )
+    lacks = {f"link {name}": networks.describe_missing_link(name) for name in needs.links}
+    for name in needs.files:
+        lacks[f"file {name}"] = Lack(f"there is no {name}", (Fix((f"ls -l {shlex.quote(name)}",)),))
+    for target in filter(context.answered, context.targets(vm)) if lacks else ():
+        output = context.output(target, THINGS)
+        if not output.ok:
+            what = f"what {vm} needs there"
+            unknown = unanswered(Topic.DEVICES, "devices", target, what, output, RUN_UNKNOWN)
+            yield replace(unknown, vm=vm)
+            continue
+        known, paths = {line.strip() for line in output.lines}, (MigrationPath(target=target),)
+        for line, lack in lacks.items():
+            if line not in known:
+                yield replace(networks.report_lack(lack), node=target, vm=vm, paths=paths)
 
 
 def _judge_passed_through(

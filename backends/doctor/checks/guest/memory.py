@@ -4,45 +4,48 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
-from msgspec import Struct, field
+from msgspec import Struct
 
 from backends.doctor.check import Check, Recheck
 from backends.doctor.context import CheckContext, cached_per_context
-from backends.doctor.probes import domain, memory_bytes, unanswered
-from backends.domain.model import Domain
+from backends.doctor.probes import domain, domains, memory_bytes, unanswered
 from backends.model.cluster import VM
 from backends.model.findings import Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.huge_pages import FreePages, PageBudget
 from backends.model.impact import CANNOT_RUN, RUN_UNKNOWN, UNPROTECTED, Effect, Impact, Start
+from backends.model.replace import replace
 from backends.pacemaker.xml import number
 
 MEMORY = Probe(
     "memory",
     "cat /proc/meminfo\ngrep -Hs . /sys/kernel/mm/hugepages/hugepages-*kB/free_hugepages; true",
 )
+CELLS = Probe(
+    "huge pages by NUMA node",
+    "grep -Hs . /sys/devices/system/node/node*/hugepages/hugepages-*kB/free_hugepages; true",
+)
 GiB = 1 << 30
+_MAKE_ROOM = Fix(("move another VM away from there first, or give this one less memory",))
 _HUGE = re.compile(r"/sys/kernel/mm/hugepages/hugepages-(\d{1,12})kB/free_hugepages:(\d{1,15})")
+_OF_CELL = re.compile(r"node(\d{1,4})/hugepages/hugepages-(\d{1,12})kB/free_hugepages:(\d{1,15})")
 
 
 class FreeMemory(Struct, frozen=True):
     """Free memory of a node. Huge pages are reserved for guests that ask for them."""
 
     available_bytes: int
-    huge_bytes: Mapping[int, int] = field(default_factory=dict)
-    """By the size of a page in KiB."""
-    default_kib: int | None = None
-
-    def of(self, pages: int | None) -> int | None:
-        """The free bytes for a guest on pages of this size in KiB: `None` means ordinary pages, 0
-        huge pages of the default size."""
-        if pages is None:
-            return self.available_bytes
-        return self.huge_bytes.get(pages or self.default_kib or 0)
+    pages: FreePages
 
 
 def probes(context: CheckContext, node: str) -> Iterator[Probe]:
     yield MEMORY
+
+
+def further_probes(context: CheckContext, _node: str) -> Iterator[Probe]:
+    if any(each.cells for guest in domains(context).values() for each in guest.huge_pages):
+        yield CELLS
 
 
 def parse_free_memory(text: str) -> FreeMemory | None:
@@ -57,20 +60,25 @@ def parse_free_memory(text: str) -> FreeMemory | None:
     if "MemAvailable" not in told:
         return None
     huge = {int(size): int(size) * int(count) * 1024 for size, count in _HUGE.findall(text)}
-    return FreeMemory(told["MemAvailable"] * 1024, huge, told.get("Hugepagesize"))
+    return FreeMemory(told["MemAvailable"] * 1024, FreePages(huge, told.get("Hugepagesize")))
 
 
-def huge_pages_of(guest: Domain | None) -> int | None:
-    """The size of a guest's huge pages in KiB: 0 is the default size, `None` means that it has
-    none."""
-    return guest.huge_pages.size_kib if guest and guest.huge_pages else None
+@cached_per_context
+def page_budget(context: CheckContext) -> PageBudget:
+    """Return the huge pages that the guests need, and those that the nodes have free."""
+    needs = {vm: guest.huge_pages for vm, guest in domains(context).items() if guest.huge_pages}
+    free = {}
+    for node, memory in _free(context).items() if needs else ():
+        rows = (map(int, row) for row in _OF_CELL.findall(context.output(node, CELLS.name).stdout))
+        by_cell = {(size, cell): size * count * 1024 for cell, size, count in rows}
+        free[node] = replace(memory.pages, bytes_by_cell=by_cell)
+    return PageBudget(needs, free)
 
 
 def judge(context: CheckContext) -> Iterator[Finding]:
     yield from judge_room(context)
-    pages = _pages(context)
     for node in context.nodes:
-        yield from _judge_loss(context, node, _free(context), pages)
+        yield from _judge_loss(context, node)
 
 
 def judge_room(context: CheckContext) -> Iterator[Finding]:
@@ -81,17 +89,20 @@ def judge_room(context: CheckContext) -> Iterator[Finding]:
         if node not in free and _may_host(context, node):
             output = context.output(node, MEMORY.name)
             yield unanswered(Topic.MEMORY, "room", node, "its free memory", output, RUN_UNKNOWN)
-    taken: Counter[tuple[str | None, int | None]] = Counter()
+    taken: Counter[str | None] = Counter()
+    placed: dict[str, str] = {}
     for vm, _ in context.vms:
-        if vm.node is not None:
-            kind, size = _pages(context)[vm.id], memory_bytes(context, vm)
-            may_go = {
-                n: (free[n].of(kind) or 0) - taken.get((n, kind), 0)
-                for n in context.targets(vm.id)
-                if n in free
-            }
-            yield from _judge_vm(vm, size, may_go, huge=kind is not None)
-            taken[context.targets_asked.get(vm.id), kind] += size or 0
+        if vm.node is None:
+            continue
+        left = {n: free[n].available_bytes - taken[n] for n in context.targets(vm.id) if n in free}
+        size, target = _ordinary_bytes(context, vm), context.targets_asked.get(vm.id)
+        if vm.id in (budget := page_budget(context)).needs and left:
+            yield from _judge_pages(budget, vm.id, list(left), placed)
+            if target and not budget.describe_shortage(vm.id, target, placed):
+                placed[vm.id] = target
+        if size != 0:
+            yield from _judge_vm(vm, size, left)
+            taken[target] += size or 0
 
 
 def _may_host(context: CheckContext, node: str) -> bool:
@@ -106,20 +117,53 @@ def _free(context: CheckContext) -> Mapping[str, FreeMemory]:
     return {n: room for n, room in rooms.items() if room is not None and _may_host(context, n)}
 
 
-@cached_per_context
-def _pages(context: CheckContext) -> Mapping[str, int | None]:
-    """The size of each VM's huge pages, as in `huge_pages_of`."""
-    return {vm.id: huge_pages_of(domain(context, vm.id)) for vm, _ in context.vms}
+def _ordinary_bytes(context: CheckContext, vm: VM) -> int | None:
+    """Return how much of a VM's memory is not on huge pages."""
+    guest = domain(context, vm.id)
+    if guest is None or not guest.huge_pages:
+        return memory_bytes(context, vm)
+    return max(0, (guest.memory_bytes or 0) - sum(each.memory_bytes for each in guest.huge_pages))
 
 
-def _judge_vm(vm: VM, size: int | None, others: dict[str, int], *, huge: bool) -> Iterator[Finding]:
+def _judge_pages(
+    budget: PageBudget, vm: str, nodes: Sequence[str], placed: Mapping[str, str]
+) -> Iterator[Finding]:
+    """Judge a guest's huge pages on these nodes. `placed`: the targets of VMs that come first."""
+    short = {node: seen for node in nodes if (seen := budget.describe_shortage(vm, node, placed))}
+    is_bound = any(each.cells for each in budget.needs[vm])
+    unknown = [n for n in nodes if is_bound and n not in short and not budget.free[n].bytes_by_cell]
+    reserve = Fix(("vm.nr_hugepages = …",), "/etc/sysctl.conf")
+    if is_bound:
+        reserve = Fix(("virsh -c qemu:///system allocpages SIZE COUNT --cellno NUMA-NODE --add",))
+    for node, seen in short.items():
+        yield Finding(
+            Topic.MEMORY,
+            "room",
+            State.WRONG if len(short) == len(nodes) else State.WARNING,
+            seen,
+            "QEMU cannot start there",
+            vm=vm,
+            fixes=(_MAKE_ROOM, replace(reserve, node=node)),
+            impact=CANNOT_RUN,
+            paths=(MigrationPath(target=node),),
+        )
+    for node in unknown:
+        seen = "its free huge pages by NUMA node are not known"
+        yield Finding(Topic.MEMORY, "room", State.UNKNOWN, seen, "", node, vm, impact=RUN_UNKNOWN)
+    if not short and not unknown:
+        size = sum(each.memory_bytes for each in budget.needs[vm])
+        seen = f"{size / GiB:.1f} GiB of huge pages fits on {', '.join(nodes)}"
+        yield Finding(Topic.MEMORY, "room", State.OK, seen, vm=vm)
+
+
+def _judge_vm(vm: VM, size: int | None, others: dict[str, int]) -> Iterator[Finding]:
     if size is None:
         seen = "the size of its memory is not known"
         yield Finding(Topic.MEMORY, "room", State.UNKNOWN, seen, vm=vm.id, impact=RUN_UNKNOWN)
         return
     if not others:
         return
-    needs = f"{size / GiB:.1f} GiB{' of huge pages' if huge else ''}"
+    needs = f"{size / GiB:.1f} GiB"
     full = {node: room for node, room in others.items() if room < size}
     if not full:
         seen = f"{needs} fits on {', '.join(others)}"
@@ -127,7 +171,7 @@ def _judge_vm(vm: VM, size: int | None, others: dict[str, int], *, huge: bool) -
         return
     told = ", ".join(f"{node} has {room / GiB:.1f} GiB free" for node, room in full.items())
     nowhere = len(full) == len(others)
-    why = "QEMU cannot start there" if huge else "a move there fails, or makes the node swap"
+    why = "a move there fails, or makes the node swap"
     yield Finding(
         Topic.MEMORY,
         "room",
@@ -135,40 +179,30 @@ def _judge_vm(vm: VM, size: int | None, others: dict[str, int], *, huge: bool) -
         f"{needs} needed, {told}",
         why,
         vm=vm.id,
-        fixes=(
-            Fix(("move another VM away from there first, or give this one less memory",)),
-            *([Fix(("vm.nr_hugepages = …",), "/etc/sysctl.conf")] if huge else []),
-        ),
-        impact=CANNOT_RUN if huge else Impact(Effect.RISKY, Start.UNKNOWN),
+        fixes=(_MAKE_ROOM,),
+        impact=Impact(Effect.RISKY, Start.UNKNOWN),
         paths=tuple(MigrationPath(target=node) for node in full),
     )
 
 
-def _judge_loss(
-    context: CheckContext,
-    lost: str,
-    free: Mapping[str, FreeMemory],
-    pages: Mapping[str, int | None],
-) -> Iterator[Finding]:
+def _judge_loss(context: CheckContext, lost: str) -> Iterator[Finding]:
     """Place the VMs of a lost node: the largest first, each where most memory is free. VMs of
     unknown size are not counted."""
-    left = {
-        kind: {node: room.of(kind) or 0 for node, room in free.items() if node != lost}
-        for kind in set(pages.values())
-    }
-    sizes = {vm.id: memory_bytes(context, vm) for vm, _ in context.vms if vm.node == lost}
+    left = {node: room.available_bytes for node, room in _free(context).items() if node != lost}
+    vms = {vm.id: vm for vm, _ in context.vms if vm.node == lost}
+    sizes = {name: memory_bytes(context, vm) for name, vm in vms.items()}
     unplaced = sorted(((size, vm) for vm, size in sizes.items() if size is not None), reverse=True)
-    if not unplaced or not free.keys() - {lost}:
+    if not unplaced or not left:
         return
-    left_over: list[str] = []
-    for size, vm in unplaced:
-        room = left[pages[vm]]
-        may_go = [node for node in context.targets(vm) if node in room]
-        node = max(may_go, key=lambda name: room[name], default=None)
-        if node is None or room[node] < size:
-            left_over.append(vm)
+    budget, placed, left_over = page_budget(context), dict[str, str](), list[str]()
+    for _, vm in unplaced:
+        size = _ordinary_bytes(context, vms[vm]) or 0
+        may_go = (node for node in context.targets(vm) if node in left and left[node] >= size)
+        if roomy := [node for node in may_go if not budget.describe_shortage(vm, node, placed)]:
+            placed[vm] = max(roomy, key=left.__getitem__)
+            left[placed[vm]] -= size
         else:
-            room[node] -= size
+            left_over.append(vm)
     if left_over:
         yield Finding(
             Topic.MEMORY,
@@ -188,5 +222,10 @@ def _judge_loss(
 
 
 CHECK = Check(
-    Topic.MEMORY, "room", judge, probes, before_move=Recheck(("room",), judge_room, probes)
+    Topic.MEMORY,
+    "room",
+    judge,
+    probes,
+    further_probes,
+    before_move=Recheck(("room",), judge_room, probes, further_probes),
 )

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 
 from msgspec import Struct, field
 
 from backends.doctor import probes
 from backends.doctor.checks.network.listener import SETTINGS, settings_of
 from backends.doctor.checks.resource.fixes import set_for_migrations
+from backends.doctor.checks.storage import backing, volumes
 from backends.doctor.checks.storage import paths as places
 from backends.doctor.checks.storage.domain_disks import is_copied, is_the_same
 from backends.doctor.checks.storage.filesystem_types import CLUSTERED, SHARED
@@ -20,7 +21,6 @@ from backends.doctor.resources import Resource
 from backends.domain.model import Disk
 from backends.model import commands
 from backends.model.cluster import VM
-from backends.model.errors import BadAnswer
 from backends.model.findings import Code, Doubt, Finding, Fix, MigrationPath, State, Topic
 from backends.model.impact import (
     CANNOT_RUN,
@@ -74,9 +74,12 @@ class Storage(Struct, frozen=True):
 
 @cached_per_context
 def known_disks(context: CheckContext) -> dict[str, tuple[Disk, ...]]:
-    """The disks of every VM whose domain libvirt described."""
+    """Return the disks of every VM whose domain libvirt described, with volumes resolved."""
     return {
-        vm.id: domain.disks
+        vm.id: tuple(
+            volumes.resolve(context, disk, vm.node or "") if disk.volume else disk
+            for disk in domain.disks
+        )
         for vm, _ in context.vms
         if (domain := probes.domain(context, vm.id)) is not None
     }
@@ -84,9 +87,15 @@ def known_disks(context: CheckContext) -> dict[str, tuple[Disk, ...]]:
 
 @cached_per_context
 def paths(context: CheckContext) -> list[str]:
-    """The paths of all disks, without duplicates."""
-    disks = (disk for each in known_disks(context).values() for disk in each)
+    """List the paths that the domains name for their disks, without duplicates."""
+    disks = (disk for each in probes.domains(context).values() for disk in each.disks)
     return list(dict.fromkeys(disk.path for disk in disks if disk.path))
+
+
+@cached_per_context
+def backing_paths(context: CheckContext) -> list[str]:
+    disks = (disk for each in probes.domains(context).values() for disk in each.disks)
+    return sorted({disk.path for disk in disks if disk.path and backing.is_backing(disk)})
 
 
 @cached_per_context
@@ -98,16 +107,20 @@ def managed_mounts(context: CheckContext) -> dict[str, Resource]:
 
 @cached_per_context
 def known_places(context: CheckContext) -> dict[str, dict[str, PathInfo]]:
-    """What the paths are on each node. Nodes that did not answer are left out."""
-    found = {}
-    for node in context.nodes:
-        output = context.output(node, PLACES)
-        if output.answered and output.stdout:
-            try:
-                found[node] = places.parse(output.stdout)
-            except BadAnswer:
-                continue
-    return found
+    """Return what the paths are on each node that answered. A volume is listed under the path that
+    it has on its guest's node."""
+    found = {node: dict(places.read(context, node, PLACES)) for node in context.nodes}
+    for vm, _ in context.vms:
+        for disk in known_disks(context).get(vm.id, ()):
+            if disk.volume and disk.path:
+                for node, place in _find_volume(context, vm, disk).items():
+                    found[node].setdefault(disk.path, place)
+    return {node: known for node, known in found.items() if known}
+
+
+def _find_volume(context: CheckContext, vm: VM, disk: Disk) -> dict[str, PathInfo]:
+    found = {n: volumes.find_place(context, disk, vm.node or "", n) for n in context.hosts(vm.id)}
+    return {node: place for node, place in found.items() if place is not None}
 
 
 def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
@@ -138,12 +151,50 @@ def judge(context: CheckContext, storage: Storage) -> Iterator[Finding]:
 def _of_disk(
     context: CheckContext, vm: VM, resource: Resource, disk: Disk, storage: Storage
 ) -> Iterator[Finding]:
-    if disk.path is None:
+    """Judge a disk of any kind. libvirt ejects an optional medium that is missing, and starts a
+    guest without an optional disk."""
+    if disk.optional and disk.device in ("cdrom", "floppy"):
+        return
+    if disk.volume:
+        findings = _of_volume(context, vm, resource, disk, storage)
+    elif disk.path is None:
+        findings = _of_remote(vm, disk)
+    else:
+        where = storage.where(disk.path, context.hosts(vm.id))
+        findings = _of_path(context, vm, resource, disk, storage, where)
+    for finding in findings:
+        if disk.optional and finding.impact == CANNOT_RUN:
+            impact = replace(CANNOT_RUN, start=Start.LOSES_STATE, lost=f"its disk {disk.target}")
+            finding = replace(finding, impact=impact)
+        yield finding
+
+
+def _of_volume(
+    context: CheckContext, vm: VM, resource: Resource, disk: Disk, storage: Storage
+) -> Iterator[Finding]:
+    follows, where = disk.path in storage.following, _find_volume(context, vm, disk)
+    faults = list(volumes.judge(context, resource, disk, vm.node or "", follows=follows))
+    yield from faults
+    if disk.path is not None:
+        judged = {each.node for each in faults if each.node not in where}
+        yield from _of_path(context, vm, resource, disk, storage, where, judged)
+    elif not any(each.node == vm.node and each.state is State.UNKNOWN for each in faults):
         yield from _of_remote(vm, disk)
+
+
+def _of_path(
+    context: CheckContext,
+    vm: VM,
+    resource: Resource,
+    disk: Disk,
+    storage: Storage,
+    where: dict[str, PathInfo],
+    judged: Collection[str | None] = (),
+) -> Iterator[Finding]:
+    """Judge a file or block device. `judged`: nodes without a path, which have a finding."""
+    remaining = [node for node in context.targets(vm.id) if node not in judged]
+    if context.others(vm.node or "") and not remaining:
         return
-    if context.others(vm.node or "") and not context.targets(vm.id):
-        return
-    where = storage.where(disk.path, context.hosts(vm.id))
     home = where.get(vm.node or "")
     faults = {node: fault for node, place in where.items() if (fault := place.fault)}
     for node, fault in faults.items():
@@ -166,7 +217,7 @@ def _of_disk(
         )
         yield unknown if home and not home.exists else replace(unknown, doubt=Doubt.NO_ANSWER)
         return
-    for node in filter(context.answered, context.targets(vm.id)):
+    for node in filter(context.answered, remaining):
         if node not in where and node not in faults:
             seen = f"{disk.target}: there is no usable answer about {disk.path}"
             yield Finding(
@@ -205,7 +256,7 @@ def _of_disk(
         absent = _finding(
             vm,
             State.WRONG,
-            f"{disk.target}: there is no {disk.path}",
+            f"{disk.target}: there is no {where[node].path}",
             "QEMU could not open the disk there: the migration fails",
             node=node,
             fixes=_to_bring(home, disk, vm, mount, node),
@@ -213,6 +264,8 @@ def _of_disk(
             paths=(MigrationPath(target=node),),
         )
         yield replace(absent, code=Code.DISK_MISSING)
+    if backing.is_backing(disk):
+        yield from backing.judge(context, vm, disk, there, storage.same_groups)
     for how, targets in _by_sharing(vm, there, storage).items() if disk.writable else ():
         ends = {node: there[node] for node in there if node == vm.node or node in targets}
         evidence = places.sharing(ends, storage.same_groups)[1]
@@ -265,7 +318,7 @@ def _of_sharing(
     release = probes.libvirt_release(context, vm.node or "")
     if how is Sharing.DIFFERENT:
         why = "after a migration the guest would write to a different disk: its data is lost"
-        fixes = _stable_path(vm, resource, home)
+        fixes = _stable_path(vm, resource, disk, home)
         impact = Impact(Effect.HARMS, Start.WRONG_DATA, lost=f"the data of {disk.target}")
         differs = _finding(vm, State.WRONG, seen, why, fixes=fixes, impact=impact)
         yield replace(differs, code=Code.DISK_DIFFERS)
@@ -377,7 +430,7 @@ def _to_shared(vm: VM, resource: Resource, disk: Disk) -> tuple[Fix, ...]:
 def _to_bring(
     home: PathInfo, disk: Disk, vm: VM, mount: Resource | None, node: str
 ) -> tuple[Fix, ...]:
-    if not disk.writable and "backing" not in disk.target:
+    if not disk.writable and not backing.is_backing(disk):
         words = ("change-media", _name(vm), disk.target, "--eject")
         return (Fix((shlex.join(("virsh", "-c", "qemu:///system", *words)),), node=vm.node),)
     if mount is not None:
@@ -387,12 +440,15 @@ def _to_bring(
             return ()  # a second mount would destroy it, or might be of another disk
         command = ("mount", "-t", home.mount.fstype, home.stable_device, home.mount.target)
         return (Fix((shlex.join(command),)),)
-    if volumes := home.logical_volumes:
-        return (Fix((shlex.join(("lvchange", "-asy", "/".join(volumes[0]))),)),)
+    if logical := home.logical_volumes:
+        return (Fix((shlex.join(("lvchange", "-asy", "/".join(logical[0]))),)),)
     return (Fix(("lsblk --paths --output NAME,WWN,TRAN",)),)
 
 
-def _stable_path(vm: VM, resource: Resource, home: PathInfo) -> tuple[Fix, ...]:
+def _stable_path(vm: VM, resource: Resource, disk: Disk, home: PathInfo) -> tuple[Fix, ...]:
+    if disk.pool:
+        dump = f"virsh -c qemu:///system pool-dumpxml {shlex.quote(disk.pool)}"
+        return (Fix((f"{dump}    # compare the nodes",)),)
     if home.stable_device in (None, home.path):
         return (Fix(("ls -l /dev/disk/by-id/",), node=vm.node),)
     return (Fix((f"<source dev='{home.stable_device}'/>",), resource.config, restarts=True),)

@@ -19,6 +19,7 @@ from backends.doctor.checks.storage.filesystem_types import (
     NUMBERED,
     SHARED,
 )
+from backends.doctor.context import CheckContext
 from backends.doctor.probes import decode
 from backends.model.errors import BadAnswer
 from backends.model.findings import Probe
@@ -155,6 +156,15 @@ def probe(name: str, paths: Sequence[str]) -> Probe:
     return Probe.of(name, "sh", "-c", SCRIPT, "vmferry", *paths)
 
 
+def read(context: CheckContext, node: str, name: str) -> dict[str, PathInfo]:
+    """Return a node's answer to the probe of this name; empty if it gave no usable one."""
+    output = context.output(node, name)
+    try:
+        return context.parse_once(parse, output.stdout) if output.answered else {}
+    except BadAnswer:
+        return {}
+
+
 def drbd_minor(name: str) -> int | None:
     """The minor in `/dev/drbd1`; `None` for other names."""
     found = re.fullmatch(r"/dev/drbd(\d{1,7})", name)
@@ -259,9 +269,27 @@ def sharing(places: Mapping[str, PathInfo], same_groups: frozenset[str]) -> tupl
     all_places = list(places.values())
     if len({place.identity for place in all_places}) == 1 and all_places[0].identity:
         return Sharing.SHARED, "the same file on every node"
+    if _are_distinct(all_places):
+        listed = "; ".join(f"{node}: {place.path}" for node, place in places.items())
+        return Sharing.DIFFERENT, f"a different disk on each node ({listed})"
     if all(place.is_block for place in all_places):
         return _sharing_of_devices(places, same_groups)
     return _sharing_of_files(places)
+
+
+def _are_distinct(places: Sequence[PathInfo]) -> bool:
+    """Return whether a pool leads the nodes to different volumes or files on shared storage."""
+    if len({place.path for place in places}) < 2:
+        return False
+    if all(place.is_block and place.logical_volumes for place in places):
+        return len({place.logical_volumes[0] for place in places}) > 1
+    names, numbers = set(), set()
+    for place in places:
+        if place.mount is None or place.mount.fstype not in SHARED or place.identity is None:
+            return False
+        names.add(place.path.removeprefix(place.mount.target))
+        numbers.add(place.identity[2])
+    return len(names) > 1 and len(numbers) > 1
 
 
 def _sharing_of_devices(

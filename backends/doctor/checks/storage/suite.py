@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 
 from backends.doctor.check import Check, Recheck
 from backends.doctor.checks.storage import (
+    backing,
     cluster_filesystems,
     constraints,
     disks,
@@ -15,6 +16,7 @@ from backends.doctor.checks.storage import (
     lvm,
     providers,
     secrets,
+    volumes,
 )
 from backends.doctor.checks.storage import paths as path_info
 from backends.doctor.checks.storage.disks import Storage
@@ -39,8 +41,15 @@ def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     """Examine paths that are known only from the domains' XML of the first round."""
     if paths := dict.fromkeys((*disks.paths(context), *guest_files.paths(context))):
         yield path_info.probe(disks.PLACES, list(paths))
+    yield from _image_probes(context, node)
     yield from secrets.further_probes(context, node)
     yield from guest_files.further_probes(context, node)
+
+
+def _image_probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    yield from volumes.probes(context, node)
+    if paths := disks.backing_paths(context):
+        yield backing.probe(paths)
 
 
 def judge(context: CheckContext) -> Iterator[Finding]:
@@ -88,8 +97,11 @@ def _judge_part(context: CheckContext, storage: Storage, part: Judge) -> Iterato
 
 def _state_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     """Disks on the network, such as Ceph's, need none."""
+    asked = list(_image_probes(context, node))
     if paths := disks.paths(context):
-        yield path_info.probe(disks.PLACES, paths)
+        asked.append(path_info.probe(disks.PLACES, paths))
+    if asked:
+        yield from asked
         for part in _PARTS:
             yield from part.probes(context, node)
 
@@ -105,9 +117,10 @@ def _allow_for_standby(
     context: CheckContext, storage: Storage, finding: Finding
 ) -> Iterator[Finding]:
     """Storage that Pacemaker provides is stopped on a node in standby, and is started before a VM
-    arrives. What it will be like is not known, unless the replicas have parted for good."""
+    arrives. What it will be like is not known, unless the replicas have parted for good, or
+    libvirt's pool is at fault."""
     standby = {node.name for node in context.cluster.nodes if node.standby}
-    is_lasting = finding.loses_data and not finding.passes
+    is_lasting = (finding.loses_data and not finding.passes) or finding.code is Code.POOL
     if finding.state is State.OK or is_lasting or not standby:
         yield finding
         return
@@ -136,6 +149,7 @@ CHECK = Check(
         _judge_state,
         further_probes=_state_probes,
     ),
+    last_probes=volumes.last_probes,
     code=Code.DISKS,
     unanswered=replace(DATA_UNKNOWN, now=Now.UNKNOWN),
 )

@@ -161,12 +161,6 @@ def test_a_disk_that_the_node_serves_to_itself_is_wrong() -> None:
     assert brief(bad(found("", "", devices=remote))) == {(State.WRONG, "alpha", "web")}
 
 
-def test_a_volume_of_a_pool_is_unknown() -> None:
-    source = "<source pool='p' volume='web'/>"
-    volume = f"<disk type='volume' device='disk'>{source}<target dev='vda'/></disk>"
-    assert brief(bad(found("", "", devices=volume))) == {(State.UNKNOWN, None, "web")}
-
-
 def test_a_local_backing_file_is_wrong_too() -> None:
     layered = (
         "<disk type='file' device='disk'><driver name='qemu' type='qcow2' cache='none'/>"

@@ -1,0 +1,163 @@
+"""A guest's libvirt networks: each node needs them, with their bridges and port groups.
+
+A migration sends only the names of network and port group, so the bridge may differ between nodes.
+libvirt ignores a port group that a network does not have, and connects the guest without its VLAN.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Mapping
+
+from lxml import etree
+from msgspec import Struct
+
+from backends.doctor.context import CheckContext, cached_per_context
+from backends.doctor.inventory import NETWORKS, VIRSH, Lack
+from backends.doctor.probes import domains, unanswered
+from backends.doctor.resources import Resource
+from backends.domain.model import Domain
+from backends.model.findings import Code, Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.impact import CANNOT_RUN, MIGRATION_RISKY, RUN_UNKNOWN, Effect, Impact, Start
+from backends.model.replace import replace
+
+LINKS = Probe.of("device links", "ls", "/sys/class/net")
+_CHECK = "devices"
+
+
+class Network(Struct, frozen=True):
+    """The definition of a network on one node."""
+
+    links: tuple[str, ...]
+    """Its bridge, or the devices of which it gives one to each guest."""
+    creates_link: bool
+    """Whether libvirt creates the bridge when it starts the network."""
+    vlans: Mapping[str | None, str]
+    """The VLAN tags of each port group. `None` is for a guest that names no group."""
+
+
+def probes(context: CheckContext, _node: str) -> Iterator[Probe]:
+    if names := _list_used(context):
+        yield from (NETWORKS.probe(names), LINKS)
+
+
+@cached_per_context
+def _list_used(context: CheckContext) -> set[str]:
+    return {name for domain in domains(context).values() for name in domain.networks}
+
+
+def judge(
+    context: CheckContext, resource: Resource, domain: Domain, home: str
+) -> Iterator[Finding]:
+    """Find what is wrong with the networks of one guest, on each node that may run it."""
+    for name in domain.networks:
+        groups = [*dict.fromkeys(e.portgroup for e in domain.interfaces if e.network == name)]
+        for node in filter(context.answered, context.hosts(resource.id)):
+            for finding in _judge_node(context, resource, name, groups, home, node):
+                if node != home or finding.state is not State.UNKNOWN:
+                    paths = (MigrationPath(target=node),)
+                    yield replace(finding, node=node, vm=resource.id, paths=paths)
+
+
+def _judge_node(
+    context: CheckContext,
+    resource: Resource,
+    name: str,
+    groups: list[str | None],
+    home: str,
+    node: str,
+) -> Iterator[Finding]:
+    def doubt(probe: str) -> Finding:
+        output = context.output(node, probe)
+        return unanswered(Topic.DEVICES, _CHECK, node, f"the network {name}", output, RUN_UNKNOWN)
+
+    inventory, links = NETWORKS.read(context, node), context.output(node, LINKS.name)
+    here, there = (_read_network(context, each, name) for each in (home, node))
+    if inventory is None:
+        yield doubt(NETWORKS.probe_name)
+    elif lack := NETWORKS.find_lack(inventory, name, resource, home if home != node else None):
+        yield report_lack(lack)
+    elif there is None:
+        if here is not None or any(groups):
+            yield doubt(NETWORKS.probe_name)
+    elif not links.ok:
+        yield doubt(LINKS.name)
+    elif _lacks_link(there, links.lines, is_active=name in inventory.active):
+        lack = describe_missing_link(there.links[0])
+        yield report_lack(replace(lack, seen=f"{lack.seen}, which the network {name} uses"))
+    elif here is not None:
+        for group in groups:
+            yield from _compare_groups(name, group, here, there, home)
+
+
+def _lacks_link(network: Network, links: list[str], *, is_active: bool) -> bool:
+    is_needed = bool(network.links) and (is_active or not network.creates_link)
+    return is_needed and {*network.links}.isdisjoint(links)
+
+
+def describe_missing_link(name: str) -> Lack:
+    return Lack(
+        f"there is no bridge or link {name}", (Fix((f"ip link show {shlex.quote(name)}",)),)
+    )
+
+
+def report_lack(lack: Lack) -> Finding:
+    """Return the finding for something that a guest needs and a node does not have."""
+    return Finding(
+        Topic.DEVICES,
+        _CHECK,
+        State.WRONG,
+        lack.seen,
+        "a guest that uses it can neither be migrated there nor started there",
+        fixes=lack.fixes,
+        impact=CANNOT_RUN,
+        code=Code.DEVICE_MISSING,
+    )
+
+
+def _compare_groups(
+    name: str, group: str | None, here: Network, there: Network, home: str
+) -> Iterator[Finding]:
+    """Compare the VLANs. Other tags are only a warning: a node may be on another switch."""
+    own, other = here.vlans.get(group), there.vlans.get(group)
+    if own is None or own == other:
+        return
+    state, impact = State.WARNING, MIGRATION_RISKY
+    if other is not None:
+        what = f"the port group {group} of the network {name}" if group else f"the network {name}"
+        seen = f"{what} has {other or 'no VLAN'}, but {own or 'no VLAN'} on {home}"
+        why = "the guest may be cut off from its network there"
+    else:
+        seen = f"the network {name} has no port group {group}"
+        why = f"libvirt connects the guest all the same, without {own or 'its settings'}"
+        if own:
+            lost = f"its connection to {own}"
+            state, impact = State.WRONG, Impact(Effect.HARMS, Start.LOSES_STATE, lost=lost)
+    verb = "add" if other is None else "modify"
+    update = f"net-update {shlex.quote(name)} {verb} portgroup XML-FILE --live --config"
+    fix = Fix((f"{VIRSH} {update if group else f'net-edit {shlex.quote(name)}'}",))
+    yield Finding(Topic.DEVICES, _CHECK, state, seen, why, fixes=(fix,), impact=impact)
+
+
+def _read_network(context: CheckContext, node: str, name: str) -> Network | None:
+    inventory = NETWORKS.read(context, node)
+    xml = inventory.definitions.get(name) if inventory else None
+    return None if xml is None else context.parse_once(_parse, xml)
+
+
+def _parse(xml: etree._Element) -> Network:
+    forward = xml.find("forward")
+    creates_link = forward is None or forward.get("mode", "nat") in ("nat", "route", "open")
+    bridges = tuple(each.get("name", "") for each in xml.iterfind("bridge[@name]"))
+    devices = tuple(each.get("dev", "") for each in xml.iterfind("forward/*[@dev]"))
+    vlans: dict[str | None, str] = {None: _describe_vlan(xml)}
+    for group in xml.iterfind("portgroup[@name]"):
+        vlans[group.get("name")] = _describe_vlan(group) or _describe_vlan(xml)
+        if group.get("default") == "yes":
+            vlans[None] = vlans[group.get("name")]
+    return Network(bridges or devices, creates_link, vlans)
+
+
+def _describe_vlan(parent: etree._Element) -> str:
+    tags = sorted(each.get("id", "") for each in parent.iterfind("vlan/tag"))
+    return f"VLAN {', '.join(tags)}" if tags else ""
