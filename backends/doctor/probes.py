@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import TypeVar
 
 import msgspec
@@ -29,6 +29,9 @@ _DUMP = r"""
 words=$(printf '%s\n' "$names" | sed -n "/'/d; s/..*/dumpxml '&';/p")
 if [ -n "$words" ]; then virsh -q -c qemu:///system "$words"; fi
 """
+MIGRATABLE = "migratable XML"
+_WITHOUT_SECRETS = shlex.join(("sed", "s/ passwd='[^']*'//; /<cookie /d"))
+"""`--migratable` implies `--security-info`. Passwords are removed before they leave the node."""
 _ALL_NAMES = "names=$(virsh -q -c qemu:///system list --name) || exit"
 USER = Probe.of("user", "id", "-u")
 PROCESSES = Probe.of("processes", "ps", "-eo", "pid=,comm=,args=")
@@ -47,6 +50,20 @@ def domain_probes(context: CheckContext, node: str) -> Iterator[Probe]:
         yield Probe(DOMAINS, f"{names}{_DUMP}")
     if files := _files_to_name(context):
         yield Probe.of("domain names", *config_names.command(files))
+
+
+def migratable_probe(guests: Iterable[Domain]) -> Probe:
+    """Ask for the XML that a migration sends: it lacks what this host has filled in."""
+    words = " ".join(f"dumpxml --migratable '{g.name}';" for g in guests if "'" not in g.name)
+    return Probe(
+        MIGRATABLE, f"virsh -q -c qemu:///system {shlex.quote(words)} | {_WITHOUT_SECRETS}"
+    )
+
+
+def migratable_domain(context: CheckContext, vm: VM) -> Domain | None:
+    """Return the guest as a migration sends it, if `migratable_probe` got an answer."""
+    output = context.output(vm.node or "", MIGRATABLE)
+    return context.parse_once(parse_domains, output.stdout).get(name_of_domain(context, vm))
 
 
 def names_of_domains(context: CheckContext, node: str) -> str | None:

@@ -7,11 +7,13 @@ from backends.doctor.checks.guest import (
     definitions,
     devices,
     drift,
+    hypervisor,
     jobs,
     memory,
     pauses,
     resumption,
     tpm,
+    unchecked,
     whereabouts,
 )
 from backends.doctor.checks.network import (
@@ -65,6 +67,8 @@ CHECKS = (
     bindings.CHECK,
     blockers.CHECK,
     tpm.CHECK,
+    hypervisor.CHECK,
+    unchecked.CHECK,
     jobs.CHECK,
     memory.CHECK,
     suite.CHECK,

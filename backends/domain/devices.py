@@ -132,7 +132,7 @@ def _read_address(source: etree._Element) -> str:
     if (address := source.find("address")) is None:
         return ""
     if address.get("slot") is None:
-        return ":".join(value for _, value in sorted(address.items()))
+        return ":".join(str(value) for _, value in sorted(address.items()))
     widths = {"domain": 4, "bus": 2, "slot": 2, "function": 1}
     return "{}:{}:{}.{}".format(*(_hex(address.get(name), width) for name, width in widths.items()))
 

@@ -138,6 +138,10 @@ def _capabilities(_state: State, host: Host, _probe: Probe) -> str:
 """
 
 
+def _domain_capabilities(_state: State, _host: Host, _probe: Probe) -> str:
+    return "<domainCapabilities>\n  <vcpu max='288'/>\n</domainCapabilities>\n"
+
+
 def _domains(state: State, host: Host, _probe: Probe) -> str:
     return "".join(
         _domain(guest) for guest in state.known_to(host.name) if is_valid_in_xml(guest.domain)
@@ -375,6 +379,7 @@ _FROM_LIBVIRT = frozenset(
         _allowed_pause,
         _guest_sample,
         _capabilities,
+        _domain_capabilities,
         _domains,
         _snapshots_and_jobs,
         _version,
@@ -409,6 +414,9 @@ _ANSWERS: Mapping[str, Answer] = {
     "capabilities": _capabilities,
     "devices": _devices,
     "domains": _domains,
+    "migratable XML": _domains,
+    "domcapabilities": _domain_capabilities,
+    "network filters": _nothing,
     "guest addresses": print_addresses,
     "guest traffic": print_traffic,
     "definition": _one_domain,

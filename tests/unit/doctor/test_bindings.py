@@ -8,6 +8,7 @@ import pytest
 
 from backends.doctor.checks.guest import bindings
 from backends.doctor.examine import judge, probes_by_node
+from backends.doctor.probes import MIGRATABLE
 from backends.model.findings import Code, ProbeResult, State
 from support.doctor.cases import make, resource, vm
 
@@ -26,7 +27,7 @@ def console(address="0.0.0.0", port=5910, autoport="yes", kind="address"):
 def cluster(devices, *, alpha=None, bravo=None, more="", options=""):
     xml = f"<domain><name>web1</name>{more}<devices>{devices}</devices></domain>"
     outputs = {
-        "alpha": {**HOSTS["alpha"], "domains": xml, **(alpha or {})},
+        "alpha": {**HOSTS["alpha"], "domains": xml, MIGRATABLE: xml, **(alpha or {})},
         "bravo": {**HOSTS["bravo"], **(bravo or {})},
     }
     return make(outputs, vms=[(vm(), resource(parameters={"migrate_options": options}))])
@@ -54,9 +55,18 @@ def test_an_address_has_to_be_one_of_the_target(device, stops):
     assert stopping(cluster(device)) == [Code.ADDRESS_MISSING] * stops
 
 
-def test_an_address_from_qemu_conf_stays_behind():
-    alpha = {ADDRESSES: HOSTS["alpha"][ADDRESSES] + 'vnc_listen = "192.0.2.1"\n'}
-    assert stopping(cluster(console("192.0.2.1"), alpha=alpha)) == []
+def test_an_address_from_qemu_conf_and_the_password_stay_on_the_source(tmp_path):
+    sent = "<graphics type='vnc' passwd='hunter2'><listen type='address'/></graphics>"
+    (tmp_path / "virsh").write_text(
+        f'#!/bin/sh\n[ "$4" = "dumpxml --migratable \'web1\';" ] &&\n'
+        f'echo "<domain><name>web1</name><devices>{sent}</devices></domain>"'
+    )
+    (tmp_path / "virsh").chmod(0o755)
+    *_, probe = bindings.further_probes(cluster(console("192.0.2.1")), "alpha")
+    env = {"PATH": f"{tmp_path}:/usr/bin:/bin"}
+    answer = subprocess.check_output(["sh", "-c", probe.script], env=env, text=True)
+    assert "hunter2" not in answer
+    assert not list(bindings.judge(cluster(console("192.0.2.1"), alpha={probe.name: answer})))
 
 
 @pytest.mark.parametrize(
@@ -65,8 +75,9 @@ def test_an_address_from_qemu_conf_stays_behind():
         cluster(console("192.0.2.1"), options="--xml /etc/vm/web1.xml"),
         cluster(console("192.0.2.1"), bravo={ADDRESSES: ProbeResult(127)}),
         cluster(console(autoport="no"), bravo={SOCKETS: ProbeResult()}),
+        cluster(console("192.0.2.1"), alpha={MIGRATABLE: ProbeResult()}),
     ],
-    ids=["another XML", "no ip", "late"],
+    ids=["another XML", "no ip", "late", "no migratable XML"],
 )
 def test_what_cannot_be_judged_is_unknown(context):
     assert [each.state for each in bindings.judge(context)] == [State.UNKNOWN]

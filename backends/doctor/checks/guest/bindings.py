@@ -13,7 +13,15 @@ from collections.abc import Iterator
 from backends.doctor.check import Check, Recheck
 from backends.doctor.checks.network.listener import SOCKETS, listening
 from backends.doctor.context import CheckContext, cached_per_context
-from backends.doctor.probes import capabilities, domain, unanswered
+from backends.doctor.probes import (
+    MIGRATABLE,
+    capabilities,
+    domain,
+    domains,
+    migratable_domain,
+    migratable_probe,
+    unanswered,
+)
 from backends.doctor.resources import Resource
 from backends.domain.model import Bindings, Socket
 from backends.model.cluster import VM
@@ -34,9 +42,7 @@ from backends.pacemaker.xml import number
 _CHECK, _PORTS = "bound to its host", "fixed port"
 ADDRESSES = Probe(
     "host addresses",
-    "ip -o addr || exit\n"
-    "grep -hsE '^[[:space:]]*(vnc|spice)_listen' /etc/libvirt/qemu.conf\n"
-    "grep -qsx 1 /proc/sys/net/ipv4/ip_nonlocal_bind && echo nonlocal; true",
+    "ip -o addr || exit\ngrep -qsx 1 /proc/sys/net/ipv4/ip_nonlocal_bind && echo nonlocal; true",
 )
 PATHS = "host paths"
 _ANY = frozenset({"", "0.0.0.0", "::", "*"})
@@ -66,8 +72,15 @@ def port_probes(context: CheckContext, _node: str) -> Iterator[Probe]:
         yield SOCKETS
 
 
-def further_probes(context: CheckContext, _node: str) -> Iterator[Probe]:
+def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     yield from _probes(context)
+    guests = [
+        domains(context)[vm.id]
+        for vm, _, bindings in _bound(context)
+        if vm.node == node and any(map(_own_address, bindings.sockets))
+    ]
+    if guests:
+        yield migratable_probe(guests)
 
 
 @cached_per_context
@@ -85,7 +98,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
     for vm, resource, bindings in _bound(context):
         for target in filter(context.answered, context.targets(vm.id)):
             for finding in (
-                *_of_addresses(context, vm.node or "", target, bindings),
+                *_of_addresses(context, vm, target, bindings),
                 *_of_paths(context, vm.node or "", target, bindings),
                 *_of_pins(context, target, bindings),
             ):
@@ -138,23 +151,26 @@ def _of_ports(context: CheckContext, target: str, sockets: list[Socket]) -> Iter
 
 
 def _of_addresses(
-    context: CheckContext, home: str, target: str, bindings: Bindings
+    context: CheckContext, vm: VM, target: str, bindings: Bindings
 ) -> Iterator[Finding]:
-    """An address that a console has from qemu.conf is not sent along: the target takes its own."""
-    wanted = {address: each.device for each in bindings.sockets if (address := _own_address(each))}
-    outputs = [context.output(node, ADDRESSES.name) for node in (home, target)]
-    if wanted and (silent := [each for each in outputs if not each.ok]):
-        yield unanswered(
-            Topic.DEVICES, _CHECK, target, "the addresses of the hosts", silent[0], RUN_UNKNOWN
-        )
+    """Judge the addresses in the migratable XML. The live XML also has those from qemu.conf, for
+    which the target takes its own."""
+    sent = migratable_domain(context, vm)
+    sockets = (sent.bindings if sent else bindings).sockets
+    wanted = {address: each.device for each in sockets if (address := _own_address(each))}
+    there = context.output(target, ADDRESSES.name)
+    if wanted and not there.ok:
+        yield unanswered(Topic.DEVICES, _CHECK, target, "its addresses", there, RUN_UNKNOWN)
         return
-    here, there = outputs
-    defaults = re.findall(r"^\s*(\w+)_listen\s*=\s*[\"']([^\"']+)", here.stdout, re.MULTILINE)
-    inherited = {(f"{kind.upper()} console", address) for kind, address in defaults}
     own = re.findall(r"\binet6? ([0-9a-f.:]+)", there.stdout)
     for address, device in wanted.items():
-        binds_any = "nonlocal" in there.lines and "." in address
-        if not (address in own or binds_any or (device, address) in inherited):
+        if address in own or ("nonlocal" in there.lines and "." in address):
+            continue
+        if sent is None:
+            what = f"whether its {device} keeps the address {address}"
+            output = context.output(vm.node or "", MIGRATABLE)
+            yield unanswered(Topic.DEVICES, _CHECK, target, what, output, RUN_UNKNOWN)
+        else:
             seen = f"its {device} listens on {address}, which is no address of that node"
             fix = "listen on 127.0.0.1 or 0.0.0.0, or on a <listen type='network'/>"
             yield _wrong(_CHECK, Code.ADDRESS_MISSING, seen, fix)

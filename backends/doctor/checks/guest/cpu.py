@@ -43,17 +43,12 @@ def _comparison(machine: Machine) -> Probe | None:
     if machine.cpu is None or machine.passthrough:
         return None
     digest = hashlib.sha256(repr(machine).encode()).hexdigest()[:16]
-    words = ("virsh", "-q", "-c", _URI, "hypervisor-cpu-compare", "/dev/stdin", "--error")
-    command = shlex.join((*words, *machine_options(machine)))
-    return Probe(f"cpu {digest}", f"printf %s {shlex.quote(machine.cpu)} | {command}")
-
-
-def machine_options(machine: Machine) -> tuple[str, ...]:
-    """Return the options with which virsh asks a hypervisor about this kind of machine."""
-    return (
+    words = (
+        "virsh", "-q", "-c", _URI, "hypervisor-cpu-compare", "/dev/stdin", "--error",
         "--virttype", machine.kind, "--emulator", machine.emulator,
         "--arch", machine.arch, "--machine", machine.type,
     )  # fmt: skip
+    return Probe(f"cpu {digest}", f"printf %s {shlex.quote(machine.cpu)} | {shlex.join(words)}")
 
 
 def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:

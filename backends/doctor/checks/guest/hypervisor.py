@@ -1,0 +1,183 @@
+"""Whether libvirt and QEMU on the other nodes support what each running guest uses.
+
+That depends on the packages of a node: SPICE, QXL, USB redirection and swtpm are all optional.
+Sources: `virsh domcapabilities`, `capabilities` and `nwfilter-list`; `virSecurityManagerCheckModel`
+of libvirt.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+
+from lxml import etree
+
+from backends.doctor.check import Check
+from backends.doctor.context import CheckContext, cached_per_context
+from backends.doctor.probes import capabilities, domain, qemu_release, unanswered
+from backends.domain.model import Capability, Domain, Features
+from backends.domain.values import select, text, texts
+from backends.model.commands import VIRSH
+from backends.model.errors import BadAnswer
+from backends.model.findings import Code, Finding, Fix, MigrationPath, Probe, State, Topic
+from backends.model.impact import CANNOT_RUN, MIGRATION_FAILS, RUN_UNKNOWN, Impact
+from backends.model.replace import replace
+from backends.model.text import any_of
+from backends.pacemaker.xml import number, parse
+
+_CHECK = "hypervisor"
+FILTERS = Probe.of("network filters", *VIRSH, "nwfilter-list")
+_FILTER = re.compile(r"^ *[0-9a-f-]{36} +(.*?) *$", re.MULTILINE)
+_NOT_OFFERED = re.compile("unknown command|not supported by the connection driver")
+_USUAL_VCPUS = 64
+"""Up to this number, the limit of the target is not worth a probe."""
+_TSC_TOLERANCE = 250e-6
+"""KVM accepts this relative difference even if the CPU cannot scale its TSC."""
+
+
+@cached_per_context
+def _guests(context: CheckContext) -> list[tuple[str, str, Domain]]:
+    """Return the VMs that use anything optional, each with its node and its guest."""
+    return [
+        (vm.id, vm.node, guest)
+        for vm, _ in context.vms
+        if vm.node is not None and (guest := domain(context, vm.id)) is not None
+        if guest.features != Features() or guest.vcpus > _USUAL_VCPUS
+    ]
+
+
+def _capabilities_probe(guest: Domain) -> Probe | None:
+    if not guest.features.capabilities and guest.vcpus <= _USUAL_VCPUS:
+        return None
+    machine = guest.machine
+    words = (
+        "domcapabilities", "--virttype", machine.kind, "--emulatorbin", machine.emulator,
+        "--arch", machine.arch, "--machine", machine.type,
+    )  # fmt: skip
+    return Probe.of(" ".join(words[::2]), *VIRSH, *words)
+
+
+@cached_per_context
+def _probes(context: CheckContext) -> dict[Probe, set[str]]:
+    """Return the nodes for each probe. Guests of one machine type share theirs."""
+    found: dict[Probe, set[str]] = {}
+    for vm, _, guest in _guests(context):
+        filters = FILTERS if guest.features.network_filters else None
+        for probe in filter(None, (_capabilities_probe(guest), filters)):
+            found.setdefault(probe, set()).update(context.hosts(vm))
+    return found
+
+
+def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    return (probe for probe, nodes in _probes(context).items() if node in nodes)
+
+
+def judge(context: CheckContext) -> Iterator[Finding]:
+    known: dict[object, tuple[Finding, ...]] = {}  # most guests are alike
+    for vm, home, guest in _guests(context):
+        for target in filter(context.answered, context.targets(vm)):
+            key = guest.machine, guest.features, guest.vcpus, home, target
+            if key not in known:
+                known[key] = (
+                    *_judge_capabilities(context, guest, home, target),
+                    *_judge_filters(context, guest.features, home, target),
+                    *_judge_host(context, guest.features, home, target),
+                )
+            for each in known[key]:
+                yield replace(each, node=target, vm=vm, paths=(MigrationPath(target=target),))
+
+
+def _judge_capabilities(
+    context: CheckContext, guest: Domain, home: str, target: str
+) -> Iterator[Finding]:
+    """Compare with the target's list. What the guest's own node does not list either is no fault:
+    the guest runs there, so that list is incomplete."""
+    if (probe := _capabilities_probe(guest)) is None:
+        return
+    outputs = [context.output(node, probe.name) for node in (home, target)]
+    here, there = (context.parse_once(_parse_capabilities, each.stdout) for each in outputs)
+    if there is None:
+        is_same = qemu_release(context, home) == qemu_release(context, target) is not None
+        if is_same and all(_NOT_OFFERED.search(each.stderr) for each in outputs):
+            seen = f"this libvirt has no domcapabilities; QEMU has the same release as on {home}"
+            yield Finding(Topic.DEVICES, _CHECK, State.NOT_USED, seen)
+        else:
+            what = "what its hypervisor supports"
+            yield unanswered(Topic.DEVICES, _CHECK, target, what, outputs[1], RUN_UNKNOWN)
+        return
+    missing = [
+        each
+        for each in guest.features.capabilities
+        if _lacks(there, each) and (here is None or not _lacks(here, each))
+    ]
+    if missing:
+        seen = f"the hypervisor there does not support {any_of(each.label for each in missing)}"
+        swtpm = " and swtpm" if any(each.element == "devices/tpm" for each in missing) else ""
+        yield _wrong(seen, f"install the same packages of QEMU{swtpm} as on {home}")
+    if guest.vcpus > (limit := number(text(there, "vcpu/@max")) or guest.vcpus):
+        seen = f"it has {guest.vcpus} vCPUs, and the hypervisor there allows {limit}"
+        yield _wrong(seen, f"install the same kernel and QEMU as on {home}")
+
+
+def _parse_capabilities(output: str) -> etree._Element | None:
+    try:
+        root = parse(output.encode(), "virsh domcapabilities")
+    except BadAnswer:
+        return None
+    return root if root.tag == "domainCapabilities" else None
+
+
+def _lacks(offered: etree._Element, wanted: Capability) -> bool:
+    """Return whether libvirt denies it. Older releases say nothing about some kinds of devices."""
+    if text(offered, f"{wanted.element}/@supported") == "no":
+        return True
+    enums = select(offered, f"{wanted.element}/enum[@name='{wanted.enum}']")
+    return bool(enums) and wanted.value not in texts(enums[0], "value/text()")
+
+
+def _judge_filters(
+    context: CheckContext, features: Features, home: str, target: str
+) -> Iterator[Finding]:
+    output = context.output(target, FILTERS.name)
+    if features.network_filters and not output.ok:
+        yield unanswered(Topic.DEVICES, _CHECK, target, "its network filters", output, RUN_UNKNOWN)
+        return
+    for name in features.network_filters:
+        if name not in _FILTER.findall(output.stdout):
+            fix = f"copy it from {home} with virsh nwfilter-dumpxml and virsh nwfilter-define"
+            yield _wrong(f"the network filter {name} is not defined there", fix)
+
+
+def _judge_host(
+    context: CheckContext, features: Features, home: str, target: str
+) -> Iterator[Finding]:
+    here, there = (capabilities(context).get(node) for node in (home, target))
+    if here is None or there is None:
+        return  # the check of the daemon reports that
+    ours, theirs = (texts(each, "host/secmodel/model/text()") for each in (here, there))
+    for model in features.security_models:
+        if model in ours and model not in theirs:
+            seen = f"it is confined by {model}, which libvirt does not use there"
+            fix = f"enable {model} there as on {home}, and check security_driver in qemu.conf"
+            yield _wrong(seen, fix, MIGRATION_FAILS)
+    fixed_hz = number(text(there, "host/cpu/counter[@name='tsc'][@scaling='no']/@frequency"))
+    if features.tsc_hz and fixed_hz and abs(features.tsc_hz / fixed_hz - 1) > _TSC_TOLERANCE:
+        seen = f"its TSC runs at {features.tsc_hz} Hz, and the CPU there only at {fixed_hz} Hz"
+        yield _wrong(seen, "remove the frequency of <timer name='tsc'>, and invtsc with it")
+
+
+def _wrong(seen: str, fix: str, impact: Impact = CANNOT_RUN) -> Finding:
+    why = "libvirt refuses to migrate the guest there"
+    return Finding(
+        Topic.DEVICES,
+        _CHECK,
+        State.WRONG,
+        seen,
+        f"{why}, or to start it" if impact == CANNOT_RUN else why,
+        fixes=(Fix((fix,)),),
+        impact=impact,
+        code=Code.DEVICE_MISSING,
+    )
+
+
+CHECK = Check(Topic.DEVICES, _CHECK, judge, further_probes=further_probes)
