@@ -49,8 +49,8 @@ class ThreeNodes(SimulatedBackend):
     async def collect(self, node, probes):
         facts = await super().collect(node, probes)
         outputs = {name: self.answers[node].get(name, each) for name, each in facts.outputs.items()}
-        for old, new in self.edits.items() if "domains" in outputs else ():
-            outputs["domains"] = ProbeResult(0, outputs["domains"].stdout.replace(old, new))
+        for old, new in self.edits.items():
+            outputs = {n: replace(o, stdout=o.stdout.replace(old, new)) for n, o in outputs.items()}
         return replace(facts, outputs=outputs)
 
     def serve(self, daemon, answers):
