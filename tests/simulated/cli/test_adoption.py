@@ -234,6 +234,12 @@ def test_a_guest_that_libvirt_would_resume_is_refused(run, world, probe, answer,
     assert everything(world) == before
 
 
+def test_adopt_does_not_warn_of_the_autostart_that_it_turns_off(run, world):
+    world.state.hosts["charlie"].tells["defined domains"] = "#autostart\nwiki\n"
+    plan = run("adopt wiki --dry-run")
+    assert "autostart off" in plan and "the doctor:" not in plan
+
+
 def test_a_domain_that_is_shut_off_stays_so(run, world):
     world.execute(("virsh", "destroy", "wiki"))
     run("adopt wiki --yes")

@@ -19,6 +19,7 @@ from backends.doctor.probes import domain, unanswered
 from backends.model.cluster import VM
 from backends.model.findings import Finding, Fix, MigrationPath, Probe, State, Topic
 from backends.model.impact import RUN_UNKNOWN, UNPROTECTED, Effect, Impact, Start
+from backends.model.replace import replace
 
 DEFINED = Probe(
     "defined domains",
@@ -66,6 +67,8 @@ def judge(context: CheckContext) -> Iterator[Finding]:
             )
             continue
         defined = parse_defined(output.stdout)
+        if context.new_vm is not None:  # adoption turns its autostart off
+            defined = replace(defined, autostart=frozenset())
         good = True
         for vm, name, uuid in known:
             if not defined.concerns(name, uuid):
