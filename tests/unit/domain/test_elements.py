@@ -28,6 +28,7 @@ SOURCE = {
 }
 BARE_TARGET = {
     "capabilities": HOST.format(""),
+    "device networks": "\0",
     "memory": "MemAvailable: 1024 kB\n",
     "defined domains": f"{UUID} other\n#autostart\nstarted\n",
     "storage places": places("bravo", place("/x", kind="", mount=None)),

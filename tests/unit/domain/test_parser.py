@@ -61,15 +61,16 @@ def test_state_has_the_default_paths_of_libvirt():
 @pytest.mark.parametrize(
     ("rules", "cells"),
     [
-        ("<memory nodeset='0-2,^1'/>", {0, 2}),
-        ("<memory mode='preferred' nodeset='1'/>", ()),
-        ("<memnode cellid='0' nodeset='1'/>", ()),
-        ("<memnode cellid='0' nodeset='1'/><memnode cellid='1' nodeset='3'/>", {1, 3}),
+        ("<memory nodeset='0-2,^1'/>", [{0, 2}, {0, 2}]),
+        ("<memory mode='preferred' nodeset='1'/>", [(), ()]),
+        ("<memnode cellid='0' nodeset='1'/>", [{1}, ()]),
+        ("<memnode cellid='0' nodeset='1'/><memnode cellid='1' nodeset='3'/>", [{1}, {3}]),
     ],
 )
-def test_huge_pages_are_bound_only_if_all_memory_is(rules, cells):
+def test_huge_pages_of_each_cell_follow_its_strict_binding(rules, cells):
     found = guest(
         "<memoryBacking><hugepages><page size='2' unit='M'/></hugepages></memoryBacking>"
-        f"<cpu><numa><cell/><cell/></numa></cpu><numatune>{rules}</numatune>"
+        f"<cpu><numa><cell memory='4096'/><cell memory='4096'/></numa></cpu>"
+        f"<numatune>{rules}</numatune>"
     )
-    assert found.huge_pages == HugePages(2048, frozenset(cells))
+    assert found.huge_pages == tuple(HugePages(4 << 20, 2048, frozenset(each)) for each in cells)
