@@ -64,6 +64,7 @@ def compare(guest: Domain, definition: Domain) -> tuple[Difference, ...]:
         *_compare_disks(guest.drives, definition.drives),
         *_compare_devices(guest, definition),
         *_compare_machines(guest, definition),
+        *_compare_uefi_variables(guest, definition),
     )
 
 
@@ -191,3 +192,10 @@ def _compare_machines(guest: Domain, other: Domain) -> Iterator[Difference]:
         )
     if guest.firmware != other.firmware:
         yield Difference("os", "the firmware", guest.firmware.upper(), other.firmware.upper())
+
+
+def _compare_uefi_variables(guest: Domain, definition: Domain) -> Iterator[Difference]:
+    """Ignore the extension, which in libvirt's default path depends on the firmware's format."""
+    own, other = (each.nvram.path if each.nvram else None for each in (guest, definition))
+    if own and other and posixpath.splitext(own)[0] != posixpath.splitext(other)[0]:
+        yield Difference("os", "the file of UEFI variables", own, other)

@@ -89,7 +89,7 @@ def serialize(root: etree._Element, like: str) -> str:
     xml = "".join(f"{etree.tostring(each, encoding='unicode')}\n" for each in nodes)
 
     def requote(match: re.Match[str]) -> str:
-        if match[0].startswith("<!--") or "'" in match[0]:
+        if match[0] in like or "'" in match[0]:
             return match[0]
         return match[0].replace('"', "'")
 

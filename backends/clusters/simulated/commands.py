@@ -14,7 +14,7 @@ from backends.clusters.simulated import cibadmin, node_faults, operations, resou
 from backends.clusters.simulated.probes import list_files
 from backends.clusters.simulated.state import Guest, Host, Location, MiB, Stage, State
 from backends.model.cluster import Author, ConstraintKind
-from backends.model.commands import CREATE_FILE, DEFINE_INPUT, DEFINE_RUNNING, REPLACE_FILE
+from backends.model.commands import CREATE_FILE, DEFINE_INPUT, REPLACE_FILE
 from backends.model.replace import replace
 
 OK = 0
@@ -71,8 +71,6 @@ def execute(
         return _replace_file(state, state.hosts[node], argv[4:], stdin)
     if tuple(argv) == DEFINE_INPUT:
         argv = ("virsh", "define", ElementTree.fromstring(stdin).findtext("name", ""))
-    if tuple(argv[:3]) == ("sh", "-c", DEFINE_RUNNING):
-        argv = ("virsh", "define", argv[4])
     command = _COMMANDS.get(argv[0]) if argv else None
     if command is None:
         return _no(NOT_FOUND, f"{argv[0] if argv else ''}: command not found")

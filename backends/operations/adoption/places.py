@@ -14,6 +14,7 @@ from backends.doctor.resources import CibResources
 from backends.domain.update import keep_tpm, update_definition
 from backends.model import commands
 from backends.model.cluster import LOST, Cluster, NodeKind
+from backends.model.commands import LIBVIRT_FOLDER
 from backends.model.errors import Refused, Unknown
 from backends.model.findings import Code, Topic
 from backends.model.impact import Start
@@ -23,8 +24,6 @@ from backends.operations.adoption.resource import Draft
 from backends.operations.adoption.survey import Presence, identify
 from backends.operations.fixes.fitting import Fitting
 from backends.pacemaker.secrets import redact_xml
-
-_LIBVIRTS_OWN = "/etc/libvirt/qemu"
 
 
 def find_home(cluster: Cluster, draft: Draft, found: Mapping[str, Presence]) -> str:
@@ -106,9 +105,9 @@ def list_definitions(draft: Draft, found: Mapping[str, Presence]) -> Iterator[Co
             continue
         keeps_tpm = keep_tpm(there.xml) != there.xml
         if keeps_tpm or there.is_defined:
-            if posixpath.dirname(draft.path) == _LIBVIRTS_OWN:
+            if posixpath.dirname(draft.path) == LIBVIRT_FOLDER:
                 what = f"updating libvirt's definition on {node} would change {draft.path}"
-                raise Refused(what, fix=f"name a file outside {_LIBVIRTS_OWN} with --definition")
+                raise Refused(what, fix="name a file in another folder with --definition")
             how = f"with {ATTRIBUTE} for its TPM" if keeps_tpm else "as it runs"
             yield commands.define_xml(draft.domain, node, xml, how=how)
 
@@ -119,7 +118,7 @@ def _require_complete(draft: Draft, xml: str, there: Presence) -> None:
     if keep_tpm(xml) != xml:
         lacks.append(f"the TPM's <backend> lacks {ATTRIBUTE} in {draft.path}")
     if lacks:
-        is_own = posixpath.dirname(draft.path) == _LIBVIRTS_OWN
+        is_own = posixpath.dirname(draft.path) == LIBVIRT_FOLDER
         how = f"with `virsh edit {draft.domain}`" if is_own else "on every node"
         raise Refused(
             f"{draft.domain} would lose state at a restart: {'; '.join(lacks)}",
@@ -133,7 +132,7 @@ def list_files(
     """A file that exists is used if it is what would be written; if it only is of the same domain, the
     operator has to have named it. Raises `Refused`."""
     path, there = draft.path, found[home]
-    is_trusted = draft.wishes.definition or posixpath.dirname(path) == _LIBVIRTS_OWN
+    is_trusted = draft.wishes.definition or posixpath.dirname(path) == LIBVIRT_FOLDER
     is_same = identify(there.file) == identify(there.xml)
     xml = _complete_definition(there)
     if there.file and is_trusted and is_same:

@@ -6,6 +6,7 @@ import pytest
 
 from backends.clusters.simulated import SimulatedBackend, probes
 from backends.model.errors import Refused
+from backends.model.findings import ProbeResult
 from backends.operations.core.run import Run
 
 VM, FILE = "api", "/etc/libvirt/vm/api.xml"
@@ -166,3 +167,23 @@ def test_release_defines_the_guest_as_it_runs_with_the_edits_of_its_file(site, s
         site.define(site.stale)
     said = site.run(f"release {VM} --yes")
     assert all(each in sent[0].stdin and each in said for each in ("vms/api", "new.img"))
+
+
+def answer_with(monkeypatch, name, result):
+    answer = probes.answer
+    monkeypatch.setattr(
+        probes, "answer", lambda *asked: result if asked[2].name == name else answer(*asked)
+    )
+
+
+def test_an_image_that_only_the_file_names_has_to_exist(site, monkeypatch):
+    site.write(site.current.replace("</devices>", DISK))
+    answer_with(monkeypatch, "image /vm/new.img", ProbeResult(1, "", "No such file or directory"))
+    assert site.troubles() == ["wrong", "warning"]
+    assert "new.img" in site.run(f"restart {VM} --allow-reboot --dry-run", None)
+
+
+@pytest.mark.parametrize("probe", ["domains", "contents of config files"])
+def test_a_stop_says_that_the_comparison_got_no_answer(site, monkeypatch, probe):
+    answer_with(monkeypatch, probe, ProbeResult())
+    assert "NOT CHECKED" in site.run(f"stop {VM} --allow-reboot --dry-run", None)

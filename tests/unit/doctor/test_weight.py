@@ -16,9 +16,11 @@ from backends.doctor.examine import judge
 from backends.doctor.resources import Resource, parse_configuration
 from backends.doctor.text import first_step, group_findings, total
 from backends.model.cluster import Node, NodeKind, NodeState
-from backends.model.findings import Code, ProbeResult, State
+from backends.model.findings import Code, Finding, ProbeResult, Report, State, Topic
+from backends.model.impact import MIGRATION_FAILS
 from backends.model.plan import Action, ActionKind
 from backends.model.replace import replace
+from backends.operations.fixes.fitting import _find_obstacle
 from support.doctor.cases import make, resource, vm
 from support.storage.cases import answer, block, disk, domain, place, places
 from support.storage.replicas import BELOW, DISK
@@ -94,6 +96,13 @@ def test_a_cold_move_finds_the_files_that_pacemaker_mounts_for_it(directory):
     outputs = {"alpha": {"config files": "1234  /vm/db1.xml\n"}, "bravo": {"config files": ""}}
     report = judge(make(outputs, vms=[COLD], others=[mount]), [domain_file.CHECK])
     assert report.wrong is (directory != "/vm")
+    assert any(each.fixes for each in report.findings) is (directory != "/vm")
+
+
+def test_the_obstacle_of_a_fix_is_the_storage_and_not_the_config_file_on_it():
+    missing = Finding(Topic.RESOURCE, "config file", State.WRONG, "missing", impact=MIGRATION_FAILS)
+    ext4 = Finding(Topic.STORAGE, "disks", State.WRONG, "on ext4", impact=MIGRATION_FAILS)
+    assert "ext4" in _find_obstacle(make(), Report((missing, ext4)), vm(), connects=True)
 
 
 @pytest.mark.parametrize("managed", [True, False])

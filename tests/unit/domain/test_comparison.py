@@ -14,7 +14,7 @@ FILE = """\
   <memory unit='GB'>1</memory>
   <vcpu current='1'>4</vcpu>
   <os><type>hvm</type></os>
-  <cpu mode='host-model'/>
+  <cpu mode="host-model"/>
   <devices>
     <disk>
       <driver cache='none' type='raw'/>
@@ -142,3 +142,16 @@ def test_a_file_without_a_uuid_loses_the_tpm():
 def test_a_terse_file_gets_the_uuid_and_mac_address_of_the_guest():
     pinned, guest = parse_domain(pin_identity(FILE, LIVE)), parse_domain(LIVE)
     assert (pinned.uuid, pinned.interfaces[0].mac) == (guest.uuid, guest.interfaces[0].mac)
+
+
+@pytest.mark.parametrize(
+    ("folder", "expected"), [("/var/lib/libvirt/qemu/nvram", []), ("/vm", [""])]
+)
+def test_the_firmware_that_libvirt_chose_differs_only_by_the_place_of_its_variables(
+    folder, expected
+):
+    chosen = f"<loader type='pflash'>/code.fd</loader><nvram>{folder}/web_VARS.qcow2</nvram></os>"
+    assert (
+        losses(LIVE.replace("</os>", chosen), FILE.replace("<os>", "<os firmware='efi'>"))
+        == expected
+    )
