@@ -7,6 +7,7 @@ from backends.journal.store import Journal
 from backends.model.cluster import VMState
 from backends.operations.move.proposal import propose_move
 from support.app_operator import at_the_app
+from support.storage.guest_state import add_transient_tpm
 from support.workflow_helpers import found, written
 from tui.actions.change import CHANGES
 from widgets.base.selection import Selection
@@ -97,3 +98,19 @@ async def test_read_only_offers_no_change(journal: Journal) -> None:
             assert "--read-only" in action.objection(chosen)
             operator.controller.begin(name, chosen)
             assert operator.app.screen is operator.main
+
+
+async def test_a_loss_of_state_shows_on_a_small_screen_and_takes_another_word(
+    backend: SimulatedBackend, journal: Journal, monkeypatch
+) -> None:
+    add_transient_tpm(monkeypatch, "web1")
+    async with at_the_app(backend, journal, (80, 24)) as operator:
+        operator.board.select("web1")
+        await operator.press("P")
+        await operator.until_sees("STATE LOSS: web1 loses")
+        await operator.until_sees("Type STOP LOSE")
+        await operator.type("STOP")
+        await operator.press("enter")
+        assert written(backend) == []
+        await operator.press("space", *"LOSE", "enter")
+        await operator.until(lambda: found(backend, "web1").state is VMState.STOPPED, "stopped")
