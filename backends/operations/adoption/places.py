@@ -129,8 +129,8 @@ def _require_complete(draft: Draft, xml: str, there: Presence) -> None:
 def list_files(
     context: CheckContext, draft: Draft, found: Mapping[str, Presence], home: str
 ) -> tuple[Command, ...]:
-    """A file that exists is used if it is what would be written; if it only is of the same domain, the
-    operator has to have named it. Raises `Refused`."""
+    """Return the writes of the config file. An existing file with other content is used only if
+    it is of this domain, and the operator has named it. Raises `Refused`."""
     path, there = draft.path, found[home]
     is_trusted = draft.wishes.definition or posixpath.dirname(path) == LIBVIRT_FOLDER
     is_same = identify(there.file) == identify(there.xml)

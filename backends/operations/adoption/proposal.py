@@ -37,12 +37,12 @@ from backends.operations.adoption.state import (
     describe_remedy,
     find_risks,
     has_doubts,
+    list_losses,
     require_no_resumption,
 )
 from backends.operations.adoption.survey import list_present, survey
 from backends.operations.adoption.utilization import derive_utilization
 from backends.operations.core.completion import complete
-from backends.operations.core.losses import GuestLoss
 from backends.operations.core.proposal import Context, Level, Proposal, Remark, describe_actions
 from backends.operations.core.steps import require_node
 from backends.operations.core.unmounts import add_killed_guests
@@ -138,9 +138,7 @@ async def propose_adoption(context: Context, domain: str, wishes: Wishes) -> Pro
             *fitting.remaining,
             *describe_remedy(fitting, risks, intent, found[home]),
         ),
-        losses=tuple(
-            GuestLoss(name, each.impact.lost, f"{each.seen}; {each.why}") for each in risks
-        ),
+        losses=tuple(list_losses(name, risks)),
         warnings=(*fitting.warnings, *utilization.warnings, _BY_HAND),
         not_checked=(
             *(f"whether {n} runs {domain}, or starts it at boot" for n in away),

@@ -6,12 +6,14 @@ from collections.abc import Iterator, Sequence
 
 from backends.doctor.advice import in_words
 from backends.doctor.checks.guest import tpm
+from backends.doctor.checks.storage import tpm_lock
 from backends.domain.parser import parse_domain
 from backends.journal.intents import AdoptionIntent
 from backends.model.errors import Refused
 from backends.model.findings import Code, Finding, Report, State
 from backends.model.impact import Start
 from backends.operations.adoption.survey import Presence
+from backends.operations.core.losses import GuestLoss
 from backends.operations.core.proposal import Level, Remark
 from backends.operations.fixes.fitting import Fitting
 
@@ -39,6 +41,14 @@ def find_risks(report: Report, name: str) -> list[Finding]:
     return [each for each in report.affecting(name) if each.impact.start is Start.LOSES_STATE]
 
 
+def list_losses(name: str, risks: Sequence[Finding]) -> Iterator[GuestLoss]:
+    """Yield the losses to confirm. The adoption itself loses nothing."""
+    for each in risks:
+        lost, when = each.impact.lost, "a failover" if each.paths else "a later stop"
+        seen = each.seen.removeprefix(f"{lost}: ")
+        yield GuestLoss(name, f"{lost} at {when}", f"{seen}; {each.why}")
+
+
 def describe_remedy(
     fitting: Fitting, risks: Sequence[Finding], intent: AdoptionIntent, there: Presence
 ) -> Iterator[Remark]:
@@ -59,6 +69,8 @@ def describe_remedy(
         yield Remark(f"  {number}. {step}")
     if any("SHARED" in step for step in steps):
         yield Remark("  SHARED is a folder that all nodes share, such as that of its disks")
+    if any(each.paths and each.impact.lost == tpm.LOST for each in risks):
+        yield Remark(f"  a shared TPM migrates live only with {tpm_lock.NEEDED}")
 
 
 def _prepare_stop(domain: str, there: Presence) -> Iterator[str]:

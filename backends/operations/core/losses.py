@@ -100,15 +100,16 @@ def _list_stops(
 
 
 def _list_starts(cluster: Cluster, actions: Sequence[Action]) -> Iterator[_Trip]:
-    """Yield the stopped guests that start elsewhere. The stop that follows a failed start does not
+    """Yield the stopped guests that start. The stop that follows a failed start does not
     show where a guest last ran."""
     failed = {each.resource for each in cluster.failures if each.task == "start"}
     for action in actions:
         vm = cluster.vm(action.resource)
-        if action.revives and action.target and vm and vm.node is None and vm.id not in failed:
-            home = last_stopped_on(vm)
-            if home and home != action.target and _is_up(cluster, home):
-                yield _Trip(vm.id, home, (action.target,))
+        if action.revives and action.target and vm and vm.node is None:
+            home = None if vm.id in failed else last_stopped_on(vm)
+            source = home if home and _is_up(cluster, home) else action.target
+            if _is_up(cluster, source):
+                yield _Trip(vm.id, source, (action.target,))
 
 
 def _is_up(cluster: Cluster, name: str) -> bool:

@@ -240,6 +240,16 @@ def test_adopt_does_not_warn_of_the_autostart_that_it_turns_off(run, world):
     assert "autostart off" in plan and "the doctor:" not in plan
 
 
+def test_a_first_start_that_discards_saved_memory_needs_consent(run, world, equip):
+    equip()
+    world.execute(("virsh", "destroy", "wiki"))
+    run("adopt wiki --yes")
+    defined = f"{uuid.uuid5(uuid.NAMESPACE_DNS, 'wiki')} wiki\n#autostart\n"
+    for host in world.state.hosts.values():
+        host.tells |= {"defined domains": defined, "managed save": "wiki\n"}
+    assert "wiki loses its saved memory" in run("start wiki --yes", REFUSED)
+
+
 def test_a_domain_that_is_shut_off_stays_so(run, world):
     world.execute(("virsh", "destroy", "wiki"))
     run("adopt wiki --yes")

@@ -63,7 +63,9 @@ def _require_options(proposal: AnyProposal, given: ChangeOptions) -> None:
         raise _refuse(proposal, why, "add --allow-reboot to try it anyway; ")
     if proposal.losses and not given.allow_state_loss:
         why = f"--yes does not cover a loss of state: {_list_losses(proposal)}"
-        raise _refuse(proposal, why, "see `vmferry doctor`, or add --allow-state-loss; ")
+        raise _refuse(
+            proposal, why, "see the plan and `vmferry doctor`, or add --allow-state-loss; "
+        )
     if proposal.needs_unchecked and not given.allow_unchecked:
         why = f"--yes does not cover what was not checked: {'; '.join(proposal.not_checked)}"
         raise _refuse(proposal, why, "try again, or add --allow-unchecked; ")

@@ -199,6 +199,8 @@ def _advise(
     else:
         where = f"in {context.configuration.resources[vm.id].config} on every node"
         yield Fix((f"# stop {vm.id} first, unless the plan of `vmferry stop` names a loss",))
+        if it.kind is StateKind.TPM:
+            yield Fix(("# set allow-migrate=false; `vmferry fix` restores it if that is safe",))
     if it.kind is StateKind.TPM:
         use = f"# on every node, now and at each boot: mkdir -p {old} && mount --bind {new} {old}"
     else:

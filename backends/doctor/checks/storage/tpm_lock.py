@@ -32,11 +32,11 @@ CAPABILITIES = Probe.of("swtpm", "swtpm", "socket", "--print-capabilities")
 _CHECK = "guest state"
 _HANDS_OVER = "cmdarg-migration"
 _SINCE = (8, 10)
-_NEEDED = "swtpm 0.8 and libvirt 8.10, or newer"
+NEEDED = "swtpm 0.8 and libvirt 8.10, or newer"
 _DELETES = Impact(Effect.HARMS, lost=LOST)
 _CONSEQUENCES = {
     MIGRATION_FAILS: "libvirt refuses to migrate it",
-    MIGRATION_UNKNOWN: f"a live migration needs {_NEEDED}, to hand over the lock",
+    MIGRATION_UNKNOWN: f"a live migration needs {NEEDED}, to hand over the lock",
     _DELETES: "a live migration fails at the lock, and libvirt on the target then deletes the TPM",
 }
 
@@ -80,7 +80,7 @@ def judge(context: CheckContext, vm: VM, path: str, seen: str, *, known: bool) -
 
 def _finding(vm: VM, node: str, seen: str, way: MigrationPath, impact: Impact) -> Finding:
     start = "" if way.source is None else "; it takes effect at the guest's next start"
-    fixes = [Fix((f"{_NEEDED}{start}",))]
+    fixes = [Fix((f"{NEEDED}{start}",))]
     if impact is _DELETES:
         fixes += (
             Fix(("libvirt has to take it for shared: see shared_filesystems in qemu.conf",)),
