@@ -41,6 +41,14 @@ def stays_paused(vm: VM) -> bool:
     return vm.state is VMState.PAUSED and vm.pause_reason not in _TEMPORARY
 
 
+def may_have_arrived_paused(vm: VM) -> bool:
+    """Return whether a paused guest may not have run since its last migration. QEMU 7.2 crashes
+    if it is then migrated again. An I/O error, for instance, proves that it has run."""
+    own = [op.task for op in vm.history if op.node == vm.node and op.task != "monitor"]
+    has_run = vm.ran_before_pause or vm.pause_reason not in (None, PauseReason.USER)
+    return own[-1:] == ["migrate_from"] and not has_run
+
+
 def advise_on_pause(vm: VM) -> str:
     """Return what to do about a paused guest."""
     advice = _ADVICE.get(vm.pause_reason, _RESUME)

@@ -314,6 +314,8 @@ class VM(msgspec.Struct, frozen=True):
     """Whether a move has to lower its stickiness, which is INFINITY."""
     pause_reason: PauseReason | None = None
     """Set only while its state is `PAUSED`."""
+    ran_before_pause: bool = False
+    """Whether its paused guest is known to have run on its present node."""
 
     @property
     def is_disabled(self) -> bool:

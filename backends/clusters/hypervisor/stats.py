@@ -18,6 +18,8 @@ from backends.model.replace import replace
 KiB = 1024
 SHORTEST_NS = 100_000_000
 """A percentage over less time is noise."""
+_HAS_RUN_NS = 500_000_000
+"""Far more CPU time than it takes to set up a vCPU."""
 NOTICED_PERCENT = 5.0
 """A load that has changed by no more than this counts as steady."""
 
@@ -72,6 +74,8 @@ class Domain:
     cpu_percent: float | None = None
     reset_at: float | None = None
     pause_reason: PauseReason | None = None
+    has_run: bool = field(default=False, compare=False)
+    """Whether its guest is known to have run in this QEMU process."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,6 +123,7 @@ def domain(name: str, stats: Mapping[str, object], known: Domain | None) -> Doma
     vcpus = _integer(stats.get("vcpu.current"))
     memory_kib = _integer(stats.get("balloon.maximum"))
     state, reason = _integer(stats.get("state.state")), _integer(stats.get("state.reason"))
+    vcpu_ns = _integer(stats.get("vcpu.0.time")) or 0
     return Domain(
         name=name,
         state=_STATES.get(state or 0, DomainState.UNKNOWN),
@@ -128,6 +133,7 @@ def domain(name: str, stats: Mapping[str, object], known: Domain | None) -> Doma
         ),
         cpu_time_ns=_integer(stats.get("cpu.time")),
         pause_reason=_PAUSE_REASONS.get((state, reason)),
+        has_run=state == 1 or vcpu_ns > _HAS_RUN_NS or bool(known and known.has_run),
     )
 
 

@@ -253,6 +253,7 @@ def _with_libvirt(
         vm,
         domain=domain.name,
         state=state,
+        ran_before_pause=domain.has_run and state is VMState.PAUSED,
         pause_reason=domain.pause_reason if state is VMState.PAUSED else None,
         vcpus=domain.vcpus,
         memory_bytes=domain.memory_bytes or vm.memory_bytes,

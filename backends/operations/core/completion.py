@@ -302,14 +302,20 @@ def _add_risks(cluster: Cluster, draft: Proposal[P]) -> Proposal[P]:
 
 
 async def _add_losses(draft: Proposal[P]) -> Proposal[P]:
-    """Add what guests lose when they stop, or start on another node."""
+    """Add what guests lose when they stop, start or move."""
     within_s = URGENT_WITHIN_S if draft.is_urgent else WITHIN_S
     losses = await find_losses(
-        draft.context.backend, draft.stopped, draft.actions, draft.facts.report, within_s
+        draft.context.backend,
+        draft.stopped,
+        draft.actions,
+        draft.facts.report,
+        within_s,
+        returning=draft.in_turns,
     )
     return replace(
         draft,
         losses=(*draft.losses, *losses.known),
+        warnings=(*losses.warnings, *draft.warnings),
         losses_checked_at=time.time(),
         not_checked=(*draft.not_checked, *map(str, losses.not_checked)),
         needs_unchecked=draft.needs_unchecked or any(e.needs_consent for e in losses.not_checked),

@@ -1,4 +1,4 @@
-"""Finds out what guests lose if an operation stops them, or starts them on another node."""
+"""Finds out what guests lose if an operation stops, starts or moves them."""
 
 from __future__ import annotations
 
@@ -9,12 +9,16 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from msgspec import Struct
 
 from backends.analysis.op_history import last_stopped_on
+from backends.analysis.pauses import may_have_arrived_paused, stays_paused
 from backends.backend import Backend
+from backends.doctor.advice import failures
 from backends.model.cluster import LOST, Cluster
 from backends.model.errors import Refused, VmferryError
 from backends.model.findings import Code, Doubt, Finding, Report, StateLoss
-from backends.model.impact import Start
-from backends.model.plan import Action, Unchecked
+from backends.model.impact import Effect, Start
+from backends.model.plan import Action, ActionKind, Unchecked
+from backends.operations.core.facts import find_moves
+from backends.operations.core.steps import require_vm
 from backends.operations.core.unmounts import find_killed_domains
 
 WITHIN_S = 10.0
@@ -43,6 +47,8 @@ class GuestLoss(Struct, frozen=True):
 class Losses(Struct, frozen=True):
     known: tuple[GuestLoss, ...] = ()
     not_checked: tuple[Unchecked, ...] = ()
+    warnings: tuple[str, ...] = ()
+    """About guests that could not be started again where they stop."""
 
 
 class _Trip(Struct, frozen=True):
@@ -59,10 +65,13 @@ async def find_losses(
     actions: Sequence[Action],
     last: Report = _NO_REPORT,
     within_s: float = WITHIN_S,
+    *,
+    returning: bool = False,
 ) -> Losses:
     """Ask the nodes what is lost by these actions, which stop the guests of `stopped`.
 
     `last`: an earlier report. What it has found still counts where a node does not answer.
+    `returning`: whether the VMs that migrate come back later.
     """
     cluster, within_s = backend.cluster, backend.limit_s(within_s)
     killed = await find_killed_domains(backend, actions)
@@ -72,8 +81,9 @@ async def find_losses(
         GuestLoss(name, "its unsaved data, and stays down", f"it has no resource, and {why}")
         for name, why in killed.items()
     )
-    known = {each.summary: each for each in (*unmanaged, *stops.known, *starts.known)}
-    return Losses(tuple(known.values()), (*stops.not_checked, *starts.not_checked))
+    by_moves = _judge_moves(cluster, actions, last, returning=returning)
+    known = {each.summary: each for each in (*unmanaged, *by_moves, *stops.known, *starts.known)}
+    return Losses(tuple(known.values()), (*stops.not_checked, *starts.not_checked), stops.warnings)
 
 
 def require_accepted(losses: Collection[GuestLoss], accepted: Collection[str]) -> None:
@@ -100,8 +110,8 @@ def _list_stops(
 
 
 def _list_starts(cluster: Cluster, actions: Sequence[Action]) -> Iterator[_Trip]:
-    """Yield the stopped guests that start. The stop that follows a failed start does not
-    show where a guest last ran."""
+    """Yield the stopped guests that start. The stop that follows a failed start does not show where
+    a guest last ran. If that node is not known or is down, only the target is examined."""
     failed = {each.resource for each in cluster.failures if each.task == "start"}
     for action in actions:
         vm = cluster.vm(action.resource)
@@ -115,6 +125,21 @@ def _list_starts(cluster: Cluster, actions: Sequence[Action]) -> Iterator[_Trip]
 def _is_up(cluster: Cluster, name: str) -> bool:
     node = cluster.node(name)
     return node is not None and node.state not in LOST
+
+
+def _judge_moves(
+    cluster: Cluster, actions: Sequence[Action], report: Report, *, returning: bool
+) -> Iterator[GuestLoss]:
+    """Yield what a move itself destroys, even if Pacemaker stops no guest for it."""
+    for move in find_moves(cluster, actions):
+        vm, is_live = require_vm(cluster, move.resource), move.kind is ActionKind.MIGRATE
+        if is_live and stays_paused(vm) and (returning or may_have_arrived_paused(vm)):
+            why = "that can happen when a paused guest migrates a second time: resume it first"
+            yield GuestLoss(vm.id, "its unsaved data if QEMU crashes", why)
+        for each in failures(report, move):
+            impact = each.impact
+            if impact.migration is Effect.HARMS and impact.lost and (is_live or impact.start_loses):
+                yield _convert(StateLoss(vm.id, impact.lost, each))
 
 
 async def _judge_stops(
@@ -144,7 +169,13 @@ async def _judge_stops(
             needs_consent = bool(trip.targets and (failure or _is_late(doubts)))
             what = f"what {trip.vm} loses when it stops"
             not_checked.append(Unchecked(what, failure or doubts[0].seen, needs_consent))
-    return Losses(tuple(map(_convert, losses)), tuple(not_checked))
+    warnings = (
+        f"{trip.vm} may not start again: {fault.seen}"
+        for trip in trips
+        if {*trip.targets} <= {trip.source}
+        for fault in report.start_failures(trip.vm, trip.source, trip.source)
+    )
+    return Losses(tuple(map(_convert, losses)), tuple(not_checked), tuple(warnings))
 
 
 async def _judge_starts(backend: Backend, trips: Sequence[_Trip], within_s: float) -> Losses:
@@ -157,7 +188,7 @@ async def _judge_starts(backend: Backend, trips: Sequence[_Trip], within_s: floa
             report = await check_stopped(backend, _homes(trips), _targets(trips))
     except (TimeoutError, VmferryError) as error:
         why = _describe_failure(error, within_s)
-        doubts = (Unchecked(f"what {each.vm} leaves on {each.source}", why) for each in trips)
+        doubts = (Unchecked(f"what {each.vm} loses when it starts", why) for each in trips)
         return Losses(not_checked=tuple(doubts))
     left_behind = (
         _convert(loss)

@@ -117,6 +117,15 @@ def test_a_rolling_reboot_remembers_the_consent_after_a_pause(run, world, monkey
     assert world.guest("web1").host == "alpha"
 
 
+def test_a_paused_guest_migrates_only_once_without_consent(run, world):
+    guest = world.guest("web1")
+    guest.allow_migrate = guest.paused = True
+    world.state.touch(guest)
+    assert "QEMU crashes" in run("rolling-reboot alpha --yes", REFUSED).err
+    run("migrate web1 bravo --yes")
+    assert "QEMU crashes" in run("migrate web1 alpha --yes", REFUSED).err
+
+
 def test_silence_holds_up_a_restart_but_no_stop(run):
     assert "--allow-unchecked" in run("restart web1 --yes", REFUSED, Hanging).err
     assert "NOT CHECKED: what web1 loses" in run("stop web1 --yes", DONE, Hanging).err

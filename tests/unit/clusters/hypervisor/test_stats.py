@@ -164,3 +164,9 @@ def test_no_value_of_libvirt_is_a_traceback(values: dict[str, object]) -> None:
 def test_only_a_paused_domain_has_a_pause_reason(state, reason, expected) -> None:
     domain = stats.domain("web", {"state.state": state, "state.reason": reason}, None)
     assert domain.pause_reason == expected
+
+
+@pytest.mark.parametrize(("vcpu_ns", "expected"), [(10**7, False), (10**10, True)])
+def test_vcpu_time_shows_that_a_paused_guest_has_run(vcpu_ns, expected) -> None:
+    first = stats.domain("web", {"state.state": 3, "vcpu.0.time": vcpu_ns}, None)
+    assert stats.domain("web", {"state.state": 3}, first).has_run == expected
