@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.probes import config_file
+from backends.clusters.simulated.state import State
 from backends.doctor.checks.storage import drbd
 from backends.doctor.checks.storage.disks import PLACES
 from support.storage.cases import answer, block, disk, domain, places, sample
@@ -21,14 +23,24 @@ def split(node: str) -> str:
     return text.replace(" 0: cs:", " 1: cs:")
 
 
+def write_config_files(state: State, vm: str) -> None:
+    """Give all nodes config files that match the running guests: only `vm` has a disk."""
+    files = {
+        config_file(guest): domain(DISK if guest.id == vm else "", name=guest.domain)
+        for guest in state.guests.values()
+    }
+    for host in state.hosts.values():
+        host.files = {**host.files, **files}
+
+
 def on_drbd(backend: SimulatedBackend, vm: str, proc: str) -> None:
+    write_config_files(backend.world.state, vm)
     hosts = backend.world.state.hosts
     for name, host in hosts.items():
         host.tells.update({drbd.PROC.name: proc, PLACES: places(name, BELOW)})
-    hosts["alpha"].tells["domains"] = "".join(
-        domain(DISK if guest.id == vm else "", name=guest.domain)
-        for guest in backend.world.state.on("alpha")
-    )
+        host.tells["domains"] = "".join(
+            host.files[config_file(guest)] for guest in backend.world.state.on(name)
+        )
 
 
 def with_one_disk(backend: SimulatedBackend, vm: str, holder: str, other: str = "Diskless") -> None:

@@ -368,15 +368,15 @@ def test_names_on_disk_stay() -> None:
     assert fields(Header) == ["format", "vmferry"]
     assert {name for kind in KINDS.values() for name in fields(kind)} == {
         *("kind", "cluster", "vm", "source", "target", "reboot", "at", "calls", "maintenance"),
-        *("confirmed", "keep", "way", "evacuees", "commands"),
+        *("confirmed", "keep", "way", "evacuees", "commands", "losses"),
         *("steps", "undo", "undoes", "undo_until", "removed", "queued_at"),
         *("fingerprint", "rolling_reboot", "run", "pauses_ms", "earlier"),
-        *("edits", "before", "after", "domain", "is_running", "autostart"),
+        *("edits", "before", "after", "domain", "is_running", "autostart", "definition"),
     }
     assert fields(Evacuee) == ["vm", "target", "reboot", "calls", "removed"]
     assert fields(Note) == [
         *("at", "stage", "text", "command", "node", "edits", "boot_id", "pause", "was_restarted"),
-        *("places", "accepted", "blocked", "trips", "fingerprint", "holds"),
+        *("places", "accepted", "losses", "blocked", "trips", "fingerprint", "holds"),
     ]
     assert fields(RollingReboot) == [
         *("nodes", "mark", "command", "pauses", "restarted", "shut_down", "accepted"),
