@@ -90,8 +90,11 @@ def split_replicas(state: State) -> None:
 
 
 def show_disks(state: State) -> None:
-    """Let each node's libvirt describe the guests that run there now."""
+    """Let each node's libvirt describe the guests that run there now, as their config files do."""
+    files = replicas.make_config_files(state, VM).items()
+    contents = "".join(f"\n#file {path}\n{xml}" for path, xml in files)
     for name, host in state.hosts.items():
+        host.tells["contents of config files"] = contents
         disks = (
             (replicas.DISK if each.id == VM else "", each.domain) for each in state.known_to(name)
         )

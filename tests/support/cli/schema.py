@@ -220,6 +220,7 @@ class CommandSchema(Strict):
     node: str | None
     command: str
     purpose: str
+    stdin: str | None
 
 
 class StateLossSchema(Strict):

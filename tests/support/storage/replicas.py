@@ -23,20 +23,19 @@ def split(node: str) -> str:
     return text.replace(" 0: cs:", " 1: cs:")
 
 
-def write_config_files(state: State, vm: str) -> None:
-    """Give all nodes config files that match the running guests: only `vm` has a disk."""
-    files = {
+def make_config_files(state: State, vm: str) -> dict[str, str]:
+    """Return the XML of each guest by its path. Only `vm` has a disk."""
+    return {
         config_file(guest): domain(DISK if guest.id == vm else "", name=guest.domain)
         for guest in state.guests.values()
     }
-    for host in state.hosts.values():
-        host.files = {**host.files, **files}
 
 
 def on_drbd(backend: SimulatedBackend, vm: str, proc: str) -> None:
-    write_config_files(backend.world.state, vm)
+    files = make_config_files(backend.world.state, vm)
     hosts = backend.world.state.hosts
     for name, host in hosts.items():
+        host.files = {**host.files, **files}
         host.tells.update({drbd.PROC.name: proc, PLACES: places(name, BELOW)})
         host.tells["domains"] = "".join(
             host.files[config_file(guest)] for guest in backend.world.state.on(name)
