@@ -21,10 +21,9 @@ from backends.pacemaker.xml import parse
 
 VIRSH = "virsh -c qemu:///system"
 _SCRIPT = r"""
-ask() {{ virsh -q -c qemu:///system "$@"; }}
-kind={prefix}
+ask() { virsh -q -c qemu:///system "$@"; }
+kind=$1; shift
 ask "$kind-list" --name && printf '\0' && ask "$kind-list" --all --name || exit
-set -- {names}
 for name; do printf '\0'; ask "$kind-dumpxml" "$name"; done; true
 """
 _OCF_TRUE = frozenset({"yes", "true", "1", "YES", "TRUE", "True", "ja", "on", "ON"})
@@ -54,8 +53,8 @@ class Kind(Struct, frozen=True):
 
     def probe(self, names: Iterable[str]) -> Probe:
         """Return the probe that lists all of this kind, and describes the named ones."""
-        words = shlex.join(sorted(names))
-        return Probe(self.probe_name, _SCRIPT.format(prefix=self.prefix, names=words))
+        words = shlex.join((self.prefix, *sorted(names)))
+        return Probe(self.probe_name, f"set -- {words}{_SCRIPT}")
 
     def read(self, context: CheckContext, node: str) -> Inventory | None:
         """Return what the node answered, or `None` if it gave no usable answer."""

@@ -213,10 +213,23 @@ async def _with_huge_pages(
     names = [node.name for node in cluster.nodes]
     for vm, verdicts in (await backend.preview_separately(short, names)).items():
         by_then = report.with_arrivals(vm, require_vm(cluster, vm).node, placed)
-        adjusted = {name: adjust_verdict(cluster, each, by_then) for name, each in verdicts.items()}
-        if (best := best_target(cluster, adjusted)) is not None:
+        if (best := _choose_target(cluster, verdicts, by_then)) is not None:
             placed[vm] = best
-    return {vm: placed[vm] for vm in targets if vm in placed}
+    placed = {vm: placed[vm] for vm in targets if vm in placed}
+    if await _have_pages(backend, placed, report):
+        return placed
+    kept: dict[str, str] = {}
+    for vm, node in placed.items():
+        if await _have_pages(backend, {**kept, vm: node}, report):
+            kept[vm] = node
+    return kept
+
+
+async def _have_pages(backend: Backend, targets: Mapping[str, str], report: Report) -> bool:
+    """Return whether these VMs get their huge pages, and so do those that they take along."""
+    actions = await _predict_moves(backend, targets)
+    arrivals = {a.resource: a.target for a in actions if a.target and a.target != a.source}
+    return report.huge_pages.keep_fitting(arrivals) == arrivals
 
 
 async def _elsewhere(
@@ -228,10 +241,21 @@ async def _elsewhere(
     found = {}
     names = [node.name for node in cluster.nodes]
     for vm, verdicts in (await backend.preview_separately(vms, names)).items():
-        adjusted = {name: adjust_verdict(cluster, each, report) for name, each in verdicts.items()}
-        if (best := best_target(cluster, adjusted)) is not None:
+        if (best := _choose_target(cluster, verdicts, report)) is not None:
             found[vm] = best
     return found
+
+
+def _choose_target(cluster: Cluster, verdicts: Mapping[str, Verdict], report: Report) -> str | None:
+    """Choose the best node for a live move. A VM cannot return to a node that is in standby."""
+    adjusted = {}
+    for node, verdict in verdicts.items():
+        if verdict.kind is VerdictKind.RETURNS:
+            move, *rest = verdict.actions
+            if [(each.resource, each.target) for each in rest] == [(move.resource, move.source)]:
+                verdict = replace(verdict, kind=VerdictKind.LIVE, actions=(move,))
+        adjusted[node] = adjust_verdict(cluster, verdict, report)
+    return best_target(cluster, adjusted)
 
 
 def adjust_evacuation(

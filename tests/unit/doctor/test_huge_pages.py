@@ -83,6 +83,15 @@ async def test_an_evacuation_spreads_guests_over_the_nodes_that_have_pages():
     assert sorted(move.node for move in plan.moves) == ["bravo", "charlie"]
 
 
+@virtually
+async def test_an_evacuation_moves_no_guest_whose_colocated_partner_gets_no_pages():
+    free = dict.fromkeys(("bravo", "charlie"), FreePages({2048: GiB}))
+    budget = PageBudget(dict.fromkeys(("api", "cache"), (HugePages(GiB, 2048),)), free)
+    async with Faulty() as backend:
+        plan = await plan_evacuation(backend, "alpha", Report((), huge_pages=budget))
+    assert plan.moves and budget.needs.keys().isdisjoint(a.resource for a in plan.by_moves)
+
+
 def test_the_audit_counts_the_guests_of_a_numa_node_together():
     context = cluster(BOUND, (12, 24), ("db1", "db2"))
     fates = tuple(VMFate(name, "alpha", Fate.STARTED, "bravo") for name in ("db1", "db2"))
