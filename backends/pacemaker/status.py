@@ -117,7 +117,7 @@ def _is_container(node: etree._Element) -> bool:
     """Recognize a bundle's replica: its node `web-0` runs in the resource `web-podman-0`."""
     bundle, _, replica = node.get("name", "").rpartition("-")
     names = (f"{bundle}-{runtime}-{replica}" for runtime in ("docker", "podman", "rkt"))
-    return node.get("id_as_resource") in names
+    return node.get("id_as_resource", "") in names
 
 
 def _parse_node(element: etree._Element) -> Node:

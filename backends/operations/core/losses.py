@@ -41,7 +41,7 @@ class GuestLoss(Struct, frozen=True):
         return f"{self.guest} loses {self.what}"
 
     def __str__(self) -> str:
-        return f"{self.summary} ({self.why})"
+        return f"{self.summary}: {self.why}"
 
 
 class Losses(Struct, frozen=True):
