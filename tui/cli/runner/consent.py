@@ -72,7 +72,7 @@ def _require_options(proposal: AnyProposal, given: ChangeOptions) -> None:
 
 
 def _list_losses(proposal: AnyProposal) -> str:
-    return "; ".join(each.summary for each in proposal.losses)
+    return "; ".join(dict.fromkeys(each.summary for each in proposal.losses))
 
 
 async def _expect(proposal: AnyProposal, question: str, word: str) -> None:
