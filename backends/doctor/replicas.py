@@ -9,10 +9,9 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 from backends.model.findings import NO_ANSWER, Probe, ProbeResult
-from backends.model.reboot import Problem
 
 Daemons = Mapping[str, Sequence[str]]
 """The command lines of a node's processes, by the name of the program."""
@@ -93,24 +92,32 @@ def _ask_ok_to_stop(kind: str, ids: Sequence[str]) -> Probe:
     return Probe(f"ceph {kind}", f"{lookup} >/dev/null && {question}", 20)
 
 
-def judge_replicas(
-    node: str, daemons: Daemons, answers: Mapping[str, ProbeResult]
-) -> Iterator[Problem]:
-    """Yield what has to be waited for (`passes`), and the storage that could not be judged."""
+def find_degraded(daemons: Daemons, answers: Mapping[str, ProbeResult]) -> tuple[str, str] | None:
+    """Return the first system that should not lose these daemons now, and the reason."""
+    for probe in replica_probes(daemons):
+        if reason := _why_needed(probe, answers.get(probe.name, NO_ANSWER), daemons):
+            return _name_system(probe), reason
+    return None
+
+
+def list_unchecked(daemons: Daemons, answers: Mapping[str, ProbeResult]) -> list[str]:
+    """Return the systems that these daemons serve, and that could not be judged."""
     unchecked = {_NOT_JUDGED[name] for name in daemons if name in _NOT_JUDGED}
     if any(None in ids for ids in _find_ceph_ids(daemons).values()):
         unchecked.add("Ceph")
     for probe in replica_probes(daemons):
         answer = answers.get(probe.name, NO_ANSWER)
-        system = "Gluster" if probe is _GLUSTER else "Ceph"
-        if reason := _why_needed(probe, answer, daemons):
-            yield Problem(f"{system} on {node}", f"{system} needs {node}: {reason}", passes=True)
-            return
         if not answer.ok or (probe is _GLUSTER and "Number of entries" not in answer.stdout):
-            unchecked.add(system)
-    for system in sorted(unchecked):
-        text = f"{node} serves {system}: not checked whether the guests can do without that"
-        yield Problem(f"{system} on {node}", text)
+            unchecked.add(_name_system(probe))
+    return sorted(unchecked)
+
+
+def describe_unchecked(node: str, system: str) -> str:
+    return f"{node} serves {system}: not checked whether the guests can do without that"
+
+
+def _name_system(probe: Probe) -> str:
+    return "Gluster" if probe is _GLUSTER else "Ceph"
 
 
 def why_indispensable(daemons: Daemons, answers: Mapping[str, ProbeResult]) -> str | None:

@@ -4,7 +4,8 @@ import subprocess
 
 import pytest
 
-from backends.doctor.replicas import judge_replicas, parse_daemons, replica_probes
+from backends.audit.replicas import judge_replicas
+from backends.doctor.replicas import parse_daemons, replica_probes
 from backends.model.findings import ProbeResult
 
 CEPH = """ceph() {

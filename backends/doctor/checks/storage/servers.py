@@ -10,7 +10,9 @@ from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import PROCESSES
 from backends.doctor.replicas import (
     Daemons,
-    judge_replicas,
+    describe_unchecked,
+    find_degraded,
+    list_unchecked,
     parse_daemons,
     replica_probes,
     why_indispensable,
@@ -73,11 +75,14 @@ def _judge_node(context: CheckContext, node: str) -> Iterator[StorageServer]:
         server = StorageServer(node, system, vms)
         if reason := why_indispensable(daemons, answers):
             yield replace(server, why_needed=f"{system} needs {node}: {reason}")
-        elif problem := next(judge_replicas(node, daemons, answers), None):
+        elif degraded := find_degraded(daemons, answers):
+            doubt = f"{system} needs {node}: {degraded[1]}"
+            yield replace(server, doubt=doubt, may_be_degraded=True)
+        elif list_unchecked(daemons, answers):
             is_late = not all(
                 context.output(node, p.name).answered for p in replica_probes(daemons)
             )
-            yield replace(server, doubt=problem.text, may_be_degraded=problem.passes or is_late)
+            yield replace(server, doubt=describe_unchecked(node, system), may_be_degraded=is_late)
         else:
             yield server
 
