@@ -7,6 +7,7 @@ and graceful stop, if that passes virt-xml-validate. A live migration uses neith
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Iterator, Sequence
 from functools import partial
@@ -27,6 +28,7 @@ from backends.pacemaker.xml import truth
 _CHECK = "running guest"
 _LIBVIRT = "libvirt's definition"
 _ABSENT = "No such file or directory"
+_ERROR_OF_CAT = re.compile(r"(/\S*/)?cat: ")
 _UNKNOWN = Impact(stop=Stop.UNKNOWN)
 _finding = partial(Finding, Topic.RESOURCE, _CHECK)
 
@@ -104,7 +106,7 @@ def _judge_unread(
     content, unknown = stored.read_file(context, path, node), f"whether the guest matches {path}"
     if content is None:
         yield _finding(State.UNKNOWN, f"{unknown}: no answer", node=node, impact=_UNKNOWN)
-    elif content.startswith("cat: "):
+    elif _ERROR_OF_CAT.match(content):
         if _ABSENT not in content:
             seen = f"{unknown}: {content.rpartition(': ')[2].strip()}"
             yield _finding(State.UNKNOWN, seen, node=node, impact=_UNKNOWN, doubt=Doubt.CANNOT_ASK)
