@@ -67,11 +67,11 @@ test-system: $(STAMP)
 	$(PYTEST) --prepare -m 'not variant' tests/system
 
 # The suites of the lab, as arguments of pytest. docs/development/testing.md says what each is for.
-SUITES  := usual main long short all operations comparison upgrade incidents losses profiles options moves install dist
+SUITES  := usual main long short all operations comparison upgrade incidents losses guests profiles options moves install dist
 SUITE   ?= usual
 CLUSTER := tests/cluster tests/contract
 TOOLS   := tests/system/options tests/system/pacemaker/test_scheduler.py tests/system/doctor
-REGULAR := lab and not (dist or upgrade or incident or profile or loss or (comparison and not short))
+REGULAR := lab and not (dist or upgrade or incident or profile or loss or guests or (comparison and not short))
 USUAL   := $(REGULAR) and not (variant or install)
 suite.usual      := -m '$(USUAL)' $(CLUSTER)
 suite.main       := -m '$(USUAL) and not long' $(CLUSTER)
@@ -83,6 +83,7 @@ suite.comparison := --dist load -m comparison tests/cluster/operations
 suite.upgrade    := tests/cluster/upgrade
 suite.incidents  := -m incident tests/cluster tests/system/history
 suite.losses     := -n 0 -m loss $(CLUSTER)
+suite.guests     := --dist load -m guests tests/cluster/operations
 suite.profiles   := --dist loadgroup tests/cluster/operations/test_profiles.py
 suite.options    := --dist load tests/system/options
 suite.moves      := --dist load tests/system/pacemaker/test_simulate_excerpt.py \

@@ -22,7 +22,6 @@ class Witness:
     lab: Lab
     name: str
     guest: Guest
-    counters: dict[str, int]
     disks: frozenset[str]
     interfaces: frozenset[str]
     mark: str
@@ -37,19 +36,19 @@ class Witness:
             for command in (f"write {mark}", "flush"):
                 _ask_qemu(lab, node, name, "--hmp", f'qemu-io -d {device} "{command}"')
         interfaces = _list_interfaces(lab, node, name)
-        return cls(lab, name, guest, _read_counters(lab, name), frozenset(disks), interfaces, mark)
+        return cls(lab, name, guest, frozenset(disks), interfaces, mark)
 
     def has_rebooted(self) -> bool:
         return self.lab.wait_guest(self.name).boot_id != self.guest.boot_id
 
     def find_losses(self) -> set[str]:
         """Return what is missing or outdated now. The guest may have booted once since."""
-        lab, name, boots = self.lab, self.name, int(self.has_rebooted())
+        lab, name, has_rebooted = self.lab, self.name, self.has_rebooted()
         [node] = find_hosts(lab, name)
         assert not ran_twice(lab.consoles.path(name), 0)
-        counters, disks = _read_counters(lab, name), _list_disks(lab, node, name)
+        disks = _list_disks(lab, node, name)
         return {
-            *(what for what, before in self.counters.items() if counters[what] != before + boots),
+            *(_find_lost_stamps(lab, name) if has_rebooted else ()),
             *(self.disks - {disk for disk, (_, image) in disks.items() if self._has(node, image)}),
             *(self.interfaces - _list_interfaces(lab, node, name)),
         }
@@ -65,10 +64,14 @@ def find_hosts(lab: Lab, name: str) -> list[str]:
     return [n.name for n in lab.members.values() if n.init_pid and n.run(*pgrep, check=False)]
 
 
-def _read_counters(lab: Lab, name: str) -> dict[str, int]:
-    """Return the boots that a guest with UEFI has counted in each place."""
-    counts = re.findall(rb"TPM boots=(\d+)", lab.consoles.path(name).read_bytes())
-    return {TPM: int(counts[-1]), UEFI: lab.guest(name).boots} if counts else {}
+def _find_lost_stamps(lab: Lab, name: str) -> set[str]:
+    """Return where a guest with UEFI has not found the stamp of its previous boot."""
+    console = lab.consoles.path(name).read_bytes()
+    boots = re.findall(rb"STAMP new=(\d+) variable=(\d+) tpm=(\d+)", console)
+    if not boots:
+        return set()
+    (left, _, _), (_, variable, tpm) = boots[-2:]
+    return {what for what, found in ((UEFI, variable), (TPM, tpm)) if found != left}
 
 
 def _list_disks(lab: Lab, node: str, name: str) -> dict[str, tuple[str, str]]:

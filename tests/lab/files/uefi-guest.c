@@ -1,5 +1,5 @@
-/* What runs in a lab guest with UEFI and a TPM. It ticks like guest.c, and counts its boots twice: in
-   a UEFI variable and in the TPM's non-volatile memory. A count that falls behind shows lost state.
+/* What runs in a lab guest with UEFI and a TPM. It ticks like guest.c. Each boot leaves a random
+   stamp in a UEFI variable and in the TPM's non-volatile memory, and prints the stamps that it found.
 
    OVMF loads it as an EFI application. Sources: UEFI 2.10 (4.3 to 4.5), the TCG's EFI Protocol
    Specification (6.2), and TPM 2.0 part 3 (31.3, 31.7, 31.13). */
@@ -56,15 +56,15 @@ static void write_number(uint32_t number) {
   put('0' + number % 10);
 }
 
-/* Returns the new count, or 0 if it could not be stored. */
-static uint8_t count_in_variable(struct services *runtime) {
+/* Stores the stamp, and returns the one before it; 0 if there was none. */
+static uint32_t stamp_variable(struct services *runtime, uint32_t stamp) {
   static const struct guid vendor = {0x6c616200, 1, 2, {3}};
   enum { NON_VOLATILE = 7 };
-  uint8_t boots = 0;
-  uint64_t size = sizeof boots;
-  runtime->call[GET_VARIABLE](u"Boots", &vendor, 0ul, &size, &boots);
-  boots++;
-  return runtime->call[SET_VARIABLE](u"Boots", &vendor, NON_VOLATILE, sizeof boots, &boots) ? 0 : boots;
+  uint32_t found = 0;
+  uint64_t size = sizeof found;
+  runtime->call[GET_VARIABLE](u"Stamp", &vendor, 0ul, &size, &found);
+  runtime->call[SET_VARIABLE](u"Stamp", &vendor, NON_VOLATILE, sizeof stamp, &stamp);
+  return found;
 }
 
 /* Parts of TPM commands, big-endian. `submit` fills in the size. */
@@ -81,29 +81,35 @@ static int submit(service *tpm, uint8_t *command, uint8_t size, uint8_t *answer)
   return !tpm[SUBMIT_COMMAND](tpm, size, command, ANSWER_BYTES, answer) && !answer[8] && !answer[9];
 }
 
-/* Returns the new count, or 0 if it could not be stored. */
-static uint8_t count_in_tpm(struct services *boot) {
+/* Stores the stamp, and returns the one before it; 0 if there was none. */
+static uint32_t stamp_tpm(struct services *boot, uint32_t stamp) {
   static const struct guid tcg2 = {
       0x607f766c, 0x7455, 0x42be, {0x93, 0x0b, 0xe4, 0xd7, 0x6d, 0xb2, 0x72, 0x0f}};
   service *tpm;
   if (boot->call[LOCATE_PROTOCOL](&tcg2, 0ul, &tpm)) return 0;
-  uint8_t answer[ANSWER_BYTES], boots = 1;
-  uint8_t load[] = {COMMAND(NV_READ), OWNER, INDEX, EMPTY_PASSWORD, 0, 1, 0, 0};
+  uint8_t answer[ANSWER_BYTES];
+  uint32_t found = 0;
+  uint8_t load[] = {COMMAND(NV_READ), OWNER, INDEX, EMPTY_PASSWORD, 0, sizeof stamp, 0, 0};
   uint8_t define[] = {COMMAND(NV_DEFINE_SPACE), OWNER, EMPTY_PASSWORD, 0, 0, 0, 14,
-                      INDEX, SHA256, OWNER_READS_AND_WRITES, 0, 0, 0, 1};
-  if (submit(tpm, load, sizeof load, answer)) boots += answer[ANSWER_DATA];
+                      INDEX, SHA256, OWNER_READS_AND_WRITES, 0, 0, 0, sizeof stamp};
+  if (submit(tpm, load, sizeof load, answer)) __builtin_memcpy(&found, answer + ANSWER_DATA, sizeof found);
   else submit(tpm, define, sizeof define, answer);
-  uint8_t store[] = {COMMAND(NV_WRITE), OWNER, INDEX, EMPTY_PASSWORD, 0, 1, boots, 0, 0};
-  return submit(tpm, store, sizeof store, answer) ? boots : 0;
+  uint8_t store[] = {COMMAND(NV_WRITE), OWNER, INDEX, EMPTY_PASSWORD, 0, sizeof stamp,
+                     stamp, stamp >> 8, stamp >> 16, stamp >> 24, 0, 0};
+  submit(tpm, store, sizeof store, answer);
+  return found;
 }
 
 __attribute__((ms_abi)) void run(void *image, struct system_table *system) {
   enum { TIMER_EVENT = 0x80000000, PERIODIC = 1 };
   const uint64_t second = 10000000, boot_id = __builtin_ia32_rdtsc();
   service *boot = system->boot->call;
-  uint8_t boots = count_in_variable(system->runtime);
-  write("\r\nTPM boots=");
-  write_number(count_in_tpm(system->boot));
+  write("\r\nSTAMP new=");
+  write_number(boot_id);
+  write(" variable=");
+  write_number(stamp_variable(system->runtime, boot_id));
+  write(" tpm=");
+  write_number(stamp_tpm(system->boot, boot_id));
   write("\r\n");
 
   void *timer;
@@ -115,9 +121,7 @@ __attribute__((ms_abi)) void run(void *image, struct system_table *system) {
   for (uint32_t tick = 1;; tick++) {
     write("LAB uefi boot_id=00000000-0000-0000-0000-");
     for (int shift = 44; shift >= 0; shift -= 4) put("0123456789abcdef"[boot_id >> shift & 15]);
-    write(" boots=");
-    write_number(boots);
-    write(" tick=");
+    write(" boots=0 tick=");
     write_number(tick);
     write("\r\n");
     boot[WAIT_FOR_EVENT](1ul, &timer, &index);
