@@ -23,11 +23,16 @@ def singles(operation: str) -> list[Case]:
     return [Case(0, operation), *(Case(0, operation, (each,)) for each in _moments(operation))]
 
 
+def choose_operation(chance: random.Random) -> str:
+    """Draw the operation of a seed, which is its first random choice."""
+    return chance.choice(sorted(OPERATIONS))
+
+
 def seeded(seed: int) -> Result:
     """Two to four disturbances on a generated cluster. Some come later than the undisturbed
     operation would last, so they meet what vmferry does about the first."""
     chance = random.Random(seed)
-    operation = chance.choice(sorted(OPERATIONS))
+    operation = choose_operation(chance)
     possible = _moments(operation)
     kinds = sorted({name for name, _ in possible})
     strikes = [

@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
+from functools import lru_cache
 from itertools import count
 
 from lxml import etree
@@ -113,6 +114,7 @@ def _parse_settings(pairs: Pairs) -> Iterator[Setting]:
             raise ValueError(f'{name}="{text}" is not understood')
 
 
+@lru_cache(maxsize=1024)  # each edit reads the records several times, and shlex is slow
 def _parse_setting(text: str) -> Setting | None:
     try:
         (name, value), *rest = (word.split("=", 1) for word in shlex.split(text))
