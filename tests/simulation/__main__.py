@@ -30,7 +30,7 @@ def main() -> int:
         print(*result.trace, sep="\n")
         return bool(result.complaints)
     gc.freeze()
-    with ProcessPoolExecutor(given.jobs) as pool, open(given.failures, "w") as failures:
+    with ProcessPoolExecutor(given.jobs) as pool, Path(given.failures).open("w") as failures:
         return _report(_run_chosen(given, pool), failures)
 
 
