@@ -51,6 +51,7 @@ if TYPE_CHECKING:
     from backends.model.findings import Facts, Probe
     from backends.model.logs import LogRequest
     from backends.model.prompts import Ask
+    from backends.model.replicas import DrbdDisks
 
 
 FAILURES_S = 10.0
@@ -82,6 +83,8 @@ class Backend(ABC):
         """Its type is hidden, so that only who may import `Writer` can send."""
         self.agents = agents
         self.commands = CommandLog()
+        self.drbd_disks: dict[str, DrbdDisks] = {}
+        """By VM, as the doctor last saw them. A VM whose disks are not known is left out."""
         self._states: Latest[Cluster] = Latest()
 
     async def __aenter__(self) -> Self:

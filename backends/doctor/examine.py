@@ -25,7 +25,7 @@ from backends.doctor.checks.resource import (
 from backends.doctor.checks.resource.on_fail import list_fallbacks
 from backends.doctor.checks.storage.disks import known_disks
 from backends.doctor.checks.storage.servers import list_servers
-from backends.doctor.checks.storage.suite import replica_sets
+from backends.doctor.checks.storage.suite import list_drbd_disks, replica_sets
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import domains
 from backends.doctor.registry import CHECKS
@@ -89,6 +89,7 @@ async def _examine(backend: Backend) -> Report:
             context, predictions=predictions, not_predicted=missing, sampled=backend.cluster
         )
         report = await effort.of(partial(judge, context))
+        backend.drbd_disks.update(list_drbd_disks(context))
         return replace(report, worked_s=effort.worked_s)
     finally:
         predicting.cancel()

@@ -32,6 +32,13 @@ class Replica(Struct, frozen=True):
         return next(iter(self.nodes)) if len(self.nodes) == 1 else self.host
 
 
+class DrbdDisks(Struct, frozen=True):
+    """The DRBD devices below the disks of a VM. `configuration`: from `drbdadm dump-xml`."""
+
+    minors: tuple[int, ...]
+    configuration: str = ""
+
+
 class Shortage(Struct, frozen=True):
     """Why a guest has no usable disk. `passes`: it ends by itself, such as a resync."""
 

@@ -1,6 +1,8 @@
-"""How far the pause of a running migration may rise, and when it is given up. Pure."""
+"""Decide how far the pause of a running migration may rise, and when to abort it. No I/O."""
 
 from __future__ import annotations
+
+from collections import deque
 
 from backends.analysis.moves.forecast import needed_downtime_ms
 from backends.model.cluster import VM, Migration
@@ -20,21 +22,78 @@ RATE_WINDOW_S = 30.0
 _ABORT_S = 5.0
 _GUARDED_ABORT_S = 15.0
 """Without `on-fail=block`, the VM has to be put into maintenance first."""
+_SURELY_IN_USE = 0.5
+"""The share of a guest's resident memory that is taken to be neither empty nor QEMU's own."""
+_HOPELESS_RATIO = 20
+"""A guest that dirties memory this many times faster than the copy sends it would have to lose
+more than 95 % of its CPU time for the copy to converge."""
+
+
+class CopyMeter:
+    """Measures one memory copy. `resident_bytes` and `dirty_rate` (bytes per second) come from the
+    plan, because libvirt reports neither during the first pass."""
+
+    def __init__(self, vm: VM, resident_bytes: int | None, dirty_rate: float | None = None) -> None:
+        self.stalled_s = 0.0
+        """For how long neither the passes, the pause nor the throttle have improved."""
+        self.is_too_slow = False
+        """Whether the copy is unlikely to finish at the best rate of the last `RATE_WINDOW_S`."""
+        self._planned_dirty_rate = dirty_rate
+        self._effort: tuple[int, int | None] | None = None
+        self._improved_at_s = 0.0
+        self._rates: deque[tuple[float, int]] = deque()
+        self._unsent_bytes = _SURELY_IN_USE * min(resident_bytes or 0, vm.memory_bytes or 0)
+
+    def take(self, migration: Migration, pause_ms: int) -> None:
+        """Update the measurements with a new state. `pause_ms`: the pause that is allowed now."""
+        effort, elapsed_s = (pause_ms, migration.throttle_percent), migration.elapsed_s or 0.0
+        if not migration.stalled or effort != self._effort:
+            self._effort, self._improved_at_s = effort, elapsed_s
+        self.stalled_s = elapsed_s - self._improved_at_s
+        rate = self._measure_steady_rate(migration)
+        self.is_too_slow = rate is not None and (
+            cannot_arrive(migration, rate, self._unsent_bytes)
+            or self._is_outpaced(migration, rate, pause_ms)
+        )
+
+    def _measure_steady_rate(self, migration: Migration) -> int | None:
+        """Return the best rate of the last `RATE_WINDOW_S`, or `None` if less was observed."""
+        now_s, rate, rates = migration.elapsed_s, migration.rate_bytes_per_s, self._rates
+        if now_s is None or rate is None:
+            return None
+        then_s, earlier_rate = rates[-1] if rates else (0.0, rate)
+        self._unsent_bytes -= max(rate, earlier_rate) * max(0.0, now_s - then_s)
+        rates.append((now_s, rate))
+        while len(rates) > 1 and rates[1][0] <= now_s - RATE_WINDOW_S:
+            rates.popleft()
+        return max(each for _, each in rates) if rates[0][0] <= now_s - RATE_WINDOW_S else None
+
+    def _is_outpaced(self, migration: Migration, rate: int, pause_ms: int) -> bool:
+        """Return whether the guest dirties memory far faster than a long pass sends it.
+
+        Short passes are left to `stalled_s`, since pause and throttle rise with each pass. A pause
+        in which one second of the guest's writes can be sent may still end the copy.
+        """
+        dirty_rate = migration.dirty_rate_bytes_per_s
+        if (migration.iteration or 1) == 1:
+            dirty_rate = round(self._planned_dirty_rate or 0)
+        is_long = (migration.remaining_bytes or 0) > rate * RATE_WINDOW_S > 0
+        return is_long and (dirty_rate or 0) > rate * max(_HOPELESS_RATIO, pause_ms / 1000)
 
 
 def pause_budget_ms(vm: VM, policy: MigrationPolicy) -> int:
-    """The longest pause that vmferry may allow this guest."""
+    """Return the longest pause that vmferry may allow this guest."""
     return policy.max_pause_ms or max(DEFAULT_MAX_PAUSE_MS, first_pause_ms(vm))
 
 
 def first_pause_ms(vm: VM) -> int:
-    """The pause that a migration is allowed without vmferry."""
+    """Return the pause that a migration is allowed without vmferry."""
     return vm.settings.migration_downtime_ms or QEMU_PAUSE_MS
 
 
 def allowed_pause_ms(vm: VM, migration: Migration, budget_ms: int) -> int:
-    """The pause that is due now. From the third pass on it rises by the same factor with each, and
-    at once to the budget when time runs short."""
+    """Return the pause that is due now. From the third pass on it rises by the same factor with
+    each pass, and at once to the budget when time runs short."""
     first_ms = min(first_pause_ms(vm), budget_ms)
     step = max(0, (migration.iteration or 1) - 2)
     pass_s = (needed_downtime_ms(migration) or 0) / 1000
@@ -47,7 +106,7 @@ def allowed_pause_ms(vm: VM, migration: Migration, budget_ms: int) -> int:
 
 
 def must_abort(vm: VM, migration: Migration, stalled_s: float) -> bool:
-    """`stalled_s`: for how long neither the passes, the pause nor the throttle have improved."""
+    """Return whether the copy has stalled for too long, or is about to time out."""
     spare_s = _spare_s(vm, migration)
     pass_s = (needed_downtime_ms(migration) or 0) / 1000
     is_hopeless = stalled_s > max(PATIENCE_S, STEPS * pass_s)
@@ -55,7 +114,7 @@ def must_abort(vm: VM, migration: Migration, stalled_s: float) -> bool:
 
 
 def cannot_arrive(migration: Migration, best_rate: float, unsent_bytes: float) -> bool:
-    """Whether the timeout comes before the end of this pass, even at the best recent rate.
+    """Return whether the timeout comes before the end of this pass, even at the best recent rate.
 
     Empty pages take no time. So in the first pass only `unsent_bytes` count: what is surely in use
     and has not been sent.
@@ -69,7 +128,7 @@ def cannot_arrive(migration: Migration, best_rate: float, unsent_bytes: float) -
 
 
 def _spare_s(vm: VM, migration: Migration) -> float | None:
-    """The time until an abort has to begin."""
+    """Return the time until an abort has to begin."""
     if migration.deadline_s is None or vm.migrate_to_timeout_s is None:
         return None
     margin_s = _ABORT_S if vm.blocks_on_failure else _GUARDED_ABORT_S
@@ -77,7 +136,7 @@ def _spare_s(vm: VM, migration: Migration) -> float | None:
 
 
 def explain_abort(migration: Migration, budget_ms: int) -> tuple[str, str]:
-    """Why the copy was given up, and what would let it finish."""
+    """Return why the copy was given up, and what would let it finish."""
     what = f"the copy of {migration.vm} was aborted after {span_text(migration.elapsed_s)}"
     needed_ms = needed_downtime_ms(migration)
     if needed_ms is not None and needed_ms > budget_ms:
@@ -90,6 +149,6 @@ def explain_abort(migration: Migration, budget_ms: int) -> tuple[str, str]:
         rate = rate_text(migration.rate_bytes_per_s)
         rest = f", with {bytes_text(migration.remaining_bytes)} left at {rate}"
     return (
-        f"{what}, since it could not end before its timeout{rest}",
+        f"{what}, since it is unlikely to finish before its timeout{rest}",
         "no pause would do: check the link, or give migrate_to a longer timeout",
     )

@@ -62,6 +62,8 @@ class Safeguard(Struct, frozen=True):
     dependents: tuple[str, ...] = ()
     """The resources that Pacemaker would stop while the VM is blocked."""
     resident_bytes: int | None = None
+    dirty_rate: float | None = None
+    """In bytes per second, as measured for the plan."""
 
 
 class Safeguards(Struct, frozen=True):
@@ -160,6 +162,7 @@ async def plan_safeguards(
             protect,
             dependents=dependents[vm.id],
             resident_bytes=forecast.resident_bytes,
+            dirty_rate=forecast.dirty_rate_bytes_per_s,
         )
         if policy.tune and vm.id not in denied and vm.settings.migrate_to is not None:
             safeguard = _fit(safeguard, vm, forecast)

@@ -169,6 +169,33 @@ def is_in_sync(context: CheckContext, name: str | None) -> bool:
     )
 
 
+def list_stale_signs(
+    context: CheckContext, minor: int, source: str, target: str
+) -> list[str] | None:
+    """List what shows that the target of a migration lacks the current data of a device. Return
+    `None` if neither end reports the device.
+
+    A lost connection is no such sign if DRBD was stopped on the source, as Pacemaker does in a
+    standby once the guest has left.
+    """
+    sides = {node: view for node in (source, target) if (view := views(context, node).get(minor))}
+    is_stopped = source not in sides and all(
+        (output := context.output(source, probe.name)).ok or output.missing
+        for probe in (STATUS, PROC)
+    )
+    use, signs = _Use(sides, (), None, {}), list[str]()
+    for node, view in sides.items():
+        findings = list(_of_replica(node, view))
+        for peer in () if is_stopped else view.resource.peers:
+            findings += _of_peer(context, node, peer, use)
+        signs += (
+            f"DRBD on {node} reports for {view.resource.name}: {each.seen}"
+            for each in findings
+            if each.state is State.WRONG and each.is_between(source, target)
+        )
+    return signs if sides else None
+
+
 def views(context: CheckContext, node: str) -> dict[int, View]:
     """A node's DRBD devices by minor. Devices about which it did not answer are left out."""
     configured = _try(parse_configured, context.output(node, CONFIGURED.name).stdout) or ()

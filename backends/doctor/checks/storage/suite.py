@@ -25,7 +25,7 @@ from backends.doctor.probes import VERSION
 from backends.model.findings import Code, Doubt, Finding, Probe, State, Topic
 from backends.model.impact import DATA_UNKNOWN, MIGRATION_FAILS, MIGRATION_UNKNOWN, Now
 from backends.model.replace import replace
-from backends.model.replicas import ReplicaSet
+from backends.model.replicas import DrbdDisks, ReplicaSet
 
 _PARTS = (drbd, iscsi, lvm, cluster_filesystems)
 Judge = Callable[[CheckContext, Storage], Iterator[Finding]]
@@ -70,6 +70,19 @@ def replica_sets(context: CheckContext) -> tuple[ReplicaSet, ...]:
     return drbd.replica_sets(context, _survey(context))
 
 
+def list_drbd_disks(context: CheckContext) -> dict[str, DrbdDisks]:
+    """Return the DRBD devices of each VM, unless it is not known whether the VM has any."""
+    storage, found = _survey(context), {}
+    for vm, _ in context.vms:
+        if vm.node is not None and vm.id in storage.disks:
+            places = storage.paths_of(vm)
+            minors = sorted({minor for place in places for minor in place.drbd_minors})
+            if minors or len(places) == sum(bool(disk.path) for disk in storage.disks[vm.id]):
+                configuration = context.output(vm.node, drbd.CONFIGURED.name).stdout
+                found[vm.id] = DrbdDisks(tuple(minors), configuration)
+    return found
+
+
 @cached_per_context
 def _survey(context: CheckContext) -> Storage:
     storage = Storage(
@@ -95,7 +108,7 @@ def _judge_part(context: CheckContext, storage: Storage, part: Judge) -> Iterato
         yield finding
 
 
-def _state_probes(context: CheckContext, node: str) -> Iterator[Probe]:
+def state_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     """Disks on the network, such as Ceph's, need none."""
     asked = list(_image_probes(context, node))
     if paths := disks.paths(context):
@@ -147,7 +160,7 @@ CHECK = Check(
     before_move=Recheck(
         ("disks", "cache", "drbd", "iscsi", "lvm", "file system"),
         _judge_state,
-        further_probes=_state_probes,
+        further_probes=state_probes,
     ),
     last_probes=volumes.last_probes,
     code=Code.DISKS,
