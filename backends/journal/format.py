@@ -18,7 +18,10 @@ import msgspec
 
 from backends.journal.fingerprint import Fingerprint
 from backends.journal.intents import KINDS, Intent, UnknownIntent
+from backends.journal.old_commands import parse_line, parse_words
 from backends.model.change import Hold
+from backends.model.meaning import Meaning
+from backends.model.plan import Command
 from backends.model.replace import replace
 from backends.model.vm_settings import BlockedOperation
 
@@ -66,6 +69,8 @@ class Note(msgspec.Struct, frozen=True, tag="note"):
     """Replaces that of the intent, whose operations are deleted by the reboots of the nodes."""
     holds: tuple[Hold, ...] = ()
     """The resources that a rescue puts into maintenance besides its VM."""
+    sent: tuple[Meaning, ...] = ()
+    """The meanings of `command` and of `edits`, whose text is only for people."""
 
 
 class End(StrEnum):
@@ -152,14 +157,29 @@ def _read_line(line: bytes) -> Header | Entry | str:
     try:
         fields = msgspec.json.decode(line, type=dict[str, Any])
         if fields.get("type") == "intent":
+            if b'"argv"' in line:
+                _add_meanings(fields)
             return msgspec.convert(fields, KINDS.get(str(fields.get("kind")), UnknownIntent))
         return _upgrade(msgspec.convert(fields, Header | Note | Closed))
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         return str(error)
 
 
+def _add_meanings(value: object) -> None:
+    """Add the meaning to each command in a decoded intent that was written without one."""
+    if isinstance(value, dict) and "argv" in value and "meaning" not in value:
+        command = msgspec.convert(value, Command)
+        value["meaning"] = msgspec.to_builtins(parse_words(command.argv, command.node))
+    elif isinstance(value, dict | list):
+        for each in value.values() if isinstance(value, dict) else value:
+            _add_meanings(each)
+
+
 def _upgrade(line: Header | Note | Closed) -> Header | Note | Closed:
     """Fill in the fields for which earlier versions had only their texts."""
+    if isinstance(line, Note) and line.command and not line.sent:
+        sent = [parse_line(each, line.node) for each in (line.command, *line.edits)]
+        line = replace(line, sent=tuple(sent))
     match line:
         case Note(stage="rebooting", boot_id=None):
             return replace(line, boot_id=line.text)

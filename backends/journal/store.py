@@ -43,6 +43,7 @@ from backends.journal.last_viewed import LastViewed
 from backends.journal.results import MigrationResults
 from backends.model.cluster import Cluster, ConstraintKind
 from backends.model.errors import BadConfiguration
+from backends.model.meaning import Meaning
 
 __all__ = ["Closed", "Intent", "Journal", "JournalEntry", "NotResumable", "Note"]
 
@@ -90,6 +91,11 @@ class JournalEntry:
     @property
     def notes(self) -> list[Note]:
         return [line for line in self._entries if isinstance(line, Note)]
+
+    @property
+    def sent(self) -> set[Meaning]:
+        """Return the meanings of all commands and edits that this workflow has sent."""
+        return {each for note in self.notes for each in note.sent}
 
     def note(self, stage: str, text: str, **fields: Any) -> None:
         """Append a `Note`, and wait until it is on disk. Raises `BadConfiguration`."""

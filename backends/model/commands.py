@@ -9,8 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from hashlib import sha256
+from itertools import chain
+from xml.etree import ElementTree
 
 from backends.model.cluster import Constraint, ConstraintKind
+from backends.model.meaning import PROBES, Meaning, Verb
 from backends.model.plan import Command, Edit
 from backends.model.quoting import escaped
 from backends.model.replace import replace
@@ -44,11 +47,11 @@ _WHICH = frozenset({"id", "name", "interval"})
 
 def patch(text: str, purpose: str) -> Command:
     """Several changes in one write, which is refused if the configuration has changed."""
-    return Command((*PATCH, text), purpose)
+    return Command((*PATCH, text), purpose, meaning=Meaning(Verb.PATCH))
 
 
 def is_patch(command: Command) -> bool:
-    return command.argv[:-1] == PATCH
+    return command.meaning.verb is Verb.PATCH
 
 
 def for_good(command: Command) -> Command:
@@ -71,6 +74,7 @@ def move(vm: str, node: str) -> Command:
     return Command(
         ("crm_resource", "--move", "--resource", vm, "--node", node),
         f"tell Pacemaker to run {vm} on {node}",
+        meaning=Meaning(Verb.MOVE, (vm,), node),
     )
 
 
@@ -88,7 +92,11 @@ def move_together(places: Mapping[str, str]) -> Command:
     )
     told = ", ".join(f"{vm} on {node}" for vm, node in places.items())
     text = f"<constraints>{locations}</constraints>"
-    return Command((*SET_CONSTRAINTS, text), f"tell Pacemaker to run {told}")
+    return Command(
+        (*SET_CONSTRAINTS, text),
+        f"tell Pacemaker to run {told}",
+        meaning=Meaning(Verb.MOVE, tuple(places)),
+    )
 
 
 def moves(places: Mapping[str, str], *, keep: bool = False) -> Command:
@@ -111,6 +119,7 @@ def clear_node_history(vm: str, node: str) -> Command:
     return Command(
         ("crm_resource", "--refresh", "--resource", vm, "--node", node, "--force"),
         f"clear the operation history and the failures of {vm} on {node}",
+        meaning=Meaning(Verb.REFRESH, (vm,), node),
     )
 
 
@@ -119,6 +128,7 @@ def clear(vm: str) -> Command:
     return Command(
         ("crm_resource", "--clear", "--resource", vm),
         f"remove the constraints left by moves and bans of {vm}",
+        meaning=Meaning(Verb.CLEAR, (vm,)),
     )
 
 
@@ -127,6 +137,7 @@ def clear_move(vm: str, node: str) -> Command:
     return Command(
         ("crm_resource", "--clear", "--resource", vm, "--node", node),
         f"remove the constraint of the move of {vm} to {node}",
+        meaning=Meaning(Verb.CLEAR, (vm,), node),
     )
 
 
@@ -134,13 +145,21 @@ def ban(vm: str, node: str, lifetime: str | None = None) -> Command:
     """Keep the VM from a node. `lifetime`: an ISO 8601 duration such as `PT2H`."""
     words = ("--ban", "--resource", vm, "--node", node)
     limit = () if lifetime is None else ("--lifetime", lifetime)
-    return Command(("crm_resource", *words, *limit), f"ban {vm} from {node}")
+    return Command(
+        ("crm_resource", *words, *limit),
+        f"ban {vm} from {node}",
+        meaning=Meaning(Verb.BAN, (vm,), node),
+    )
 
 
 def prefer(vm: str, node: str, lifetime: str | None = None) -> Command:
     """A move whose constraint stays. `crm_resource` refuses the node on which the VM runs."""
     limit = () if lifetime is None else ("--lifetime", lifetime)
-    return Command((*move(vm, node).argv, *limit), f"let {vm} prefer {node}")
+    return Command(
+        (*move(vm, node).argv, *limit),
+        f"let {vm} prefer {node}",
+        meaning=Meaning(Verb.MOVE, (vm,), node),
+    )
 
 
 def add_constraint(constraint: Constraint) -> Command:
@@ -158,33 +177,41 @@ def add_constraint(constraint: Constraint) -> Command:
             "</rule></rsc_location>"
         )
     text = f'<constraints><rsc_location id="{name}" rsc="{vm}" role="Started"{rest}</constraints>'
-    return Command((*SET_CONSTRAINTS, text), f"set the constraint {constraint.id}")
+    return Command(
+        (*SET_CONSTRAINTS, text),
+        f"set the constraint {constraint.id}",
+        meaning=Meaning(Verb.SET_CONSTRAINT, (constraint.vm,), constraint.node, name=constraint.id),
+    )
 
 
 def delete_constraint(name: str) -> Command:
     """Remove a constraint by its id. `crm_resource --clear` leaves those whose node has left the
     cluster."""
-    return Command(
-        ("cibadmin", "--delete", "--xml-text", f'<rsc_location id="{escaped(name)}"/>'),
-        f"remove the constraint {name}",
-    )
+    return delete_element("rsc_location", name, f"remove the constraint {name}")
 
 
 def delete_nvpair(name: str) -> Command:
     """Remove one value by its id, if several sets contain the same name."""
-    text = f'<nvpair id="{escaped(name)}"/>'
-    return Command(("cibadmin", "--delete", "--xml-text", text), f"remove the value {name}")
+    return delete_element("nvpair", name, f"remove the value {name}")
 
 
 def set_option(name: str, value: str) -> Command:
     words = ("--type", "crm_config", "--name", name, "--update", value)
-    return Command(("crm_attribute", *words), f"set {name}={value}")
+    return Command(
+        ("crm_attribute", *words),
+        f"set {name}={value}",
+        meaning=Meaning(Verb.SET_OPTION, settings=((name, value),)),
+    )
 
 
 def delete_option(name: str) -> Command:
     """Let a cluster option have its default again."""
     words = ("--type", "crm_config", "--name", name, "--delete")
-    return Command(("crm_attribute", *words), f"remove the cluster option {name}")
+    return Command(
+        ("crm_attribute", *words),
+        f"remove the cluster option {name}",
+        meaning=Meaning(Verb.SET_OPTION, settings=((name, None),)),
+    )
 
 
 def reprobe(vm: str, node: str | None = None) -> Command:
@@ -201,6 +228,7 @@ def reprobe(vm: str, node: str | None = None) -> Command:
         ("crm_resource", "--refresh", "--resource", vm, *where, "--force"),
         f"clear the operation history of {vm}, and probe where it runs"
         + (f" (only {node})" if node else ""),
+        meaning=Meaning(Verb.REFRESH, (vm,), node),
     )
 
 
@@ -210,31 +238,38 @@ def cleanup(resource: str, node: str) -> Command:
     return Command(
         ("crm_resource", "--cleanup", "--resource", resource, "--node", node),
         f"clean up the failures of {resource} on {node}",
+        meaning=Meaning(Verb.CLEAN_UP, (resource,), node),
     )
 
 
 def probed_by(commands: Sequence[Command]) -> list[tuple[str, str | None]]:
     """The resources whose history these commands delete, each with its node; `None` for all."""
-    return [
-        (argv[3], argv[5] if "--node" in argv else None)
-        for argv in (command.argv for command in commands)
-        if argv[:2] in (("crm_resource", "--refresh"), ("crm_resource", "--cleanup"))
-    ]
+    probes = (each.meaning for each in commands if each.meaning.verb in PROBES)
+    return [(resource, each.node) for each in probes for resource in each.resources]
 
 
 def set_meta(vm: str, name: str, value: str) -> Command:
     words = ("--meta", "--set-parameter", name, "--parameter-value", value)
-    return Command(("crm_resource", "--resource", vm, *words), f"set {name}={value} on {vm}")
+    return Command(
+        ("crm_resource", "--resource", vm, *words),
+        f"set {name}={value} on {vm}",
+        meaning=Meaning(Verb.SET_META, (vm,), settings=((name, value),)),
+    )
 
 
 def delete_meta(vm: str, name: str) -> Command:
     words = ("--meta", "--delete-parameter", name)
-    return Command(("crm_resource", "--resource", vm, *words), f"remove {name} from {vm}")
+    return Command(
+        ("crm_resource", "--resource", vm, *words),
+        f"remove {name} from {vm}",
+        meaning=Meaning(Verb.SET_META, (vm,), settings=((name, None),)),
+    )
 
 
 def meta_changed_by(commands: Iterable[Command]) -> list[str]:
     """Return the resources whose meta attributes these commands set or delete."""
-    return [each.argv[2] for each in commands if each.argv[3:4] == ("--meta",)]
+    changes = (each.meaning for each in commands if each.meaning.verb is Verb.SET_META)
+    return [resource for each in changes for resource in each.resources]
 
 
 def restore_meta(vm: str, name: str, before: str | None) -> Command:
@@ -245,23 +280,24 @@ def restore_meta(vm: str, name: str, before: str | None) -> Command:
 def set_maintenance(vm: str) -> Command:
     """Put the VM into maintenance: Pacemaker no longer starts, stops or moves it."""
     command = set_meta(vm, MAINTENANCE, "true")
-    return Command(command.argv, f"put {vm} into maintenance mode")
+    return replace(command, purpose=f"put {vm} into maintenance mode")
 
 
 def begins_maintenance(command: Command) -> bool:
-    return command.argv[3:] in (set_maintenance("").argv[3:], hold("", "").argv[3:])
+    value = dict(command.meaning.settings).get(MAINTENANCE)
+    return command.meaning.verb is Verb.SET_META and value in ("true", HELD)
 
 
 def restore_maintenance(vm: str, before: str | None) -> Command:
     """Set its maintenance attribute back to `before`; `None` removes it."""
     command = restore_meta(vm, MAINTENANCE, before)
-    return Command(command.argv, f"take {vm} out of maintenance mode")
+    return replace(command, purpose=f"take {vm} out of maintenance mode")
 
 
 def hold(resource: str, cause: str, why: str = "") -> Command:
     """Put a resource into maintenance for a while, for the sake of `cause`."""
     purpose = f"{set_maintenance(resource).purpose}{why}"
-    return for_now(Command(set_meta(resource, MAINTENANCE, HELD).argv, purpose), cause)
+    return for_now(replace(set_meta(resource, MAINTENANCE, HELD), purpose=purpose), cause)
 
 
 def release(resource: str, before: str | None) -> Command:
@@ -278,7 +314,13 @@ def take_turns(turns: Mapping[str, str]) -> Command:
     )
     what = ", ".join(f"{vm} after {first}" for vm, first in turns.items())
     purpose = f"migrate {what}, so that no failure meets another copy"
-    return for_now(Command((*SET_CONSTRAINTS, f"<constraints>{orders}</constraints>"), purpose))
+    return for_now(
+        Command(
+            (*SET_CONSTRAINTS, f"<constraints>{orders}</constraints>"),
+            purpose,
+            meaning=Meaning(Verb.SERIALIZE, tuple(turns)),
+        )
+    )
 
 
 def turn_id(vm: str) -> str:
@@ -286,31 +328,45 @@ def turn_id(vm: str) -> str:
     return f"vmferry-{vm}-turn"
 
 
+def set_node_attribute(node: str, name: str, value: str | None, purpose: str) -> Command:
+    """Set a permanent attribute of a node; `None` deletes the attribute."""
+    change = ("--delete",) if value is None else ("--update", value)
+    return Command(
+        ("crm_attribute", "--node", node, "--name", name, *change),
+        purpose,
+        meaning=Meaning(Verb.SET_NODE_ATTRIBUTE, node=node, settings=((name, value),)),
+    )
+
+
 def set_node_maintenance(node: str) -> Command:
     """Pacemaker no longer starts, stops, moves or monitors anything on the node."""
-    words = ("--node", node, "--name", MAINTENANCE, "--update", "true")
-    return Command(("crm_attribute", *words), f"put {node} into maintenance mode")
+    return set_node_attribute(node, MAINTENANCE, "true", f"put {node} into maintenance mode")
 
 
 def end_node_maintenance(node: str) -> Command:
-    words = ("--node", node, "--name", MAINTENANCE, "--delete")
-    return Command(("crm_attribute", *words), f"take {node} out of maintenance mode")
+    return set_node_attribute(node, MAINTENANCE, None, f"take {node} out of maintenance mode")
 
 
 def confirm_fencing(node: str) -> Command:
     """Tell the fencer that the node has no power. If that is wrong, its VMs run twice."""
-    return Command(("stonith_admin", "--confirm", node), f"confirm that {node} is powered off")
+    return Command(
+        ("stonith_admin", "--confirm", node),
+        f"confirm that {node} is powered off",
+        meaning=Meaning(Verb.CONFIRM_FENCING, node=node),
+    )
 
 
 def mark_for_reboot(node: str, mark: str) -> Command:
     """Tell everybody that a rolling reboot is going to reboot the node."""
-    words = ("--node", node, "--name", ROLLING_REBOOT, "--update", mark)
-    return Command(("crm_attribute", *words), f"mark {node} as part of a rolling reboot")
+    return set_node_attribute(
+        node, ROLLING_REBOOT, mark, f"mark {node} as part of a rolling reboot"
+    )
 
 
 def unmark_for_reboot(node: str) -> Command:
-    words = ("--node", node, "--name", ROLLING_REBOOT, "--delete")
-    return Command(("crm_attribute", *words), f"remove the rolling reboot mark from {node}")
+    return set_node_attribute(
+        node, ROLLING_REBOOT, None, f"remove the rolling reboot mark from {node}"
+    )
 
 
 def reboot(node: str, words: Sequence[str]) -> Command:
@@ -338,12 +394,20 @@ def fence(node: str, by: str) -> Command:
 def standby(node: str, *, on: bool) -> Command:
     word = "on" if on else "off"
     purpose = f"put {node} into standby" if on else f"take {node} out of standby"
-    return Command(("crm_standby", "--node", node, "--update", word), purpose)
+    return Command(
+        ("crm_standby", "--node", node, "--update", word),
+        purpose,
+        meaning=Meaning(Verb.SET_NODE_ATTRIBUTE, node=node, settings=(("standby", word),)),
+    )
 
 
 def delete_standby(node: str) -> Command:
     """End a standby of either kind. One that lasts until a reboot overrides what `standby` sets."""
-    return Command(("crm_standby", "--node", node, "--delete"), f"take {node} out of standby")
+    return Command(
+        ("crm_standby", "--node", node, "--delete"),
+        f"take {node} out of standby",
+        meaning=Meaning(Verb.SET_NODE_ATTRIBUTE, node=node, settings=(("standby", None),)),
+    )
 
 
 def block_failed_migrations(vm: str, operations: Sequence[Options]) -> Command:
@@ -355,7 +419,9 @@ def block_failed_migrations(vm: str, operations: Sequence[Options]) -> Command:
     changed = "".join(_operation((*options, ("on-fail", "block"))) for options in operations)
     text = f'<primitive id="{escaped(vm)}"><operations>{changed}</operations></primitive>'
     return Command(
-        (*SET_OPERATION, text), f"keep {vm} running if its migration fails (on-fail=block)"
+        (*SET_OPERATION, text),
+        f"keep {vm} running if its migration fails (on-fail=block)",
+        meaning=operation_meaning(vm, (*chain(*operations), ("on-fail", "block"))),
     )
 
 
@@ -387,7 +453,19 @@ def override_migration(
     changed += _operation((*migrate_from, *on_fail)) if migrate_from else ""
     text = f'<primitive id="{escaped(vm)}"><operations>{changed}</operations></primitive>'
     values = ", ".join(map("=".join, (*on_fail, *timeout, *parameters.items())))
-    return for_now(Command((*SET_OPERATION, text), f"set {values} for this migration of {vm}"))
+    return for_now(
+        Command(
+            (*SET_OPERATION, text),
+            f"set {values} for this migration of {vm}",
+            meaning=operation_meaning(vm, (*on_fail, *timeout, *parameters.items())),
+        )
+    )
+
+
+def operation_meaning(vm: str, options: Iterable[tuple[str, str]]) -> Meaning:
+    """Return the meaning of a command that sets these options on operations of the VM."""
+    settings = sorted((key, value) for key, value in dict(options).items() if key not in _WHICH)
+    return Meaning(Verb.SET_OPERATION, (vm,), settings=tuple(settings))
 
 
 def _operation(options: Options, content: str = "") -> str:
@@ -398,12 +476,22 @@ def _operation(options: Options, content: str = "") -> str:
 
 def abort_job(domain: str, source: str) -> Command:
     """Cancel the memory copy. The guest keeps running on the source."""
-    return Command((*VIRSH, "domjobabort", domain), f"cancel the migration of {domain}", source)
+    return Command(
+        (*VIRSH, "domjobabort", domain),
+        f"cancel the migration of {domain}",
+        source,
+        meaning=Meaning(Verb.ABORT_JOB, node=source, name=domain),
+    )
 
 
 def power_off(domain: str, node: str) -> Command:
     """End the domain at once. Only for a VM that Pacemaker is stopping, or it starts it again."""
-    return Command((*VIRSH, "destroy", domain), f"cut the power to {domain}", node)
+    return Command(
+        (*VIRSH, "destroy", domain),
+        f"cut the power to {domain}",
+        node,
+        meaning=Meaning(Verb.POWER_OFF, node=node, name=domain),
+    )
 
 
 def set_downtime(domain: str, source: str, downtime_ms: int) -> Command:
@@ -428,6 +516,7 @@ def set_parameter(vm: str, name: str, value: str) -> Command:
     return Command(
         ("crm_resource", "--resource", vm, *words),
         f"set the agent parameter {name}={value} of {vm}",
+        meaning=Meaning(Verb.SET_PARAMETER, (vm,), settings=((name, value),)),
     )
 
 
@@ -441,7 +530,11 @@ def set_operation(vm: str, options: Mapping[str, str]) -> Command:
     told = [f"{key}={value}" for key, value in options.items() if key not in _WHICH]
     operation = _operation(tuple(options.items()))
     text = f'<primitive id="{escaped(vm)}"><operations>{operation}</operations></primitive>'
-    return Command((*SET_OPERATION, text), f"set {' '.join(told)} on {options['name']} of {vm}")
+    return Command(
+        (*SET_OPERATION, text),
+        f"set {' '.join(told)} on {options['name']} of {vm}",
+        meaning=operation_meaning(vm, options.items()),
+    )
 
 
 def set_migration_parameter(
@@ -455,27 +548,44 @@ def set_migration_parameter(
     content = f'<instance_attributes id="{outer}">{pair}</instance_attributes>'
     operation = _operation(migrate_to, content)
     text = f'<primitive id="{escaped(vm)}"><operations>{operation}</operations></primitive>'
-    return Command((*SET_OPERATION, text), f"set {name}={value} on migrate_to of {vm}")
+    return Command(
+        (*SET_OPERATION, text),
+        f"set {name}={value} on migrate_to of {vm}",
+        meaning=Meaning(Verb.SET_MIGRATION_PARAMETER, (vm,), settings=((name, value),)),
+    )
 
 
 def sets_migration_parameter(command: Command) -> bool:
     """Return whether `set_migration_parameter` has made the command."""
-    return command.argv[:-1] == SET_OPERATION and "<instance_attributes " in command.argv[-1]
+    return command.meaning.verb is Verb.SET_MIGRATION_PARAMETER
+
+
+def _element_meaning(xml: str) -> Meaning:
+    element = ElementTree.fromstring(xml)
+    return Meaning(Verb.WRITE_ELEMENT, name=element.get("id", ""), tag=element.tag)
 
 
 def create_element(scope: str, xml: str, purpose: str) -> Command:
     """`scope`: `resources` or `constraints`."""
-    return Command(("cibadmin", "--create", "--scope", scope, "--xml-text", xml), purpose)
+    return Command(
+        ("cibadmin", "--create", "--scope", scope, "--xml-text", xml),
+        purpose,
+        meaning=_element_meaning(xml),
+    )
 
 
 def replace_element(xml: str, purpose: str) -> Command:
     """Replace the element that has the same tag and id."""
-    return Command(("cibadmin", "--replace", "--xml-text", xml), purpose)
+    return Command(
+        ("cibadmin", "--replace", "--xml-text", xml), purpose, meaning=_element_meaning(xml)
+    )
 
 
 def delete_element(tag: str, name: str, purpose: str) -> Command:
     return Command(
-        ("cibadmin", "--delete", "--xml-text", f'<{tag} id="{escaped(name)}"/>'), purpose
+        ("cibadmin", "--delete", "--xml-text", f'<{tag} id="{escaped(name)}"/>'),
+        purpose,
+        meaning=Meaning(Verb.DELETE_ELEMENT, name=name, tag=tag),
     )
 
 
@@ -509,7 +619,14 @@ def end_probes(vm: str) -> Command:
 def set_autostart(domain: str, node: str, *, on: bool) -> Command:
     words = ("autostart", *(() if on else ("--disable",)), "--domain", domain)
     purpose = f"turn libvirt's autostart of {domain} {'on' if on else 'off'} on {node}"
-    return Command((*VIRSH, *words), purpose, node)
+    return Command(
+        (*VIRSH, *words),
+        purpose,
+        node,
+        meaning=Meaning(
+            Verb.ENABLE_AUTOSTART if on else Verb.DISABLE_AUTOSTART, node=node, name=domain
+        ),
+    )
 
 
 DEFINE_RUNNING = (

@@ -10,7 +10,10 @@ from enum import StrEnum
 from msgspec import Struct
 
 from backends.model.cluster import CibVersion
+from backends.model.meaning import Meaning, Verb
 from backends.model.replace import replace
+
+_NO_MEANING = Meaning()
 
 
 class Edit(Struct, frozen=True):
@@ -35,6 +38,7 @@ class Command(Struct, frozen=True, omit_defaults=True):
     edit: Edit | None = None
     stdin: str = ""
     """A domain's definition. It may have secrets, so plans mask it, and no journal has it."""
+    meaning: Meaning = _NO_MEANING
 
     def __str__(self) -> str:
         """The command line, quoted for a shell."""
@@ -42,8 +46,19 @@ class Command(Struct, frozen=True, omit_defaults=True):
 
     @property
     def name(self) -> str:
-        """For a message: a patch is named by what it does."""
-        return f"`cibadmin --patch` ({self.purpose})" if "--patch" in self.argv else f"`{self}`"
+        """Return the command as a message quotes it. A patch is named by its purpose."""
+        is_patch = self.meaning.verb is Verb.PATCH
+        return f"`cibadmin --patch` ({self.purpose})" if is_patch else f"`{self}`"
+
+    @property
+    def program(self) -> str:
+        """Return the name of the program, for messages."""
+        return self.argv[0]
+
+    @property
+    def xml(self) -> str:
+        """Return the XML that the command gives to cibadmin; empty if there is none."""
+        return self.argv[-1] if self.argv[-2:-1] == ("--xml-text",) else ""
 
 
 @dataclass(frozen=True, slots=True)

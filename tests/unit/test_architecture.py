@@ -108,6 +108,16 @@ def test_the_page_of_the_architecture_names_functions_and_classes_that_are_there
     assert not parts - defined
 
 
+def test_operations_and_analysis_never_read_the_arguments_of_a_command() -> None:
+    assert not [
+        f"{name}:{node.lineno}"
+        for name, tree in TREES.items()
+        if name.startswith(("backends.operations", "backends.analysis"))
+        for node in ast.walk(tree)
+        if isinstance(node, ast.Attribute) and node.attr == "argv"
+    ]
+
+
 def test_pages_link_to_pages_that_are_there() -> None:
     links = {
         (page, link)

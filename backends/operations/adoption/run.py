@@ -173,9 +173,8 @@ async def _take_back(run: Run, intent: AdoptionIntent, why: str) -> None:
 
 async def _close_unadopted(run: Run, intent: AdoptionIntent) -> None:
     """Restores the autostart. If that fails, the entry stays for the next start."""
-    sent = {(note.command, note.node) for note in run.entry.notes}
     for off, on in zip(*(_list_autostart(intent, on=each) for each in (False, True)), strict=True):
-        if (str(off), off.node) in sent:
+        if off.meaning in run.entry.sent:
             try:
                 await run.on_node(on, Stage.RELEASING)
             except VmferryError as error:

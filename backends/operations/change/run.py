@@ -12,7 +12,6 @@ from backends.analysis.op_history import calls, was_started
 from backends.analysis.states import node_state_text, standing_text
 from backends.journal.format import End
 from backends.journal.intents import ChangeIntent
-from backends.journal.store import JournalEntry
 from backends.model.change import Change, ChangeKind, Outcome, Step
 from backends.model.cluster import Cluster, Failure, Fencing, VMState
 from backends.model.commands import meta_changed_by
@@ -85,11 +84,11 @@ async def finish_change(run: Run, intent: ChangeIntent) -> None:
     """
     name, entry = intent.vm or intent.node or "the cluster", run.entry
     was_recorded = any(
-        _is_for_now(step) and str(step.command) in note.edits
+        _is_for_now(step) and note.edits and step.command.meaning in note.sent
         for note in entry.notes
         for step in intent.steps
     )
-    if not _sent(entry):
+    if not entry.sent:
         entry.close("nothing was sent")
         run.say(Stage.DONE, f"{name}: nothing had been sent")
     elif intent.kind == ChangeKind.POWER_OFF:
@@ -107,19 +106,15 @@ def _is_for_now(step: Step) -> bool:
     return step.command.edit is not None and not step.command.edit.lasts
 
 
-def _sent(entry: JournalEntry) -> set[str]:
-    return {each for note in entry.notes if note.command for each in (note.command, *note.edits)}
-
-
 async def _carry_out(run: Run, intent: ChangeIntent) -> None:
     """Send the commands that were not sent yet, and prove each of them. An edit is always made
     again: it changes nothing where it has arrived."""
     running = {vm.id: calls(vm) for vm in run.cluster.vms if vm.state in _RUNNING}
-    sent, concerned = _sent(run.entry), {intent.vm} - {""}
+    sent, concerned = run.entry.sent, {intent.vm} - {""}
     places = {vm.id: vm.node for vm in run.cluster.vms}
     guard = partial(MigrationGuard(run).check, concerned)
     resource, fenced_before = run.cluster.resource(intent.vm), fenced_nodes(run.cluster)
-    begun = [number for number, step in enumerate(intent.steps) if str(step.command) in sent]
+    begun = [number for number, step in enumerate(intent.steps) if step.command.meaning in sent]
     with run.following(concerned):
         for number, step in enumerate(intent.steps):
             is_sent = number in begun and not (number == begun[-1] and step.command.edit)

@@ -42,7 +42,7 @@ class Baseline:
     async def advance(self, commands: Iterable[Command]) -> bool:
         """Advance to the CIB that was added last. Return `False` if a change on the way matters to
         these commands."""
-        planned = " ".join(word for each in commands for word in each.argv)
+        planned = " ".join(map(_mentioned_text, commands))
         for cib in [*self._later]:
             if await run_in_thread(is_relevant_change, self.cib, cib, planned):
                 return False
@@ -80,9 +80,15 @@ async def require_only_patched(
         raise Outdated("somebody else has changed the configuration meanwhile")
 
 
+def _mentioned_text(command: Command) -> str:
+    """Return the names, values and XML that the command writes into the configuration."""
+    settings = (f"{name} {value or ''}" for name, value in command.meaning.settings)
+    return " ".join((*settings, command.xml))
+
+
 def _apply(cib: bytes, patch: Command) -> bytes:
     root = parse(cib, "cibadmin")
-    apply_patch(root, patch.argv[-1])
+    apply_patch(root, patch.xml)
     return etree.tostring(root)
 
 

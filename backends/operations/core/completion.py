@@ -113,7 +113,7 @@ async def _check_logins(draft: Proposal[P]) -> Proposal[P]:
     for node, reason in denials.items():
         if node in needed:
             refusal = (
-                f"{needed[node].argv[0]} has to run on {node}, which is out of reach: {reason}"
+                f"{needed[node].program} has to run on {node}, which is out of reach: {reason}"
             )
             return replace(draft, refusal=refusal, commands=(), main_commands=())
     warnings = (

@@ -9,6 +9,7 @@ from backends.backend import Backend
 from backends.model import commands as build
 from backends.model.cluster import LOST, VM, Cluster, HypervisorState, Node, NodeKind
 from backends.model.errors import Refused
+from backends.model.meaning import Meaning, Verb
 from backends.model.plan import Action, Command, Unchecked
 from backends.model.replace import replace
 from backends.model.text import all_of
@@ -24,11 +25,11 @@ async def rule_out_copies(
 ) -> Remarks:
     """Compare the nodes with Pacemaker's records, for each VM that it is to start or to manage
     again. Raises `Refused`."""
-    argvs = {command.argv for command in commands}
+    meanings = {command.meaning for command in commands}
     doubts = [
         doubt
         for node in backend.cluster.nodes
-        if build.confirm_fencing(node.name).argv in argvs
+        if build.confirm_fencing(node.name).meaning in meanings
         if (doubt := await _require_silence(backend, node.name)) is not None
     ]
     probed = {resource for resource, _ in build.probed_by(commands)}
@@ -124,12 +125,14 @@ async def _require_silence(backend: Backend, node: str) -> Unchecked | None:
 
 def _find_released(cluster: Cluster, commands: Sequence[Command]) -> Iterator[str]:
     """The VMs that Pacemaker leaves alone now, and manages again after these commands."""
-    argvs = {command.argv for command in commands}
-    everything = cluster.maintenance and build.delete_option("maintenance-mode").argv in argvs
+    meanings = {command.meaning for command in commands}
+    everything = cluster.maintenance and build.delete_option("maintenance-mode").meaning in meanings
     if cluster.maintenance and not everything:
         return
-    nodes = {n.name for n in cluster.nodes if build.end_node_maintenance(n.name).argv in argvs}
-    resources = set(map(_name_released, commands)) - {None}
+    nodes = {
+        n.name for n in cluster.nodes if build.end_node_maintenance(n.name).meaning in meanings
+    }
+    resources = set(map(_name_released, meanings)) - {None}
     for vm in cluster.vms:
         if resources & {vm.id, vm.group}:
             if vm.maintenance or not vm.managed:
@@ -138,10 +141,11 @@ def _find_released(cluster: Cluster, commands: Sequence[Command]) -> Iterator[st
             yield vm.id
 
 
-def _name_released(command: Command) -> str | None:
-    match command.argv:
-        case ("crm_resource", "--resource", resource, "--meta", _, "maintenance", *value):
-            return None if any(map(truth, value)) else resource
-        case ("crm_resource", "--resource", resource, "--meta", _, "is-managed", *value):
-            return None if "false" in value else resource
+def _name_released(meaning: Meaning) -> str | None:
+    """Return the resource that a command takes out of maintenance mode, or makes managed."""
+    match meaning:
+        case Meaning(Verb.SET_META, [resource], settings=[("maintenance", value)]):
+            return None if truth(value) else resource
+        case Meaning(Verb.SET_META, [resource], settings=[("is-managed", value)]):
+            return None if truth(value) is False else resource
     return None

@@ -133,12 +133,11 @@ class Run(Sender, frozen=True, kw_only=True):
             self.say(Stage.PREPARING, unknown)
 
     def has_sent(self, command: Command) -> bool:
-        """Whether this operator has sent it since the entry began."""
+        """Return whether this operator has sent such a command since the entry began."""
         notes = (
             note for note in self.journal.notes(self.cluster) if note.at >= self.entry.intent.at
         )
-        sent = (each for note in notes for each in (note.command, *note.edits))
-        return any(f"{each} ".startswith(f"{command} ") for each in sent)
+        return any(command.meaning in note.sent for note in notes)
 
     # Changing
 
@@ -363,7 +362,7 @@ def _is_forgotten(backend: Backend, node: str, vm: VM) -> bool:
 
 
 def _list_held(commands: Iterable[Command]) -> set[str]:
-    return {each.argv[2] for each in commands if build.begins_maintenance(each)}
+    return {*build.meta_changed_by(filter(build.begins_maintenance, commands))}
 
 
 def _is_among(vms: Collection[str], vm: str, _target: str | None) -> bool:

@@ -21,6 +21,7 @@ from backends.model.errors import (
     Unreachable,
     VmferryError,
 )
+from backends.model.meaning import REPEATABLE
 from backends.model.plan import Command
 from backends.model.record import Record
 from backends.operations.core.baseline import Baseline, require_only_patched
@@ -148,7 +149,7 @@ class Sender(Waiter, frozen=True):
         try:
             await self._send(command, stage)
         except Unreachable as error:
-            if not command.argv[0].startswith("crm_"):
+            if command.meaning.verb not in REPEATABLE:
                 raise
             if (await self.backend.wait_for_answer()).stale_pacemaker() is not None:
                 raise
@@ -172,8 +173,14 @@ class Sender(Waiter, frozen=True):
             raise read_only_error()
         self.report(sending(self._subject, stage, command))
         for entry in self.entries:
-            parts = tuple(map(str, edits))
-            entry.note(stage, command.purpose, command=str(command), node=command.node, edits=parts)
+            entry.note(
+                stage,
+                command.purpose,
+                command=str(command),
+                node=command.node,
+                edits=tuple(map(str, edits)),
+                sent=tuple(each.meaning for each in (command, *edits)),
+            )
         await writer.send(command)
 
     @property

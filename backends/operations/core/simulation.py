@@ -10,18 +10,16 @@ from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.model.cluster import Cluster
 from backends.model.commands import (
-    SET_OPERATION,
     begins_maintenance,
     delete_option,
     moves,
     probed_by,
     set_option,
 )
+from backends.model.meaning import OPERATION_CHANGES, Verb
 from backends.model.plan import Action, Command, Verdict, VerdictKind
 from backends.model.replace import replace
 from backends.operations.core.unmounts import add_killed_guests
-
-_ABORT = ("domjobabort",)
 
 
 async def predict_side_effects(
@@ -86,11 +84,13 @@ def _group_steps(cluster: Cluster, commands: Sequence[Command]) -> list[list[Com
             return command.edit.write
         if probed_by([command]):
             return "probes"
-        if command.argv[:-1] == SET_OPERATION:
+        if command.meaning.verb in OPERATION_CHANGES:
             return "options of operations"
         if cluster.migrations and (begins_maintenance(command) or command.node is not None):
             return "during the copy"  # Pacemaker begins no transition before that has ended
         return position
 
-    noticed = [each for each in commands if each.node is None or each.argv[-2:-1] == _ABORT]
+    noticed = [
+        each for each in commands if each.node is None or each.meaning.verb is Verb.ABORT_JOB
+    ]
     return [[command for _, command in step] for _, step in groupby(enumerate(noticed), step_of)]

@@ -6,13 +6,13 @@ records have RUN and TIME for the id and the time of the operation.
 
 from __future__ import annotations
 
-import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from itertools import groupby, starmap
 
 from backends.model import commands
 from backends.model.cluster import Cluster
+from backends.model.meaning import CONFIGURATION_CHANGES, OPERATION_CHANGES, Verb
 from backends.model.plan import Action, ActionKind, Command
 from backends.model.record import Record
 from backends.operations.core.marks import new_owner
@@ -41,7 +41,7 @@ def list_writes(
     """`drafted`: the commands of the operation itself. `clears_at_once`: whether it removes the
     constraints of several moves in one write. Raises `BadAnswer`."""
     editor = Editor(cib, new_owner(_RUN, "TIME"))
-    moved = {vm for command in drafted for vm in _name_moved(command)}
+    moved = {vm for command in drafted for vm in _list_moved(command)}
     beside = [each for each in actions if each.resource not in moved]
     by_itself = [each.resource for each in beside if each.kind is ActionKind.MIGRATE]
     acting = {each.primitive for each in beside}
@@ -66,11 +66,11 @@ def list_writes(
     exact = [each for each in probes if each not in drafted]
     for step in _group(drafted, clears_at_once=clears_at_once):
         first = step[0]
-        if moving := _name_moved(first):
+        if moving := _list_moved(first):
             exact += write((), [r for r in own() if r.cause != r.resource])
             exact += write((first, *guard((*moving, *by_itself))))
             by_itself = []
-        elif cleared := [vm for each in step if (vm := _name_cleared(each))]:
+        elif cleared := [vm for each in step for vm in _list_cleared(each)]:
             spent = [each for each in own(*cleared) if trips[each.cause] < 2]
             exact += write((*step, *guard(by_itself)), spent)
             by_itself = []
@@ -81,13 +81,8 @@ def list_writes(
                 exact += write(guard(by_itself), then=step)
                 by_itself = []
             exact.append(first)
-            editor.writes += _changes_configuration(first)
+            editor.writes += first.meaning.verb in CONFIGURATION_CHANGES
     return (*exact, *write((), own()))
-
-
-def _changes_configuration(command: Command) -> bool:
-    is_of_cib = command.argv[0] in ("cibadmin", "crm_attribute", "crm_resource", "crm_standby")
-    return is_of_cib and command.node is None and not commands.probed_by([command])
 
 
 def _group(drafted: Sequence[Command], *, clears_at_once: bool) -> Iterator[list[Command]]:
@@ -95,19 +90,17 @@ def _group(drafted: Sequence[Command], *, clears_at_once: bool) -> Iterator[list
         number, command = numbered
         if command.edit is not None and command.edit.write:
             return command.edit.write
-        if command.edit is not None and command.argv[:-1] == commands.SET_OPERATION:
+        if command.edit is not None and command.meaning.verb in OPERATION_CHANGES:
             return "protect"
-        return "clear" if clears_at_once and _name_cleared(command) else number
+        return "clear" if clears_at_once and _list_cleared(command) else number
 
     return ([command for _, command in step] for _, step in groupby(enumerate(drafted), step_of))
 
 
-def _name_moved(command: Command) -> list[str]:
-    if command.edit is not None and command.argv[1] == "--move":
-        return [command.argv[3]]
-    is_several = command.edit is not None and command.argv[:-1] == commands.SET_CONSTRAINTS
-    return re.findall(r' rsc="([^"]*)"', command.argv[-1]) if is_several else []
+def _list_moved(command: Command) -> tuple[str, ...]:
+    is_move = command.meaning.verb in (Verb.MOVE, Verb.SET_CONSTRAINT)
+    return command.meaning.resources if command.edit and is_move else ()
 
 
-def _name_cleared(command: Command) -> str | None:
-    return command.argv[3] if command.edit is not None and command.argv[1] == "--clear" else None
+def _list_cleared(command: Command) -> tuple[str, ...]:
+    return command.meaning.resources if command.edit and command.meaning.verb is Verb.CLEAR else ()

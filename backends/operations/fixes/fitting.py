@@ -179,8 +179,8 @@ def _describe_remaining(report: Report, left: Iterable[Finding]) -> Iterator[Rem
 
 def _warn(settings: Sequence[Command]) -> Iterator[str]:
     yield from warn_of_pcs(settings)
-    for each in settings:
-        if f" {TRANSPORT}=tcp " in each.purpose:
+    for name, value in (pair for each in settings for pair in each.meaning.settings):
+        if (name, value) == (TRANSPORT, "tcp"):
             yield "the transport tcp is not encrypted"
-        if "--unsafe" in each.argv[-1]:
+        if name == "migrate_options" and "--unsafe" in (value or ""):
             yield "like the other VMs it gets --unsafe, which turns libvirt's check of disks off"

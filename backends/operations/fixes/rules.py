@@ -11,6 +11,7 @@ from backends.analysis.stops import stopped_guests
 from backends.model.cluster import VM, Cluster, VMState
 from backends.model.commands import sets_migration_parameter
 from backends.model.findings import Report
+from backends.model.meaning import Meaning, Verb
 from backends.model.plan import Action, Command
 
 
@@ -55,7 +56,7 @@ def vm_fixes(report: Report, vm: str | None = None) -> tuple[VmFix, ...]:
 def _in_order(commands: Collection[Command]) -> tuple[Command, ...]:
     """Puts `--clear` last, because it may make the VM move. The other changes may allow live
     migration by then."""
-    return tuple(sorted(commands, key=lambda command: "--clear" in command.argv))
+    return tuple(sorted(commands, key=lambda command: command.meaning.verb is Verb.CLEAR))
 
 
 def guests_stopped(cluster: Cluster, fix: VmFix, actions: Sequence[Action]) -> tuple[str, ...]:
@@ -93,8 +94,8 @@ def in_short(commands: Sequence[Command]) -> str:
 
 
 def _in_short(command: Command) -> str:
-    match command.argv:
-        case ("crm_resource", "--resource", vm, *_, "--set-parameter", name, _, value):
+    match command.meaning:
+        case Meaning(Verb.SET_META | Verb.SET_PARAMETER, [vm], settings=[(name, str(value))]):
             return f"{name}={value} on {vm}"
         case _:
             return command.purpose

@@ -14,6 +14,7 @@ from lxml import etree
 
 from backends.model import commands
 from backends.model.errors import BadAnswer
+from backends.model.meaning import ELEMENT_CHANGES, OPERATION_CHANGES, Meaning, Verb
 from backends.model.plan import Command
 from backends.model.record import CREATED, MAINTENANCE, PARAMETERS, TURN, Record, Setting
 from backends.model.replace import replace
@@ -108,17 +109,17 @@ class Editor:
 
     def _apply(self, edit: Command, constraints: etree._Element, unrecorded: set[str]) -> None:
         lasts, cause = (edit.edit.lasts, edit.edit.cause) if edit.edit else (True, None)
-        match edit.argv:
-            case (_, "--resource", name, "--meta", "--set-parameter", key, _, value):
+        match edit.meaning:
+            case Meaning(Verb.SET_META, [name], settings=[(key, str(value))]):
                 self._set(self._open(name), Setting(key, value, cause=cause), lasts=lasts)
-            case (_, "--resource", name, "--meta", "--delete-parameter", key):
+            case Meaning(Verb.SET_META, [name], settings=[(key, _)]):
                 self._set(self._open(name), Setting(key, ""), lasts=True, unset=True)
-            case (*words, text) if tuple(words) == commands.SET_OPERATION:
-                wanted = parse(text.encode(), "set_operation")
+            case Meaning(verb) if verb in OPERATION_CHANGES:
+                wanted = parse(edit.xml.encode(), "set_operation")
                 for operation in wanted.iter("op"):
                     self._override(self._open(wanted.get("id", "")), operation, lasts=lasts)
-            case (*_, text) if text.startswith("<constraints><rsc_order") and not lasts:
-                self._set_turns([*parse(text.encode(), "take_turns")], constraints)
+            case Meaning(Verb.SERIALIZE) if not lasts:
+                self._set_turns([*parse(edit.xml.encode(), "take_turns")], constraints)
             case _ if _reaches_anywhere(edit):
                 apply_commands(self._root, [edit])
                 self._resources = self._list_resources()
@@ -250,8 +251,7 @@ class Editor:
 
 def _reaches_anywhere(edit: Command) -> bool:
     """Whether the whole configuration has to be compared, which takes too long for each move."""
-    is_of_element = edit.argv[1] in ("--create", "--replace", "--delete")
-    return is_of_element and not edit.argv[-1].startswith("<rsc_location")
+    return edit.meaning.verb in ELEMENT_CHANGES and edit.meaning.tag != "rsc_location"
 
 
 def _is_safeguard(setting: Setting) -> bool:

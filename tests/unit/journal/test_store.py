@@ -376,7 +376,7 @@ def test_names_on_disk_stay() -> None:
     assert fields(Evacuee) == ["vm", "target", "reboot", "calls", "removed"]
     assert fields(Note) == [
         *("at", "stage", "text", "command", "node", "edits", "boot_id", "pause", "was_restarted"),
-        *("places", "accepted", "losses", "blocked", "trips", "fingerprint", "holds"),
+        *("places", "accepted", "losses", "blocked", "trips", "fingerprint", "holds", "sent"),
     ]
     assert fields(RollingReboot) == [
         *("nodes", "mark", "command", "pauses", "restarted", "shut_down", "accepted"),
