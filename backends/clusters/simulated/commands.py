@@ -220,7 +220,8 @@ def _cleanup(state: State, guest: Guest, options: dict[str, str]) -> CommandResu
     if not guest.is_probed:
         operations.lose_sight(state, guest, node)
         return CommandResult(OK)
-    if len(guest.found_on) == 1 and node in (None, *guest.found_on):
+    is_visible = len(guest.found_on) == 1 and state.hosts[guest.found_on[0]].answers_probes
+    if is_visible and node in (None, *guest.found_on):
         operations.find_moved_guest(state, guest)
     if node is not None and node != guest.host:
         operations.probe_on(state, guest, node)

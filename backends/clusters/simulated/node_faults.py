@@ -1,4 +1,4 @@
-"""What happens to nodes: lost power, fencing, reboot, a libvirt that does not answer."""
+"""What happens to nodes: lost power, fencing, reboot, a stopped Pacemaker or libvirt."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from backends.model.replace import replace
 FENCING_S = 6.0
 JOINING_S = 3.0
 BOOTING_S = 40.0
+LEAVING_S = 1.0
 
 
 def kill(state: State, node: str) -> None:
@@ -24,7 +25,7 @@ def kill(state: State, node: str) -> None:
         if guest.activity is not None and guest.activity.stage is Stage.MIGRATE_TO:
             guest.activity.is_asked_again = True
     host.alive, host.online, host.pending, host.unclean = False, False, False, True
-    host.lost_at = state.now
+    host.lost_at, host.shutting_down = state.now, False
     state.fencing.insert(0, Fencing(node, "reboot", "pending"))
     host.next_at = state.now + FENCING_S
     log_events.node_lost(state, host)
@@ -39,6 +40,9 @@ def _end_unknown_guests(state: State, node: str) -> None:
     for guest in state.all_guests.values():
         if node in guest.runs_on and (guest.host is None or guest.id not in state.guests):
             guest.host, guest.found_on = None, tuple(n for n in guest.found_on if n != node)
+            state.touch(guest)
+        elif node in guest.found_on:
+            guest.run_on({*guest.found_on} - {node})
             state.touch(guest)
 
 
@@ -76,6 +80,34 @@ def start_cluster(state: State, host: Host) -> None:
     state.happened()
 
 
+def stop_pacemaker(state: State, node: str) -> None:
+    """Begin a clean shutdown of Pacemaker and Corosync on the node."""
+    host = state.hosts[node]
+    if host.online:
+        host.shutting_down, host.pending, host.next_at = True, False, state.now + LEAVING_S
+        state.happened()
+
+
+def start_pacemaker(state: State, node: str) -> None:
+    """Let a running node join again, or call off a shutdown that has not ended."""
+    host = state.hosts[node]
+    if host.shutting_down or host.has_left:
+        host.shutting_down = False
+        start_cluster(state, host)
+
+
+def _try_to_leave(state: State, host: Host) -> None:
+    """End the shutdown once no operation runs and no managed VM is left on the node. The node keeps
+    its operation history, and its other guests."""
+    for guest in state.guests.values():
+        if guest.activity is not None and guest.activity.stage not in (Stage.HELD, Stage.WAITING):
+            return
+        if host.name in (guest.host, guest.half_on) and state.manages(guest, host):
+            return
+    host.online, host.shutting_down, host.next_at, host.lost_at = False, False, None, state.now
+    state.happened()
+
+
 def reboot(state: State, node: str) -> None:
     """Reboot the node: it leaves the cluster in good order, and boots. If guests run there, they
     lose their power, and the node has to be fenced."""
@@ -84,6 +116,7 @@ def reboot(state: State, node: str) -> None:
         kill(state, node)
         return
     host.alive, host.online, host.pending, host.lost_at = False, False, False, state.now
+    host.shutting_down = False
     for guest in state.guests.values():
         op_history.delete_history(state, guest, node)
     host.next_at = None if host.stays_off else state.now + BOOTING_S
@@ -122,7 +155,7 @@ def start_libvirt(state: State, node: str) -> None:
 
 
 def step(state: State) -> None:
-    """Complete fencing, boot and joining when they are due. Without quorum no node is fenced."""
+    """Complete fencing, boot, joining and shutdown when they are due. Fencing needs quorum."""
     for host in state.hosts.values():
         if host.next_at is None or state.now < host.next_at:
             continue
@@ -130,6 +163,8 @@ def step(state: State) -> None:
             _fail_fencing(state, host)
         elif host.unclean and state.quorum:
             _fenced(state, host)
+        elif host.shutting_down:
+            _try_to_leave(state, host)
         elif host.pending:
             host.next_at, host.pending = None, False
             _probe_all(state, host)
@@ -139,11 +174,12 @@ def step(state: State) -> None:
 
 
 def _probe_all(state: State, host: Host) -> None:
-    """A node that joins is probed for each VM of which it has no history."""
+    """Probe a joining node for each VM that has no history there, or has kept running there."""
     for guest in state.guests.values() if state.startup_probes else ():
         is_known = any(node == host.name for node, _ in guest.history)
-        if guest.is_probed and not is_known and host.name not in guest.runs_on:
-            op_history.record_result(state, guest, host.name, "monitor", op_history.NOT_RUNNING)
+        has_stayed = host.name in guest.runs_on and guest.activity is None
+        if guest.is_probed and (has_stayed or not is_known):
+            op_history.record_probe(state, guest, host.name)
 
 
 def _fail_fencing(state: State, host: Host) -> None:

@@ -78,6 +78,28 @@ def delete_history(state: State, guest: Guest, node: str | None = None) -> None:
     state.happened()
 
 
+def is_recorded_active(guest: Guest, node: str) -> bool:
+    """Return whether the last result on this node says that the VM may run there."""
+    done = [each for each in guest.history.values() if each.node == node and not each.pending]
+    return bool(done) and done[-1].task != "stop" and done[-1].rc != NOT_RUNNING
+
+
+def record_probe(state: State, guest: Guest, node: str) -> None:
+    """Probe the VM on this node, and record the result. The paused domain on the target of a
+    migration counts as running."""
+    job = guest.orphaned_copy
+    if node not in guest.runs_on and (job is None or job.target != node):
+        record_result(state, guest, node, MONITOR, NOT_RUNNING)
+        return
+    record_result(state, guest, node, MONITOR)
+    monitored(state, guest, node)
+    if guest.host is None and node in guest.found_on:
+        guest.host = node
+        guest.run_on(guest.found_on)
+    elif guest.host not in (None, node):
+        guest.half_on = node
+
+
 def _keep(guest: Guest, slot: str, operation: Operation) -> None:
     """Put the entry last: the order is that of the call ids, and a running one has none yet."""
     guest.history.pop((operation.node, slot), None)

@@ -36,7 +36,8 @@ _TASKS = {
 def settle(state: State) -> None:
     """Run the scheduler, and begin its actions. Earlier ones that have not begun are dropped if it
     no longer wants them."""
-    state.unsettled = False
+    for node in scheduler.find_stranded(state).values():
+        node_faults.kill(state, node)
     for guest in state.guests.values():
         if guest.is_new and guest.activity is None:
             probe(state, guest)
@@ -73,6 +74,9 @@ def _begin(state: State, guest: Guest, action: Action) -> None:
 def step(state: State, seconds: float) -> None:
     """Let that much time pass for every activity."""
     links = _links(state)
+    for guest in state.guests.values():
+        if guest.orphaned_copy is not None:
+            _continue_orphaned_copy(state, guest, guest.orphaned_copy, seconds, links)
     for vm in list(state.busy):
         guest = state.guests[vm]
         activity = guest.activity
@@ -159,6 +163,7 @@ def _queue(state: State, guest: Guest, activity: Activity) -> None:
     elif activity.kind is ActionKind.START:
         _start(state, guest, activity)
     elif activity.source is not None:
+        guest.orphaned_copy = None
         op_history.cancel_monitor(guest, activity.source)
         _enter(state, guest, activity, Stage.STOP, state.random.uniform(1.5, 3.0))
 
@@ -202,27 +207,53 @@ def _copy(
         fail_migration(state, guest, 1, _FAILED, broken)
     elif activity.left_s <= 0:
         fail_migration(state, guest, 1, _TIMED_OUT, "Process did not exit within specified timeout")
+        guest.orphaned_copy = None if guest.job else activity  # the timeout kills only virsh
     elif state.now - activity.since > SETUP_S and not guest.job:
-        link = min(
-            state.hosts[n].bandwidth_bytes_per_s / max(1, links[n]) for n in (source, target)
-        )
-        limit = guest.migration_speed_bytes_per_s or link
-        activity.rate_bytes_per_s = min(link, limit)
-        copy.dirty_rate_bytes_per_s = 0.0 if guest.paused else guest.dirty_rate_bytes_per_s
-        copy.downtime_limit_s = guest.downtime_limit_s
         halted = copy.halted
-        copy.advance(seconds, activity.rate_bytes_per_s)
-        if copy.done:
-            guest.downtime_limit_s = DEFAULT_DOWNTIME_S
-            guest.completed_job = {
-                "time_elapsed": round(1000 * (state.now - activity.since)),
-                "downtime": _DEVICES_MS + round(1000 * copy.downtime_s),
-                "data_processed": round(copy.sent_bytes),
-                "memory_iteration": copy.iteration,
-            }
+        if _send_memory(state, guest, activity, seconds, links):
             _arrive(state, guest, activity)
         elif copy.halted is not halted:
             state.touch(guest)
+
+
+def _send_memory(
+    state: State, guest: Guest, activity: Activity, seconds: float, links: Counter[str]
+) -> bool:
+    """Copy the guest's memory for that long, and return whether the guest has switched over."""
+    copy, source, target = activity.copy, activity.source, activity.target
+    if copy is None or source is None or target is None:
+        return False
+    link = min(state.hosts[n].bandwidth_bytes_per_s / max(1, links[n]) for n in (source, target))
+    activity.rate_bytes_per_s = min(link, guest.migration_speed_bytes_per_s or link)
+    copy.dirty_rate_bytes_per_s = 0.0 if guest.paused else guest.dirty_rate_bytes_per_s
+    copy.downtime_limit_s = guest.downtime_limit_s
+    copy.advance(seconds, activity.rate_bytes_per_s)
+    if copy.done:
+        guest.downtime_limit_s = DEFAULT_DOWNTIME_S
+        guest.completed_job = {
+            "time_elapsed": round(1000 * (state.now - activity.since)),
+            "downtime": _DEVICES_MS + round(1000 * copy.downtime_s),
+            "data_processed": round(copy.sent_bytes),
+            "memory_iteration": copy.iteration,
+        }
+        guest.found_on = tuple(target if node == source else node for node in guest.found_on)
+    return copy.done
+
+
+def _continue_orphaned_copy(
+    state: State, guest: Guest, job: Activity, seconds: float, links: Counter[str]
+) -> None:
+    """Advance a migration job for which Pacemaker no longer waits."""
+    source, *targets = (state.hosts[node] for node in (job.source, job.target) if node)
+    if not source.alive or any(host.libvirt_down for host in (source, *targets)):
+        guest.orphaned_copy = None
+    elif job.target is None or not state.hosts[job.target].alive:
+        job.target = None
+    elif _send_memory(state, guest, job, seconds, links):
+        guest.orphaned_copy, guest.found_on = None, guest.found_on or (job.target,)
+        if guest.half_on == job.target:
+            guest.host, guest.half_on = job.target, job.source
+        state.touch(guest)
 
 
 def _broken(state: State, guest: Guest, copy: PreCopy, source: str, target: str) -> str | None:
@@ -230,6 +261,9 @@ def _broken(state: State, guest: Guest, copy: PreCopy, source: str, target: str)
         host = state.hosts[node]
         if not host.alive or host.libvirt_down is not None:
             return f"{guest.domain}: live migration to {target} failed: no libvirt on {node}"
+    if guest.orphaned_copy is not None:
+        why = "another migration job is already running"
+        return f"{guest.domain}: live migration to {target} failed: {why}"
     if guest.sent_parameters.get("migration_transport") == "":
         return f"{guest.domain}: live migration to {target} failed: no certificates for TLS"
     waited_s = state.now - guest.activity.since if guest.activity is not None else 0.0
@@ -321,6 +355,7 @@ def complete_failed_migrate_to(state: State, guest: Guest) -> None:
     """Turn a failed migrate_to into a successful one, so that migrate_from comes next."""
     source, target = guest.host, guest.half_on
     if guest.failed and source is not None and target is not None:
+        guest.orphaned_copy = None
         guest.failed, guest.blocked, guest.half_on, guest.host = False, False, None, target
         state.engage(guest, Activity(ActionKind.MIGRATE, Stage.HELD, source, target, state.now, 0))
 
@@ -332,6 +367,7 @@ def _stopped(state: State, guest: Guest, activity: Activity, source: str) -> Non
         _fail_stop(state, guest, source)
         return
     op_history.record_result(state, guest, source, "stop")
+    guest.found_on = tuple(n for n in guest.found_on if n not in (guest.host, guest.half_on))
     guest.host, guest.paused, guest.failed, guest.half_on = None, False, False, None
     target = activity.target
     if target is not None and state.hosts[target].can_host:
@@ -347,7 +383,10 @@ def _start(state: State, guest: Guest, activity: Activity) -> None:
         state.touch(guest)
         return
     activity.source = None
-    guest.host, guest.boots, guest.has_died = target, guest.boots + 1, False
+    if target not in guest.found_on:
+        guest.boots += 1
+    guest.host = target
+    guest.run_on({*guest.found_on, target})
     guest.started_with = guest.parameters
     _enter(state, guest, activity, Stage.START, state.random.uniform(2.0, 4.0))
 
@@ -374,9 +413,17 @@ def _started(state: State, guest: Guest, target: str) -> None:
 
 
 def forget(state: State, guest: Guest) -> None:
-    """Delete the VM's history, so that it may start again where that has failed."""
+    """Delete the VM's history, so that it may start again where that has failed. A node without
+    Pacemaker keeps its part."""
+    kept = {key: op for key, op in guest.history.items() if _has_left(state, op.node)}
     op_history.delete_history(state, guest)
+    guest.history |= kept
     guest.cannot_start_on = frozenset()
+
+
+def _has_left(state: State, node: str | None) -> bool:
+    host = state.hosts.get(node or "")
+    return host is not None and host.has_left
 
 
 def find_moved_guest(state: State, guest: Guest) -> None:
@@ -391,7 +438,7 @@ def lose_sight(state: State, guest: Guest, node: str | None) -> None:
     if node in (None, guest.host):
         has_ended = guest.failed and guest.half_on is None
         guest.host, guest.found_on = None, () if has_ended else guest.runs_on
-        guest.failed = guest.blocked = False
+        guest.failed, guest.blocked, guest.half_on = False, False, None
         state.engage(guest, None)
 
 
@@ -399,15 +446,16 @@ def probe_on(state: State, guest: Guest, node: str) -> None:
     """Delete the VM's history on a node where it does not run, and probe it there."""
     op_history.delete_history(state, guest, node)
     guest.cannot_start_on -= {node}
-    if state.hosts[node].alive and state.startup_probes:
-        op_history.record_result(state, guest, node, "monitor", op_history.NOT_RUNNING)
+    if state.hosts[node].answers_probes and state.startup_probes:
+        op_history.record_probe(state, guest, node)
 
 
 def probe(state: State, guest: Guest) -> None:
     """Delete the VM's history, and probe it unless startup probes are disabled."""
     forget(state, guest)
     if guest.activity is None and state.startup_probes:
-        activity = Activity(ActionKind.OTHER, Stage.PROBE, guest.host, None, state.now, _PROBE_S)
+        node = None if _has_left(state, guest.host) else guest.host
+        activity = Activity(ActionKind.OTHER, Stage.PROBE, node, None, state.now, _PROBE_S)
         state.engage(guest, activity)
         _enter(state, guest, activity, Stage.PROBE, _PROBE_S)
 
@@ -421,16 +469,18 @@ def end_probes(state: State) -> None:
 
 
 def _probed(state: State, guest: Guest) -> None:
-    if guest.is_new and len(guest.found_on) == 1:
-        find_moved_guest(state, guest)
-    guest.is_new = False
-    if guest.has_died:
+    """Record what the probes find. On a node that runs but answers no probe, Pacemaker goes by the
+    history that is left: without one, the guest there counts as stopped."""
+    guest.is_new, guest.failed, guest.blocked, guest.half_on = False, False, False, None
+    home = state.hosts.get(guest.host or "")
+    if home is not None and home.alive and not home.answers_probes:
+        if not op_history.is_recorded_active(guest, home.name):
+            guest.host, guest.found_on = None, guest.runs_on
+    elif guest.has_died or guest.found_on:
         guest.host = None
-    if guest.host is not None:
-        op_history.record_result(state, guest, guest.host, "monitor")
-        op_history.monitored(state, guest, guest.host)
-    for host in state.hosts.values():
-        if host.alive and host.name != guest.host:
-            op_history.record_result(state, guest, host.name, "monitor", op_history.NOT_RUNNING)
-    guest.failed, guest.blocked, guest.half_on = False, False, None
+    for host in sorted(state.hosts.values(), key=lambda host: host.name != guest.host):
+        if host.answers_probes or (host.unclean and host.name == guest.host):
+            op_history.record_probe(state, guest, host.name)
+        elif host.shutting_down:
+            op_history.delete_history(state, guest, host.name)
     state.engage(guest, None)

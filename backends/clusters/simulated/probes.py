@@ -213,7 +213,7 @@ def _snapshots_and_jobs(state: State, host: Host, _probe: Probe) -> str:
 
 def _job(guest: Guest) -> str:
     copied = guest.activity is not None and guest.activity.stage is Stage.MIGRATE_TO
-    job = guest.job or ("Outgoing migration" if copied else None)
+    job = guest.job or ("Outgoing migration" if copied or guest.orphaned_copy else None)
     if job is None:
         return "Job type:         None        \n"
     return f"Job type:         Unbounded   \nOperation:        {job}\n"
@@ -221,7 +221,7 @@ def _job(guest: Guest) -> str:
 
 def _job_of(state: State, host: Host, probe: Probe) -> str:
     domain = probe.name.removeprefix("job ")
-    return "".join(_job(guest) for guest in state.on(host.name) if guest.domain == domain)
+    return "".join(_job(guest) for guest in state.known_to(host.name) if guest.domain == domain)
 
 
 def _completed_job(state: State, host: Host, probe: Probe) -> str:

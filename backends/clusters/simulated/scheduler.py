@@ -55,15 +55,32 @@ def decide(state: State, placement: Placement) -> list[Action]:
     actions: dict[str, Action] = {}
     for guest in state.guests.values():
         here, there = placement.places[guest.id], targets[guest.id]
-        if here == there and not guest.failed and not guest.changed:
+        if here == there and not guest.needs_recovery and not guest.changed:
             continue
         if is_free(state, guest, here):
             action = _action(state, guest, here, there)
             if action is not None and not (here is None and _is_frozen(state)):
                 actions[guest.id] = action
+    stranded = find_stranded(state)
+    for vm, node in stranded.items():
+        kind = ActionKind.MOVE if targets[vm] else ActionKind.STOP
+        actions[vm] = Action(kind, vm, node, targets[vm], f"{node} has left the cluster")
+    fencing = (Action(ActionKind.FENCE, node, node) for node in sorted({*stranded.values()}))
     for guest in _dependents(state):
         _cascade(state, placement, guest, actions)
-    return [*actions.values(), *_companions(state, actions.values())]
+    return [*fencing, *actions.values(), *_companions(state, actions.values())]
+
+
+def find_stranded(state: State) -> dict[str, str]:
+    """Return the managed VMs that are recorded on a node without Pacemaker, each with that node.
+    Pacemaker fences such a node."""
+    return {
+        guest.id: host.name
+        for host in state.hosts.values()
+        if host.has_left and state.quorum
+        for guest in state.guests.values()
+        if guest.host == host.name and state.manages(guest, host)
+    }
 
 
 def _stops_without_quorum(state: State) -> bool:
@@ -129,7 +146,7 @@ def is_free(state: State, guest: Guest, here: str | None) -> bool:
         return False
     if here is not None and here in state.hosts:
         host = state.hosts[here]
-        if host.unclean or host.maintenance or not host.online:
+        if host.unclean or host.pending or host.maintenance or not host.online:
             return False
     activity = guest.activity
     return activity is None or activity.stage in (Stage.REQUESTED, Stage.WAITING)
@@ -277,7 +294,7 @@ def _action(state: State, guest: Guest, here: str | None, there: str | None) -> 
         return Action(ActionKind.START, guest.id, None, there) if there else None
     if there is None:
         return Action(ActionKind.STOP, guest.id, here, None, "no node can take it")
-    if guest.failed:
+    if guest.needs_recovery:
         return Action(ActionKind.RECOVER, guest.id, here, there, "an action on it failed")
     if here == there:
         return Action(ActionKind.RESTART, guest.id, here, here, _CHANGED)

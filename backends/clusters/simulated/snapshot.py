@@ -188,6 +188,7 @@ def node_of(state: State, host: Host, memory_bytes: int, work: int) -> Node:
         standby_off_until_reboot=host.standby_until_reboot is False,
         maintenance=host.maintenance,
         unclean=host.unclean,
+        shutting_down=host.shutting_down,
         rolling_reboot=host.attributes.get(ROLLING_REBOOT),
         cpus=host.cpus if seen else None,
         cpu_percent=float(percent) if seen else None,

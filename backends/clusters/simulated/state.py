@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from copy import copy
 from enum import StrEnum, auto
 from typing import NamedTuple
@@ -82,6 +82,10 @@ class Activity(Struct):
         """Whether a migration has begun, so that the scheduler can no longer drop it."""
         return self.stage in IN_FLIGHT
 
+    def kept(self) -> Activity:
+        """Return a copy that later changes do not affect."""
+        return replace(self, copy=copy(self.copy))
+
 
 class Host(Struct):
     """A node. `alive` and `libvirt_down` are its real state, the others are Pacemaker's view."""
@@ -95,6 +99,7 @@ class Host(Struct):
     online: bool = True
     pending: bool = False
     unclean: bool = False
+    shutting_down: bool = False
     standby: bool = False
     standby_until_reboot: bool | None = None
     """Overrides `standby`, unless it is `None`."""
@@ -103,7 +108,7 @@ class Host(Struct):
     libvirt_since: float = 0.0
     lost_at: float = 0.0
     next_at: float | None = None
-    """When its fencing, its boot or its joining is due to end."""
+    """When its fencing, its boot, its joining or its shutdown is due to end."""
     boots: int = 1
     stays_off: bool = False
     """Whether it does not boot after a reboot."""
@@ -129,9 +134,18 @@ class Host(Struct):
         return self.standby if self.standby_until_reboot is None else self.standby_until_reboot
 
     @property
+    def has_left(self) -> bool:
+        """Whether the node runs without Pacemaker."""
+        return self.alive and not self.online
+
+    @property
+    def answers_probes(self) -> bool:
+        return self.online and not self.shutting_down
+
+    @property
     def can_host(self) -> bool:
         return (
-            self.online
+            self.answers_probes
             and not self.unclean
             and not self.pending
             and not self.stands_by
@@ -195,8 +209,8 @@ class Guest(Struct):
     host: str | None = None
     """Where the domain runs. During a migration, this is the target from the switch-over on."""
     found_on: tuple[str, ...] = ()
-    """Where it really runs after `virsh migrate` or `virsh start`. Until a probe finds it, `host`
-    is only what Pacemaker has recorded."""
+    """Where it really runs after `virsh migrate` or `virsh start`, or on a node without
+    Pacemaker. Until a probe finds it, `host` is only what Pacemaker has recorded."""
     has_died: bool = False
     """Its domain has ended without a stop. Until a stop or a probe, `host` is only what Pacemaker
     has recorded."""
@@ -205,8 +219,8 @@ class Guest(Struct):
     failed: bool = False
     blocked: bool = False
     half_on: str | None = None
-    """The other node of a failed migration, where Pacemaker takes it for active until it has
-    probed."""
+    """A second node where Pacemaker considers it active until the next probe: the other end of a
+    failed migration, or a node where a probe has found its domain too."""
     cannot_start_on: frozenset[str] = frozenset()
     fails_next: str | None = None
     """The operation of its next live migration that fails: `migrate_to`, `migrate_from`, or the
@@ -214,6 +228,9 @@ class Guest(Struct):
     snapshots: tuple[str, ...] = ()
     job: str | None = None
     """The libvirt job that runs on it, as `virsh domjobinfo` calls it (`Backup`)."""
+    orphaned_copy: Activity | None = None
+    """libvirt's migration job, after its migrate_to has timed out. It hangs if it has lost its
+    target."""
     boots: int = 1
     cpu_percent: int = 0
     activity: Activity | None = None
@@ -224,6 +241,17 @@ class Guest(Struct):
     def runs_on(self) -> tuple[str, ...]:
         """Whatever Pacemaker knows."""
         return self.found_on or ((self.host,) if self.host and not self.has_died else ())
+
+    def run_on(self, nodes: Iterable[str]) -> None:
+        """Set where the guest really runs, and leave Pacemaker's record as it is."""
+        places = tuple(sorted(nodes))
+        self.found_on = () if places == (self.host,) else places
+        self.has_died = self.host is not None and not places
+
+    @property
+    def needs_recovery(self) -> bool:
+        """Whether Pacemaker considers the VM failed, or active on two nodes."""
+        return self.failed or self.half_on is not None
 
     @property
     def sent_parameters(self) -> dict[str, str]:
@@ -249,10 +277,12 @@ class Guest(Struct):
         `earlier`, that is returned instead, because no history records the load."""
         if earlier is not None and replace(self, cpu_percent=earlier.cpu_percent) == earlier:
             return earlier
-        activity = copy(self.activity)
-        if activity is not None:
-            activity.copy = copy(activity.copy)
-        return replace(self, history=dict(self.history), activity=activity)
+        return replace(
+            self,
+            history=dict(self.history),
+            activity=self.activity.kept() if self.activity else None,
+            orphaned_copy=self.orphaned_copy.kept() if self.orphaned_copy else None,
+        )
 
     def operation_id(self, name: str) -> str:
         return self.operation_ids.get(name, f"{self.id}-{name}")
@@ -382,10 +412,14 @@ class State(Struct):
 
     def known_to(self, node: str) -> Iterator[Guest]:
         """The guests that libvirt on this node describes."""
-        yield from self.on(node)
+        yield from (guest for guest in self.guests.values() if node in guest.runs_on)
         for guest in self.unmanaged.values():
             if node in guest.runs_on or guest.domain in self.hosts[node].defined:
                 yield guest
+
+    def manages(self, guest: Guest, host: Host) -> bool:
+        """Return whether Pacemaker is responsible for the VM on this node."""
+        return guest.managed and not (guest.maintenance or host.maintenance or self.maintenance)
 
     def touch(self, guest: Guest) -> None:
         """Note that the VM has changed, so that the next snapshot rebuilds it."""

@@ -34,6 +34,7 @@ def copy_for_commands(original: State) -> State:
     for guest in state.guests.values():
         guest.job = None  # aborts are sent only after other jobs have ended
         guest.has_died = False  # no prediction knows what a probe will find
+        guest.orphaned_copy = None
         if guest.activity is not None and guest.activity.stage is Stage.START:
             guest.host = guest.activity.target
             state.engage(guest, None)
@@ -69,5 +70,5 @@ def complete_actions(state: State, actions: Iterable[Action]) -> None:
     for action in actions:
         if (guest := state.guests.get(action.resource)) is not None:
             state.engage(guest, None)
-            guest.host = action.target
+            guest.host, guest.half_on = action.target, None
             guest.failed, guest.started_with = False, guest.parameters

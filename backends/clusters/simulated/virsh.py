@@ -18,19 +18,19 @@ def virsh(state: State, words: list[str], node: str | None) -> CommandResult:
     words = [word for word in words if not word.startswith(("-", "qemu:"))]
     if len(words) == 2 and words[0] in ("define", "autostart") and node is not None:
         return _keep(state, state.hosts[node], words[0], words[1], on=turns_on)
-    if len(words) < 2 or words[0] not in _VERBS:
+    if len(words) < 2 or words[0] not in (*_VERBS, "destroy"):
         return _no(f"unknown command: '{' '.join(words)}'")
     verb, name, *arguments = words
     guest = next((g for g in state.all_guests.values() if name in (g.domain, g.id)), None)
-    where = (guest.host or next(iter(guest.found_on), None)) if guest is not None else None
-    if guest is None or guest.has_died or where is None or node not in (None, where):
+    if guest is None or not guest.runs_on or node not in (None, *guest.runs_on):
         return _no(f"failed to get domain '{name}'")
-    host = state.hosts[where]
+    host = state.hosts[node or guest.runs_on[0]]
     if not host.alive or host.libvirt_down is not None:
         return _no("failed to connect to the hypervisor")
-    answer = _VERBS[verb](state, guest, arguments)
     state.touch(guest)
-    return answer
+    if verb == "destroy":
+        return _destroy(state, guest, host.name)
+    return _VERBS[verb](state, guest, arguments)
 
 
 def _no(text: str) -> CommandResult:
@@ -50,8 +50,8 @@ def _keep(state: State, host: Host, verb: str, name: str, *, on: bool) -> Comman
 
 
 def _abort(state: State, guest: Guest, _arguments: list[str]) -> CommandResult:
-    if guest.job is not None:
-        guest.job = None  # of any kind
+    if guest.job or guest.orphaned_copy:
+        guest.job = guest.orphaned_copy = None  # of any kind
         return CommandResult(0)
     activity = guest.activity
     if activity is None or activity.stage is not Stage.MIGRATE_TO:
@@ -61,14 +61,18 @@ def _abort(state: State, guest: Guest, _arguments: list[str]) -> CommandResult:
     return CommandResult(0)
 
 
-def _destroy(state: State, guest: Guest, _arguments: list[str]) -> CommandResult:
+def _destroy(state: State, guest: Guest, node: str) -> CommandResult:
     """End the domain. If Pacemaker is not stopping it, its copy or its next monitor fails."""
-    if guest.activity is not None and guest.activity.stage is Stage.STOP:
+    guest.orphaned_copy = None
+    if others := {*guest.runs_on} - {node}:
+        guest.run_on(others)
+    elif guest.activity is not None and guest.activity.stage is Stage.STOP:
         guest.activity.left_s = 0.0
     elif guest.host is None or not guest.is_probed or guest.id not in state.guests:
         guest.host, guest.found_on = None, ()
     else:
-        guest.has_died = state.unsettled = True
+        guest.run_on(())
+        state.unsettled = True
         guest.failed |= not (guest.maintenance or state.maintenance)
         operations.fail_migration(state, guest, 1, 4, f"{guest.domain}: live migration failed: 1")
     return CommandResult(0, f"Domain '{guest.domain}' destroyed\n".encode())
@@ -100,7 +104,6 @@ def _speed(_state: State, guest: Guest, arguments: list[str]) -> CommandResult:
 
 _VERBS: Mapping[str, Callable[[State, Guest, list[str]], CommandResult]] = {
     "domjobabort": _abort,
-    "destroy": _destroy,
     "suspend": _suspend,
     "resume": _resume,
     "migrate-setmaxdowntime": _max_downtime,

@@ -16,7 +16,7 @@ from backends.clusters.simulated import (
 from backends.clusters.simulated.generator import generate
 from backends.clusters.simulated.scheduler import Placement
 from backends.clusters.simulated.snapshot import SnapshotBuilder
-from backends.clusters.simulated.state import Guest, State
+from backends.clusters.simulated.state import Guest, Stage, State
 from backends.clusters.simulated.transition_log import TransitionLog
 from backends.clusters.simulated.transitions import copy_for_commands, has_recovery
 from backends.model.cluster import Cluster, StaleSource
@@ -102,7 +102,8 @@ class World:
     def _is_changing(self) -> bool:
         state = self.state
         nodes = any(host.next_at is not None for host in state.hosts.values())
-        return self.busy or state.unsettled or nodes
+        jobs = (guest.orphaned_copy for guest in state.guests.values())
+        return self.busy or state.unsettled or nodes or any(jobs)
 
     def _run_script(self) -> None:
         while self._script is not None and self.state.now >= self._script_at:
@@ -194,6 +195,20 @@ class World:
     def fail_next_migration(self, vm: str, task: str = "migrate_to") -> None:
         """Let an operation of this VM's next live migration fail. `migrate_to` fails halfway."""
         self.guest(vm).fails_next = task
+
+    def time_out_migration(self, vm: str) -> None:
+        """Let the VM's running migrate_to reach its timeout now. libvirt's job goes on."""
+        activity = self.guest(vm).activity
+        if activity is not None and activity.stage is Stage.MIGRATE_TO:
+            activity.left_s = 0.0
+
+    def stop_pacemaker(self, node: str) -> None:
+        """Let the node leave the cluster cleanly. Guests in maintenance mode keep running there."""
+        node_faults.stop_pacemaker(self.state, node)
+
+    def start_pacemaker(self, node: str) -> None:
+        """Let the node join again."""
+        node_faults.start_pacemaker(self.state, node)
 
     def kill(self, node: str) -> None:
         """Cut the node's power."""
