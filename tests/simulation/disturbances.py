@@ -10,12 +10,13 @@ from typing import TYPE_CHECKING
 
 from backends.clusters.simulated.state import MiB
 from simulation.clusters import split_replicas
-from simulation.witness import STALE, STOPPED, Harm, copying
+from simulation.witness import copying
 
 if TYPE_CHECKING:
     from simulation.trial import Trial
 
 BACK_AFTER_S = 60.0
+_NODE_ROLES = ("source", "target", "dc", "third")
 _MOVE_OTHER = "crm_resource --move -r {other} -N {target}"
 
 
@@ -33,7 +34,7 @@ class Blame(Enum):
 
     NOTHING = auto()
     ITS_OWN = auto()
-    """For what would follow if vmferry did nothing more."""
+    """For the harm that it adds, unless a guard of vmferry's own migrations could prevent it."""
     IF_FOREIGN = auto()
     """Likewise, but not if vmferry has begun the migration: then it has to protect it."""
 
@@ -43,6 +44,8 @@ class Disturbance:
     strike: Callable[[Trial], object]
     blame: Blame = Blame.NOTHING
     fits: Callable[[Trial, Moment], object] = lambda _, moment: moment is not Moment.SENDING
+    about: str | None = None
+    """The only VM that it concerns. An operation that does not involve this VM must not fail."""
 
 
 def _always(_trial: Trial, _moment: Moment) -> bool:
@@ -68,10 +71,11 @@ def _stall(trial: Trial) -> None:
     guest = copying(trial.state)[0]
     link = trial.state.hosts[guest.host]
     before, link.bandwidth_bytes_per_s = link.bandwidth_bytes_per_s, MiB / 8
-    copy, trial.witness.has_seen_trouble = guest.activity, True
+    copy = guest.activity
 
     def restore() -> None:
-        if guest.activity is copy:
+        if copy is guest.activity or copy is getattr(guest, "orphaned_copy", None):
+            trial.referee.troubled_at[guest.id] = trial.state.now
             asyncio.get_running_loop().call_later(1, restore)
         else:
             link.bandwidth_bytes_per_s = max(before, link.bandwidth_bytes_per_s)
@@ -90,7 +94,8 @@ def _dies(role: str) -> Disturbance:
         asyncio.get_running_loop().call_later(BACK_AFTER_S, trial.boot, node)
 
     def fits(trial: Trial, moment: Moment) -> bool:
-        is_new = role != "dc" or _node(trial, role) not in (trial.roles.source, trial.roles.target)
+        earlier = _NODE_ROLES[: _NODE_ROLES.index(role)]
+        is_new = all(_node(trial, role) != _node(trial, each) for each in earlier)
         return moment is not Moment.SENDING and is_new
 
     return Disturbance(strike, Blame.ITS_OWN, fits)
@@ -110,8 +115,6 @@ def _split(trial: Trial) -> None:
     if vm.host and trial.state.hosts[vm.host].alive and not trial.witness.stale:
         split_replicas(trial.state)
         trial.witness.stale |= {(vm.id, node) for node in trial.state.hosts if node != vm.host}
-        if vm in copying(trial.state):  # nobody asks DRBD during a copy, however that is steered
-            trial.excused.add(Harm(vm.id, STALE))
 
 
 def _lure(trial: Trial) -> None:
@@ -124,16 +127,12 @@ def _lure(trial: Trial) -> None:
         trial.state.configured()
 
 
-def _by_hand(line: str) -> Disturbance:
-    return Disturbance(lambda trial: trial.type_by_hand(line), Blame.ITS_OWN, _always)
+def _by_hand(line: str, about: str | None = None) -> Disturbance:
+    return Disturbance(lambda trial: trial.type_by_hand(line), Blame.ITS_OWN, _always, about)
 
 
 def _destroy(trial: Trial) -> None:
-    """In maintenance mode, the simulated cluster shows the end of a guest only later."""
-    guest = trial.state.all_guests[trial.roles.vm]
     trial.type_by_hand("virsh destroy {vm}")
-    if guest.maintenance and guest.failed:
-        trial.excused.add(Harm(guest.id, STOPPED))
 
 
 def _overtaken(trial: Trial) -> None:
@@ -142,8 +141,8 @@ def _overtaken(trial: Trial) -> None:
     trial.answer_after_s = 2.5
 
 
-def _by_vmferry(line: str) -> Disturbance:
-    return Disturbance(lambda trial: trial.start(trial.colleague, line))
+def _by_vmferry(line: str, about: str) -> Disturbance:
+    return Disturbance(lambda trial: trial.start(trial.colleague, line), about=about)
 
 
 DISTURBANCES = {
@@ -161,19 +160,22 @@ DISTURBANCES = {
     "source-dies": _dies("source"),
     "target-dies": _dies("target"),
     "dc-dies": _dies("dc"),
+    "third-dies": _dies("third"),
     "source-silent": _silent("source"),
     "target-silent": _silent("target"),
     "replica-stale": Disturbance(_split, Blame.ITS_OWN),
     "replica-lures": Disturbance(_lure, Blame.ITS_OWN),
-    "hand-moves-it": _by_hand("crm_resource --move -r {vm} -N {third}"),
-    "hand-bans-it": _by_hand("crm_resource --ban -r {vm} -N {target}"),
-    "hand-edits-it": _by_hand("crm_resource -r {vm} -m -p allow-migrate -v false"),
-    "hand-moves-other": _by_hand(_MOVE_OTHER),
-    "hand-overtakes": Disturbance(_overtaken, Blame.ITS_OWN, lambda _, m: m is Moment.SENT),
-    "hand-edits-other": _by_hand("crm_resource -r {other} -m -p maintenance -v true"),
+    "hand-moves-it": _by_hand("crm_resource --move -r {vm} -N {third}", "{vm}"),
+    "hand-bans-it": _by_hand("crm_resource --ban -r {vm} -N {target}", "{vm}"),
+    "hand-edits-it": _by_hand("crm_resource -r {vm} -m -p allow-migrate -v false", "{vm}"),
+    "hand-moves-other": _by_hand(_MOVE_OTHER, "{other}"),
+    "hand-overtakes": Disturbance(
+        _overtaken, Blame.ITS_OWN, lambda _, m: m is Moment.SENT, "{other}"
+    ),
+    "hand-edits-other": _by_hand("crm_resource -r {other} -m -p maintenance -v true", "{other}"),
     "hand-standby": _by_hand("crm_standby -N {target} -v on"),
-    "vmferry-moves-it": _by_vmferry("migrate {vm} {third}"),
-    "vmferry-aborts-it": _by_vmferry("abort {vm}"),
-    "vmferry-clears-it": _by_vmferry("clear {vm}"),
-    "vmferry-moves-other": _by_vmferry("migrate {other} {target}"),
+    "vmferry-moves-it": _by_vmferry("migrate {vm} {third}", "{vm}"),
+    "vmferry-aborts-it": _by_vmferry("abort {vm}", "{vm}"),
+    "vmferry-clears-it": _by_vmferry("clear {vm}", "{vm}"),
+    "vmferry-moves-other": _by_vmferry("migrate {other} {target}", "{other}"),
 }

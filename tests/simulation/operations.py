@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import click
 
@@ -33,6 +33,8 @@ class Operation:
     """What the same operator has run before."""
     goes_on: str = ""
     """What continues it, if not any command that changes the cluster."""
+    bare: tuple[str, ...] = ()
+    """Pacemaker's own commands for the same goal. If they fail or do harm, vmferry may refuse."""
 
 
 def _typed(*lines: str, then_s: float = _AT_REST_S) -> Setup:
@@ -48,6 +50,10 @@ _MOVE = "crm_resource --move -r {vm} -N {target}"
 _CLEAR = "crm_resource --clear -r {vm}"
 _STANDBY = "crm_standby -N {source} -v on"
 _META = "crm_resource -r {vm} -m -p"
+_MIGRATE = (_MOVE, _CLEAR)
+_UNSTANDBY = "crm_standby -N {source} -v off"
+_STOP, _START = f"{_META} target-role -v Stopped", f"{_META} target-role -v Started"
+_FENCE = "stonith_admin --reboot {source}"
 
 
 def _there_and_back(world: World, roles: Roles) -> None:
@@ -58,6 +64,14 @@ def _busy(world: World, roles: Roles) -> None:
     guest = world.guest(roles.vm)
     guest.dirty_rate_bytes_per_s, guest.working_set_bytes = 0.6 * guest.memory_bytes, 96 << 20
     guest.migration_speed_bytes_per_s = 100 << 20
+
+
+def _long(world: World, roles: Roles) -> None:
+    """Make the copy last 40 s, while the dependent is held on a third node that is not the DC."""
+    state, guest = world.state, world.guest(roles.vm)
+    _typed(*(each.format(vm=DEPENDENT, target=roles.third) for each in _MIGRATE))(world, roles)
+    guest.memory_bytes, guest.migrate_to_timeout_s = 16 * guest.memory_bytes, 120.0
+    state.hosts[roles.third] = state.hosts.pop(roles.third)
 
 
 def _tied(world: World, roles: Roles) -> None:
@@ -160,39 +174,61 @@ _OWN_CONSTRAINTS, _ROLE = "cli-(prefer|ban)-{vm}", "name=target-role"
 _FITNESS = "id={vm}-(migrate_|meta-allow-migrate)"
 _RESOURCE = r"^(?!.*(vmferry-|name=maintenance)).*\b{vm}\b"
 """All that names the VM, but for what is set for a while."""
+_MIGRATION = Operation("migrate {vm} {target}", _is_on("target"), bare=_MIGRATE)
 _LISTED = {
-    "migrate": Operation("migrate {vm} {target}", _is_on("target")),
-    "migrate-again": Operation("migrate {vm} {target}", _is_on("target"), setup=_there_and_back),
-    "migrate-busy": Operation("migrate {vm} {target}", _is_on("target"), setup=_busy),
-    "migrate-tied": Operation("migrate {vm} {target}", _is_on("target"), setup=_tied),
+    "migrate": _MIGRATION,
+    "move": replace(_MIGRATION, line="move {vm} {target}"),
+    "migrate-again": replace(_MIGRATION, setup=_there_and_back),
+    "migrate-busy": replace(_MIGRATION, setup=_busy),
+    "migrate-long": replace(_MIGRATION, setup=_long),
+    "migrate-tied": replace(_MIGRATION, setup=_tied),
     "migrate-along": Operation(
         f"migrate {NEIGHBOUR} {{target}}",
         lambda s, r: s.guests[NEIGHBOUR].host == r.target,
         setup=_tied,
+        bare=tuple(each.replace("{vm}", NEIGHBOUR) for each in _MIGRATE),
     ),
     "migrate-keep": Operation(
         "migrate {vm} {target} --keep --protect",
         _is_on("target"),
         f"{_OWN_CONSTRAINTS}|id={{vm}}-migrate_",
+        bare=(_MOVE,),
     ),
     "abort": Operation("abort {vm}", _is_managed, _OWN_CONSTRAINTS, _copying),
     "recover": Operation("abort {vm}", _is_managed, _OWN_CONSTRAINTS, _blocked),
-    "start": Operation("start {stopped}", lambda s, r: s.guests[r.stopped].host, _ROLE),
-    "stop": Operation("stop {vm} --allow-reboot", lambda s, r: not s.guests[r.vm].host, _ROLE),
-    "restart": Operation("restart {vm} --allow-reboot", lambda s, r: s.guests[r.vm].boots > 1),
-    "ban": Operation(
-        "ban {vm} {source}", lambda s, r: s.guests[r.vm].host != r.source, _OWN_CONSTRAINTS
+    "start": Operation(
+        "start {stopped}",
+        lambda s, r: s.guests[r.stopped].host,
+        _ROLE,
+        bare=(_START.replace("{vm}", "{stopped}"),),
     ),
-    "prefer": Operation("prefer {vm} {target}", _is_on("target"), _OWN_CONSTRAINTS),
+    "stop": Operation(
+        "stop {vm} --allow-reboot", lambda s, r: not s.guests[r.vm].host, _ROLE, bare=(_STOP,)
+    ),
+    "restart": Operation(
+        "restart {vm} --allow-reboot", lambda s, r: s.guests[r.vm].boots > 1, bare=(_STOP, _START)
+    ),
+    "ban": Operation(
+        "ban {vm} {source}",
+        lambda s, r: s.guests[r.vm].host != r.source,
+        _OWN_CONSTRAINTS,
+        bare=("crm_resource --ban -r {vm} -N {source}",),
+    ),
+    "prefer": Operation("prefer {vm} {target}", _is_on("target"), _OWN_CONSTRAINTS, bare=(_MOVE,)),
     "clear": Operation(
         "clear {vm}",
         lambda s, r: all(each.vm != r.vm for each in s.constraints),
         _OWN_CONSTRAINTS,
         _held_away,
+        bare=(_CLEAR,),
     ),
     "cleanup": Operation("cleanup {vm}", _is_managed, setup=_failed),
     "manage": Operation(
-        "manage {vm}", _is_managed, "name=is-managed", _typed(f"{_META} is-managed -v false")
+        "manage {vm}",
+        _is_managed,
+        "name=is-managed",
+        _typed(f"{_META} is-managed -v false"),
+        bare=(f"{_META} is-managed -v true",),
     ),
     "unmanage": Operation(
         "unmanage {vm}", lambda s, r: not s.guests[r.vm].managed, "name=is-managed"
@@ -200,25 +236,41 @@ _LISTED = {
     "maintenance": Operation(
         "maintenance {vm}", lambda s, r: s.guests[r.vm].maintenance, "id={vm}-.*name=maintenance"
     ),
-    "evacuate": Operation("evacuate {source}", _is_empty, "name=standby"),
-    "evacuate-standby": Operation("evacuate {source} --standby", _is_empty, "name=standby"),
-    "unstandby": Operation(
-        "unstandby {source}", lambda s, r: not s.hosts[r.source].stands_by, "name=standby", _emptied
+    "evacuate": Operation("evacuate {source}", _is_empty, "name=standby", bare=(_STANDBY,)),
+    "evacuate-standby": Operation(
+        "evacuate {source} --standby", _is_empty, "name=standby", bare=(_STANDBY,)
     ),
-    "fence-test": Operation("fence-test {source}", _has_booted, setup=_typed(_STANDBY)),
+    "unstandby": Operation(
+        "unstandby {source}",
+        lambda s, r: not s.hosts[r.source].stands_by,
+        "name=standby",
+        _emptied,
+        bare=(_UNSTANDBY,),
+    ),
+    "fence-test": Operation(
+        "fence-test {source}", _has_booted, setup=_typed(_STANDBY), bare=(_FENCE,)
+    ),
     "confirm-fencing": Operation(
         "confirm-fencing {source} --powered-off --allow-reboot",
         lambda s, r: not s.hosts[r.source].unclean,
         setup=_unfenced,
     ),
     "rolling-reboot": Operation(
-        "rolling-reboot {source}", _has_booted, goes_on="rolling-reboot --continue"
+        "rolling-reboot {source}",
+        _has_booted,
+        goes_on="rolling-reboot --continue",
+        bare=(_STANDBY, _FENCE, _UNSTANDBY),
     ),
     "fix": Operation("fix {vm}", _is_fit, _FITNESS, _bare),
     "fix-undo": Operation("undo", lambda s, r: not _is_fit(s, r), _FITNESS, _bare, "fix {vm}"),
     "adopt": Operation("adopt {vm}", _is_adopted, _RESOURCE, _without_resource),
     "release": Operation("release {vm}", _is_released, _RESOURCE),
-    "undo": Operation("undo", _is_on("source"), earlier="migrate {vm} {target}"),
+    "undo": Operation(
+        "undo",
+        _is_on("source"),
+        earlier="migrate {vm} {target}",
+        bare=(_MOVE.replace("{target}", "{source}"), _CLEAR),
+    ),
 }
 
 

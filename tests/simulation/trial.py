@@ -5,25 +5,31 @@ from __future__ import annotations
 import asyncio
 import os
 import re
-from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
 from backends.backend import CommandResult, Writer
-from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated import SimulatedBackend, World
 from backends.clusters.simulated.world import TICK_S
 from backends.model.errors import Unreachable
 from backends.model.findings import Facts, Probe
 from backends.model.plan import Command
+from backends.model.replace import replace
 from simulation import checkers, clusters
+from simulation.conduct import Conduct
 from simulation.disturbances import BACK_AFTER_S, DISTURBANCES, Blame, Disturbance, Moment
+from simulation.downtime import Downtime, Start, judge_start, list_held_down
+from simulation.excuses import Ledger, Limit
+from simulation.foresight import foresee, without_constraints
 from simulation.operations import OPERATIONS
 from simulation.processes import Operator, Process, own_machines
-from simulation.witness import CONDEMNED, STALE, STOPPED, Harm, Witness, doings, is_changing
+from simulation.referee import Referee
+from simulation.witness import Harm, Witness, copying, doings, find_owners, get_id, is_changing
 from support.virtual_clock import run_virtually
 
 EPOCH = 1_800_000_000.0
@@ -61,6 +67,8 @@ class Result:
     trace: list[str] = field(default_factory=list)
     possible: list[tuple[str, int]] = field(default_factory=list)
     """The disturbances that would have fitted, with their moments."""
+    excuses: Counter[str] = field(default_factory=Counter)
+    """How often each `Reason` and each `Limit` has prevented a complaint."""
 
 
 def run(case: Case) -> Result:
@@ -82,24 +90,30 @@ class Trial:
         self._epoch = self.state.now
         self.operator, self.colleague = Operator("ann", home / "ann"), Operator("bob", home / "bob")
         self.witness = Witness(self.state)
+        self.ledger = Ledger(self.state, self.result.excuses, self._note)
+        self.referee = Referee(self.witness, self.ledger, self._note)
         self.main: Process | None = None
-        self.began: dict[Process, float] = {}
-        self.changed_by: dict[Process, set[str]] = defaultdict(set)
-        self.planned_on: dict[Process, set[str]] = {}
-        """The settings when it had shown its plan."""
-        self.theirs: set[str] = set()
-        """The settings that were made or removed by hand."""
-        self.excused: set[Harm] = set()
-        self.spared: set[str] = set()
-        """The VMs that a vmferry has left down while their start would have harmed a guest."""
-        self.struck = self.was_reached = False
+        self.conduct: dict[Process, Conduct] = {}
+        self.interrupted: set[Process] = set()
+        self.set_by_hand: set[str] = set()
+        self.pins: set[str] = set()
+        """The constraints that a vmferry had to leave."""
+        self.spared: set[tuple[str, int]] = set()
+        """The VMs that a vmferry has left down to prevent harm, with their last boots."""
+        self.disturbed: set[str | None] = set()
+        """The VMs that disturbances were about. `None` stands for a node, or for vmferry."""
+        self.disturbed_at = 0.0
+        self.after_strikes: list[Witness] = []
+        self.at_goal_at: float | None = None
+        """When the operation's goal last held."""
+        self._removed_by_hand: set[str] = set()
+        self._held_on_purpose: set[str] = set()
+        self._downtime = Downtime(self.witness)
         self._connections: list[Connection] = []
         self._tasks: list[asyncio.Task[None]] = []
-        self._has_foreign_copies = bool(self.state.busy)
         self.answer_after_s = 0.0
         self._moment = 0
         self._doings: set[str] = set()
-        self._blind_until = 0.0
         self._is_lost = False
         self._successor: Operator | None = None
 
@@ -113,9 +127,8 @@ class Trial:
             async with asyncio.timeout(ENDS_WITHIN_S) as limit:
                 await self._operate(limit)
         except TimeoutError:
-            running = [str(each) for each in self.began if not each.ended.is_set()]
+            running = map(str, self.list_running())
             self._complain([f"{' and '.join(running) or 'the cluster'} did not come to an end"])
-        self._complain(checkers.of_guests(self))
         for task in self._tasks:
             if task.done():
                 task.result()
@@ -125,7 +138,8 @@ class Trial:
         if self.operation.earlier:
             await self.start(self.operator, self.operation.earlier).ended.wait()
         self._before = self.witness.settings()
-        self.excused = self.witness.foresee()
+        self.outset = self.witness.copy()
+        self.referee.begin()
         self.main = self.start(self.operator, self.operation.line)
         await self._all_ended()
         self.result.code = self.main.code
@@ -174,23 +188,36 @@ class Trial:
         if left := self._leftovers():
             check = self.start(self.colleague, "check", options=())
             await check.ended.wait()
-            self._complain(checkers.of_leftovers(self, left, check))
+            self._complain(checkers.check_leftovers(self, left, check))
 
     def _leftovers(self) -> set[str]:
         changed = self.witness.settings() ^ self._before
-        return {each for each in changed - self.theirs if not self.is_purpose(each)}
+        changed -= self.set_by_hand | self._removed_by_hand
+        return {each for each in changed if not self.is_purpose(each)}
+
+    def is_at_goal(self) -> bool:
+        """Tell whether the goal holds, apart from the constraints that others have set since."""
+        kept = [each for each in self.state.constraints if each in self.outset.state.constraints]
+        return bool(self.operation.goal(replace(self.state, constraints=kept), self.roles))
+
+    @property
+    def has_gone_wrong(self) -> bool:
+        return bool(self.disturbed or self.referee.troubled_at)
+
+    def list_running(self) -> list[Process]:
+        return [each for each in self.conduct if not each.ended.is_set()]
 
     def is_purpose(self, setting: str) -> bool:
-        return bool(re.search(self._filled(self.operation.changes), setting))
+        return bool(re.search(self.fill(self.operation.changes), setting))
 
     async def _all_ended(self) -> None:
-        while running := [each for each in self.began if not each.ended.is_set()]:
+        while running := self.list_running():
             await running[0].ended.wait()
 
     async def _rest(self) -> None:
         """Until nodes and libvirts are back, and nothing is under way."""
         hosts = self.state.hosts.values()
-        if any(not host.alive or host.libvirt_down for host in hosts):
+        if any(not host.online or host.libvirt_down for host in hosts):
             await asyncio.sleep(BACK_AFTER_S)
         for _ in range(400):  # a start that waits for another VM may wait for ever
             if not is_changing(self.state):
@@ -210,6 +237,8 @@ class Trial:
             for _ in range(ticks):
                 self.world.advance(TICK_S)
                 self._look()
+            if self.list_running():
+                self._complain(self._downtime.measure(self._held_on_purpose))
             if (now := doings(self.state)) != self._doings:
                 self._doings = now
                 self._reach(Moment.WAITING, ", ".join(sorted(now)) or "at rest")
@@ -218,22 +247,9 @@ class Trial:
                     await connection.refresh()
 
     def _look(self) -> None:
-        known = len(self.witness.harms)
-        self.witness.look()
-        for harm in list(self.witness.harms)[known:]:
-            self._note(f"{harm.vm} {harm.what}")
-            if harm.what == CONDEMNED and not self.state.quorum:  # no-quorum-policy
-                self.excused.add(Harm(harm.vm, STOPPED))
-            if harm.what == STALE and self._has_lost_newest_data(harm.vm):
-                self.excused.add(harm)
-        if self.main is not None and not self.was_reached:
-            self.was_reached = bool(self.operation.goal(self.state, self.roles))
-
-    def _has_lost_newest_data(self, vm: str) -> bool:
-        """Whether a disturbance has ended the guest, and no node with its newest data is up. Then
-        Pacemaker recovers it on another, and no hold may prevent that."""
-        up = {(vm, host.name) for host in self.state.hosts.values() if host.alive}
-        return Harm(vm, STOPPED) in self.excused and up <= self.witness.stale
+        self._complain(self.referee.look())
+        if self.main is not None and not self.main.ended.is_set() and self.is_at_goal():
+            self.at_goal_at = self.state.now
 
     def _reach(self, moment: Moment, text: str) -> None:
         """Moments are counted while the operator's vmferry runs."""
@@ -250,20 +266,23 @@ class Trial:
                 case = self.result.case
                 self.result.case = case._replace(strikes=(*case.strikes, (name, self._moment)))
                 self._note(f"!! {name}")
-                self._strike(DISTURBANCES[name])
+                self._strike(name, DISTURBANCES[name])
                 break
 
-    def _strike(self, disturbance: Disturbance) -> None:
-        self.struck = True
-        disturbance.strike(self)
-        blame = disturbance.blame
-        if blame is Blame.ITS_OWN or (blame is Blame.IF_FOREIGN and self._has_foreign_copies):
-            self.excused |= self.witness.foresee()
-            self._blind_until = self.state.now + checkers.BLIND_S
+    def _strike(self, name: str, disturbance: Disturbance) -> None:
+        self.disturbed.add(disturbance.about and self.fill(disturbance.about))
+        self.disturbed_at = self.state.now
+        is_to_blame = disturbance.blame is Blame.ITS_OWN or (
+            disturbance.blame is Blame.IF_FOREIGN
+            and copying(self.state)[0].id not in self.referee.own_migrations
+        )
+        with self.referee.disturbing(name) if is_to_blame else nullcontext():
+            disturbance.strike(self)
         self._look()
+        self.after_strikes.append(self.witness.copy())
 
     def _own(self) -> Process | None:
-        running = (each for each in self.began if self.main and not each.ended.is_set())
+        running = self.list_running() if self.main else ()
         return next((each for each in running if each.operator is self.operator), None)
 
     def _note(self, text: str) -> None:
@@ -275,7 +294,7 @@ class Trial:
                 self.result.complaints.append(text)
                 self._note(f"COMPLAINT: {text}")
 
-    def _filled(self, text: str) -> str:
+    def fill(self, text: str) -> str:
         return text.format(**self.roles._asdict())
 
     # What vmferrys do
@@ -283,8 +302,11 @@ class Trial:
     def start(
         self, operator: Operator, line: str, options: Sequence[str] = ("--yes", "--json")
     ) -> Process:
-        process = Process(operator, [*self._filled(line).split(), *options], self._connect)
-        self.began[process] = self.state.now
+        process = Process(operator, [*self.fill(line).split(), *options], self._connect)
+        earlier = [each for each in self.conduct if each.operator is operator and self.main]
+        self.conduct[process] = Conduct(
+            self.state.now, self.conduct[earlier[-1]] if earlier else None
+        )
         self._note(f"{process} begins")
 
         async def follow() -> None:
@@ -294,27 +316,41 @@ class Trial:
                     if said.startswith(("an earlier run", "that failed")):
                         self._note(f"{process.operator.name} reads: {said}")
                 self._note(f"{process} exits with {process.code}: {process.last_line}")
-                self._complain(checkers.of_exit(self, process))
-                self.spared.update(self._list_spared())
+                self._complain(checkers.check_exit(self, process))
+                self._note_what_must_stay(process)
 
         self._tasks.append(asyncio.create_task(follow()))
         return process
 
-    def _list_spared(self) -> Iterator[str]:
-        for guest in self.state.guests.values():
-            is_held_down = guest.maintenance and not guest.runs_on
-            if is_held_down and self.witness.foresee(guest.id) - self.witness.foresee():
-                yield guest.id
+    def _note_what_must_stay(self, process: Process) -> None:
+        for vm in list_held_down(self.state):
+            if judge_start(self.witness, vm) is Start.HARMFUL:
+                self.spared.add((vm, self.state.guests[vm].boots))
+        left = self._leftovers() - self.pins if self.main else set()
+        for pin in checkers.find_pins(self, process, left):
+            self.pins.add(pin)
+            self.ledger.accept(Limit.PIN, f"{process} has left {get_id(pin)}")
 
     def _connect(self, process: Process) -> Connection:
         self._connections.append(Connection(self, process))
         return self._connections[-1]
 
     def notice_plan(self, process: Process) -> None:
-        if process not in self.planned_on and '"plan"' in process.output["stdout"]:
-            self.planned_on[process] = self.witness.settings()
-            if process is self.main:
-                self._reach(Moment.PLANNED, "the plan is shown")
+        conduct = self.conduct[process]
+        if conduct.plans or '"plan"' not in process.output["stdout"]:
+            return
+        conduct.plans, conduct.planned_on = process.events("plan"), self.state.kept()
+
+        def is_unfinished() -> bool:
+            is_at_work = any(each.operator is process.operator for each in self.list_running())
+            return is_at_work or (self._successor is not None and is_changing(self.state))
+
+        for plan in conduct.plans:
+            stops = plan["stopped"] if "--allow-reboot" in process.words else ()
+            conduct.consented.update(stops)
+            self.referee.confirm(plan, stops, is_unfinished)
+        if process is self.main:
+            self._reach(Moment.PLANNED, "the plan is shown")
 
     async def send(self, process: Process, command: Command, writer: Writer) -> CommandResult:
         def pass_moment(moment: Moment, text: str) -> None:
@@ -336,54 +372,75 @@ class Trial:
         await asyncio.sleep(late_s)
         return result
 
-    @contextmanager
-    def executing(self, process: Process) -> Iterator[None]:
+    def execute(self, process: Process, command: Callable[[World], CommandResult]) -> CommandResult:
         if process.ended.is_set():
             raise asyncio.CancelledError
-        before = self.witness.settings()
-        yield
+        before, conduct = self.witness.settings(), self.conduct[process]
+        with self.referee.executing(process, command):
+            result = command(self.world)
         self._look()
         if (after := self.witness.settings()) != before:
-            self.changed_by[process] ^= before ^ after
-            self._complain(checkers.of_write(self, process, before, after))
-        if self.state.now <= self._blind_until:
-            self.excused |= self.witness.foresee()
+            conduct.touched |= find_owners(self.state, before ^ after)
+            if not conduct.is_resuming:
+                conduct.changed ^= before ^ after
+            self._removed_by_hand -= after
+            self._note_holds(filter(self.is_purpose, after - before))
+            self._complain(checkers.check_write(self, process, before, after))
+        return result
+
+    def _note_holds(self, intended: Iterable[str]) -> None:
+        holds = (each for each in intended if "name=maintenance" in each)
+        self._held_on_purpose |= find_owners(self.state, holds)
 
     # What disturbances do
 
     def kill(self, successor: Operator) -> None:
         if (process := self._own()) is not None:
             process.kill()
+            self.referee.lose_supervisor()
             self._successor = successor
 
     def interrupt(self, successor: Operator) -> None:
         if (process := self._own()) is not None:
             process.interrupt()
+            self.interrupted.add(process)
+            self.referee.lose_supervisor()
             self._successor = successor
 
     def boot(self, node: str) -> None:
-        """What its return causes is vmferry's fault only if it needs a constraint that vmferry has
-        left, or if that has left something on that VM."""
         if not any(host.alive for host in self.state.hosts.values()):
             self._successor = self._successor or self.operator  # it may have given up
-        self.world.boot(node)
-        left = "" if self.awaits_colleague else " ".join(self._leftovers())
-        anyway = self.witness.foresee() & self.witness.foresee(without=left)
-        self.excused |= {harm for harm in anyway if harm.vm not in left}
+        self.bring_back(node, self.world.boot)
+
+    def bring_back(self, node: str, start: Callable[[str], None]) -> None:
+        """Let a node return. The harm that follows is vmferry's fault if it needs a constraint that
+        vmferry has left, or if vmferry has left something on that VM."""
+
+        def list_own_faults() -> Iterator[Harm]:
+            left = set() if self.awaits_colleague else self._leftovers()
+            anyway = foresee(without_constraints(self.witness, map(get_id, left))).harms
+            for harm in foresee(self.witness).harms:
+                if harm not in anyway or harm.vm in find_owners(self.state, left):
+                    yield harm
+
+        with self.referee.disturbing(f"the return of {node}", list_own_faults):
+            start(node)
 
     def lose_connection(self) -> None:
         self._is_lost = True
 
     def type_by_hand(self, line: str) -> None:
         with self.colleague_edits():
-            clusters.by_hand(self.world, self._filled(line))
+            clusters.by_hand(self.world, self.fill(line))
 
     @contextmanager
     def colleague_edits(self) -> Iterator[None]:
         before = self.witness.settings()
         yield
-        self._has_foreign_copies = True
-        self.theirs |= before ^ self.witness.settings()
+        after = self.witness.settings()
+        self.set_by_hand |= after - before
+        self._removed_by_hand |= before - after
+        self._note_holds(after - before)
 
 
 class _WatchedWorld:
@@ -396,8 +453,7 @@ class _WatchedWorld:
         return getattr(self._trial.world, name)
 
     def execute(self, *arguments: object, **options: object) -> CommandResult:
-        with self._trial.executing(self._process):
-            return self._trial.world.execute(*arguments, **options)
+        return self._trial.execute(self._process, lambda w: w.execute(*arguments, **options))
 
 
 class Connection(SimulatedBackend):

@@ -2,111 +2,142 @@
 
 from __future__ import annotations
 
-import random
+import re
 from collections import deque
+from collections.abc import Iterable
 from typing import NamedTuple
 
-from backends.clusters.simulated import World, cib, scheduler
+from backends.clusters.simulated import cib, scheduler
 from backends.clusters.simulated.state import Guest, Stage, State
-from backends.clusters.simulated.world import TICK_S
 from backends.model.plan import ActionKind
 
-_FORESEEN_S = 400.0
+BLIND_S = 1.0
+"""vmferry cannot know of what has happened this recently."""
 _REMEMBERED_S = 3.0
-
-
-class Harm(NamedTuple):
-    vm: str
-    what: str
-
 
 STOPPED = "was stopped"
 STALE = "ran on stale data"
+TWICE = "ran twice"
 CONDEMNED = "was to be stopped"
 """The scheduler has ordered it. Whether the guest escapes is a matter of luck."""
 _STOPS = {ActionKind.STOP, ActionKind.RESTART, ActionKind.MOVE, ActionKind.RECOVER}
 
 
+class Harm(NamedTuple):
+    vm: str
+    what: str
+    boot: int | None
+    """The number of the guest's boot. In an excuse, `None` stands for any one."""
+
+    def __str__(self) -> str:
+        return f"{self.vm} {self.what}"
+
+
 class Witness:
     """`look` has to be called after every change of the world."""
 
-    def __init__(self, state: State) -> None:
+    def __init__(self, state: State, stale: Iterable[tuple[str, str]] = ()) -> None:
         self.state = state
         self.harms: dict[Harm, float] = {}
-        self.stale: set[tuple[str, str]] = set()
+        """When each harm was last done."""
+        self.stale = set(stale)
         """VMs, and the nodes whose replicas of their disks are behind."""
         self.moved: set[str] = set()
         """The VMs that Pacemaker has begun to move."""
-        self.failed: set[str] = set()
-        """The VMs whose migration has failed."""
-        self.has_seen_trouble = False
-        """Whether something has failed or stalled, or a VM was in maintenance during its copy."""
-        self._lives = {guest.id: _life(state, guest) for guest in state.all_guests.values()}
+        self.boots = {guest.id: get_boot(state, guest) for guest in state.all_guests.values()}
+        self._lasting: list[Harm] = []
+        self._condemned: list[Harm] = []
         self._recent: deque[tuple[float, set[tuple[str, str | None]]]] = deque()
         self._settings: tuple[int, set[str]] = (-1, set())
 
-    def look(self) -> None:
-        state = self.state
-        self.has_seen_trouble |= not all(host.alive for host in state.hosts.values())
-        for guest in state.all_guests.values():
-            before, self._lives[guest.id] = self._lives[guest.id], _life(state, guest)
-            if before is not None and self._lives[guest.id] != before:
-                self.harms.setdefault(Harm(guest.id, STOPPED), state.now)
-            if (guest.id, guest.host) in self.stale:
-                self.harms.setdefault(Harm(guest.id, STALE), state.now)
-            if guest.activity and guest.activity.kind is ActionKind.MIGRATE:
-                self.moved.add(guest.id)
-            if guest.half_on is not None:
-                self.failed.add(guest.id)
-            is_guarded = guest.maintenance and guest.activity is not None
-            self.has_seen_trouble |= guest.failed or is_guarded
-            if len(guest.found_on) > 1:
-                self.harms.setdefault(Harm(guest.id, "ran twice"), state.now)
+    def copy(self) -> Witness:
+        """Return a witness of a copy of the world, who reports only further harm."""
+        other = Witness(self.state.kept(), self.stale)
+        other.boots = dict(self.boots)
+        other._lasting, other._condemned = self._lasting, self._condemned
+        return other
+
+    def look(self) -> list[Harm]:
+        """Return the harm that was done since the last look."""
+        state, new, lasting, places = self.state, [], [], set()
+        for vm, guest in state.all_guests.items():
+            before, boot = self.boots[vm], get_boot(state, guest)
+            self.boots[vm] = boot
+            here = {(vm, node) for node in guest.runs_on}
+            places |= here
+            if len(here) > 1:
+                lasting.append(Harm(vm, TWICE, boot))
+            elif before is not None and boot != before:
+                new.append(Harm(vm, STOPPED, before))
+            if boot is not None and here & self.stale:
+                lasting.append(Harm(vm, STALE, boot))
+            if is_migrating(guest):
+                self.moved.add(vm)
         if state.unsettled:
-            for action in scheduler.decide(state, scheduler.present(state)):
-                if action.kind in _STOPS and self._lives.get(action.resource) is not None:
-                    self.harms.setdefault(Harm(action.resource, CONDEMNED), state.now)
-        self._recent.append(
-            (state.now, {(g.id, node) for g in state.all_guests.values() for node in g.runs_on})
-        )
+            self._condemned = [
+                Harm(action.resource, CONDEMNED, boot)
+                for action in scheduler.decide(state, scheduler.present(state))
+                if action.kind in _STOPS and (boot := self.boots.get(action.resource)) is not None
+            ]
+        lasting += self._condemned
+        new += (each for each in lasting if each not in self._lasting)
+        self._lasting = lasting
+        self.harms.update(dict.fromkeys(new, state.now))
+        self._recent.append((state.now, places))
         while self._recent[0][0] < state.now - _REMEMBERED_S:
             self._recent.popleft()
+        return new
 
     def settings(self) -> set[str]:
-        """The configuration, an element on each line. Sets are known by what is in them."""
         if self._settings[0] != self.state.version.epoch:
-            lines = {
-                " ".join((each.tag, *(f"{key}={value}" for key, value in sorted(each.items()))))
-                for each in cib.configuration_element(self.state).iter()
-                if each.attrib and not (each.tag.endswith(("_attributes", "_set")) and len(each))
-            }
-            self._settings = self.state.version.epoch, lines
+            self._settings = self.state.version.epoch, list_settings(self.state)
         return self._settings[1]
 
     def was_just_on(self, vm: str, node: str) -> bool:
         return any((vm, node) in places for _, places in self._recent)
 
-    def foresee(self, released: str | None = None, without: str = "") -> set[Harm]:
-        """What will have happened if nobody does anything more, but for the end of the maintenance
-        of this VM, and without the constraints among these settings."""
-        state = self.state.kept()
-        state.random = random.Random(0)
-        state.constraints = [each for each in state.constraints if f"id={each.id} " not in without]
-        if released is not None:
-            state.guests[released].maintenance, state.unsettled = False, True
-        future, witness = World(state), Witness(state)
-        witness.stale, witness._lives = self.stale, dict(self._lives)
-        end = state.now + _FORESEEN_S
-        witness.look()
-        while is_changing(state) and state.now < end:
-            future.advance(TICK_S)
-            witness.look()
-        return set(witness.harms)
+
+def list_settings(state: State) -> set[str]:
+    """Return the configuration, an element on each line. Sets are known by what is in them."""
+    return {
+        " ".join((each.tag, *(f"{key}={value}" for key, value in sorted(each.items()))))
+        for each in cib.configuration_element(state).iter()
+        if each.attrib and not (each.tag.endswith(("_attributes", "_set")) and len(each))
+    }
 
 
-def _life(state: State, guest: Guest) -> int | None:
-    """What a boot id would tell: `None` for a guest that does not run."""
+def get_id(setting: str) -> str:
+    found = re.search(r" id=(\S+)", setting)
+    return found[1] if found else setting
+
+
+def find_owners(state: State, settings: Iterable[str]) -> set[str]:
+    """Return the VMs to which these settings belong."""
+    return {word for each in settings for word in get_id(each).split("-")} & {*state.all_guests}
+
+
+def find_tied(state: State, vms: Iterable[str]) -> set[str]:
+    """Return these VMs, and all that orders and colocations connect with them."""
+    tied = set(vms)
+    bonds = [
+        {g.id, *g.after, g.colocated_with, g.apart_from} - {None} for g in state.guests.values()
+    ]
+    while further := [each for each in bonds if each & tied and each - tied]:
+        tied.update(*further)
+    return tied
+
+
+def get_boot(state: State, guest: Guest) -> int | None:
+    """Return what a boot id would tell: `None` for a guest that does not run."""
     return guest.boots if any(state.hosts[node].alive for node in guest.runs_on) else None
+
+
+def is_migrating(guest: Guest) -> bool:
+    return guest.activity is not None and guest.activity.kind is ActionKind.MIGRATE
+
+
+def is_held(state: State, guest: Guest) -> bool:
+    return guest.maintenance or guest.blocked or state.maintenance
 
 
 def is_changing(state: State) -> bool:

@@ -1,0 +1,43 @@
+"""What one vmferry was allowed to do, and what it has done to the world."""
+
+from __future__ import annotations
+
+import shlex
+from dataclasses import dataclass, field
+
+from backends.clusters.simulated import commands
+from backends.clusters.simulated.state import State
+from simulation.witness import get_id, list_settings
+
+
+@dataclass
+class Conduct:
+    began: float
+    resumes: Conduct | None = None
+    """The operator's previous run, whose confirmed work this one may finish."""
+    plans: list[dict] = field(default_factory=list)
+    planned_on: State | None = None
+    """The world when the plan was shown."""
+    consented: set[str] = field(default_factory=set)
+    """The guests that the plan would stop, if the command line accepts that."""
+    changed: set[str] = field(default_factory=set)
+    """The settings that its own operation has added or removed, and not restored."""
+    touched: set[str] = field(default_factory=set)
+    """The VMs whose settings it has ever changed."""
+
+    @property
+    def is_resuming(self) -> bool:
+        return self.resumes is not None and not self.plans
+
+    def may_remove(self, setting: str) -> bool:
+        """Tell whether the setting existed when a confirmed plan listed its removal."""
+        if self.resumes is not None and self.resumes.may_remove(setting):
+            return True
+        if self.planned_on is None or setting not in list_settings(self.planned_on):
+            return False
+        state = self.planned_on.kept()
+        for command in (each for plan in self.plans for each in plan["commands"]):
+            commands.execute(state, shlex.split(command["command"]))
+            if setting not in list_settings(state):
+                return True
+        return get_id(setting) in str(self.plans)

@@ -1,0 +1,101 @@
+"""Every reason for which a checker does not complain, and the ledger that counts their use."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass
+from enum import StrEnum
+
+from backends.clusters.simulated.state import State
+from simulation.witness import CONDEMNED, STOPPED, Harm
+
+GRACE_S = 5.0
+"""How long an excuse outlasts its cause. Stops and starts take a random time."""
+
+
+class Reason(StrEnum):
+    """What is not vmferry's doing."""
+
+    CONSENT = "the operator confirmed the stop"
+    ALREADY_DUE = "the harm was due before vmferry began"
+    UNPREVENTABLE = "no guard could have prevented the harm"
+    FOLLOWER = "the guest is ordered after one that was stopped"
+    NO_QUORUM = "a disturbance cost the quorum"
+    NEW_COPY = "the copy began in the last second"
+    DEAD_TARGET = "the target of the copy was dead"
+    GUARDED_COPY = "the copy was guarded"
+    RESCUE = "the write concerned a VM in trouble"
+    CONFIRMED_REMOVAL = "the confirmed plan removed the setting"
+    RESOURCE_REMOVED = "the setting was removed with its resource"
+    LAST_INSTANT = "an event undid the goal in the last second"
+    WILL_RETURN = "the scheduler returned the VM, as confirmed"
+    DISTURBED = "a relevant disturbance preceded the failure"
+    BARE_COMMAND_FAILS = "the bare command would have failed or done harm"
+    NOTHING_TO_DO = "the goal was reached before vmferry began"
+    NO_LIBVIRT = "libvirt could not be asked to end its job"
+
+
+class Limit(StrEnum):
+    """The known limits of vmferry. docs/safety.md states each in these words."""
+
+    RACE = "An event just before a command is not seen"
+    UNSUPERVISED = "A vmferry that has ended guards nothing"
+    STALE_ARRIVAL = "A guest can arrive on a replica that has just become stale"
+    STALE_START = "A guest that died with its newest data starts on older data"
+    TIED_MIGRATION = "A failed migration can stop a VM that moves along"
+    ABANDONED_HOLD = "An abandoned hold keeps a dead guest down"
+    HARMFUL_START = "A dead guest stays down if its start would do harm"
+    FAILED_MOVE = "A recovery removes the constraint of the failed move"
+    PIN = "A constraint can stay after a failure"
+
+
+@dataclass(eq=False)
+class Excuse:
+    """Covers one harm, once, until it expires."""
+
+    reason: Reason | Limit
+    event: str
+    harm: Harm
+    due_at: float
+    is_delayed: Callable[[], object] = lambda: False
+    """While this is true, `due_at` moves on with the clock."""
+
+    def covers(self, harm: Harm) -> bool:
+        """Tell whether this is the named harm, or the scheduler's order for the named stop."""
+        vm, what, boot = self.harm
+        is_same = harm.what == what or (harm.what, what) == (CONDEMNED, STOPPED)
+        return is_same and harm.vm == vm and boot in (None, harm.boot)
+
+
+class Ledger:
+    def __init__(self, state: State, counts: Counter[str], note: Callable[[str], None]) -> None:
+        self._state, self._counts, self._note = state, counts, note
+        self._open: list[Excuse] = []
+
+    def grant(self, excuse: Excuse) -> None:
+        self._open.append(excuse)
+
+    def expire(self) -> None:
+        """Drop the excuses whose time is over. Call it at every tick."""
+        now = self._state.now
+        self._open = [each for each in self._open if now <= each.due_at + GRACE_S]
+        for excuse in self._open:
+            if excuse.due_at < now and excuse.is_delayed():
+                excuse.due_at = now
+
+    def redeem(self, harm: Harm) -> Excuse | None:
+        """Return an excuse for the harm, and use it up. The order for a stop leaves it open."""
+        fitting = (each for each in self._open if each.covers(harm))
+        excuse = min(fitting, key=lambda each: each.harm.boot is None, default=None)
+        if excuse is not None and excuse.harm.what == harm.what:
+            self._open = [each for each in self._open if each is not excuse and each.harm != harm]
+            self.accept(excuse.reason, f"{harm}, after {excuse.event}")
+        return excuse
+
+    def accept(self, reason: Reason | Limit | None, what: str) -> bool:
+        """Count an excuse that holds for this instant only. Return whether there is one."""
+        if reason is not None:
+            self._counts[reason] += 1
+            self._note(f"excused: {what} ({reason})")
+        return reason is not None

@@ -1,0 +1,216 @@
+"""Decides who answers for harm to a guest: grants excuses at events, and redeems them at harm."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field, replace
+from functools import partial
+
+from backends.clusters.simulated import World
+from simulation.excuses import Excuse, Ledger, Limit, Reason
+from simulation.foresight import GUARDS_WITHIN_S, foresee, list_due_migrations
+from simulation.witness import (
+    BLIND_S,
+    CONDEMNED,
+    STALE,
+    STOPPED,
+    Harm,
+    Witness,
+    find_tied,
+    is_held,
+    is_migrating,
+)
+from support.plans import warned_of
+
+ABORTS_WITHIN_S = 1.5
+"""vmferry asks DRBD about once a second during a copy."""
+
+
+@dataclass
+class _Event:
+    name: str
+    before: Witness
+    known_to: set[object] = field(default_factory=set)
+    """The processes that have had a command answered since."""
+
+
+class Referee:
+    def __init__(self, witness: Witness, ledger: Ledger, note: Callable[[str], None]) -> None:
+        self._witness, self._state, self._ledger, self._note = witness, witness.state, ledger, note
+        self.own_migrations: dict[str, str | None] = {}
+        """The VMs that a vmferry has caused to migrate, with their targets, until they rest."""
+        self.troubled_at: dict[str, float] = {}
+        """When each VM was last failed, stalled, guarded, down in a hold, or being rescued."""
+        self.excused: dict[Harm, Excuse] = {}
+        self._plans: list[dict] = []
+        self._failed: set[str] = set()
+        self._events: list[_Event] = []
+        self._preventable: list[tuple[float, Excuse]] = []
+        """The harm that vmferry has to prevent, and by when it has to act."""
+
+    def look(self) -> list[str]:
+        """Return the new harm that has no excuse. Call it after every change of the world."""
+        self._ledger.expire()
+        harms, guests = self._witness.look(), self._state.all_guests
+        self._follow_migrations()
+        harms.sort(key=lambda each: bool(guests[each.vm].after))
+        return [str(each) for each in harms if not self._redeem(each)]
+
+    def _redeem(self, harm: Harm) -> bool:
+        self._note(str(harm))
+        if (excuse := self._ledger.redeem(harm)) is None:
+            return self._has_lost_newest_data(harm) and self._ledger.accept(
+                Limit.STALE_START, str(harm)
+            )
+        self.excused[harm] = excuse
+        # A plan has to list the followers of a stop that it causes.
+        if harm.what in (STOPPED, CONDEMNED) and excuse.reason is not Reason.CONSENT:
+            followers = (each.id for each in self._state.guests.values() if harm.vm in each.after)
+            is_away = partial(self._is_away, harm.vm)
+            self._excuse_stops(Reason.FOLLOWER, excuse.event, followers, is_away)
+        return True
+
+    def _has_lost_newest_data(self, harm: Harm) -> bool:
+        """Tell whether this is a start after an excused stop, with no current replica left."""
+        up = {(harm.vm, host.name) for host in self._state.hosts.values() if host.alive}
+        was_stopped = Harm(harm.vm, STOPPED, harm.boot - 1) in self.excused
+        return harm.what == STALE and was_stopped and up <= self._witness.stale
+
+    def _follow_migrations(self) -> None:
+        state = self._state
+        for vm, guest in state.guests.items():
+            is_rescued = guest.maintenance and (
+                is_migrating(guest) or self._witness.boots[vm] is None or self.is_troubled(vm)
+            )
+            if guest.failed or guest.blocked or is_rescued:
+                self.troubled_at[vm] = state.now
+            if vm in self.own_migrations and not state.unsettled and not is_migrating(guest):
+                del self.own_migrations[vm]
+        failed = {vm for vm, guest in state.guests.items() if guest.half_on is not None}
+        for vm in sorted(failed - self._failed):
+            along = find_tied(state, [vm]) & self._witness.moved
+            along &= {each for plan in self._plans for each in warned_of(plan, vm)}
+            event, lasts = f"the failed migration of {vm}", partial(self.is_troubled, vm)
+            self._excuse_stops(Limit.TIED_MIGRATION, event, sorted(along), lasts)
+        self._failed = failed
+
+    def is_troubled(self, vm: str) -> bool:
+        return self._state.now - self.troubled_at.get(vm, 0) <= BLIND_S
+
+    def _is_away(self, vm: str) -> bool:
+        return self._witness.boots[vm] is None or self._state.all_guests[vm].failed
+
+    def _is_delayed(self, vm: str) -> bool:
+        """Tell whether Pacemaker cannot act on the VM yet, or is still doing so."""
+        guest = self._state.all_guests[vm]
+        return bool(guest.activity) or is_held(self._state, guest)
+
+    def _excuse_stops(
+        self, reason: Reason | Limit, event: str, vms: Iterable[str], lasts: Callable[[], object]
+    ) -> None:
+        for vm in vms:
+            if (boot := self._witness.boots[vm]) is not None:
+                harm = Harm(vm, STOPPED, boot)
+                self._ledger.grant(Excuse(reason, event, harm, self._state.now, lasts))
+
+    # Events
+
+    def begin(self) -> None:
+        """Excuse the harm that is due before the operation begins."""
+        self._excuse_future(Reason.ALREADY_DUE, "the setup", lambda: ())
+
+    def confirm(self, plan: dict, stops: Iterable[str], lasts: Callable[[], object]) -> None:
+        """Note a confirmed plan, and excuse one stop of each guest in `stops`."""
+        self._plans.append(plan)
+        for vm in stops:
+            harm = Harm(vm, STOPPED, None)
+            self._ledger.grant(Excuse(Reason.CONSENT, "the plan", harm, self._state.now, lasts))
+
+    @contextmanager
+    def disturbing(
+        self, name: str, list_own_faults: Callable[[], Iterable[Harm]] = lambda: ()
+    ) -> Iterator[None]:
+        """Excuse the harm that this event adds, unless a guard could prevent it."""
+        state, before = self._state, self._witness.copy()
+        yield
+        self._events.append(_Event(name, before))
+        for vm, target in list_due_migrations(state):
+            if self.own_migrations.get(vm, target) != target:
+                del self.own_migrations[vm]
+        future = self._excuse_future(
+            Reason.UNPREVENTABLE, name, lambda: {*self._list_due(before), *list_own_faults()}
+        )
+        if before.state.quorum and not (state.quorum and future.state.quorum):
+            self._excuse_stops(Reason.NO_QUORUM, name, state.guests, lambda: not state.quorum)
+
+    @contextmanager
+    def executing(self, process: object, command: Callable[[World], object]) -> Iterator[None]:
+        """Note the migrations that vmferry's command causes. If it is the first command in the
+        second after an event, excuse the harm that it does only because of that event."""
+        state = self._state
+        self._events = [e for e in self._events if state.now - e.before.state.now <= BLIND_S]
+        unseen = [each for each in self._events if process not in each.known_to]
+        before = self._witness.copy() if unseen else None
+        due = list_due_migrations(state)
+        held = {vm for vm, guest in state.guests.items() if is_held(state, guest)}
+        yield
+        for vm, target in list_due_migrations(state) - due:
+            if vm not in held or state.records.get(vm):  # else a hold has only delayed it
+                self.own_migrations[vm] = target
+        for event in unseen:
+            event.known_to.add(process)
+
+        def list_other_harm() -> set[Harm]:
+            undisturbed = unseen[0].before.copy()
+            command(World(undisturbed.state, decided=False))
+            return self._list_due(before) | self._list_due(undisturbed)
+
+        if before is not None and before.state.version != state.version:
+            self._excuse_future(Limit.RACE, unseen[0].name, list_other_harm)
+
+    def lose_supervisor(self) -> None:
+        """Excuse the preventable harm for which vmferry had no time before it was ended."""
+        for deadline, excuse in self._preventable:
+            if self._state.now <= deadline:
+                self._ledger.grant(replace(excuse, reason=Limit.UNSUPERVISED))
+        self._preventable.clear()
+
+    def _list_due(self, present: Witness) -> set[Harm]:
+        """Return the harm that would come even with guards."""
+        harms = set(foresee(present).harms)
+        if harms and self.own_migrations:
+            harms &= foresee(present, guarded=self.own_migrations).harms.keys()
+        return harms
+
+    def _excuse_future(
+        self, reason: Reason | Limit, event: str, list_other_harm: Callable[[], Iterable[Harm]]
+    ) -> Witness:
+        """Excuse the coming harm, except what has another cause or can be prevented."""
+        now, future = self._state.now, foresee(self._witness)
+        if not future.harms:
+            return future
+        other, own = set(list_other_harm()), self.own_migrations
+        guarded = foresee(self._witness, guarded=own) if own else future
+        for harm, at in future.harms.items():
+            if harm in other and (at, harm.what) != (now, STOPPED):
+                continue
+            stop = harm._replace(what=STOPPED)
+            if harm.what == CONDEMNED and stop in future.harms and stop in guarded.harms:
+                continue  # the excuse for the stop covers it
+            excuse = Excuse(reason, event, harm, at, partial(self._is_delayed, harm.vm))
+            if harm.what == STALE and harm.vm in own and harm.boot == self._witness.boots[harm.vm]:
+                self._expect_abort(excuse)
+            elif harm in guarded.harms:
+                self._ledger.grant(excuse)
+            else:
+                self._preventable.append((now + GUARDS_WITHIN_S + BLIND_S, excuse))
+        return future
+
+    def _expect_abort(self, arrival: Excuse) -> None:
+        """Excuse an arrival on a stale replica only if it comes too soon for an abort."""
+        deadline = self._state.now + ABORTS_WITHIN_S
+        if arrival.due_at <= deadline:
+            self._ledger.grant(Excuse(Limit.STALE_ARRIVAL, arrival.event, arrival.harm, deadline))
+        else:
+            self._preventable.append((deadline + BLIND_S, arrival))
