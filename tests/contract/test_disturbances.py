@@ -104,6 +104,7 @@ BEFOREHAND = {
     "copy-stalls": typed(SHORT_TIMEOUT),
 }
 ALIKE = {
+    "dc-dies": {"third-dies"},
     "killed": {"killed-for-good", "ctrl-c", "command-lost", "vmferry-clears-it"},
     "hand-moves-other": {"hand-overtakes", "vmferry-moves-other"},
 }

@@ -85,7 +85,7 @@ def _check_jobs(trial: Trial, process: Process) -> Iterator[str]:
     """Check that the last vmferry to leave a VM has left no migration job of libvirt on it."""
     in_care = {vm for each in trial.list_running() for vm in trial.conduct[each].touched}
     for vm in sorted(trial.conduct[process].touched - in_care):
-        if (job := getattr(trial.state.all_guests[vm], "orphaned_copy", None)) is not None:
+        if (job := trial.state.all_guests[vm].orphaned_copy) is not None:
             what = f"{process} has left libvirt's migration job of {vm} running"
             reason = Reason.NO_LIBVIRT if trial.state.hosts[job.source].libvirt_down else None
             if not trial.ledger.accept(

@@ -74,7 +74,7 @@ def _stall(trial: Trial) -> None:
     copy = guest.activity
 
     def restore() -> None:
-        if copy is guest.activity or copy is getattr(guest, "orphaned_copy", None):
+        if copy is guest.activity or copy is guest.orphaned_copy:
             trial.referee.troubled_at[guest.id] = trial.state.now
             asyncio.get_running_loop().call_later(1, restore)
         else:
@@ -108,6 +108,22 @@ def _silent(role: str) -> Disturbance:
         asyncio.get_running_loop().call_later(BACK_AFTER_S, trial.world.start_libvirt, node)
 
     return Disturbance(strike, Blame.ITS_OWN)
+
+
+def _leaves(role: str) -> Disturbance:
+    """Stop Pacemaker on a node. A guest in maintenance mode keeps running there."""
+
+    def strike(trial: Trial) -> None:
+        node, world = _node(trial, role), trial.world
+        world.stop_pacemaker(node)
+        loop = asyncio.get_running_loop()
+        loop.call_later(BACK_AFTER_S, trial.bring_back, node, world.start_pacemaker)
+
+    return Disturbance(strike, Blame.ITS_OWN)
+
+
+def _time_out(trial: Trial) -> None:
+    trial.world.time_out_migration(copying(trial.state)[0].id)
 
 
 def _split(trial: Trial) -> None:
@@ -156,11 +172,14 @@ DISTURBANCES = {
     "copy-fails": _fail("migrate_to"),
     "arrival-fails": _fail("migrate_from"),
     "copy-stalls": Disturbance(_stall, Blame.IF_FOREIGN, _in_a_copy),
+    "copy-times-out": Disturbance(_time_out, Blame.IF_FOREIGN, _in_a_copy),
     "guest-off": Disturbance(_destroy, Blame.ITS_OWN),
     "source-dies": _dies("source"),
     "target-dies": _dies("target"),
     "dc-dies": _dies("dc"),
     "third-dies": _dies("third"),
+    "source-leaves": _leaves("source"),
+    "target-leaves": _leaves("target"),
     "source-silent": _silent("source"),
     "target-silent": _silent("target"),
     "replica-stale": Disturbance(_split, Blame.ITS_OWN),

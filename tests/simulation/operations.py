@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 import click
 
@@ -11,6 +11,7 @@ from backends.clusters.simulated import World
 from backends.clusters.simulated.domains import remove_resource, start_by_hand
 from backends.clusters.simulated.op_history import record_result
 from backends.clusters.simulated.state import FenceDevice, State
+from backends.model.replace import replace
 from simulation.clusters import DEPENDENT, NEIGHBOUR, Roles, by_hand
 from tui.cli.group import SECTIONS, vmferry
 

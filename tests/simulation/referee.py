@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import partial
 
 from backends.clusters.simulated import World
+from backends.model.replace import replace
 from simulation.excuses import Excuse, Ledger, Limit, Reason
 from simulation.foresight import GUARDS_WITHIN_S, foresee, list_due_migrations
 from simulation.witness import (
@@ -31,6 +32,7 @@ ABORTS_WITHIN_S = 1.5
 class _Event:
     name: str
     before: Witness
+    is_edit: bool
     known_to: set[object] = field(default_factory=set)
     """The processes that have had a command answered since."""
 
@@ -134,7 +136,7 @@ class Referee:
         """Excuse the harm that this event adds, unless a guard could prevent it."""
         state, before = self._state, self._witness.copy()
         yield
-        self._events.append(_Event(name, before))
+        self._events.append(_Event(name, before, before.state.version.epoch != state.version.epoch))
         for vm, target in list_due_migrations(state):
             if self.own_migrations.get(vm, target) != target:
                 del self.own_migrations[vm]
@@ -145,12 +147,18 @@ class Referee:
             self._excuse_stops(Reason.NO_QUORUM, name, state.guests, lambda: not state.quorum)
 
     @contextmanager
-    def executing(self, process: object, command: Callable[[World], object]) -> Iterator[None]:
+    def executing(
+        self, process: object, command: Callable[[World], object], *, is_conditional: bool
+    ) -> Iterator[None]:
         """Note the migrations that vmferry's command causes. If it is the first command in the
-        second after an event, excuse the harm that it does only because of that event."""
+        second after an event, excuse the harm that it does only because of that event.
+
+        A conditional write succeeds only if vmferry has read all changes of the configuration.
+        """
         state = self._state
         self._events = [e for e in self._events if state.now - e.before.state.now <= BLIND_S]
         unseen = [each for each in self._events if process not in each.known_to]
+        unseen = [each for each in unseen if not (is_conditional and each.is_edit)]
         before = self._witness.copy() if unseen else None
         due = list_due_migrations(state)
         held = {vm for vm, guest in state.guests.items() if is_held(state, guest)}
@@ -158,7 +166,7 @@ class Referee:
         for vm, target in list_due_migrations(state) - due:
             if vm not in held or state.records.get(vm):  # else a hold has only delayed it
                 self.own_migrations[vm] = target
-        for event in unseen:
+        for event in self._events:
             event.known_to.add(process)
 
         def list_other_harm() -> set[Harm]:

@@ -25,7 +25,26 @@ def _keep_maintenance(cluster, vm, way):
     return replace(make_intent(cluster, vm, way), maintenance=vm.own_maintenance)
 
 
+async def _find_none(*_) -> frozenset[str]:
+    return frozenset()
+
+
 FAULTS = {
+    "no migration counts as endangered": (
+        {"operations.rescue.hazards.EndangeredCopies.find": _find_none},
+        "migrate hand-standby",
+        "web1 was stopped",
+    ),
+    "no node is in doubt": (
+        {"operations.rescue.location.nodes_in_doubt": _find_none},
+        "abort source-leaves",
+        "web1 ran twice",
+    ),
+    "the hold of a VM on a lost node stays": (
+        {"operations.rescue.pilot.Pilot._list_futile_holds": lambda *_: []},
+        "migrate-long third-dies",
+        "a hold kept app1 down",
+    ),
     "a migration is not protected": (
         {"operations.core.safeguards.list_overrides": lambda *_: ()},
         "migrate copy-fails",

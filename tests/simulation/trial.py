@@ -372,11 +372,14 @@ class Trial:
         await asyncio.sleep(late_s)
         return result
 
-    def execute(self, process: Process, command: Callable[[World], CommandResult]) -> CommandResult:
+    def execute(self, process: Process, argv: Sequence[str], *more, **options) -> CommandResult:
+        def command(world: World) -> CommandResult:
+            return world.execute(argv, *more, **options)
+
         if process.ended.is_set():
             raise asyncio.CancelledError
         before, conduct = self.witness.settings(), self.conduct[process]
-        with self.referee.executing(process, command):
+        with self.referee.executing(process, command, is_conditional="--patch" in argv):
             result = command(self.world)
         self._look()
         if (after := self.witness.settings()) != before:
@@ -453,7 +456,7 @@ class _WatchedWorld:
         return getattr(self._trial.world, name)
 
     def execute(self, *arguments: object, **options: object) -> CommandResult:
-        return self._trial.execute(self._process, lambda w: w.execute(*arguments, **options))
+        return self._trial.execute(self._process, *arguments, **options)
 
 
 class Connection(SimulatedBackend):
