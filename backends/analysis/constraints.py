@@ -141,7 +141,14 @@ def clearing_own(vm: VM, target: str | None, earlier: Collection[Constraint]) ->
             return each.node == target and (each.expires is None or each in earlier)
         return each in earlier
 
-    own = tuple(filter(is_own, vm.constraints))
+    return clearing_only(vm, [*filter(is_own, vm.constraints)], target)
+
+
+def clearing_only(
+    vm: VM, allowed: Collection[Constraint], target: str | None = None
+) -> list[Command]:
+    """Return the edits that remove the VM's constraints among `allowed`, and no others."""
+    own = tuple(each for each in vm.constraints if each in allowed)
     if own and own == removed_by_move(vm, target):
         return [clear_command(vm, target)]
     return [commands.for_good(commands.delete_constraint(each.id)) for each in own]

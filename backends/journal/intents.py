@@ -113,6 +113,8 @@ class MoveIntent(VMIntent, frozen=True, kw_only=True):
 
 class ClearIntent(VMIntent, frozen=True, kw_only=True):
     kind: str = "clear"
+    shown: tuple[Constraint, ...] | None = None
+    """The constraints that the plan showed, and the only ones to remove; `None` in old journals."""
 
 
 class RescueIntent(VMIntent, frozen=True, kw_only=True):
@@ -123,7 +125,10 @@ class RescueIntent(VMIntent, frozen=True, kw_only=True):
     keep: bool = False
     """Whether the constraints of the VM stay."""
     earlier: tuple[Constraint, ...] | None = None
-    """If it guards a move of vmferry's own: the `removed` of that. Newer constraints stay."""
+    """Without a plan: the constraints to remove besides the preference for the target."""
+    shown: tuple[Constraint, ...] | None = None
+    """The constraints that the plan showed, and the only ones to remove. They may also belong to
+    the VM's group, or to VMs that it follows. `None` without a plan, and in old journals."""
 
     @property
     def destination(self) -> str | None:
@@ -147,6 +152,8 @@ class FixIntent(VMIntent, frozen=True, kw_only=True):
     when: str = field(name="way")
     """A `When`."""
     commands: tuple[Command, ...]
+    shown: tuple[Constraint, ...] = ()
+    """The constraints of the VM that the commands may remove."""
 
 
 class FitIntent(VMIntent, frozen=True, kw_only=True):

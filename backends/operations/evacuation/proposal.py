@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from functools import partial
 
 from backends.aio.race import cancel
+from backends.analysis.health.leftovers import advise_on_record, describe_record
+from backends.analysis.health.text import step_text
 from backends.analysis.moves.batches import needs_own_batch
 from backends.journal.intents import EvacuationIntent
 from backends.model import commands
@@ -14,6 +16,7 @@ from backends.model.audit import PlannedMoves, Shutdown
 from backends.model.cluster import Cluster
 from backends.model.errors import Refused
 from backends.model.findings import Code
+from backends.model.record import Record
 from backends.model.replace import replace
 from backends.model.text import all_of, bytes_text
 from backends.operations.core.completion import advise, complete, expect_protection, with_report
@@ -128,6 +131,7 @@ def _draft(
     forbidding = plan.forbidding_standby(way) if way is EvacuationWay.STANDBY else ()
     label = "Evacuate and stop guests" if stopped else "Evacuate"
     loads, objections = plan.loads(way), plan.objections if is_whole else ()
+    actions = plan.actions(way, standby=is_whole)
     return Proposal(
         context=context,
         plan=plan,
@@ -138,7 +142,7 @@ def _draft(
         doing=f"evacuating {node}",
         commands=sent,
         main_commands=(standby,) if is_whole else (),
-        actions=plan.actions(way, standby=is_whole),
+        actions=actions,
         protected=tuple(each.vm for each in plan.vms) if plan.protections else (),
         audited=PlannedMoves(targets, sent),
         version=plan.version,
@@ -147,12 +151,24 @@ def _draft(
         warnings=(
             *(f"{text}: the node will not be empty" for text in describe_strays(cluster, node)),
             *plan.warnings,
+            *_describe_abandoned(cluster, {each.resource for each in actions}),
             *(_describe_load(load) for load in loads if not load.fits),
         ),
         steps=(*(_describe_load(load) for load in loads if load.fits), *(c.purpose for c in sent)),
         refusal=describe_remaining(node, forbidding) or "; ".join(objections) or None,
         stopped=stopped,
     )
+
+
+def _describe_abandoned(cluster: Cluster, adopted: Collection[str]) -> Iterator[str]:
+    """Describe the records of abandoned operations, such as that of a VM which arrived after its
+    evacuation was killed. `adopted`: the VMs whose records this evacuation reverts itself."""
+    by_run: dict[str, list[Record]] = {}
+    for record in cluster.records:
+        if record.is_abandoned and record.cause not in adopted:
+            by_run.setdefault(record.run, []).append(record)
+    for records in by_run.values():
+        yield f"{describe_record(*records)}; {step_text(advise_on_record(cluster, records[0]))}"
 
 
 def _effects(
@@ -236,8 +252,9 @@ async def _run(
     advice = _why_stay_up(plan.node, shutdown)
     if advice is None and shutdown.waits_for_all:
         advice = "while it is off, the rest must not restart: it would get no quorum (wait_for_all)"
+    left = [*_describe_abandoned(run.cluster, {each.cause for each in proposal.adopted})]
     for result in results:
-        run.report(replace(result, text=f"{result.text}; {advice}") if advice else result)
+        run.report(replace(result, text="; ".join(filter(None, (result.text, advice, *left)))))
 
 
 def _undo(cluster: Cluster, intent: EvacuationIntent, past: PastAction) -> PastAction:

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 
 from backends.aio.limits import stretch
 from backends.analysis.op_history import Call, calls, was_started
@@ -19,7 +20,9 @@ from backends.backend import Backend
 from backends.journal.format import End
 from backends.journal.intents import FixIntent
 from backends.journal.store import JournalEntry
+from backends.model.cluster import ConstraintKind
 from backends.model.errors import CommandFailed, NotPermitted, Refused, VmferryError, WorkflowFailed
+from backends.model.meaning import Verb
 from backends.model.plan import Action, Command
 from backends.operations.core.run import Run
 from backends.operations.core.simulation import predict_side_effects
@@ -67,7 +70,7 @@ async def apply_fix(
         return
     confirmed = await _confirmed(backend, fix, allow_reboot=allow_reboot, shown=shown)
     await run.require_permission(fix.commands)
-    intent = _intent(backend, fix, When.NOW, reboot=bool(confirmed))
+    intent = _intent(run, fix, When.NOW, reboot=bool(confirmed))
     with run.begin(intent) as part:
         await finish_fix(part.allowing(confirmed), intent)
 
@@ -93,7 +96,8 @@ async def finish_fix(run: Run, intent: FixIntent) -> None:
         return
     for command in to_do:
         try:
-            actions = await run.change(command, Stage.FIXING)
+            check = partial(_require_no_new_constraint, run, intent, command)
+            actions = await run.change(command, Stage.FIXING, check=check)
         except Refused as error:
             entry.close("not completed")
             raise WorkflowFailed(
@@ -121,16 +125,31 @@ async def finish_fix(run: Run, intent: FixIntent) -> None:
     run.say(Stage.DONE, f"{told} ({how})")
 
 
-def _intent(backend: Backend, fix: VmFix, when: When, *, reboot: bool) -> FixIntent:
-    history = calls(require_vm(backend.cluster, fix.vm))
+async def _require_no_new_constraint(run: Run, intent: FixIntent, command: Command) -> None:
+    """Raise `Refused` if the command would clear a constraint that is newer than the plan."""
+    if command.meaning.verb is not Verb.CLEAR:
+        return
+    for each in require_vm(run.cluster, intent.vm).constraints:
+        if each not in intent.shown and command.meaning.node in (None, each.node):
+            raise Refused(f"that would remove {each.id}, which you did not confirm")
+
+
+def _intent(run: Run, fix: VmFix, when: When, *, reboot: bool) -> FixIntent:
+    vm = require_vm(run.cluster, fix.vm)
+    shown = (c for c in vm.constraints if c.kind is ConstraintKind.PREFER or c.id in run.bans)
     return FixIntent(
-        vm=fix.vm, reboot=reboot, calls=history, when=when.value, commands=fix.commands
+        vm=fix.vm,
+        reboot=reboot,
+        calls=calls(vm),
+        when=when.value,
+        commands=fix.commands,
+        shown=tuple(shown),
     )
 
 
 def _defer(run: Run, fix: VmFix) -> None:
     """Write the fix to the journal, unless the same one waits there already."""
-    intent = _intent(run.backend, fix, When.AT_NEXT_STOP, reboot=False)
+    intent = _intent(run, fix, When.AT_NEXT_STOP, reboot=False)
     known = (each for _, each in run.journal.unfinished(run.cluster) if isinstance(each, FixIntent))
     if all((each.when, each.commands) != (intent.when, intent.commands) for each in known):
         with run.begin(intent):

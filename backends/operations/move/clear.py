@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec import Struct
 
-from backends.analysis.constraints import clearing_all, clearing_own, why_on_purpose
+from backends.analysis.constraints import clearing_all, clearing_only, clearing_own, why_on_purpose
 from backends.analysis.health.assessment import confined_by_bans
 from backends.analysis.health.leftovers import require_readable
 from backends.analysis.moves.batches import with_history_cleared
@@ -46,6 +46,8 @@ from backends.operations.rescue.steps import RescueMode
 class Leftovers(Struct, frozen=True):
     constraints: tuple[Constraint, ...]
     edits: tuple[Command, ...]
+    of_others: tuple[Constraint, ...]
+    """All constraints of the other VMs that the abandoned operations were moving."""
 
 
 def find_abandoned(cluster: Cluster, name: str) -> tuple[Record, ...]:
@@ -76,9 +78,11 @@ async def propose_clear(context: Context, name: str) -> AnyProposal:
     migrating = ", ".join(migration.vm for migration in cluster.migrations)
     refusal = f"a migration is running ({migrating}), and a change now could restart its guest"
     what = "leftover constraints" if not abandoned else "leftovers"
+    others = (cluster.vm(r.resource) for r in abandoned if r.prefers and r.resource != name)
+    of_others = tuple(each for other in others if other for each in other.constraints)
     draft = Proposal(
         context=context,
-        plan=Leftovers(constraints, edits),
+        plan=Leftovers(constraints, edits, of_others),
         run=_run,
         name=name,
         title=f"Remove the {what} of {name}",
@@ -191,9 +195,9 @@ async def _run(proposal: Proposal[Leftovers], run: Run) -> None:
         predicted = await predict_side_effects(run.backend, edits, at_once=True)
         known = {action.what for action in proposal.actions}
         news = [f"Pacemaker would now {each}" for each in predicted if each.what not in known]
-        news += (
-            f"{c.id} is new" for c in (now.constraints if now else ()) if c not in plan.constraints
-        )
+        names = {name, *(each.vm for each in plan.of_others)}
+        present = (c for each in run.cluster.vms if each.id in names for c in each.constraints)
+        news += (f"{c.id} is new" for c in present if c not in (*plan.constraints, *plan.of_others))
         if news:
             what = f"the cluster has changed since: {' and '.join(news)}"
             raise Refused(what, fix="review the new plan")
@@ -201,7 +205,8 @@ async def _run(proposal: Proposal[Leftovers], run: Run) -> None:
     if migrating := ", ".join(migration.vm for migration in run.cluster.migrations):
         what = f"a migration is running ({migrating}), and a change now could restart its guest"
         raise Refused(what, fix="wait until it has ended")
-    with run.begin(ClearIntent(vm=name, calls=calls(vm) if vm else ())) as part:
+    intent = ClearIntent(vm=name, calls=calls(vm) if vm else (), shown=plan.constraints)
+    with run.begin(intent) as part:
         try:
             await part.allowing(proposal.stopped).change(
                 lambda _: plan.edits,
@@ -212,7 +217,7 @@ async def _run(proposal: Proposal[Leftovers], run: Run) -> None:
         except Refused:
             part.entry.close("not cleared")
             raise
-        _close(part, name)
+        _close(part, intent)
 
 
 async def _begins(backend: Backend, vm: VM) -> Action | None:
@@ -228,7 +233,7 @@ async def _finish(run: Run, intent: ClearIntent) -> None:
 
     def list_edits(cluster: Cluster) -> Sequence[Command]:
         vm = cluster.vm(intent.vm)
-        return clearing_all(vm) if vm and vm.constraints else ()
+        return clearing_only(vm, _list_confirmed(intent, vm)) if vm else ()
 
     try:
         await run.change(list_edits, Stage.CLEARING)
@@ -238,12 +243,28 @@ async def _finish(run: Run, intent: ClearIntent) -> None:
             f"the constraints of {intent.vm} remain: {error.what}",
             fix=f"vmferry clear {intent.vm} shows what would happen without them",
         ) from error
-    _close(run, intent.vm)
+    _close(run, intent)
 
 
-def _close(run: Run, name: str) -> None:
+def _list_confirmed(intent: ClearIntent, vm: VM) -> Sequence[Constraint]:
+    """Return the constraints whose removal the operator has confirmed.
+
+    An old journal does not list them. If the VM has not moved since, a preference for its own node
+    is older than the journal, because `crm_resource --move` refuses that node.
+    """
+    if intent.shown is not None:
+        return intent.shown
+    pins = [c for c in vm.constraints if (c.kind, c.node) == (ConstraintKind.PREFER, vm.node)]
+    return pins if calls(vm) == intent.calls else ()
+
+
+def _close(run: Run, intent: ClearIntent) -> None:
     run.entry.close("cleared")
-    run.say(Stage.DONE, f"{name} has no leftover constraints")
+    name, vm = intent.vm, run.cluster.vm(intent.vm)
+    text = f"{name} has no leftover constraints"
+    if vm and (kept := [c.id for c in vm.constraints if c not in _list_confirmed(intent, vm)]):
+        text = f"{name} keeps {all_of(kept)}, which may be newer than the plan that you confirmed"
+    run.say(Stage.DONE, text)
 
 
 CLEAR = OperationSpec(
@@ -251,5 +272,5 @@ CLEAR = OperationSpec(
     lambda intent: f"removing the constraints of {intent.vm}",
     _finish,
     resumes_unsent=False,
-    undo="vmferry did not record the constraints that it removed",
+    undo="vmferry does not restore constraints that it has cleared",
 )

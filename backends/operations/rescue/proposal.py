@@ -17,7 +17,7 @@ from backends.operations.core.run import Run
 from backends.operations.core.spec import OperationSpec
 from backends.operations.core.steps import Stage, require_vm
 from backends.operations.rescue.absence import has_died
-from backends.operations.rescue.run import effective_mode, objection, plan_rescue, rescue
+from backends.operations.rescue.run import Causes, effective_mode, objection, plan_rescue, rescue
 from backends.operations.rescue.steps import RescueMode, finish_rescue, is_own_maintenance, rests
 
 
@@ -69,6 +69,8 @@ class Rescue(Struct, frozen=True):
     target: str | None
     endangered: tuple[str, ...]
     """Other migrating VMs, whose guests any change of the configuration may restart."""
+    shown: Causes
+    """The only constraints that the rescue may remove."""
 
 
 def abort_or_recover(vm: VM) -> RescueMode:
@@ -106,7 +108,7 @@ async def propose_rescue(context: Context, name: str, mode: RescueMode) -> Propo
     on_source = tuple(command for command in plan.commands if command.node)
     draft = Proposal(
         context=context,
-        plan=Rescue(mode, source, target, others),
+        plan=Rescue(mode, source, target, others, plan.shown),
         run=_run,
         name=name,
         title=texts.title.format(vm=name),
@@ -136,7 +138,13 @@ async def propose_rescue(context: Context, name: str, mode: RescueMode) -> Propo
 
 
 async def _run(proposal: Proposal[Rescue], run: Run) -> None:
-    await rescue(run, proposal.name, proposal.plan.mode, (*proposal.stopped, *proposal.dead))
+    await rescue(
+        run,
+        proposal.name,
+        proposal.plan.mode,
+        (*proposal.stopped, *proposal.dead),
+        shown=proposal.plan.shown,
+    )
 
 
 def _describe(intent: RescueIntent) -> str:

@@ -54,11 +54,13 @@ from backends.operations.rescue.steps import (
     find_guard,
     finish_rescue,
     list_clearing,
+    list_group_clearing,
+    list_removable,
     rests,
 )
 
 Causes = tuple[Constraint, ...] | None
-"""The constraints that a rescue removes. `None`: all that a plan shows."""
+"""See `RescueIntent.earlier` and `RescueIntent.shown`. Without both, `plan_rescue` chooses."""
 
 
 def objection(backend: Backend, vm: VM, way: RescueMode) -> str | None:
@@ -146,17 +148,25 @@ def list_causes(run: Run, vm: VM) -> tuple[Constraint, ...]:
     """What a rescue that nobody was asked about may remove: the preference for the target, with
     which the VM would migrate again, and a ban from the source if that is the operation's own."""
     intent = make_intent(run.cluster, vm, RescueMode.RECOVER)
-    causes = {(ConstraintKind.PREFER, intent.target)}
-    if intent.source is not None and run.has_sent(commands.ban(vm.id, intent.source)):
-        causes.add((ConstraintKind.BAN, intent.source))
-    return tuple(each for each in vm.constraints if (each.kind, each.node) in causes)
+
+    def is_cause(each: Constraint) -> bool:
+        if each.kind is ConstraintKind.PREFER:
+            return each.node == intent.target
+        return each.node == intent.source and run.has_sent(commands.ban(each.vm, each.node or ""))
+
+    return tuple(filter(is_cause, (*vm.constraints, *vm.group_constraints)))
 
 
 def steps(
-    cluster: Cluster, vm: VM, way: RescueMode, holds: Sequence[Hold] = (), earlier: Causes = None
+    cluster: Cluster,
+    vm: VM,
+    way: RescueMode,
+    holds: Sequence[Hold] = (),
+    earlier: Causes = None,
+    shown: Causes = None,
 ) -> tuple[Command, ...]:
     """The commands that will be sent, in order, to be shown to the operator."""
-    intent = replace(make_intent(cluster, vm, way), earlier=earlier)
+    intent = replace(make_intent(cluster, vm, way), earlier=earlier, shown=shown)
     abort = commands.abort_job(vm.domain or vm.id, intent.source or "")
     if way is RescueMode.CUT:
         return (abort,)
@@ -169,11 +179,7 @@ def steps(
     return (
         commands.hold(vm.id, vm.id),
         *with_holds(cluster, vm.id, inner, (*find_holds(cluster, vm.id), *holds)),
-        *(
-            [commands.for_good(commands.clear(vm.group))]
-            if vm.group and vm.group_constraints
-            else ()
-        ),
+        *list_group_clearing(intent, cluster),
         commands.release(vm.id, intent.maintenance),
     )
 
@@ -186,24 +192,27 @@ class RescuePlan(Struct, frozen=True):
     """The other VMs whose guests it would stop, such as those that had made room for this one."""
     held: tuple[Hold, ...] = ()
     objection: str | None = None
+    shown: Causes = None
 
 
 async def plan_rescue(
-    backend: Backend, vm: VM, way: RescueMode, earlier: Causes = None
+    backend: Backend, vm: VM, way: RescueMode, earlier: Causes = None, shown: Causes = None
 ) -> RescuePlan:
     """The commands of a rescue, with those that keep bystanders running, and what they cause.
 
     Raises what `Backend.simulate` raises.
     """
     cluster = backend.cluster
-    plain = steps(cluster, vm, way, earlier=earlier)
+    if earlier is None and shown is None:
+        shown = list_removable(make_intent(cluster, vm, way), cluster)
+    plain = steps(cluster, vm, way, earlier=earlier, shown=shown)
     if way is RescueMode.CUT:
         return RescuePlan(plain)
     diverted = await find_diverted(backend, vm.id, plain) if way is not RescueMode.GUARD else ()
     diverted = tuple(each for each in diverted if each.migration or way is RescueMode.ABORT)
 
     def commands_with(holds: Sequence[Hold]) -> tuple[Command, ...]:
-        return steps(cluster, vm, way, [*dict.fromkeys((*diverted, *holds))], earlier)
+        return steps(cluster, vm, way, [*dict.fromkeys((*diverted, *holds))], earlier, shown)
 
     bystanders = await find_bystanders(backend, vm.id, commands_with, holds_migrations=True)
     sent = commands_with(bystanders.holds)
@@ -216,7 +225,7 @@ async def plan_rescue(
     own = [action for action in bystanders.actions if action.resource == vm.id]
     reason = _begins_again(vm, own) if own and way is RescueMode.ABORT else None
     held = (*find_holds(cluster, vm.id), *diverted, *bystanders.holds)
-    return RescuePlan(sent, others, stopped, held, reason)
+    return RescuePlan(sent, others, stopped, held, reason, shown)
 
 
 async def rescue(
@@ -227,13 +236,14 @@ async def rescue(
     *,
     keep: bool = False,
     unasked: bool = False,
+    shown: Causes = None,
 ) -> None:
     """Abort, guard or recover one VM. It ends on its source or its target, without a restart.
 
     `confirmed`: the VMs whose guests may be stopped by that, or have ended. `keep`: a guard leaves
-    the constraints of the VM. `unasked`: no plan has shown them, so only those of `list_causes`
-    go. Raises `Refused` before anything was sent; `WorkflowFailed`, with the state of
-    the VM, afterwards.
+    the constraints of the VM. `shown`: the constraints that the confirmed plan removes.
+    `unasked`: there was no plan, so those of `list_causes` are removed. Raises `Refused` before
+    anything was sent; `WorkflowFailed`, with the state of the VM, afterwards.
     """
     backend, run = run.backend, run.about(vm_id)
     vm = require_vm(await backend.wait_for_answer(), vm_id)
@@ -253,14 +263,20 @@ async def rescue(
             "maintenance mode until that has ended",
             fix=f"if that vmferry has just died, try again in {ABANDONED_AFTER_S:.0f} s",
         )
-    earlier = list_causes(run, vm) if unasked else None
+    earlier = list_causes(run, vm) if unasked else ()
     try:
-        plan = await plan_rescue(backend, vm, way, earlier)
+        plan = await plan_rescue(backend, vm, way, earlier, shown)
     except TimedOut:
         if way is not RescueMode.GUARD:
             raise
         plan = RescuePlan((commands.hold(vm_id, vm_id),))  # each later step asks for itself
     if plan.objection is not None:
+        removable = list_removable(intent, run.cluster)
+        if shown is not None and (new := [each.id for each in removable if each not in shown]):
+            raise Refused(
+                f"somebody has set {', '.join(new)} since the plan, so {vm_id} would migrate again",
+                fix="review the new plan; nothing was changed",
+            )
         raise Refused(plan.objection)
     if unconfirmed := [name for name in plan.stopped if name not in confirmed]:
         raise Refused(
@@ -269,7 +285,9 @@ async def rescue(
         )
     await run.require_permission(plan.commands)
     accepted = (*plan.stopped, *([vm_id] if vm_id in confirmed else ()))
-    intent = replace(intent, confirmed=accepted, keep=keep or intent.keep, earlier=earlier)
+    intent = replace(
+        intent, confirmed=accepted, keep=keep or intent.keep, earlier=earlier, shown=shown
+    )
     with run.begin(intent) as part:
         record_holds(part.entry, plan.held)
         await finish_rescue(part, replace(intent, at=part.entry.intent.at))

@@ -17,7 +17,7 @@ from weakref import WeakKeyDictionary
 from msgspec import Struct
 
 from backends.aio.limits import stretch
-from backends.analysis.constraints import clear_command, clearing_own
+from backends.analysis.constraints import clearing_only, clearing_own, removed_by_move
 from backends.analysis.moves.outcome import is_wanted_elsewhere
 from backends.analysis.op_history import calls, runs_on_after_failure, was_started
 from backends.analysis.preconditions import unprotected
@@ -26,7 +26,15 @@ from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
 from backends.model import commands
-from backends.model.cluster import VM, Cluster, Fencing, NodeState, VMState
+from backends.model.cluster import (
+    VM,
+    Cluster,
+    Constraint,
+    ConstraintKind,
+    Fencing,
+    NodeState,
+    VMState,
+)
 from backends.model.errors import (
     ClusterStopped,
     Outdated,
@@ -187,15 +195,40 @@ async def _carry_out(run: Run, intent: RescueIntent, fenced_before: Collection[F
         await _report_ended_maintenance(run, intent)
 
 
+def list_removable(intent: RescueIntent, cluster: Cluster) -> tuple[Constraint, ...]:
+    """Return the constraints that a plan of this rescue proposes to remove."""
+    vm = require_vm(cluster, intent.vm)
+    if intent.keep or is_wanted_elsewhere(vm, intent.target):
+        return vm.group_constraints
+    of_leaders = (
+        each
+        for leader, node in _list_leaders(cluster, vm.id)
+        for each in leader.constraints
+        if (each.kind, each.node, each.expires) == (ConstraintKind.PREFER, node, None)
+    )
+    return (*removed_by_move(vm, intent.target), *of_leaders, *vm.group_constraints)
+
+
 def list_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
+    """Return the edits that remove the constraints of the VM, and of the VMs that it follows."""
     vm = require_vm(cluster, intent.vm)
     if intent.keep or is_wanted_elsewhere(vm, intent.target):
         return []
     leaders = _list_leaders(cluster, vm.id) if intent.kind == RescueMode.ABORT else ()
-    theirs = (edit for leader, node in leaders for edit in clearing_own(leader, node, ()))
-    if intent.earlier is not None:
-        return [*clearing_own(vm, intent.target, intent.earlier), *theirs]
-    return [clear_command(vm, intent.target), *theirs]
+    return [edit for each in ((vm, intent.target), *leaders) for edit in _clearing(intent, *each)]
+
+
+def list_group_clearing(intent: RescueIntent, cluster: Cluster) -> list[Command]:
+    """Return the edits that remove the constraints of the VM's group."""
+    vm = require_vm(cluster, intent.vm)
+    group = replace(vm, id=vm.group or "", constraints=vm.group_constraints)
+    return _clearing(intent, group, intent.target)
+
+
+def _clearing(intent: RescueIntent, vm: VM, target: str | None) -> list[Command]:
+    if intent.shown is None:
+        return clearing_own(vm, target, intent.earlier or ())
+    return clearing_only(vm, intent.shown, target)
 
 
 def _list_leaders(cluster: Cluster, name: str) -> Iterator[tuple[VM, str]]:

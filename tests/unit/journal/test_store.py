@@ -370,7 +370,7 @@ def test_names_on_disk_stay() -> None:
         *("kind", "cluster", "vm", "source", "target", "reboot", "at", "calls", "maintenance"),
         *("confirmed", "keep", "way", "evacuees", "commands", "losses"),
         *("steps", "undo", "undoes", "undo_until", "removed", "queued_at"),
-        *("fingerprint", "rolling_reboot", "run", "pauses_ms", "earlier"),
+        *("fingerprint", "rolling_reboot", "run", "pauses_ms", "earlier", "shown"),
         *("edits", "before", "after", "domain", "is_running", "autostart", "definition"),
     }
     assert fields(Evacuee) == ["vm", "target", "reboot", "calls", "removed"]
