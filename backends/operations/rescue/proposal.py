@@ -69,12 +69,12 @@ class Rescue(Struct, frozen=True):
     target: str | None
     endangered: tuple[str, ...]
     """Other migrating VMs, whose guests any change of the configuration may restart."""
-    shown: Causes
+    shown: Causes = ()
     """The only constraints that the rescue may remove."""
 
 
 def abort_or_recover(vm: VM) -> RescueMode:
-    """After a failed migration there is nothing left to abort."""
+    """Return `RECOVER` for a blocked or failed VM, otherwise `ABORT`."""
     return RescueMode.RECOVER if vm.state in (VMState.BLOCKED, VMState.FAILED) else RescueMode.ABORT
 
 
@@ -88,8 +88,8 @@ def why_no_rescue(context: Context, vm: VM, mode: RescueMode) -> str | None:
 
 
 async def propose_rescue(context: Context, name: str, mode: RescueMode) -> Proposal[Rescue]:
-    """Plan quickly, since a timeout is running: the nodes are examined only if other guests stop.
-    Raises `Unknown` and `Refused`."""
+    """Propose an abort, a guard or a recovery. A timeout may be running, so the nodes are examined
+    only if other guests stop. Raises `Unknown` and `Refused`."""
     cluster = context.backend.cluster
     vm, migration = require_vm(cluster, name), cluster.migration(name)
     if reason := why_no_rescue(context, vm, mode):
@@ -156,8 +156,8 @@ def _describe(intent: RescueIntent) -> str:
 
 
 async def _finish(run: Run, intent: RescueIntent) -> None:
-    """Nothing is left to do for a VM that is at rest and managed again, for whatever reason, or
-    that somebody else has put into maintenance since. Whoever moved it removes its constraints."""
+    """Finish an interrupted rescue. Only close the entry if the VM is stable and no longer held by
+    this rescue."""
     vm = require_vm(run.cluster, intent.vm)
     is_held = vm.maintenance and is_own_maintenance(run, vm.id)
     if is_held or not rests(vm) or run.cluster.migration(vm.id):
