@@ -1,4 +1,4 @@
-"""Tells vmferry's own changes as its own. Pacemaker records only the tool that vmferry has run."""
+"""Attributes events to vmferry. Pacemaker records only the tool that vmferry has run."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _REMOVALS = ("cleared", "constraint-removed")
 
 
 def with_author(event: Event, journal: Journal) -> Event:
-    """`credit` for an event that has just been seen."""
+    """Name vmferry as the author of a new event, if the journal shows that vmferry caused it."""
     if event.who is None or _TOOL.search(event.who) is None:
         return event
     now = time.time()
@@ -32,8 +32,8 @@ def with_author(event: Event, journal: Journal) -> Event:
 def credit(
     author: str, at: float, kind: str, vm: str | None, node: str | None, sent: Iterable[Note]
 ) -> str:
-    """The text that names the author of an event, with vmferry in place of the tool if vmferry has
-    run that tool on this VM and node just before."""
+    """Return the text that names the author of an event, with vmferry in place of the tool if
+    vmferry has run that tool on this VM and node just before."""
     tool = _TOOL.search(author)
     if tool is None:
         return author

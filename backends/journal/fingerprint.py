@@ -43,7 +43,7 @@ def fingerprint(cluster: Cluster) -> Fingerprint:
 def is_same_cluster(
     cluster: Cluster, known: Fingerprint, of_vms: Collection[Recorded] = ()
 ) -> bool | None:
-    """Whether this is the cluster with that fingerprint; `None` if there is no proof.
+    """Return whether this is the cluster with that fingerprint; `None` if there is no proof.
 
     `of_vms`: the complete histories of some VMs at that time. It is the same cluster if one of the
     recorded operations still exists. It is another one if none of the old nodes exists, or if it
@@ -62,8 +62,8 @@ def is_same_cluster(
 
 
 def _has_older(now: Iterable[Recorded], recorded: Iterable[Recorded]) -> bool:
-    """Whether an operation is older than the recorded ones. Each node is compared on its own, since
-    their clocks may differ."""
+    """Return whether an operation is older than the recorded ones. Each node is compared on its
+    own, since their clocks may differ."""
     newest: dict[str, float] = {}
     for each in recorded:
         newest[each[1]] = max(_time(each), newest.get(each[1], 0.0))

@@ -153,7 +153,7 @@ def with_header(data: bytes, header: Header) -> bytes:
 
 
 def _read_line(line: bytes) -> Header | Entry | str:
-    """The parsed line, or why it cannot be parsed."""
+    """Return the parsed line, or why it cannot be parsed."""
     try:
         fields = msgspec.json.decode(line, type=dict[str, Any])
         if fields.get("type") == "intent":

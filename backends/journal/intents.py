@@ -34,7 +34,7 @@ class Evacuee(Struct, frozen=True):
 
 
 class Intent(Struct, frozen=True, kw_only=True):
-    """What all kinds have. `Run.begin` fills in cluster, time, run and losses."""
+    """The fields of every intent. `Run.begin` fills in cluster, time, run and losses."""
 
     kind: str
     cluster: str | None = None
@@ -50,17 +50,17 @@ class Intent(Struct, frozen=True, kw_only=True):
 
     @property
     def resource(self) -> str:
-        """The one VM or other resource that it is about; empty if there is none."""
+        """Return the operation's single VM or other resource; empty if there is none."""
         return ""
 
     @property
     def parts(self) -> tuple[Evacuee, ...]:
-        """All VMs that it is about, as they were when it began."""
+        """Return all VMs of the operation, as they were when the operation began."""
         return ()
 
     @property
     def consented(self) -> tuple[str, ...]:
-        """All guests whose stop the operator has confirmed."""
+        """Return all guests whose stop the operator has confirmed."""
         return (*self.confirmed, *(each.vm for each in self.parts if each.reboot))
 
     @property
@@ -83,7 +83,7 @@ class VMIntent(Intent, frozen=True, kw_only=True):
 
     @property
     def destination(self) -> str | None:
-        """The node to which it moves, if it does."""
+        """Return the node to which the VM moves, if any."""
         return None
 
     @property
@@ -172,7 +172,7 @@ class FitIntent(VMIntent, frozen=True, kw_only=True):
 
 
 class DomainIntent(Intent, frozen=True, kw_only=True):
-    """Its resource exists only for a part of the operation."""
+    """An operation that creates or deletes the resource of a libvirt domain."""
 
     name: str = field(name="vm")
     domain: str
@@ -181,7 +181,7 @@ class DomainIntent(Intent, frozen=True, kw_only=True):
 
     @property
     def consented(self) -> tuple[str, ...]:
-        """Pacemaker loses sight of this guest, so the operation asks libvirt about it."""
+        """Exempt this guest from the closing check: the operation asks libvirt about it instead."""
         return (self.name,)
 
 
@@ -237,7 +237,7 @@ class SupervisionIntent(Intent, frozen=True, kw_only=True):
 
 
 class UnknownIntent(Intent, frozen=True, kw_only=True):
-    """Of a later version."""
+    """An intent whose kind only a later version knows."""
 
     vm: str = ""
     source: str | None = None

@@ -187,7 +187,7 @@ class Journal:
 
     @classmethod
     def default(cls) -> Self:
-        """The journal in the user's state directory."""
+        """Return the journal in the user's state directory."""
         return cls(platformdirs.user_state_path("vmferry") / "acts")
 
     def create_entry(self, intent: Intent, cluster: Cluster | None = None) -> JournalEntry:
@@ -216,8 +216,8 @@ class Journal:
         return entry
 
     def interrupted(self) -> Iterator[JournalEntry]:
-        """The unfinished workflows that no process runs any more, the oldest first. Each
-        is locked."""
+        """Yield the unfinished workflows that no process runs any more, the oldest first. Each is
+        locked."""
         yield from self.lock_interrupted()[0]
 
     def lock_interrupted(self) -> tuple[list[JournalEntry], list[NotResumable]]:
@@ -234,15 +234,15 @@ class Journal:
         return taken if isinstance(taken, JournalEntry) else None
 
     def running_elsewhere(self, cluster: Cluster, vm: str) -> Intent | None:
-        """The workflow that another vmferry is running for this VM, if any."""
+        """Return the workflow that another vmferry is running for this VM, if any."""
         return next((intent for intent in self.running(cluster) if intent.resource == vm), None)
 
     def running(self, cluster: Cluster) -> Iterator[Intent]:
-        """The workflows on this cluster that any vmferry is running."""
+        """Return the workflows on this cluster that any vmferry is running."""
         return (intent for path, intent in self.unfinished(cluster) if _is_locked(path))
 
     def unfinished(self, cluster: Cluster) -> Iterator[tuple[Path, Intent]]:
-        """The unfinished workflows on this cluster, the oldest first. They are not locked."""
+        """Yield the unfinished workflows on this cluster, the oldest first. They are not locked."""
         for path in _files(self._directory):
             contents = _read_file(path)
             if contents.has_ended or contents.trouble:
@@ -251,19 +251,19 @@ class Journal:
                 yield path, intent
 
     def finished(self, cluster: Cluster) -> Iterator[Intent]:
-        """The finished workflows on this cluster, the newest first. Only `KEEP_CLOSED` files are
-        kept."""
+        """Yield the finished workflows on this cluster, the newest first. Only `KEEP_CLOSED` files
+        are kept."""
         yield from (intent for intent, _ in self.finished_entries(cluster))
 
     def finished_entries(self, cluster: Cluster) -> Iterator[tuple[Intent, tuple[Entry, ...]]]:
-        """Like `finished`, with all lines of the workflow."""
+        """Yield each finished workflow on this cluster with all its lines, the newest first."""
         for path in reversed(_files(self._directory / "closed")):
             contents = _read_file(path)
             if (intent := _intent(contents, cluster)) is not None:
                 yield intent, contents.entries
 
     def commands_since(self, since: float) -> tuple[Note, ...]:
-        """The notes of the commands that were sent since then, to any cluster."""
+        """Return the notes of the commands that were sent since then, to any cluster."""
         notes: list[Note] = []
         for path in (*_files(self._directory), *_files(self._directory / "closed")):
             with suppress(OSError):
@@ -272,7 +272,7 @@ class Journal:
         return tuple(note for note in notes if note.command and note.at >= since)
 
     def notes(self, cluster: Cluster) -> tuple[Note, ...]:
-        """All notes that are kept of workflows on this cluster, in order of time."""
+        """Return the notes of all stored workflows on this cluster, in order of time."""
         found: list[Note] = []
         for path in (*_files(self._directory / "closed"), *_files(self._directory)):
             contents = _read_file(path)
@@ -282,13 +282,14 @@ class Journal:
 
 
 def _intent(contents: Contents, cluster: Cluster) -> Intent | None:
-    """The file's intent; `None` if it has none, or if that certainly belongs to another cluster."""
+    """Return the file's intent; `None` if it has none, or if that certainly belongs to another
+    cluster."""
     intent = next((each for each in contents.entries if isinstance(each, Intent)), None)
     return intent if intent is not None and recognizes(intent, cluster) is not False else None
 
 
 def recognizes(intent: Intent, cluster: Cluster) -> bool | None:
-    """Whether the workflow began on that cluster; `None` if only the names match."""
+    """Return whether the workflow began on that cluster; `None` if only the names match."""
     if intent.cluster != cluster.name:
         return False
     return is_same_cluster(cluster, intent.fingerprint or Fingerprint(), intent.recorded)
@@ -345,7 +346,7 @@ def _is_locked(path: Path) -> bool:
 
 
 def _files(directory: Path) -> list[Path]:
-    """The journal files in a directory, the oldest first; none if it cannot be read."""
+    """Return the journal files in a directory, the oldest first; none if it cannot be read."""
     try:
         return sorted(path for path in directory.iterdir() if path.suffix == ".jsonl")
     except OSError:
@@ -426,7 +427,7 @@ def _unwritable(directory: Path, error: OSError) -> BadConfiguration:
 
 
 def constraint_times(journal: Journal, cluster: Cluster) -> dict[str, float]:
-    """When this user's moves set the constraints that exist now, by constraint id.
+    """Return when this user's moves set the existing constraints, by constraint id.
 
     In epoch seconds. Pacemaker does not record when a constraint was set.
     """

@@ -37,16 +37,16 @@ SET_CONSTRAINTS = (
 )
 SET_OPERATION = ("cibadmin", "--modify", "--allow-create", "--scope", "resources", "--xml-text")
 LIBVIRT_URI = "qemu:///system"
+"""Without this URI, virsh of a login other than root asks that user's own daemon."""
 LIBVIRT_FOLDER = "/etc/libvirt/qemu"
 """Where libvirt stores the domains that it has defined."""
-"""Without it, virsh of a login other than root asks that user's own daemon."""
 VIRSH = ("virsh", "-c", LIBVIRT_URI)
 PATCH = ("cibadmin", "--patch", "--xml-text")
 _WHICH = frozenset({"id", "name", "interval"})
 
 
 def patch(text: str, purpose: str) -> Command:
-    """Several changes in one write, which is refused if the configuration has changed."""
+    """Make several changes in one write, which is refused if the configuration has changed."""
     return Command((*PATCH, text), purpose, meaning=Meaning(Verb.PATCH))
 
 
@@ -55,17 +55,17 @@ def is_patch(command: Command) -> bool:
 
 
 def for_good(command: Command) -> Command:
-    """As an edit that stays."""
+    """Mark the command as a permanent edit."""
     return replace(command, edit=Edit())
 
 
 def for_now(command: Command, cause: str | None = None) -> Command:
-    """As an edit that holds for the time of the operation."""
+    """Mark the command as a temporary edit, which the operation reverts at its end."""
     return replace(command, edit=Edit(lasts=False, cause=cause))
 
 
 def together(write: str, edits: Iterable[Command]) -> tuple[Command, ...]:
-    """As edits that take effect all at once, or not at all."""
+    """Mark the commands as edits that take effect all at once, or not at all."""
     return tuple(replace(each, edit=replace(each.edit or Edit(), write=write)) for each in edits)
 
 
@@ -100,7 +100,7 @@ def move_together(places: Mapping[str, str]) -> Command:
 
 
 def moves(places: Mapping[str, str], *, keep: bool = False) -> Command:
-    """The edit that moves these VMs. `keep`: the constraints stay afterwards."""
+    """Return the edit that moves these VMs. `keep`: the constraints stay afterwards."""
     command = move(*next(iter(places.items()))) if len(places) == 1 else move_together(places)
     return replace(command, edit=Edit(lasts=keep, moves=tuple(places)))
 
@@ -153,7 +153,7 @@ def ban(vm: str, node: str, lifetime: str | None = None) -> Command:
 
 
 def prefer(vm: str, node: str, lifetime: str | None = None) -> Command:
-    """A move whose constraint stays. `crm_resource` refuses the node on which the VM runs."""
+    """Move the VM and keep the constraint. `crm_resource` refuses the VM's current node."""
     limit = () if lifetime is None else ("--lifetime", lifetime)
     return Command(
         (*move(vm, node).argv, *limit),
@@ -243,7 +243,8 @@ def cleanup(resource: str, node: str) -> Command:
 
 
 def probed_by(commands: Sequence[Command]) -> list[tuple[str, str | None]]:
-    """The resources whose history these commands delete, each with its node; `None` for all."""
+    """Return the resources whose history these commands delete, each with its node; `None` for
+    all."""
     probes = (each.meaning for each in commands if each.meaning.verb in PROBES)
     return [(resource, each.node) for each in probes for resource in each.resources]
 
@@ -295,7 +296,7 @@ def restore_maintenance(vm: str, before: str | None) -> Command:
 
 
 def hold(resource: str, cause: str, why: str = "") -> Command:
-    """Put a resource into maintenance for a while, for the sake of `cause`."""
+    """Put a resource into maintenance mode temporarily, on behalf of the resource `cause`."""
     purpose = f"{set_maintenance(resource).purpose}{why}"
     return for_now(replace(set_meta(resource, MAINTENANCE, HELD), purpose=purpose), cause)
 
@@ -306,7 +307,7 @@ def release(resource: str, before: str | None) -> Command:
 
 
 def take_turns(turns: Mapping[str, str]) -> Command:
-    """For a while, let the copy of each VM wait until another has arrived."""
+    """Add temporary orders, so that each VM migrates only after another VM has arrived."""
     orders = "".join(
         f'<rsc_order id="{escaped(turn_id(vm))}" first="{escaped(first)}" then="{escaped(vm)}" '
         'kind="Serialize"/>'
@@ -324,7 +325,7 @@ def take_turns(turns: Mapping[str, str]) -> Command:
 
 
 def turn_id(vm: str) -> str:
-    """The id of the order by which this VM waits for its turn."""
+    """Return the id of the order by which this VM waits for its turn."""
     return f"vmferry-{vm}-turn"
 
 
@@ -339,7 +340,7 @@ def set_node_attribute(node: str, name: str, value: str | None, purpose: str) ->
 
 
 def set_node_maintenance(node: str) -> Command:
-    """Pacemaker no longer starts, stops, moves or monitors anything on the node."""
+    """Put a node into maintenance mode: Pacemaker no longer manages or monitors anything there."""
     return set_node_attribute(node, MAINTENANCE, "true", f"put {node} into maintenance mode")
 
 
@@ -370,7 +371,7 @@ def unmark_for_reboot(node: str) -> Command:
 
 
 def reboot(node: str, words: Sequence[str]) -> Command:
-    """Reboot a node by the command that the operator has given. Only for an empty one."""
+    """Reboot an empty node with the command that the operator has given."""
     return Command(tuple(words), f"reboot {node}", node)
 
 
@@ -380,7 +381,7 @@ def start_units(node: str, units: Sequence[str]) -> Command:
 
 
 def clear_sbd_slot(node: str, disks: Sequence[str]) -> Command:
-    """With `SBD_STARTMODE=clean`, a node that was fenced stays out of the cluster until then."""
+    """Clear the node's SBD slot. With `SBD_STARTMODE=clean`, a fenced node needs this to rejoin."""
     devices = (word for disk in disks for word in ("-d", disk))
     return Command(("sbd", *devices, "message", node, "clear"), f"let SBD start on {node}", node)
 
@@ -469,7 +470,7 @@ def operation_meaning(vm: str, options: Iterable[tuple[str, str]]) -> Meaning:
 
 
 def _operation(options: Options, content: str = "") -> str:
-    """An `op` element. If an option is given twice, the last value counts."""
+    """Format an `op` element. If an option is given twice, the last value counts."""
     words = " ".join(f'{key}="{escaped(value)}"' for key, value in dict(options).items())
     return f"<op {words}>{content}</op>" if content else f"<op {words}/>"
 
@@ -566,7 +567,7 @@ def _element_meaning(xml: str) -> Meaning:
 
 
 def create_element(scope: str, xml: str, purpose: str) -> Command:
-    """`scope`: `resources` or `constraints`."""
+    """Add an element to the section `scope`, which is `resources` or `constraints`."""
     return Command(
         ("cibadmin", "--create", "--scope", scope, "--xml-text", xml),
         purpose,
@@ -590,7 +591,7 @@ def delete_element(tag: str, name: str, purpose: str) -> Command:
 
 
 def locate(vm: str, node: str, *, allowed: bool) -> Command:
-    """A constraint that no move removes."""
+    """Allow or forbid a node for the VM, with a constraint that no move removes."""
     word, score = ("on", "0") if allowed else ("not-on", "-INFINITY")
     name, there = escaped(vm), escaped(node)
     text = f'<rsc_location id="{name}-{word}-{there}" rsc="{name}" node="{there}" score="{score}"/>'
@@ -599,13 +600,13 @@ def locate(vm: str, node: str, *, allowed: bool) -> Command:
 
 
 def unprobed_id(vm: str) -> str:
-    """The id of the constraint of `end_probes`."""
+    """Return the id of the constraint of `end_probes`."""
     return f"vmferry-{vm}-unprobed"
 
 
 def end_probes(vm: str) -> Command:
-    """Only for a VM that Pacemaker leaves alone: once its history is deleted, it counts as
-    stopped."""
+    """Stop all probes of an unmanaged VM, so that it counts as stopped once its history is
+    deleted."""
     name = escaped(unprobed_id(vm))
     text = (
         f'<rsc_location id="{name}" rsc="{escaped(vm)}" resource-discovery="never">'
@@ -664,8 +665,8 @@ CREATE_FILE = (
 
 
 def create_definition(path: str, xml: str, node: str, *, has_secrets: bool = False) -> Command:
-    """The file appears whole or not at all, and replaces none. This succeeds if the file has that
-    content afterwards, so several nodes may share it."""
+    """Create a definition file atomically, without replacing an existing file. The command succeeds
+    if the file has this content afterwards, so several nodes may share the file."""
     mode = "600" if has_secrets or "passw" in xml.lower() else "644"
     argv = ("sh", "-c", CREATE_FILE, "vmferry", path, mode, sha256(xml.encode()).hexdigest())
     return Command(argv, f"write the definition to {path} on {node}", node, stdin=xml)

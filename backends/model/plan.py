@@ -20,13 +20,13 @@ class Edit(Struct, frozen=True):
     """Marks a command that is not sent as it is, but becomes part of a conditional write."""
 
     lasts: bool = True
-    """Otherwise it holds for the time of the operation, and gets a `Record`."""
+    """Whether the edit is permanent. A temporary edit gets a `Record`."""
     cause: str | None = None
     """The resource for whose sake a meta attribute is set."""
     write: str | None = None
     """Neighbours with the same name here are one write, and are never sent one by one."""
     moves: tuple[str, ...] = ()
-    """The VMs that it is to move, whatever their stickiness."""
+    """The VMs that the edit is to move, whatever their stickiness."""
 
 
 class Command(Struct, frozen=True, omit_defaults=True):
@@ -41,7 +41,7 @@ class Command(Struct, frozen=True, omit_defaults=True):
     meaning: Meaning = _NO_MEANING
 
     def __str__(self) -> str:
-        """The command line, quoted for a shell."""
+        """Return the command line, quoted for a shell."""
         return shlex.join(self.argv)
 
     @property
@@ -97,7 +97,7 @@ class SentCommand(Struct, frozen=True):
 
     @property
     def kept_chars(self) -> int:
-        """The number of characters that are kept of its input and output."""
+        """Return the number of characters that are kept of its input and output."""
         return sum(each.chars for each in (self.stdin, self.stdout, self.stderr) if each)
 
 
@@ -138,17 +138,17 @@ class Action(Struct, frozen=True):
 
     @property
     def primitive(self) -> str:
-        """The id of the resource, without the number of a clone's instance."""
+        """Return the id of the resource, without the number of a clone's instance."""
         return self.resource.partition(":")[0]
 
     @property
     def is_blocked(self) -> bool:
-        """Whether the scheduler wants this action but cannot carry it out."""
+        """Return whether the scheduler wants this action but cannot carry it out."""
         return self.reason is not None and self.reason.startswith(BLOCKED)
 
     @property
     def revives(self) -> bool:
-        """Whether it starts a resource that has failed or is not running."""
+        """Return whether the action starts a resource that has failed or is not running."""
         return self.kind in (ActionKind.START, ActionKind.RECOVER) and not self.is_blocked
 
     @property
@@ -161,7 +161,7 @@ class Action(Struct, frozen=True):
 
     @property
     def what(self) -> Action:
-        """The action without its reason, whose wording may differ each time."""
+        """Return the action without its reason, whose wording may differ each time."""
         return replace(self, reason=None)
 
 
@@ -170,8 +170,8 @@ Transition = tuple[Action, ...]
 
 
 def drop_pending(actions: Iterable[Action], pending: Iterable[Action]) -> tuple[Action, ...]:
-    """The actions without those that the cluster takes anyway. A start or a recovery that is due is
-    no side effect, even if the scheduler then prefers another node for it."""
+    """Return the actions without those that the cluster takes anyway. A start or a recovery that is
+    due is no side effect, even if the scheduler then prefers another node for it."""
 
     def identify(action: Action) -> Action:
         return replace(action.what, target=None) if action.revives else action.what
@@ -225,12 +225,12 @@ class VerdictKind(StrEnum):
 
     @property
     def rank(self) -> int:
-        """0 for the best."""
+        """Return the position among the verdicts; 0 is the best."""
         return _KINDS.index(self)
 
     @property
     def is_live(self) -> bool:
-        """Whether the guest keeps running, whatever the side effects."""
+        """Return whether the guest keeps running, whatever the side effects."""
         return self not in (VerdictKind.REBOOT, VerdictKind.REFUSED)
 
 
@@ -271,12 +271,12 @@ class Verdict(Struct, frozen=True):
 
     @property
     def title(self) -> str:
-        """The verdict in one line, such as `WILL RETURN to alpha`."""
+        """Return the verdict in one line, such as `WILL RETURN to alpha`."""
         where = f" to {self.returns_to}" if self.kind is VerdictKind.RETURNS else ""
         return f"{self.kind.value}{where}{', NOT CHECKED' if self.not_checked else ''}"
 
     def no_worse_than(self, other: Verdict) -> bool:
-        """Whether it has no effect that the other verdict does not have."""
+        """Return whether this verdict has no effect beyond those of the other verdict."""
         return (
             self.kind.rank <= other.kind.rank
             and set(self.reboots) <= set(other.reboots)
@@ -284,7 +284,7 @@ class Verdict(Struct, frozen=True):
         )
 
     def restarts(self, vm: str) -> bool:
-        """Whether the move itself stops the guest. Later actions do not count."""
+        """Return whether the move itself stops the guest. Later actions do not count."""
         first = next((action for action in self.actions if action.resource == vm), None)
         return first is not None and first.kind is not ActionKind.MIGRATE
 
@@ -318,5 +318,5 @@ class Plan(Struct, frozen=True):
 
     @property
     def reboots(self) -> bool:
-        """Whether any guest would be stopped. Enter alone does not confirm such a plan."""
+        """Return whether any guest would be stopped. Enter alone does not confirm such a plan."""
         return bool(self.verdict.reboots)

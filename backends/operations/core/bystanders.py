@@ -46,9 +46,9 @@ async def find_bystanders(
     most: int | None = None,
     holds_migrations: bool = False,
 ) -> Bystanders:
-    """`commands_with`: the commands that probe the resource, with these holds around them. Gives
-    up rather than hold more than `most`. `holds_migrations`: also hold what would begin to
-    migrate, so that it can be checked first. Raises what `Backend.simulate` raises."""
+    """Find the resources to hold while `resource` is probed, up to `most`. `commands_with` builds
+    the probe commands with given holds around them. `holds_migrations`: also hold VMs that would
+    begin to migrate, so that they can be checked first. Raises what `Backend.simulate` raises."""
     cluster = backend.cluster
     holds: tuple[Hold, ...] = ()
     actions = await predict_side_effects(backend, commands_with(holds))
@@ -68,7 +68,7 @@ async def find_bystanders(
 def _disturbed(
     cluster: Cluster, actions: Collection[Action], lasting: Iterable[Action]
 ) -> set[str]:
-    """The resources with an action that the end state does not call for, and the VMs whose
+    """Return the resources with an action that the end state does not call for, and the VMs whose
     migration would turn into a restart. Where a fence device runs does not matter."""
     broken = (a for a in actions if a.kind in INTERRUPTING and cluster.migration(a.resource))
     names = {a.primitive for a in (*drop_pending(actions, lasting), *broken) if not a.is_blocked}
@@ -76,7 +76,7 @@ def _disturbed(
 
 
 def plan_hold(cluster: Cluster, name: str) -> Hold | None:
-    """`None` if no command can put it into maintenance."""
+    """Return the hold for a resource; `None` if no command can put it into maintenance mode."""
     if (vm := cluster.vm(name)) is not None:
         if vm.orphan or vm.maintenance or vm.settings.maintenance_in_the_way:
             return None
@@ -94,7 +94,7 @@ def plan_hold(cluster: Cluster, name: str) -> Hold | None:
 
 
 def is_active(cluster: Cluster, name: str) -> bool:
-    """Whether it runs on a node that is not lost. A clone or a group runs if a member does."""
+    """Return whether the resource, or one of its members, runs on a node that is not lost."""
     lost = {node.name for node in cluster.nodes if node.state in LOST}
     if (vm := cluster.vm(name)) is not None:
         return bool(vm.nodes) and lost.isdisjoint(vm.nodes)
@@ -106,7 +106,7 @@ def is_active(cluster: Cluster, name: str) -> bool:
 
 
 async def find_dependents(backend: Backend, vms: Sequence[str]) -> dict[str, tuple[str, ...]]:
-    """For each of these VMs, the primitives that are ordered after it or colocated with it."""
+    """Return for each VM the primitives that are ordered after it or colocated with it."""
     return await run_in_thread(_read_dependents, await backend.configuration(), vms)
 
 

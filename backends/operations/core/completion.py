@@ -46,7 +46,8 @@ _MOST_MAIN_COMMANDS = 3
 
 
 async def complete(draft: Proposal[P]) -> Proposal[P]:
-    """Raises what `Backend.simulate` raises."""
+    """Add checks, safeguards, risks and exact commands to a draft. Raises what `Backend.simulate`
+    raises."""
     if draft.refusal is None:
         draft = await _check_logins(replace(draft, bans=list_bans(draft.context.backend.cluster)))
     if draft.refusal is not None:
@@ -73,12 +74,13 @@ async def complete(draft: Proposal[P]) -> Proposal[P]:
         warnings=tuple(dict.fromkeys((*proposal.warnings, *audit.warnings))),
         improvements=audit.improvements,
         main_commands=main_commands,
-        words=draft.words or (*filter(None, [draft.name]), _word(proposal)),
+        words=draft.words or (*filter(None, [draft.name]), _confirmation_word(proposal)),
     )
 
 
 async def with_report(context: Context) -> Context:
-    """The context with a report of the doctor, for an operation that chooses targets by it."""
+    """Return the context with a report of the doctor, for an operation that chooses targets by
+    it."""
     if context.report is not None:
         return context
     # Imported here, so that the board appears before the doctor is loaded.
@@ -94,7 +96,8 @@ async def with_report(context: Context) -> Context:
 
 
 def advise(context: Context, verdict: Verdict) -> Verdict:
-    """The verdict with the doctor's findings, for VMs that have the protection of their move."""
+    """Return the verdict with the doctor's findings, for VMs that have the protection of their
+    move."""
     report = context.report or Report(())
     advised = adjust_verdict(context.backend.cluster, verdict, report)
     if not advised.expected_failures:
@@ -104,7 +107,8 @@ def advise(context: Context, verdict: Verdict) -> Verdict:
 
 
 async def _check_logins(draft: Proposal[P]) -> Proposal[P]:
-    """Pacemaker takes commands from any node, but libvirt only on its own."""
+    """Refuse the draft if a command needs a node without a login; warn if a migration's source has
+    none."""
     needed = {command.node: command for command in reversed(draft.commands) if command.node}
     sources = {a.source for a in draft.actions if a.kind is ActionKind.MIGRATE and a.source}
     nodes = sorted({*needed, *sources})
@@ -144,7 +148,7 @@ async def _audit(draft: AnyProposal, beside: asyncio.Task[Judgement]) -> AuditCh
 
 
 def expect_protection(context: Context, vms: Iterable[str], *, for_good: bool) -> Cluster:
-    """The cluster as the queue will find it: only protected VMs migrate in parallel."""
+    """Return the cluster as the queue will find it: only protected VMs migrate in parallel."""
     cluster = context.backend.cluster
     names = [
         name
@@ -156,7 +160,7 @@ def expect_protection(context: Context, vms: Iterable[str], *, for_good: bool) -
 
 
 def _adopt(draft: Proposal[P]) -> Proposal[P]:
-    """An operation takes back what abandoned ones have left on its VMs, or for their sake."""
+    """Plan to revert the abandoned records that belong to the draft's VMs."""
     names = {draft.name, *(action.resource for action in draft.actions)}
     records = draft.context.backend.cluster.records
     found = (each for each in records if each.is_abandoned and each.cause in names)
@@ -322,7 +326,7 @@ async def _add_losses(draft: Proposal[P]) -> Proposal[P]:
     )
 
 
-def _word(proposal: AnyProposal) -> str:
-    """STOP if a guest stays down."""
+def _confirmation_word(proposal: AnyProposal) -> str:
+    """Return the word that confirms the plan: STOP if a guest stays down, otherwise REBOOT."""
     last = {action.resource: action.kind for action in proposal.actions}
     return "STOP" if ActionKind.STOP in map(last.get, proposal.stopped) else "REBOOT"

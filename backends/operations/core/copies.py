@@ -1,4 +1,4 @@
-"""Finds out whether commands would have Pacemaker start a second copy of a running guest."""
+"""Finds out whether commands would have Pacemaker start a second instance of a running guest."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ async def rule_out_copies(
         doubt
         for node in backend.cluster.nodes
         if build.confirm_fencing(node.name).meaning in meanings
-        if (doubt := await _require_silence(backend, node.name)) is not None
+        if (doubt := await _require_powered_off(backend, node.name)) is not None
     ]
     probed = {resource for resource, _ in build.probed_by(commands)}
     released = set(_find_released(backend.cluster, commands)) - probed
@@ -68,8 +68,8 @@ async def rule_out_copies(
 
 
 async def find_copies(backend: Backend, resources: Collection[str]) -> dict[str, str]:
-    """A sentence for each of these VMs that runs twice. The cluster state shows that only after a
-    few seconds, so the nodes are asked."""
+    """Describe each of these VMs that runs twice. This asks the nodes, because the cluster state
+    lags by a few seconds."""
     if not any(map(backend.cluster.vm, resources)):
         return {}
     nodes = (n.name for n in backend.cluster.nodes if n.hypervisor.state is HypervisorState.UP)
@@ -83,7 +83,7 @@ async def find_copies(backend: Backend, resources: Collection[str]) -> dict[str,
 
 
 def _is_worth_asking(node: Node, after_maintenance: bool) -> bool:
-    """A node that left the cluster during maintenance has kept its guests."""
+    """Return whether the node may run guests. A node that left during maintenance keeps them."""
     if node.state not in LOST:
         return node.kind is not NodeKind.GUEST
     if node.hypervisor.state is not HypervisorState.UNKNOWN:
@@ -92,8 +92,9 @@ def _is_worth_asking(node: Node, after_maintenance: bool) -> bool:
 
 
 def _may_hide(cluster: Cluster, node: Node, vms: Sequence[VM], census: Census) -> bool:
-    """Whether one of these guests may run unseen on a node that has not answered. Pacemaker's own
-    probe there is an answer, unless the guest has vanished from where Pacemaker has it."""
+    """Return whether one of these guests may run unseen on a node that has not answered.
+    Pacemaker's own probe there is an answer, unless the guest has vanished from where Pacemaker has
+    it."""
 
     def may_be_there(vm: VM) -> bool:
         if vm.node is not None and not vm.failed:
@@ -112,8 +113,8 @@ def _require_as_recorded(cluster: Cluster, vms: Sequence[VM], census: Census) ->
         )
 
 
-async def _require_silence(backend: Backend, node: str) -> Unchecked | None:
-    """stonith_admin(8) requires that a node is down before its fencing is confirmed."""
+async def _require_powered_off(backend: Backend, node: str) -> Unchecked | None:
+    """Raise `Refused` if the node answers: it must be off before its fencing is confirmed."""
     facts = await backend.collect(node, (DOMAINS, PROCESSES))
     if facts.error is not None:
         doubt = Unchecked(f"whether {node} is off", facts.error, needs_consent=True)
@@ -124,7 +125,7 @@ async def _require_silence(backend: Backend, node: str) -> Unchecked | None:
 
 
 def _find_released(cluster: Cluster, commands: Sequence[Command]) -> Iterator[str]:
-    """The VMs that Pacemaker leaves alone now, and manages again after these commands."""
+    """Yield the VMs that Pacemaker leaves alone now, and manages again after these commands."""
     meanings = {command.meaning for command in commands}
     everything = cluster.maintenance and build.delete_option("maintenance-mode").meaning in meanings
     if cluster.maintenance and not everything:

@@ -1,4 +1,4 @@
-"""Judges what an operation would do by all that the nodes tell, the same for every operation.
+"""Checks the predicted actions of any operation against what the nodes report.
 
 The scheduler knows neither the storage nor libvirt. `judge_actions` adds both to a plan,
 `confirm_facts` comes before its run, and `require_live` before each command that moves a VM.
@@ -33,7 +33,7 @@ from backends.operations.core.steps import Progress, ProgressCallback, Stage
 
 
 class Judgement(Struct, frozen=True):
-    """What the facts say about these commands and the actions that they cause."""
+    """The result of checking commands and their actions against the nodes."""
 
     commands: tuple[Command, ...] = ()
     actions: tuple[Action, ...] = ()
@@ -56,7 +56,8 @@ async def judge_actions(
     *,
     is_fresh: bool = False,
 ) -> Judgement:
-    """`report`: the last examination. `is_fresh`: whether it was made for this plan."""
+    """Check the actions against storage and libvirt. `report`: the doctor's last report.
+    `is_fresh`: whether that report was made for this plan."""
     judgement = Judgement(tuple(commands), tuple(actions), report)
     moves = find_moves(backend.cluster, actions)
     probed = {resource for resource, _ in probed_by(commands)}
@@ -126,12 +127,12 @@ async def require_live(
 
 
 async def require_newest_data(backend: Backend, actions: Iterable[Action]) -> None:
-    """Raises `Refused` if a stopped VM would start on a replica that may be stale."""
+    """Raise `Refused` if a stopped VM would start on a replica that may be stale."""
     _require_checked(await _check_starts(backend, actions))
 
 
 def find_moves(cluster: Cluster, actions: Iterable[Action]) -> tuple[Action, ...]:
-    """The actions that take a VM to another node: live, or by a stop here and a start there.
+    """Return the actions that take a VM to another node: live, or by a stop here and a start there.
 
     The recovery from a lost node is none: nothing can be asked there, and nothing kept.
     """
@@ -162,7 +163,8 @@ async def _check_starts(backend: Backend, actions: Iterable[Action]) -> tuple[Un
 async def _update_report(
     backend: Backend, moves: Sequence[Action], report: Report, *, is_fresh: bool = False
 ) -> Report:
-    """Ask for what changes quickly, and a second time if an answer about the data is missing."""
+    """Repeat the checks whose results change quickly. Retry once if a storage check has no
+    answer."""
     # Imported here, so that the board appears before the doctor is loaded.
     from backends.doctor.recheck import check_migrations
 

@@ -1,4 +1,4 @@
-"""Tells colleagues that an operation is still running, from its first record to its end."""
+"""Sends the heartbeat that tells colleagues that an operation is still running."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ _FAREWELL_S = 2.0
 
 
 class SignOfLife:
-    """`run`: the id of an earlier operation that goes on. A sign that cannot be given stops
-    nothing: colleagues may then take its records for abandoned."""
+    """The heartbeat of one operation. `run`: the id of an operation that is being resumed. A failed
+    heartbeat stops nothing, but colleagues may then consider the records abandoned."""
 
     def __init__(self, backend: Backend, run: str | None = None) -> None:
         self.run = run or secrets.token_hex(4)
@@ -40,7 +40,7 @@ class SignOfLife:
                     await self._give(is_running=False)
 
     async def show(self) -> None:
-        """Give a sign now, and from now on."""
+        """Send a heartbeat now, and keep sending until the operation ends."""
         if self._repeating is None:
             self._repeating = asyncio.create_task(self._repeat())
             await self._give(is_running=True)

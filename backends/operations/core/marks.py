@@ -1,5 +1,4 @@
-"""How an operation tells other operators whose it is: in its records, and in the mark of a
-rolling reboot on a node."""
+"""Names the operator in an operation's records, and in the node attribute of a rolling reboot."""
 
 from __future__ import annotations
 
@@ -17,12 +16,12 @@ from backends.model.record import Record
 
 
 def new_mark() -> str:
-    """Who reboots from where, and since when."""
+    """Return the mark of a rolling reboot: user, host and start time."""
     return f"{_operator()}{time.strftime(MARK_TIME, time.localtime(time.time()))}"
 
 
 def why_reserved(node: Node) -> str | None:
-    """A message if somebody else's rolling reboot has marked this node."""
+    """Return a message if another operator's rolling reboot has marked this node."""
     if node.rolling_reboot is None or _to_ascii(node.rolling_reboot).startswith(_operator()):
         return None
     return (
@@ -32,7 +31,7 @@ def why_reserved(node: Node) -> str | None:
 
 
 def new_owner(run: str, since: str | None = None) -> Record:
-    """The record of an operation that has set nothing yet."""
+    """Return the record of an operation that has set nothing yet."""
     now = datetime.fromtimestamp(time.time(), UTC)
     return Record("", run, _login(), since or f"{now:%Y-%m-%dT%H:%M:%SZ}")
 

@@ -1,4 +1,4 @@
-"""`on-fail=block` for good, so that no failed migration of a VM stops its guest. Pure."""
+"""Sets `on-fail=block` permanently, so that a failed migration does not stop the guest. Pure."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ BLOCK = "block"
 
 
 def protections(vms: Sequence[VM]) -> tuple[Command, ...]:
-    """The commands that set `on-fail=block` where it is missing, so that a failed migration does
-    not stop the guest.
+    """Return the commands that set `on-fail=block` where it is missing, so that a failed migration
+    does not stop the guest.
 
     Each VM gets operations of its own, since one in a template would change other VMs too.
     """
@@ -28,7 +28,7 @@ def protections(vms: Sequence[VM]) -> tuple[Command, ...]:
 
 
 def _missing(vm: VM) -> tuple[Options, ...]:
-    """The operations that still need `on-fail=block`; none if one of them cannot be set."""
+    """Return the operations that still need `on-fail=block`; none if one of them cannot be set."""
     found = (
         (vm.migrate_to_on_fail, vm.settings.migrate_to),
         (vm.migrate_from_on_fail, vm.settings.migrate_from),
@@ -38,7 +38,7 @@ def _missing(vm: VM) -> tuple[Options, ...]:
 
 
 def with_on_fail_block(cluster: Cluster, vms: Sequence[str]) -> Cluster:
-    """The cluster state as it will be when these VMs are protected."""
+    """Return the cluster state as it will be when these VMs are protected."""
     return replace(
         cluster,
         vms=tuple(
@@ -51,7 +51,7 @@ def with_on_fail_block(cluster: Cluster, vms: Sequence[str]) -> Cluster:
 
 
 def needs_block(cluster: Cluster, name: str) -> bool:
-    """Pacemaker applies `on-fail` to a failure for as long as that is in the history, and would
-    restart the guest without it."""
+    """Return whether the VM must keep `on-fail=block`. Without the option, Pacemaker restarts the
+    guest as long as a failed migration is in the history."""
     vm = cluster.vm(name)
     return vm is not None and vm.blocks_on_failure and failed_migration(vm) is not None

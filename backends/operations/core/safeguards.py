@@ -1,5 +1,5 @@
-"""Plan what the live migrations of an operation get: protection, tuning to fit their forecast,
-holds for what depends on them, and turns for what migrates with them.
+"""Plans the safeguards of live migrations: protection, tuning to fit the forecast, holds for
+dependent resources, and an order for VMs that migrate together.
 
 Protection and tuning are set on the VM's operations `migrate_to` and `migrate_from`. Unlike the
 parameters of the resource, these change without a restart. `Run.change` sets them in the write that
@@ -49,14 +49,14 @@ _OPTION_TEXTS = {
 
 
 class Safeguard(Struct, frozen=True):
-    """What one VM gets for the time of the operation."""
+    """The temporary protection and tuning of one VM."""
 
     vm: str
     max_pause_ms: int
     protect: bool = False
     timeout_s: int | None = None
     options: tuple[str, ...] = ()
-    """Of `virsh migrate`, besides the VM's own."""
+    """Options of `virsh migrate`, besides the VM's own."""
     limits_downtime: bool = False
     """Whether its own `migration_downtime` has to be lowered to `max_pause_ms`."""
     dependents: tuple[str, ...] = ()
@@ -67,7 +67,8 @@ class Safeguard(Struct, frozen=True):
 
 
 class Safeguards(Struct, frozen=True):
-    """`notes` and `warnings`: sentences for the plan. `routine`: those that every move has."""
+    """The safeguards of one operation. `notes` and `warnings` are sentences for the plan; `routine`
+    has the sentences that apply to every move."""
 
     vms: tuple[Safeguard, ...] = ()
     permanent: tuple[str, ...] = ()
@@ -75,11 +76,11 @@ class Safeguards(Struct, frozen=True):
     denied: tuple[str, ...] = ()
     """The VMs whose operations this login may not change."""
     may_be_denied: bool = False
-    """Whether the plan has said that this is not known."""
+    """Whether the plan has warned that the permissions are not known."""
     may_hold: bool = True
     """Whether this login may put the dependents into maintenance."""
     companions: tuple[Companions, ...] = ()
-    """Those that take turns."""
+    """The groups of VMs that migrate one after the other."""
     tied: frozenset[str] = frozenset()
     """All VMs that have a companion. No other move begins together with theirs."""
     forecasts: tuple[Estimate, ...] = ()
@@ -97,11 +98,12 @@ class Safeguards(Struct, frozen=True):
         return next((each for each in self.vms if each.vm == vm), None)
 
     def ahead_of(self, vm: str) -> tuple[str, ...]:
-        """The companions whose turns come before its own."""
+        """Return the companions that migrate before this VM."""
         return next((c.vms[: c.vms.index(vm)] for c in self.companions if vm in c.vms), ())
 
     def list_probes(self, actions: Iterable[Action]) -> list[tuple[str, str]]:
-        """The primaries that are probed again before these migrations, with their targets."""
+        """Return the primaries that are probed again before these migrations, with their
+        targets."""
         names = {vm for each in self.companions for vm in each.primaries} & {*self.protected}
         targets: dict[str, str] = {}
         for each in actions:
@@ -110,7 +112,7 @@ class Safeguards(Struct, frozen=True):
         return [*targets.items()]
 
     def apply_to(self, cluster: Cluster) -> Cluster:
-        """The cluster by which the risks of the operation are judged."""
+        """Return the cluster state with these safeguards in place, for judging risks."""
         timeouts = {each.vm: each.timeout_s for each in self.vms if each.timeout_s}
 
         def fit(vm: VM) -> VM:
@@ -133,9 +135,9 @@ async def plan_safeguards(
     *,
     moved: Collection[str] = (),
 ) -> Safeguards:
-    """The safeguards for the live migrations among these actions. `for_good`: the VMs that keep
-    `on-fail=block`. `limit`: how many may leave a node at once, if not as usual. `moved`: the VMs
-    that get a constraint."""
+    """Return the safeguards for the live migrations among these actions. `for_good`: the VMs that
+    keep `on-fail=block`. `limit`: how many may leave a node at once, if not as usual. `moved`: the
+    VMs that get a constraint."""
     cluster = backend.cluster
     trips = _find_trips(cluster, actions)
     if not trips:
@@ -208,7 +210,7 @@ _IF_DENIED = "If they forbid on-fail=block, a failed migration may restart the g
 
 
 async def can_protect(backend: Backend, vms: Sequence[VM]) -> bool:
-    """Whether all of these VMs can be blocked, and recovered afterwards."""
+    """Return whether all of these VMs can be blocked, and recovered afterwards."""
     if any(_obstacle(backend.cluster, vm) for vm in vms):
         return False
     return await _ask_permissions(backend, vms) == ({}, None)
@@ -221,7 +223,8 @@ def _blocks_anyway(vm: VM) -> bool:
 async def choose_turns(
     backend: Backend, companions: Iterable[Companions], denied: Collection[str]
 ) -> tuple[Companions, ...]:
-    """Those that this login may let take turns. `denied`: the VMs that can get no record."""
+    """Return the companions whose migrations this login may serialize. `denied`: the VMs on which
+    the login may write no record."""
     chosen = tuple(each for each in companions if {*each.vms}.isdisjoint(denied))
     edits = [edit for each in chosen for edit in list_turns([each], each.vms)]
     return chosen if await _may_send(backend, edits) else ()
@@ -237,7 +240,7 @@ async def _may_send(backend: Backend, edits: Sequence[Command]) -> bool:
 
 
 def _find_trips(cluster: Cluster, actions: Iterable[Action]) -> list[Trip]:
-    """The first live migration of each VM. One that returns afterwards is covered by the same."""
+    """Return the first live migration of each VM. Its safeguards also cover the way back."""
     trips: dict[str, Trip] = {}
     for action in actions:
         vm = cluster.vm(action.resource)
@@ -249,7 +252,8 @@ def _find_trips(cluster: Cluster, actions: Iterable[Action]) -> list[Trip]:
 async def _ask_permissions(
     backend: Backend, vms: Sequence[VM]
 ) -> tuple[dict[str, str], str | None]:
-    """Why this login may not protect and recover a VM, by VM; and why that is not known."""
+    """Return why this login may not protect and recover each VM, and why the permissions are
+    unknown, if they are."""
     recovery = (each(vm.id) for vm in vms for each in (commands.set_maintenance, commands.reprobe))
     try:
         return {}, await backend.require_permission((*protections(vms), *recovery))
@@ -263,7 +267,7 @@ async def _ask_permissions(
 
 
 def _obstacle(cluster: Cluster, vm: VM) -> str | None:
-    """Why the VM cannot be blocked, or could not be recovered afterwards."""
+    """Return why the VM cannot be blocked, or could not be recovered afterwards."""
     if unmet := unprotected(cluster, vm):
         return unmet.option
     if not vm.blocks_on_failure and not protections([vm]):
@@ -285,8 +289,8 @@ def _fit(safeguard: Safeguard, vm: VM, forecast: Estimate) -> Safeguard:
 async def choose_safeguards(
     backend: Backend, safeguards: Safeguards, edits: Sequence[Command], actions: Sequence[Action]
 ) -> tuple[Command, ...]:
-    """The edits that safeguard the migrations among these actions. Nothing is held if the scheduler
-    would then decide otherwise. Raises what `Backend.simulate` raises."""
+    """Return the edits that safeguard the migrations among these actions. Nothing is held if the
+    scheduler would then decide otherwise. Raises what `Backend.simulate` raises."""
     migrating = [action.resource for action in actions if action.kind is ActionKind.MIGRATE]
     acting = {action.primitive for action in actions}
     overrides = list_overrides(backend.cluster, safeguards, migrating)
@@ -301,7 +305,7 @@ async def choose_safeguards(
 def list_overrides(
     cluster: Cluster, safeguards: Safeguards, migrating: Iterable[str]
 ) -> tuple[Command, ...]:
-    """Protection and tuning for these VMs, as far as they lack it."""
+    """Return the edits that add the missing protection and tuning to these VMs."""
     edits: list[Command] = []
     for name in dict.fromkeys(migrating):
         vm, safeguard = cluster.vm(name), safeguards.of(name)
@@ -319,7 +323,8 @@ def list_overrides(
 def list_holds(
     cluster: Cluster, safeguards: Safeguards, migrating: Iterable[str], acting: Collection[str]
 ) -> tuple[Command, ...]:
-    """`acting`: the resources that Pacemaker has to act on, which therefore cannot be held."""
+    """Return the edits that hold the dependents of the migrating VMs. `acting`: the resources that
+    Pacemaker has to act on, which cannot be held."""
     holds: dict[str, Command] = {}
     for safeguard in filter(None, map(safeguards.of, migrating if safeguards.may_hold else ())):
         why = f", so that a failed copy of {safeguard.vm} does not stop it"
@@ -335,15 +340,15 @@ def list_holds(
 def drop_needed(
     cluster: Cluster, records: Iterable[Record], actions: Iterable[Action]
 ) -> list[Record]:
-    """The records without those whose protection is still needed. That of a held VM may have both
-    the hold and the protection of its own migration."""
+    """Drop the records whose protection is still needed. A held VM's record may contain both the
+    hold and the protection of the VM's own migration."""
     migrating = {each.resource for each in actions if each.kind is ActionKind.MIGRATE}
     return [r for r in records if not (r.resource in migrating or needs_block(cluster, r.resource))]
 
 
 def list_releases(records: Iterable[Record]) -> list[Command]:
-    """The edits that end the holds among these records. A VM that is in maintenance for its own
-    sake has to be probed first."""
+    """Return the edits that end the holds in these records. A guarded VM is left out, because it
+    has to be probed first."""
     return [
         commands.release(record.resource, record.maintenance.before)
         for record in records
@@ -413,7 +418,7 @@ def _tuning_text(safeguard: Safeguard) -> str:
 
 
 def _group(texts: Mapping[str, str]) -> Iterator[tuple[str, str]]:
-    """Each text once, with the names of the VMs that have it."""
+    """Yield each distinct text with the names of its VMs."""
     groups: dict[str, list[str]] = defaultdict(list)
     for vm, text in texts.items():
         groups[text].append(vm)

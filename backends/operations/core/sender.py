@@ -103,7 +103,7 @@ class Sender(Waiter, frozen=True):
         taken_back: Sequence[Record],
         stage: Stage,
     ) -> None:
-        """All edits in one conditional write, then a command that is none. Raises `Outdated`."""
+        """Send all edits in one conditional write, then the other commands. Raises `Outdated`."""
         was_migrating = bool(self.cluster.migrations)
         edits = [each for each in wanted if each.edit is not None]
         rest = [each for each in wanted if each.edit is None]
@@ -145,7 +145,7 @@ class Sender(Waiter, frozen=True):
             await self._use_tool(command, stage)
 
     async def _use_tool(self, command: Command, stage: Stage) -> None:
-        """Raises `Outdated` if the answer was lost, and the command can be sent twice."""
+        """Send a command. Raises `Outdated` if its answer was lost and it is safe to repeat."""
         try:
             await self._send(command, stage)
         except Unreachable as error:
@@ -160,7 +160,7 @@ class Sender(Waiter, frozen=True):
     async def _patch(
         self, patch: Command, epoch: int, edits: Sequence[Command], stage: Stage
     ) -> None:
-        """Returns when the cluster state shows it."""
+        """Send a patch, and wait until the cluster state shows the new epoch."""
         await self._send(patch, stage, edits)
         with suppress(VmferryError):
             await self.backend.refresh()

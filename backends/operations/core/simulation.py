@@ -25,8 +25,8 @@ from backends.operations.core.unmounts import add_killed_guests
 async def predict_side_effects(
     backend: Backend, commands: Sequence[Command], *, at_once: bool = False
 ) -> tuple[Action, ...]:
-    """The actions in every state that these commands lead through, in order, without those that
-    the cluster takes anyway. `at_once`: they are one write. Raises what `Backend.simulate`
+    """Return the actions in every state that these commands lead through, in order, without those
+    that the cluster takes anyway. `at_once`: they are one write. Raises what `Backend.simulate`
     raises."""
     steps = [[*commands]] if at_once else _group_steps(backend.cluster, commands)
     transitions = await backend.simulate_states(steps)
@@ -37,8 +37,8 @@ async def predict_side_effects(
 async def predict_diverted_starts(
     backend: Backend, commands: Sequence[Command]
 ) -> tuple[Action, ...]:
-    """The starts and recoveries that are due anyway, but that these commands send to another node.
-    Raises what `Backend.simulate` raises."""
+    """Return the starts and recoveries that are due anyway, but that these commands send to another
+    node. Raises what `Backend.simulate` raises."""
     if not any(vm.failed or is_down(vm) for vm in backend.cluster.vms):
         return ()
     due = {each.resource: each.target for each in await backend.simulate(()) if each.revives}
@@ -47,15 +47,16 @@ async def predict_diverted_starts(
 
 
 async def predict_lasting_effects(backend: Backend, commands: Sequence[Command]) -> list[Action]:
-    """The actions if Pacemaker saw none of the states before the last command and its probes."""
+    """Return the actions if Pacemaker saw none of the states before the last command and its
+    probes."""
     unseen = (set_option("maintenance-mode", "true"), *commands)
     transitions = await backend.simulate_states([unseen, [delete_option("maintenance-mode")]])
     return await add_killed_guests(backend, transitions)
 
 
 async def add_later_stops(backend: Backend, verdict: Verdict) -> Verdict:
-    """The verdict with the guests that end because other resources move along, and their agents
-    unmount a file system or change an attribute. Raises what `Backend.simulate` raises."""
+    """Return the verdict with the guests that end because other resources move along, and their
+    agents unmount a file system or change an attribute. Raises what `Backend.simulate` raises."""
     cluster = backend.cluster
     if verdict.kind is VerdictKind.REFUSED or all(cluster.vm(a.resource) for a in verdict.actions):
         return verdict
@@ -76,7 +77,8 @@ async def add_later_stops(backend: Backend, verdict: Verdict) -> Verdict:
 
 
 def _group_steps(cluster: Cluster, commands: Sequence[Command]) -> list[list[Command]]:
-    """One step for each command, except where the states in between show nothing more."""
+    """Group the commands into steps to simulate. Commands share a step if the states between them
+    do not matter."""
 
     def step_of(numbered: tuple[int, Command]) -> int | str:
         position, command = numbered

@@ -23,7 +23,7 @@ class Order(IntEnum):
     """In which order interrupted operations are finished."""
 
     FIRST = auto()
-    """Rescues among them, because a move cannot end while its VM is in maintenance."""
+    """Includes rescues, because a move cannot end while its VM is in maintenance."""
     MOVES = auto()
     NODES = auto()
     """The moves of an evacuation have their own entries."""
@@ -31,24 +31,24 @@ class Order(IntEnum):
 
 
 class PastAction(Struct, frozen=True):
-    """Something that vmferry has done, and how it is taken back. Only one of `change`, `moves`,
-    `standby`, `propose` and `why_not` is set."""
+    """A finished action, and how to undo it. Only one of `change`, `moves`, `standby`, `propose`
+    and `why_not` is set."""
 
     at: float
     what: str
     """Such as `shutting down web1`."""
     change: Change | None = None
-    """Takes it back."""
+    """The change that undoes the action."""
     moves: tuple[tuple[str, str], ...] = ()
     """The VMs that have to move back, each with its node."""
     standby: str | None = None
     """The node whose standby has to end."""
     why_not: str = ""
-    """Why it cannot be taken back."""
+    """Why the action cannot be undone."""
     propose: Callable[[Context], Awaitable[AnyProposal]] | None = None
-    """Proposes any other operation that takes it back."""
+    """Proposes any other operation that undoes the action."""
     edits: tuple[Command, ...] = ()
-    """Those of that operation, if they are known without the cluster."""
+    """The edits of that operation, if they are known without the cluster."""
     instead: str | None = None
     """The command line of that operation, if it has one."""
 
@@ -58,14 +58,14 @@ class PastAction(Struct, frozen=True):
 
     @property
     def command(self) -> str | None:
-        """Another command line than `vmferry undo` that takes it back, if there is one."""
+        """Return a command line other than `vmferry undo` that undoes the action, if any."""
         if self.moves:
             return " && ".join(shlex.join(("vmferry", "migrate", *each)) for each in self.moves)
         return shlex.join(("vmferry", "unstandby", self.standby)) if self.standby else self.instead
 
 
 class OperationSpec(Struct, Generic[T], frozen=True):
-    """Each one is listed in `resume.OPERATIONS`."""
+    """How one kind of operation is described, resumed and undone. See `resume.OPERATIONS`."""
 
     intent: type[T]
     describe: Callable[[T], str]
@@ -78,4 +78,4 @@ class OperationSpec(Struct, Generic[T], frozen=True):
     undo: Callable[[Cluster, T, PastAction], PastAction] | str = (
         "vmferry cannot undo this kind of action"
     )
-    """Adds what takes it back; or says why nothing does."""
+    """A function that adds the undo to a past action, or the reason why there is no undo."""

@@ -27,26 +27,27 @@ from backends.pacemaker.xml import parse
 
 class Companions(Struct, frozen=True):
     vms: tuple[str, ...]
-    """In the order of their turns."""
+    """The VMs, in the order in which they migrate."""
     primaries: frozenset[str] = frozenset()
-    """Those that another of them must run with."""
+    """The VMs with which another companion is colocated."""
     parallel: tuple[str, ...] = ()
-    """Those that are copied beside another all the same."""
+    """The VMs that still migrate at the same time as another companion."""
     losses: tuple[tuple[str, str], ...] = ()
-    """One of them, and one that is stopped if it is blocked. What migrates cannot be held."""
+    """Pairs of VMs: if the first is blocked, the second stops. A migrating VM cannot be held."""
 
 
 async def find_companions(
     backend: Backend, migrating: Sequence[str], moved: Collection[str] = ()
 ) -> tuple[Companions, ...]:
-    """`moved`: those that get a constraint. The others migrate because of them."""
+    """Group the migrating VMs whose placements depend on each other. `moved`: the VMs that get a
+    constraint; the other VMs migrate as a side effect."""
     if len(migrating) < 2:
         return ()
     return await run_in_thread(_read_companions, await backend.configuration(), migrating, {*moved})
 
 
 async def find_tied(backend: Backend, moved: Sequence[str]) -> set[str]:
-    """Those of these VMs that need a move of their own."""
+    """Return the VMs that have a companion, and so must not share a write with other moves."""
     return {vm for each in await find_companions(backend, moved) for vm in each.vms}
 
 
@@ -64,14 +65,15 @@ def _read_companions(
         ties = [names]  # one makes room, and no constraint tells for which
 
     def rank(vm: str) -> tuple[int, bool, bool]:
-        """A turn against a configured order would be a loop, in which nothing migrates."""
+        """Sort by configured orders first: contradicting one would be a loop that blocks all
+        moves."""
         return len(earlier[vm]), vm in primaries, vm not in moved
 
     def is_one_move(pair: tuple[str, str]) -> bool:
         return not moved.issuperset(pair) or any({*pair} <= {*each} for each in ties)
 
     def is_lost_with(pair: tuple[str, str]) -> bool:
-        """Two primaries may end up on different nodes."""
+        """Return whether Pacemaker stops the second VM if the first VM is blocked."""
         blocked, vm = pair
         own = graph.colocated_with(vm).keys() & names
         is_torn = len(graph.colocations.get(vm, {}).keys() & names) > 1

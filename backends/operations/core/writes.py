@@ -38,8 +38,8 @@ def list_writes(
     *,
     clears_at_once: bool,
 ) -> tuple[Command, ...]:
-    """`drafted`: the commands of the operation itself. `clears_at_once`: whether it removes the
-    constraints of several moves in one write. Raises `BadAnswer`."""
+    """Return the exact commands that `Run` will send. `drafted`: the operation's own commands.
+    `clears_at_once`: one write removes the constraints of several moves. Raises `BadAnswer`."""
     editor = Editor(cib, new_owner(_RUN, "TIME"))
     moved = {vm for command in drafted for vm in _list_moved(command)}
     beside = [each for each in actions if each.resource not in moved]

@@ -64,8 +64,8 @@ async def propose_evacuation(
     at_once: int | None = None,
     on_queue: Callable[[MoveQueue], None] = lambda _: None,
 ) -> Proposal[EvacuationPlan]:
-    """`on_queue` is given the queue of moves before it runs. Raises what `plan_evacuation`
-    raises."""
+    """Propose to empty a node. `on_queue` receives the queue of moves before the queue runs. Raises
+    what `plan_evacuation` raises."""
     backend = context.backend
     if reason := objection(await backend.wait_for_answer(), node):
         raise Refused(reason, where=node)
@@ -103,7 +103,7 @@ async def propose_evacuation(
 
 
 async def _judge_shutdown(context: Context, node: str) -> Shutdown:
-    """Most nodes are emptied to be rebooted or switched off."""
+    """Check whether the node may be rebooted or switched off, as most evacuated nodes are."""
     # Imported here, so that the board appears before all this is loaded.
     from backends.audit.shutdown import judge_shutdowns
 
@@ -174,7 +174,7 @@ def _describe_abandoned(cluster: Cluster, adopted: Collection[str]) -> Iterator[
 def _effects(
     context: Context, plan: EvacuationPlan, way: EvacuationWay, *, is_whole: bool
 ) -> Iterator[Remark]:
-    """One row for each VM, with their names in a column."""
+    """Yield one row for each VM, with the names aligned in a column."""
     cluster, node, stopped = context.backend.cluster, plan.node, plan.interrupted(way)
     findings = context.report.findings if context.report is not None else ()
     fixable = {each.vm for each in findings if each.code is Code.NOT_ALLOWED} & {*stopped}

@@ -37,7 +37,7 @@ class DeferredFix(Struct, frozen=True):
 
 
 def waiting(journal: Journal, cluster: Cluster) -> tuple[DeferredFix, ...]:
-    """The fixes that wait on this cluster, the oldest first."""
+    """Return the fixes that wait on this cluster, the oldest first."""
     return tuple(
         DeferredFix(intent.vm, intent.commands, intent.at, path)
         for path, intent in journal.unfinished(cluster)
@@ -50,7 +50,7 @@ def waits(intent: Intent) -> TypeGuard[FixIntent]:
 
 
 def is_due(cluster: Cluster, intent: FixIntent) -> bool:
-    """Whether a waiting fix can be finished now: its VM is stopped or no longer exists. The
+    """Return whether a waiting fix can be finished now: its VM is stopped or no longer exists. The
     scheduler is not asked."""
     vm = cluster.vm(intent.vm)
     return vm is None or is_fully_stopped(cluster, vm)

@@ -52,7 +52,8 @@ class Fit(Struct, frozen=True):
 
 
 async def propose_fit(context: Context, name: str) -> Proposal[Fit]:
-    """It is refused if there is nothing to set. Raises `Unknown` and `Refused`."""
+    """Propose the settings that let a VM migrate live. The proposal is refused if nothing is
+    missing. Raises `Unknown` and `Refused`."""
     # Imported here, so that the board appears before the doctor is loaded.
     from backends.operations.fixes.fitting import plan_fitting
 
@@ -99,7 +100,8 @@ async def _plan_update(backend: Backend, vm: VM, path: str, report: Report) -> D
 
 
 def _require_at_rest(cluster: Cluster, name: str) -> VM:
-    """What another operation has set for a while would be taken for the VM's own."""
+    """Raise `Refused` unless the VM is idle: another operation's temporary settings would be
+    mistaken for the VM's own."""
     vm = require_vm(cluster, name)
     if vm.orphan:
         raise Refused(f"{name} is no longer in the configuration")
@@ -133,7 +135,7 @@ def _make_intent(cib: bytes, vm: VM, edits: tuple[Command, ...]) -> FitIntent:
 async def _ask_scheduler(
     backend: Backend, vm: VM, edits: Sequence[Command], targets: Sequence[str]
 ) -> str | None:
-    """Why a move would restart the guest all the same."""
+    """Return why a move would still restart the guest, if it would."""
     able = [node.name for node in backend.cluster.nodes if node.can_host and node.name in targets]
     obstacle = None
     for node in able[:_MOST_TARGETS]:
@@ -170,7 +172,7 @@ async def _draft(context: Context, plan: Fit, title: str, label: str) -> Proposa
 
 
 def why_harmful(cluster: Cluster, actions: Sequence[Action]) -> str | None:
-    """For an operation that is never worth a guest."""
+    """Return a reason to refuse an operation that must never stop a guest, if there is one."""
     stopped = stopped_guests(cluster, actions)
     return f"Pacemaker would stop the guest of {all_of(stopped)}" if stopped else None
 

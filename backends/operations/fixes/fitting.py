@@ -49,7 +49,8 @@ class Fitting(Struct, frozen=True):
 
 
 async def plan_fitting(backend: Backend, cib: bytes, vm: VM, like: str | None = None) -> Fitting:
-    """`like`: the only VM whose habits count. Raises `BadAnswer`."""
+    """Plan the settings and constraints that the VM needs to migrate live. `like`: the only VM to
+    copy settings from. Raises `BadAnswer`."""
 
     async def examine(*edits: Command) -> tuple[CheckContext, Report]:
         changed = await run_in_thread(edited, cib, edits)
@@ -125,7 +126,8 @@ def _missing_timeouts(own: Resource, peers: Sequence[Resource]) -> Iterator[Fix]
 def _usual_options(
     own: Resource, peers: Sequence[Resource], found: Sequence[Finding], *, is_stopped: bool
 ) -> list[Command]:
-    """`--unsafe` turns libvirt's check of the disks off, so the doctor's has to have passed."""
+    """Return the commands that copy the peers' `migrate_options`. `--unsafe` disables libvirt's
+    disk check, so it is copied only if the doctor's disk check has passed."""
     options = usual_options(peers)
     have_passed = any(each.code is Code.DISKS and each.state is State.OK for each in found)
     are_shared = have_passed and not any(each.doubts_storage for each in found)
@@ -140,7 +142,8 @@ def _usual_options(
 
 
 def _find_obstacle(context: CheckContext, report: Report, vm: VM, *, connects: bool) -> str | None:
-    """A fault on some targets is none, unless a migration there would harm the guest."""
+    """Return why the VM cannot migrate live. A fault on only some targets counts if it would harm
+    the guest."""
     if context.configuration.resources[vm.id].allow_migrate is not True:
         return "a rule or a shared set of attributes decides its allow-migrate"
     if not (targets := context.targets(vm.id)):

@@ -24,8 +24,8 @@ _OF_ONE_GUEST = re.compile(r"--(xml|persistent-xml|dname|copy-storage|migrate-di
 
 
 def list_peers(cluster: Cluster, configuration: CibResources, vm: str = "") -> list[Resource]:
-    """The other VMs that are defined by a file. What an operation has set on one for a while is no
-    habit."""
+    """Return the other VMs that are defined by a file. What an operation has set on one for a while
+    is no habit."""
     spared = {vm, *(record.resource for record in cluster.records)}
     return [r for r in configuration.resources.values() if r.config and r.id not in spared]
 
@@ -35,7 +35,7 @@ def commonest(values: Iterable[T]) -> T | None:
 
 
 def majority(values: Sequence[T]) -> T | None:
-    """What more than half of them are."""
+    """Return the value that makes up more than half of the values, if any."""
     value = commonest(values)
     return value if 2 * values.count(value) > len(values) else None
 
@@ -46,6 +46,7 @@ def usual_timeout(peers: Iterable[Resource], operation: str) -> str:
 
 
 def usual_options(peers: Iterable[Resource]) -> str | None:
-    """The `migrate_options` of those that migrate, unless they are about a guest's own files."""
+    """Return the `migrate_options` of those that migrate, unless they are about a guest's own
+    files."""
     options = majority([r.parameters.get("migrate_options") for r in peers if r.allow_migrate])
     return options if options and not _OF_ONE_GUEST.search(options) else None

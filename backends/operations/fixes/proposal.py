@@ -33,8 +33,8 @@ class Fixes(Struct, frozen=True):
 
 
 async def propose_fixes(context: Context, fixes: Sequence[VmFix]) -> Proposal[Fixes]:
-    """Guests are restarted one VM at a time: fixes for several VMs that stop guests can only wait
-    for the next stops. Raises `Refused`."""
+    """Propose the doctor's fixes. If they cover several VMs, fixes that stop a guest are deferred
+    until its next stop. Raises `Refused`."""
     cluster = context.backend.cluster
     if not fixes:
         fix = "run the commands that the doctor shows"
@@ -86,7 +86,7 @@ def _defer(draft: Proposal[Fixes], stopped: Sequence[str]) -> Proposal[Fixes]:
 
 
 async def _run(proposal: Proposal[Fixes], run: Run) -> None:
-    """One after the other. The first failure ends it."""
+    """Apply the fixes in order, and stop at the first failure."""
     fixes, when, reboot = proposal.plan.fixes, proposal.plan.when, bool(proposal.stopped)
     shown = proposal.actions if len(fixes) == 1 else None
     for fix in fixes:

@@ -31,13 +31,13 @@ class VmFix(Struct, frozen=True):
 
     @property
     def when(self) -> When:
-        """The time to propose."""
+        """Return the time to propose."""
         return When.AT_NEXT_STOP if self.restarts else When.NOW
 
 
 def vm_fixes(report: Report, vm: str | None = None) -> tuple[VmFix, ...]:
-    """The fixes that vmferry can apply itself, for all VMs or for one, in the order of
-    the report."""
+    """Return the fixes that vmferry can apply itself, for all VMs or for one, in the order of the
+    report."""
     found: dict[str, dict[bool, dict[Command, str]]] = {}
     for finding in report.findings:
         if finding.vm is not None and vm in (None, finding.vm):
@@ -54,13 +54,13 @@ def vm_fixes(report: Report, vm: str | None = None) -> tuple[VmFix, ...]:
 
 
 def _in_order(commands: Collection[Command]) -> tuple[Command, ...]:
-    """Puts `--clear` last, because it may make the VM move. The other changes may allow live
-    migration by then."""
+    """Sort the removal of constraints last, because it may move the VM. The other changes may allow
+    live migration by then."""
     return tuple(sorted(commands, key=lambda command: command.meaning.verb is Verb.CLEAR))
 
 
 def guests_stopped(cluster: Cluster, fix: VmFix, actions: Sequence[Action]) -> tuple[str, ...]:
-    """The VMs whose guests the fix would stop, by the predicted actions and by the fix's own
+    """Return the VMs whose guests the fix would stop, by the predicted actions and by the fix's own
     `restarts`."""
     vm = cluster.vm(fix.vm)
     own = (fix.vm,) if fix.restarts and vm is not None and not is_fully_stopped(cluster, vm) else ()
@@ -68,7 +68,7 @@ def guests_stopped(cluster: Cluster, fix: VmFix, actions: Sequence[Action]) -> t
 
 
 def is_fully_stopped(cluster: Cluster, vm: VM) -> bool:
-    """Whether the VM is stopped everywhere, none of its operations is pending, and no VM is
+    """Return whether the VM is stopped everywhere, none of its operations is pending, and no VM is
     migrating."""
     return (
         vm.state is VMState.STOPPED
@@ -89,7 +89,7 @@ def warn_of_pcs(commands: Sequence[Command]) -> tuple[str, ...]:
 
 
 def in_short(commands: Sequence[Command]) -> str:
-    """The commands in a few words each, such as `force_stop=true on vm1`."""
+    """Return the commands in a few words each, such as `force_stop=true on vm1`."""
     return ", ".join(map(_in_short, commands))
 
 

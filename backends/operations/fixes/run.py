@@ -37,8 +37,8 @@ from backends.pacemaker.cib.edits import effective_commands
 
 
 async def is_stopped_for_good(backend: Backend, vm_id: str) -> bool:
-    """Whether the VM is stopped and the scheduler would leave it so. Between a stop and a start it
-    would not. Raises what `Backend.simulate` raises."""
+    """Return whether the VM is stopped and the scheduler would leave it so. Between a stop and a
+    start it would not. Raises what `Backend.simulate` raises."""
     vm = backend.cluster.vm(vm_id)
     if vm is None or not is_fully_stopped(backend.cluster, vm):
         return False
@@ -159,8 +159,8 @@ def _defer(run: Run, fix: VmFix) -> None:
 async def _confirmed(
     backend: Backend, fix: VmFix, *, allow_reboot: bool, shown: Sequence[Action] | None
 ) -> tuple[str, ...]:
-    """The VMs whose guests the fix stops, with the operator's confirmation. Raises `Refused` if
-    that is missing, if a migration is running, or if the prediction has changed."""
+    """Return the VMs whose guests the fix stops, with the operator's confirmation. Raises `Refused`
+    if that is missing, if a migration is running, or if the prediction has changed."""
     cluster = await backend.wait_for_answer()
     if silent := cluster.stale_pacemaker():
         raise Refused(f"Pacemaker does not answer on any node: {silent.reason}")

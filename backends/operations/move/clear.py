@@ -51,14 +51,15 @@ class Leftovers(Struct, frozen=True):
 
 
 def find_abandoned(cluster: Cluster, name: str) -> tuple[Record, ...]:
-    """All records of the abandoned operations that have one on this resource, or for its sake."""
+    """Return all records of the abandoned operations that concern this resource."""
     runs = {r.run for r in cluster.records if r.is_abandoned and name in (r.resource, r.cause)}
     return tuple(record for record in cluster.records if record.run in runs and record.is_abandoned)
 
 
 async def propose_clear(context: Context, name: str) -> AnyProposal:
-    """A VM that an abandoned operation has left blocked or in maintenance is recovered instead.
-    Raises `Unknown`, and `Refused` while a move needs the constraints or a record is unreadable."""
+    """Propose to remove a VM's leftovers, or to recover the VM if an abandoned operation left it
+    blocked or in maintenance mode. Raises `Unknown`, and `Refused` while a move needs the
+    constraints or a record is unreadable."""
     backend, cluster = context.backend, context.backend.cluster
     require_readable(cluster, name)
     abandoned = find_abandoned(cluster, name)
@@ -98,14 +99,14 @@ async def propose_clear(context: Context, name: str) -> AnyProposal:
             *(_describe_constraints(context, vm) if vm else ()),
             *(Remark(e.text, Level.CAUTION) for e in confined_by_bans(cluster, [vm] if vm else [])),
         ),
-        warnings=(*protective, *(_deliberate(vm) if vm else ())),
+        warnings=(*protective, *(_warn_of_deliberate(vm) if vm else ())),
         refusal=refusal if migrating else None,
     )
     return await complete(draft)
 
 
 def _is_guard(cluster: Cluster, vm: VM) -> bool:
-    """Whether it was left in maintenance for its own sake, and not as a bystander."""
+    """Return whether the VM was left in maintenance mode by its own guard, not as a bystander."""
     own = (each for each in cluster.records if each.resource == each.cause == vm.id)
     return is_left_in_maintenance(cluster, vm) and any(each.maintenance for each in own)
 
@@ -118,7 +119,8 @@ def _needs_recovery(cluster: Cluster, record: Record) -> bool:
 async def _choose_edits(
     backend: Backend, vm: VM | None, abandoned: Sequence[Record]
 ) -> tuple[tuple[Command, ...], tuple[Action, ...]]:
-    """Constraints that the same operations have left on other VMs go too, if nothing follows."""
+    """Return the edits and their predicted actions. The edits include constraints that the same
+    operations left on other VMs, if removing those causes no further action."""
     restores = (
         commands.for_good(commands.restore_meta(record.resource, each.name, each.before))
         for record in abandoned
@@ -168,7 +170,7 @@ def _describe_constraints(context: Context, vm: VM) -> Iterator[Remark]:
         yield Remark(f"{each.id}: {each.kind.value}{where}{until}{at}")
 
 
-def _deliberate(vm: VM) -> Iterator[str]:
+def _warn_of_deliberate(vm: VM) -> Iterator[str]:
     by_reason: dict[str, list[str]] = {}
     for constraint in vm.constraints:
         if (why := why_on_purpose(vm, constraint)) is not None:
@@ -178,15 +180,15 @@ def _deliberate(vm: VM) -> Iterator[str]:
 
 
 async def _run(proposal: Proposal[Leftovers], run: Run) -> None:
-    """Raises `Refused` if a migration is running or about to begin, or if more would happen than
-    was shown."""
+    """Remove the leftovers. Raises `Refused` if a migration is running or about to begin, or if
+    more would happen than the plan showed."""
     name, plan, vm = proposal.name, proposal.plan, run.cluster.vm(proposal.name)
     if not (run.records or (vm and vm.constraints)):
         raise Refused(f"{name} has no leftover constraints")
 
     async def require_as_shown() -> None:
         now = run.cluster.vm(name)
-        if now is not None and (move := await _begins(run.backend, now)):
+        if now is not None and (move := await _find_pending_move(run.backend, now)):
             raise Refused(
                 f"somebody has just moved {name}: Pacemaker is about to {move}",
                 fix="wait until it has arrived; whoever moved it then removes the constraint",
@@ -220,16 +222,17 @@ async def _run(proposal: Proposal[Leftovers], run: Run) -> None:
         _close(part, intent)
 
 
-async def _begins(backend: Backend, vm: VM) -> Action | None:
-    """The move that a constraint of this VM is about to cause. Such a constraint is no leftover."""
+async def _find_pending_move(backend: Backend, vm: VM) -> Action | None:
+    """Return the move that a constraint of this VM is about to cause. Such a constraint is no
+    leftover."""
     planned = [a for a in await backend.simulate(()) if a.resource == vm.id and not a.is_blocked]
     elsewhere = (a for a in planned if a.target not in (None, vm.node))
     return next((a for a in elsewhere if is_preferred_on(vm, a.target or "")), None)
 
 
 async def _finish(run: Run, intent: ClearIntent) -> None:
-    """A later run does not begin a restart that was confirmed, since whoever confirmed it may be
-    gone."""
+    """Finish an interrupted clear, unless that would stop a guest: the operator who confirmed the
+    stop may be gone."""
 
     def list_edits(cluster: Cluster) -> Sequence[Command]:
         vm = cluster.vm(intent.vm)

@@ -64,7 +64,7 @@ Causes = tuple[Constraint, ...] | None
 
 
 def objection(backend: Backend, vm: VM, way: RescueMode) -> str | None:
-    """Why the VM cannot be rescued in this way now; `None` if it can."""
+    """Return why the VM cannot be rescued in this mode now; `None` if it can."""
     cluster = backend.cluster
     migration = cluster.migration(vm.id)
     if (reason := why_unsupported(cluster)) is not None:
@@ -98,7 +98,7 @@ def _unmet(cluster: Cluster, vm: VM, way: RescueMode) -> str | None:
 
 
 def is_left_in_maintenance(cluster: Cluster, vm: VM) -> bool:
-    """Whether nobody is going to hand it back, and no copy is left to abort."""
+    """Return whether the VM's maintenance mode is abandoned, with no migration left to abort."""
     guard = find_guard(cluster, vm.id)
     if vm.maintenance and vm.id in list_stuck_migrations(cluster):
         return guard is None or guard.is_abandoned
@@ -106,7 +106,7 @@ def is_left_in_maintenance(cluster: Cluster, vm: VM) -> bool:
 
 
 def is_guarded(journal: Journal, cluster: Cluster, vm: VM) -> bool:
-    """Whether a running operation has put the VM into maintenance, and will end that."""
+    """Return whether a running operation has put the VM into maintenance, and will end that."""
     if (guard := find_guard(cluster, vm.id)) is not None:
         return guard.cause == vm.id and guard.life is not Life.ABANDONED
     return vm.own_maintenance is not None and any(
@@ -118,15 +118,16 @@ def is_guarded(journal: Journal, cluster: Cluster, vm: VM) -> bool:
 
 
 def effective_mode(journal: Journal, cluster: Cluster, vm: VM, way: RescueMode) -> RescueMode:
-    """For a guarded VM an abort only ends the memory copy (`CUT`). Its guard ends the maintenance,
-    and two workflows that restore it would conflict."""
+    """Return the mode that fits the VM's state. Aborting a guarded VM only ends the migration
+    (`CUT`), because the guard ends the maintenance mode. An abandoned VM is recovered."""
     if way is RescueMode.ABORT and is_left_in_maintenance(cluster, vm):
         return RescueMode.RECOVER
     return RescueMode.CUT if way is RescueMode.ABORT and is_guarded(journal, cluster, vm) else way
 
 
 def make_intent(cluster: Cluster, vm: VM, way: RescueMode) -> RescueIntent:
-    """Without a migration or the record of a move, the constraints of the VM are not its matter."""
+    """Build the intent of a rescue. The VM keeps its constraints unless it has a migration, a
+    failed migration or the record of a move."""
     migration, failed = cluster.migration(vm.id), failed_migration(vm)
     moves = (each.prefers for each in cluster.records if each.resource == vm.id and each.prefers)
     source, target = (failed.node, failed.target) if failed else (vm.node, next(moves, None))
@@ -145,8 +146,8 @@ def make_intent(cluster: Cluster, vm: VM, way: RescueMode) -> RescueIntent:
 
 
 def list_causes(run: Run, vm: VM) -> tuple[Constraint, ...]:
-    """What a rescue that nobody was asked about may remove: the preference for the target, with
-    which the VM would migrate again, and a ban from the source if that is the operation's own."""
+    """Return the constraints that an automatic rescue may remove: the preference for the target,
+    and a ban from the source if this operation has set it."""
     intent = make_intent(run.cluster, vm, RescueMode.RECOVER)
 
     def is_cause(each: Constraint) -> bool:
@@ -165,7 +166,7 @@ def steps(
     earlier: Causes = None,
     shown: Causes = None,
 ) -> tuple[Command, ...]:
-    """The commands that will be sent, in order, to be shown to the operator."""
+    """Return the commands that will be sent, in order, to be shown to the operator."""
     intent = replace(make_intent(cluster, vm, way), earlier=earlier, shown=shown)
     abort = commands.abort_job(vm.domain or vm.id, intent.source or "")
     if way is RescueMode.CUT:
@@ -198,7 +199,8 @@ class RescuePlan(Struct, frozen=True):
 async def plan_rescue(
     backend: Backend, vm: VM, way: RescueMode, earlier: Causes = None, shown: Causes = None
 ) -> RescuePlan:
-    """The commands of a rescue, with those that keep bystanders running, and what they cause.
+    """Return the commands of a rescue, with those that keep bystanders running, and what they
+    cause.
 
     Raises what `Backend.simulate` raises.
     """
@@ -223,7 +225,7 @@ async def plan_rescue(
     names = dict.fromkeys((*stopped_guests(cluster, others), *racing))
     stopped = tuple(name for name in names if name != vm.id)
     own = [action for action in bystanders.actions if action.resource == vm.id]
-    reason = _begins_again(vm, own) if own and way is RescueMode.ABORT else None
+    reason = _explain_futile_abort(vm, own) if own and way is RescueMode.ABORT else None
     held = (*find_holds(cluster, vm.id), *diverted, *bystanders.holds)
     return RescuePlan(sent, others, stopped, held, reason, shown)
 
@@ -293,9 +295,8 @@ async def rescue(
         await finish_rescue(part, replace(intent, at=part.entry.intent.at))
 
 
-def _begins_again(vm: VM, planned: Sequence[Action]) -> str:
-    """Why an abort is refused after which Pacemaker would move the VM again at once: it would have
-    to stay in maintenance."""
+def _explain_futile_abort(vm: VM, planned: Sequence[Action]) -> str:
+    """Explain why an abort is refused if Pacemaker would move the VM again at once."""
     return (
         f"after the abort Pacemaker would immediately {' and '.join(map(str, planned))}: it "
         f"prefers {vm.id} there even without a move. Before you abort the next migration, give "

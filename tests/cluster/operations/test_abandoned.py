@@ -39,7 +39,7 @@ def abandon_move(operator, by=signal.SIGKILL):
         ),
     ],
 )
-def test_a_move(operator, colleague, aftermath, lab, by, words):
+def test_abandoned_move_is_reverted(operator, colleague, aftermath, lab, by, words):
     modify(lab, order_after("web2", "app1"))
     modify(lab, TO_BE_TUNED)
     with without_trace(lab, aftermath):
@@ -52,7 +52,7 @@ def test_a_move(operator, colleague, aftermath, lab, by, words):
 
 
 @pytest.mark.variant
-def test_a_move_whose_copy_still_runs(operator, colleague, aftermath, lab):
+def test_move_abandoned_during_its_migration_is_reverted(operator, colleague, aftermath, lab):
     modify(lab, order_after("web2", "app1"))
     with without_trace(lab, aftermath), held(lab, "web2"):
         with operator.running(*MIGRATE) as move:
@@ -65,7 +65,7 @@ def test_a_move_whose_copy_still_runs(operator, colleague, aftermath, lab):
 
 
 @pytest.mark.variant
-def test_an_evacuation(operator, colleague, aftermath, lab):
+def test_abandoned_evacuation_is_reverted(operator, colleague, aftermath, lab):
     both = ("web1", "web2")
     with without_trace(lab, aftermath):
         with operator.running("evacuate", "alpha", "--yes") as evacuation, held(lab, *both):
@@ -80,7 +80,7 @@ def test_an_evacuation(operator, colleague, aftermath, lab):
 
 
 @pytest.mark.long
-def test_a_recovery(operator, colleague, aftermath, lab):
+def test_abandoned_recovery_is_finished(operator, colleague, aftermath, lab):
     with without_trace(lab, aftermath):
         with operator.running(*MIGRATE) as move, held(lab, "web2"):
             move.until(lambda: is_copying(lab, "web2"), "the copy")

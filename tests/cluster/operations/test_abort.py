@@ -71,7 +71,7 @@ async def abort(
 
 
 @moments
-async def test_ones_own_migration_and_somebody_elses_are_aborted(
+async def test_abort_works_for_own_and_foreign_migrations(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal, percent: float
 ) -> None:
     async with connect() as backend, moving(backend, "web2", "bravo", journal) as task:
@@ -138,7 +138,7 @@ async def test_a_vm_whose_whole_group_is_moved_is_aborted(
 
 
 @pytest.mark.long
-async def test_a_job_that_ends_just_before_it_would_be_aborted(
+async def test_abort_copes_with_a_job_that_has_just_ended(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:
     """Guarded, and then the copy is done before the abort is sent: it has moved, and lives."""

@@ -16,7 +16,7 @@ from support.waiting import until
 
 
 @pytest.mark.loss
-async def test_a_move_breaks_it_and_the_move_back_mends_it(
+async def test_plan_reports_when_a_move_breaks_or_restores_failover(
     settled_lab: Lab, connect: Connect, journal: Journal
 ) -> None:
     """web2 takes the only room on charlie that db1 could have, and has the priority to keep it."""

@@ -142,7 +142,7 @@ def test_the_fencing_of_a_node_that_answers_is_not_confirmed(settled_lab: Lab, r
         run("confirm-fencing charlie --powered-off")
 
 
-def test_a_guest_that_was_moved_by_hand_gets_no_second_copy(settled_lab: Lab, run: Run) -> None:
+def test_guest_moved_by_hand_gets_no_second_instance(settled_lab: Lab, run: Run) -> None:
     lab = settled_lab
     before = running_guests(lab)
     run("maintenance cluster")

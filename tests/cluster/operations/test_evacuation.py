@@ -59,7 +59,7 @@ def assert_untouched(lab: Lab, vm: str, boot_id: str, ticks: int) -> None:
     assert after.boot_id == boot_id, f"the guest of {vm} was rebooted"
 
 
-async def test_the_live_ones_go_the_other_stays_until_that_is_confirmed_and_all_may_come_home(
+async def test_evacuation_moves_live_vms_and_needs_consent_for_a_reboot(
     settled_lab: Lab, tmp_path: Path
 ) -> None:
     lab, journal = settled_lab, Journal(tmp_path)
@@ -93,7 +93,7 @@ async def test_the_live_ones_go_the_other_stays_until_that_is_confirmed_and_all_
 
 
 @pytest.mark.variant
-async def test_by_standby_all_go_at_once_and_the_offer_is_to_bring_them_home(
+async def test_standby_evacuation_moves_all_vms_and_offers_their_return(
     settled_lab: Lab, tmp_path: Path
 ) -> None:
     lab, journal = settled_lab, Journal(tmp_path)

@@ -127,7 +127,7 @@ def test_a_recovery_waits_for_the_vm_that_returns_because_of_it(operator, afterm
 
 
 @pytest.mark.variant
-def test_the_recovery_of_a_dead_guest_is_no_surprise(operator, aftermath, lab):
+def test_recovery_of_dead_guest_is_not_reported_as_unexpected(operator, aftermath, lab):
     modify(lab, '<op id="web2-migrate_to" on-fail="block"/>')
     aftermath.begin()
     with held(lab, "web2"):

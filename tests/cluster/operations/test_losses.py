@@ -44,7 +44,7 @@ async def test_a_loss_does_to_each_vm_what_was_predicted(case: int, lab: Lab) ->
 
 
 @pytest.mark.parametrize("case", range(FIRST, FIRST + max(1, KILLS // 6)))
-async def test_so_does_the_loss_of_a_pair(case: int, five_nodes: Lab) -> None:
+async def test_loss_of_two_nodes_matches_the_prediction(case: int, five_nodes: Lab) -> None:
     await kill_and_compare(five_nodes, case, 2)
 
 

@@ -30,7 +30,7 @@ CUT_S = 20
 
 
 @pytest.mark.long
-async def test_the_line_is_cut_for_twenty_seconds(
+async def test_migration_with_connection_lost_for_twenty_seconds(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:
     async with connect() as backend, moving(backend, "web1", "bravo", journal) as task:
@@ -119,7 +119,7 @@ async def test_libvirtd_is_restarted_on_the_source(
     ],
     ids=["voice", "target", "target, on-fail=block", "source"],
 )
-async def test_a_node_dies(
+async def test_migration_with_a_node_dying_meanwhile(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal, lost: str, care: Care
 ) -> None:
     async with connect() as backend:

@@ -21,7 +21,7 @@ from support.workflow_helpers import confirm_and_run, failure_of, found
 
 
 @pytest.mark.long
-async def test_a_second_operator_sends_it_elsewhere_during_the_copy(
+async def test_colleague_redirects_vm_during_its_migration(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:
     """And it was on its target before, by which Pacemaker's belief goes astray most."""
@@ -41,7 +41,7 @@ async def test_a_second_operator_sends_it_elsewhere_during_the_copy(
 
 
 @pytest.mark.variant
-async def test_a_second_operator_bans_it_from_its_target_during_the_copy(
+async def test_colleague_bans_vm_from_target_during_its_migration(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:
     """No constraint of the move is touched; only the scheduler knows what comes of it."""
@@ -80,7 +80,7 @@ async def test_a_plan_older_than_the_cluster_is_made_anew_before_it_is_sent(
 
 
 @pytest.mark.variant
-async def test_one_operator_guards_what_another_aborts_from_elsewhere(
+async def test_colleague_can_abort_a_guarded_migration(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal, tmp_path: Path
 ) -> None:
     """Neither knows of the other but by the cluster; what one has given back the other leaves."""

@@ -61,7 +61,7 @@ async def in_flight(backend: Backend, task: asyncio.Task[list[Progress]], *vms: 
 
 
 @pytest.mark.variant
-async def test_the_configuration_changes_during_a_copy_to_where_it_had_been(
+async def test_configuration_change_during_migration_to_a_former_node(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:
     """Pacemaker 2.1.5 takes the old arrival for the new one, unless it was made to forget it."""
@@ -77,7 +77,7 @@ async def test_the_configuration_changes_during_a_copy_to_where_it_had_been(
 
 
 @pytest.mark.long
-async def test_two_go_side_by_side_though_the_configuration_changes_meanwhile(
+async def test_parallel_migrations_survive_a_configuration_change(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:
     to_and_fro(lab, BOTH, "bravo", "alpha")

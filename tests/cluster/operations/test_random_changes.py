@@ -171,7 +171,7 @@ class Operators:
 
 
 @pytest.mark.variant
-async def test_what_was_changed_is_undone_without_a_trace(
+async def test_random_changes_are_undone_without_a_trace(
     connect: Connect, aftermath: Aftermath, settled_lab: Lab, journal: Journal
 ) -> None:
     lab, guests, named = settled_lab, running_guests(settled_lab), set()

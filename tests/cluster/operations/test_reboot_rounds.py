@@ -69,7 +69,7 @@ def test_three_nodes_are_rebooted_by_the_commands_of_the_plan(
     assert not any(each["due"] for each in done.documents[-1]["nodes"])
 
 
-def test_a_round_that_is_killed_at_every_kind_of_step_comes_to_its_end(
+def test_rolling_reboot_finishes_after_a_kill_at_each_step(
     vmferry: CommandLine, aftermath: Aftermath, lab: Lab
 ) -> None:
     points = {
@@ -109,7 +109,7 @@ def short_of_memory(lab: Lab, node: str) -> Iterator[None]:
         lab.run(node, "umount", "--lazy", "/proc/meminfo")
 
 
-def test_a_round_stops_at_a_node_that_stays_up_one_that_stays_down_and_short_memory(
+def test_rolling_reboot_stops_on_failed_reboot_or_low_memory(
     vmferry: CommandLine, aftermath: Aftermath, lab: Lab
 ) -> None:
     script = lab.base / "shared/reboot-command"
@@ -196,7 +196,7 @@ def test_a_round_is_continued_after_the_line_was_lost(
         vmferry.run(*CONTINUE)
 
 
-def test_giving_up_takes_on_fail_block_back(
+def test_ending_a_rolling_reboot_reverts_on_fail_block(
     vmferry: CommandLine, aftermath: Aftermath, lab: Lab
 ) -> None:
     vmferry.kill(*BEGIN, "alpha", "--protect", at=f"before {moves()}")

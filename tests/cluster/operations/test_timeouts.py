@@ -66,7 +66,7 @@ async def test_with_a_guard_the_guest_is_not_restarted(
 
 
 @pytest.mark.long
-async def test_what_on_fail_block_leaves_is_recovered_without_a_restart(
+async def test_blocked_vm_is_recovered_without_a_restart(
     connect: Connect, aftermath: Aftermath, lab: Lab, journal: Journal
 ) -> None:
     modify(lab, f'<op id="web2-migrate_to" timeout="{TOO_SHORT_S}s" on-fail="block"/>')

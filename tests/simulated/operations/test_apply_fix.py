@@ -92,7 +92,7 @@ def finding(check: str, *told: Command, vm: str = "web1", restarts: bool = False
     return Finding(Topic.RESOURCE, check, State.WARNING, "", vm=vm, fixes=fixes, impact=HARMLESS)
 
 
-def test_harmless_fixes_of_a_vm_go_together_and_what_restarts_it_apart() -> None:
+def test_fixes_that_restart_a_vm_are_separate_from_harmless_fixes() -> None:
     allow = commands.set_meta("web1", "allow-migrate", "true")
     report = Report(
         (
@@ -137,7 +137,7 @@ async def test_nothing_is_changed_while_something_is_migrated(
     assert written(still) == []
 
 
-async def test_what_would_reboot_another_guest_is_refused(
+async def test_fix_that_would_reboot_another_guest_is_refused(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     """Without the ban that holds it there the VM falls back cold."""
@@ -175,7 +175,7 @@ async def test_a_preview_that_is_no_longer_true_is_refused(
     assert written(backend) == [] == unfinished(journal)
 
 
-async def test_what_is_so_already_is_not_sent_again(
+async def test_fix_already_in_place_is_not_sent_again(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     await carry_out(apply_fix, backend, HARMLESS, journal)
@@ -186,7 +186,7 @@ async def test_what_is_so_already_is_not_sent_again(
     assert written(backend) == sent
 
 
-async def test_a_cluster_that_refuses_leaves_nothing_open(
+async def test_rejected_fix_closes_its_journal_entry(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     start = {"id": "web1-start", "name": "start", "interval": "0s", "timeout": "99s"}
@@ -197,9 +197,7 @@ async def test_a_cluster_that_refuses_leaves_nothing_open(
     assert unfinished(journal) == []
 
 
-async def test_a_fix_that_was_cut_short_is_taken_up_again(
-    backend: SimulatedBackend, journal: Journal
-) -> None:
+async def test_interrupted_fix_is_resumed(backend: SimulatedBackend, journal: Journal) -> None:
     before = boots(backend)
     await killed(backend, HARMLESS, journal)
     typed(backend, *HARMLESS.commands[0].argv)  # so far it had come
@@ -214,9 +212,7 @@ async def test_a_fix_that_was_cut_short_is_taken_up_again(
     assert unfinished(journal) == []
 
 
-async def test_a_restart_that_nobody_confirmed_is_told(
-    backend: SimulatedBackend, journal: Journal
-) -> None:
+async def test_unconfirmed_restart_is_reported(backend: SimulatedBackend, journal: Journal) -> None:
     await killed(backend, HARMLESS, journal)
     await stop(backend)
     set_role(backend, "Started")
@@ -248,7 +244,7 @@ async def test_a_confirmed_restart_that_began_is_followed_by_a_later_run(
     assert unfinished(journal) == []
 
 
-async def test_a_later_run_finds_the_vm_stopped_and_does_what_waited(
+async def test_later_run_applies_deferred_fix_to_stopped_vm(
     backend: SimulatedBackend, journal: Journal, capsys: pytest.CaptureFixture[str]
 ) -> None:
     await carry_out(apply_fix, backend, TRANSPORT, journal)
@@ -281,7 +277,7 @@ async def test_a_vm_between_a_stop_and_a_start_is_not_at_rest(
     assert len(waiting(journal, still.cluster)) == 1
 
 
-async def test_what_waits_can_be_called_off(backend: SimulatedBackend, journal: Journal) -> None:
+async def test_deferred_fix_can_be_cancelled(backend: SimulatedBackend, journal: Journal) -> None:
     await carry_out(apply_fix, backend, TRANSPORT, journal)
     (each,) = waiting(journal, backend.cluster)
     assert waiting(journal, replace(backend.cluster, name="another")) == ()
@@ -292,7 +288,7 @@ async def test_what_waits_can_be_called_off(backend: SimulatedBackend, journal: 
     assert written(backend) == [] == unfinished(journal)
 
 
-async def test_of_two_vmferries_one_carries_it_out(
+async def test_only_one_of_two_processes_applies_a_deferred_fix(
     backend: SimulatedBackend, journal: Journal, tmp_path: Path
 ) -> None:
     await carry_out(apply_fix, backend, TRANSPORT, journal)

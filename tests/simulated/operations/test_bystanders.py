@@ -32,7 +32,7 @@ async def backend() -> AsyncIterator[SimulatedBackend]:
         assert (rebooted(cluster, before), left_behind(cluster)) == (set(), [])
 
 
-async def test_a_refresh_holds_it_as_its_plan_says(
+async def test_refresh_holds_the_bystander_as_planned(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     change = plan_change(backend.cluster, ChangeKind.REFRESH, "web1")

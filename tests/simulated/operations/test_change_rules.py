@@ -114,7 +114,7 @@ CASES: list[Case] = [
 
 
 @pytest.mark.parametrize(("before", "after", "expected"), CASES)
-def test_each_thing_that_happens_is_told_once(
+def test_each_event_is_reported_once(
     before: Cluster, after: Cluster, expected: list[tuple[str, Severity]]
 ) -> None:
     events = changes(before, replace(after, taken_at=9.0))
@@ -122,7 +122,7 @@ def test_each_thing_that_happens_is_told_once(
     assert all(event.at == 9.0 and event.text for event in events)
 
 
-def test_what_was_told_before_is_not_told_again() -> None:
+def test_earlier_events_are_not_repeated() -> None:
     old = replace(
         migrating(),
         fencing=(Fencing("bravo", "reboot", "success", "now"),),
@@ -153,7 +153,7 @@ def test_events_name_what_they_are_about() -> None:
         (vm(node=None, state=VMState.UNKNOWN), "it is not known where web1 runs"),
     ],
 )
-def test_what_is_only_believed_or_not_known_is_told_as_that(found: VM, told: str) -> None:
+def test_events_mark_assumed_and_unknown_states(found: VM, told: str) -> None:
     (event,) = changes(BASE, with_vm(found))
     assert event.text == told
 
@@ -163,7 +163,7 @@ def test_equal_states_have_no_events_whatever_the_time() -> None:
     assert changes(BASE, BASE) == ()
 
 
-def test_the_first_state_after_none_of_it_tells_all_of_it() -> None:
+def test_first_known_state_reports_all_its_events() -> None:
     kinds = [event.kind for event in changes(Cluster(), BASE)]
     assert kinds.count("node-added") == 3 and kinds.count("vm-added") == 1
 

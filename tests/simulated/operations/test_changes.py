@@ -72,7 +72,7 @@ async def test_the_power_is_cut_only_while_pacemaker_stops_the_vm(journal: Journ
         assert backend.cluster.failures == ()
 
 
-async def test_who_depends_on_it_is_named_and_must_be_confirmed(journal: Journal) -> None:
+async def test_stop_of_dependent_vms_is_named_and_needs_consent(journal: Journal) -> None:
     async with calm() as backend:
         backend.world.guest("web2").after = ("web1",)
         change = planned(backend, ChangeKind.STOP, "web1")
@@ -189,7 +189,7 @@ async def test_an_interrupted_restart_is_finished_by_the_next_start(journal: Jou
         assert found(backend, "web1").own_target_role is None
 
 
-async def test_what_was_not_sent_is_not_sent_later(journal: Journal) -> None:
+async def test_resume_does_not_begin_an_unsent_change(journal: Journal) -> None:
     async with calm() as backend:
         change = planned(backend, ChangeKind.STOP, "web1")
         await cut_short(at(Stage.CHANGING), make_change, backend, change, journal)
@@ -207,7 +207,7 @@ async def test_what_was_not_sent_is_not_sent_later(journal: Journal) -> None:
         (ChangeKind.END_MAINTENANCE, "web1", "not in maintenance mode"),
     ],
 )
-async def test_what_is_not_needed_is_refused_with_the_reason(
+async def test_needless_change_is_refused_with_the_reason(
     kind: ChangeKind, name: str, why: str
 ) -> None:
     async with calm() as backend:

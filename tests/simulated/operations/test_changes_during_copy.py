@@ -53,7 +53,7 @@ async def test_a_standby_of_the_target_during_a_standby_is_guarded(
     assert "guard" in unfinished(journal)
 
 
-async def test_what_changes_by_no_configuration_is_asked_of_the_scheduler(
+async def test_scheduler_is_asked_about_changes_outside_the_configuration(
     backend: SimulatedBackend,
 ) -> None:
     """An attribute of the target's health, or of its shutdown, is part of the status alone."""

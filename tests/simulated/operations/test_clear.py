@@ -64,7 +64,9 @@ async def test_leftovers_of_somebody_else_are_removed(
     assert (found(backend, VM).constraints, unfinished(journal)) == ((), [])
 
 
-async def test_there_is_nothing_to_remove(backend: SimulatedBackend, journal: Journal) -> None:
+async def test_clear_without_leftovers_removes_nothing(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
     error = await failure_of(carry_out(clear, backend, VM, journal))
     assert isinstance(error, Refused) and "no leftover constraints" in str(error)
     assert isinstance(await failure_of(carry_out(clear, backend, "no-such-vm", journal)), Unknown)
@@ -82,7 +84,7 @@ async def test_nothing_is_removed_under_a_migration(
     assert found(backend, VM).constraints
 
 
-async def test_who_goes_back_live_goes_to_a_node_that_has_forgotten_it(
+async def test_clear_deletes_old_history_before_a_vm_migrates_back(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     """As with a move: an earlier stay there could have the guest restarted during its copy."""

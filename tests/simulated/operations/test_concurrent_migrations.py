@@ -67,7 +67,9 @@ async def disturbed(backend: SimulatedBackend, workflow: Workflow, *args: Any) -
     assert place(backend, "db-primary") == target, "nothing was forgotten"
 
 
-async def test_a_standby_waits_for_it(backend: SimulatedBackend, journal: Journal) -> None:
+async def test_standby_waits_for_a_running_migration(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
     await everywhere(backend, journal, "web1")
     node = place(backend, "web1") or ""
     for name in running_on(backend, node) - {"web1"}:

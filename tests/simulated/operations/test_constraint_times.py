@@ -24,7 +24,7 @@ async def test_a_constraint_that_a_move_of_ours_has_left_is_dated(journal: Journ
         assert constraint_times(journal, backend.cluster) == {"cli-prefer-web1": act.at}
 
 
-async def test_the_details_tell_it_though_it_was_there_at_the_start(journal: Journal) -> None:
+async def test_details_date_a_constraint_that_existed_at_startup(journal: Journal) -> None:
     async with calm() as backend:
         away = next(n.name for n in backend.cluster.nodes if n.name != place(backend, "web1"))
         await carry_out(move, backend, "web1", away, journal, keep=True)

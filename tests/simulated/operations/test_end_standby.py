@@ -61,7 +61,7 @@ async def killed(backend: SimulatedBackend, journal: Journal) -> JournalEntry:
     return act
 
 
-async def test_a_later_run_does_not_take_it_back_while_something_is_in_flight(
+async def test_resume_does_not_end_standby_during_a_migration(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     act = await killed(backend, journal)
@@ -79,7 +79,7 @@ async def test_a_later_run_does_not_take_it_back_while_something_is_in_flight(
     assert unfinished(journal) == []
 
 
-async def test_who_goes_home_by_itself_goes_to_a_node_that_has_forgotten_it(
+async def test_old_history_is_deleted_before_a_vm_fails_back(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     """As with a move: an earlier stay there could have the guest restarted during its copy."""
@@ -110,7 +110,7 @@ async def test_a_later_run_begins_no_restart_that_was_confirmed(
     assert rebooted(backend, before) == {"legacy-erp"}
 
 
-async def test_nobody_is_offered_to_come_home_by_a_migration_that_is_expected_to_fail(
+async def test_return_is_not_offered_if_the_migration_would_fail(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     await carry_out(evacuate, backend, "alpha", EvacuationWay.VM_BY_VM, journal, allow_reboot=True)

@@ -61,7 +61,7 @@ def in_standby(backend: SimulatedBackend, node: str) -> bool:
     return known.standby
 
 
-async def test_the_plan_says_who_goes_where_and_who_would_be_rebooted_and_sends_nothing(
+async def test_plan_lists_targets_and_reboots_and_sends_nothing(
     backend: SimulatedBackend,
 ) -> None:
     plan = await plan_evacuation(backend, "alpha")
@@ -85,7 +85,7 @@ async def test_the_plan_of_a_large_node_takes_a_few_simulations() -> None:
     assert len(asked) < 10
 
 
-async def test_each_way_is_warned_of_with_what_holds_in_it(backend: SimulatedBackend) -> None:
+async def test_each_evacuation_method_gets_its_own_warnings(backend: SimulatedBackend) -> None:
     plan = await plan_evacuation(backend, "charlie")
     by_move, by_standby = plan.all_warnings(VM_BY_VM), plan.all_warnings(STANDBY)
     assert any("restarts the guest" in warning for warning in by_standby)
@@ -114,7 +114,7 @@ async def test_the_node_ends_empty_and_in_standby_and_the_confirmed_one_is_resta
     assert (left_behind(backend), unfinished(journal)) == ([], [])
 
 
-async def test_who_was_not_confirmed_stays_and_is_named_and_the_rest_has_gone(
+async def test_vm_without_consent_stays_and_is_named_while_others_move(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     before = boots(backend)
@@ -198,7 +198,7 @@ async def test_a_reboot_that_came_up_meanwhile_keeps_the_node_out_of_standby(
     assert place(backend, "files") == "charlie"
 
 
-async def test_a_failure_stops_it_and_the_others_stay_where_they_are(
+async def test_failure_stops_evacuation_and_remaining_vms_stay(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     backend.world.guest("build-7").on_fail = "block"
@@ -216,7 +216,7 @@ async def test_a_failure_stops_it_and_the_others_stay_where_they_are(
     assert found(backend, "db-primary").constraints == ()
 
 
-async def test_stopped_by_the_operator_it_says_who_is_where_and_is_no_failure(
+async def test_stopped_evacuation_reports_vm_locations_without_failing(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     queues: list[MoveQueue] = []
@@ -249,7 +249,7 @@ async def test_an_unmanaged_vm_stays_and_is_named_though_all_else_is_done(
     assert left_behind(backend) == []
 
 
-async def test_what_cannot_be_emptied_says_why() -> None:
+async def test_refused_evacuation_gives_the_reason() -> None:
     async with SimulatedBackend(3, 16, 1, speed=0, scenario="calm") as backend:
         with pytest.raises(Unknown, match="no node 'zulu'"):
             await plan_evacuation(backend, "zulu")
@@ -272,7 +272,7 @@ async def test_what_cannot_be_emptied_says_why() -> None:
             await plan_evacuation(backend, "bravo")
 
 
-async def test_taken_back_it_offers_to_bring_its_vms_home(
+async def test_ending_standby_offers_to_return_the_vms(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     were = running_on(backend, "alpha")
@@ -293,7 +293,7 @@ async def test_taken_back_it_offers_to_bring_its_vms_home(
     assert (left_behind(backend), unfinished(journal)) == ([], [])
 
 
-async def test_a_node_that_is_not_in_standby_is_not_taken_back(
+async def test_ending_standby_is_refused_for_a_node_not_in_standby(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     assert isinstance(await failure_of(carry_out(end_standby, backend, "alpha", journal)), Refused)
@@ -307,7 +307,7 @@ async def cut_short_when(
     await cut_short(at(stage, vm), evacuate, backend, "charlie", way, journal)
 
 
-async def test_cut_short_before_standby_no_other_vm_is_moved_and_nothing_is_left(
+async def test_evacuation_interrupted_before_standby_is_cleaned_up(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     await cut_short_when(backend, journal, VM_BY_VM, Stage.FOLLOWING, "build-7")
@@ -321,7 +321,7 @@ async def test_cut_short_before_standby_no_other_vm_is_moved_and_nothing_is_left
 
 
 @BOTH
-async def test_cut_short_in_standby_it_is_followed_to_its_end(
+async def test_evacuation_interrupted_in_standby_is_finished(
     backend: SimulatedBackend, journal: Journal, way: EvacuationWay
 ) -> None:
     patient(backend)
@@ -333,7 +333,7 @@ async def test_cut_short_in_standby_it_is_followed_to_its_end(
     assert (left_behind(backend), unfinished(journal)) == ([], [])
 
 
-async def test_cut_short_before_anything_it_says_so(
+async def test_evacuation_interrupted_before_any_move_reports_that(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     before = await configured(backend)
@@ -343,7 +343,7 @@ async def test_cut_short_before_anything_it_says_so(
     assert (await configured(backend), unfinished(journal)) == (before, [])
 
 
-async def test_a_standby_cut_short_when_it_was_taken_back(
+async def test_interrupted_end_of_standby_is_resumed(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     patient(backend)
@@ -368,7 +368,7 @@ async def test_read_only_sends_nothing(tmp_path: Path) -> None:
             assert isinstance(error, Refused) and "read-only" in str(error)
 
 
-async def test_nobody_is_told_to_move_while_another_is_in_flight(
+async def test_no_move_is_sent_during_another_migration(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     before = boots(backend)

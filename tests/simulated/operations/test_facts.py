@@ -109,7 +109,7 @@ async def test_a_guest_that_runs_twice_is_the_first_problem(backend, context):
     assert text in (await propose(context, ChangeKind.RESTART, "web1")).refusal
 
 
-async def test_a_copy_that_appears_during_a_move_is_named_at_its_end(backend, context):
+async def test_second_instance_appearing_during_a_move_is_reported(backend, context):
     proposal = await propose_move(context, ["web1"], "charlie")
     backend.instead = {"running domains": ProbeResult(0, backend.world.guest("web1").domain)}
     with pytest.raises(WorkflowFailed, match="web1 RUNS TWICE, on bravo and charlie"):

@@ -82,7 +82,7 @@ async def test_a_device_that_refuses_or_lies_fails(
 
 
 @pytest.mark.parametrize("name", ["fence-reaction", "fencing-reaction"])
-async def test_it_is_refused_where_the_node_would_reboot_itself(
+async def test_fence_test_is_refused_if_the_node_would_reboot_itself(
     backend: SimulatedBackend, monkeypatch: pytest.MonkeyPatch, name: str
 ) -> None:
     pair = f'<nvpair id="reaction" name="{name}" value="panic"/>'.encode()
@@ -92,7 +92,7 @@ async def test_it_is_refused_where_the_node_would_reboot_itself(
         await plan_fence_test(backend, "charlie")
 
 
-async def test_it_is_refused_where_it_would_do_harm(backend: SimulatedBackend) -> None:
+async def test_harmful_fence_test_is_refused(backend: SimulatedBackend) -> None:
     with pytest.raises(Refused, match="empty and in standby first"):
         await plan_fence_test(backend, "alpha")
     backend.world.kill("bravo")

@@ -66,7 +66,7 @@ async def test_a_move_that_was_begun_on_another_cluster_of_that_name_is_left_alo
     assert path.exists()
 
 
-async def test_a_younger_namesake_is_told_apart_by_what_the_move_did_not_leave(
+async def test_newer_cluster_of_same_name_is_told_apart_by_missing_traces(
     journal: Journal,
 ) -> None:
     leave_a_move_open(cluster_of(3), journal)
@@ -75,7 +75,7 @@ async def test_a_younger_namesake_is_told_apart_by_what_the_move_did_not_leave(
 
 
 @pytest.mark.parametrize("first_format", [False, True])
-async def test_it_is_found_where_it_was_begun_whatever_happened_since(
+async def test_journal_recognizes_its_cluster_after_later_changes(
     journal: Journal, first_format: bool
 ) -> None:
     backend = cluster_of(3)
@@ -88,7 +88,7 @@ async def test_it_is_found_where_it_was_begun_whatever_happened_since(
         entry.release()
 
 
-async def test_a_fix_that_waits_is_not_closed_by_a_namesake_without_its_vm(
+async def test_deferred_fix_is_not_closed_by_another_cluster_of_same_name(
     journal: Journal,
 ) -> None:
     cluster = cluster_of(3).world.cluster()
@@ -148,7 +148,7 @@ def rewritten(change: Callable[[list[dict[str, Any]]], object]) -> Callable[[Pat
     ],
     ids=["newer format", "unknown kind", "unknown in format 1", "type", "no intent", "cut", "dir"],
 )
-async def test_what_this_version_does_not_understand_is_reported_and_stays(
+async def test_unknown_journal_entry_is_reported_and_kept(
     journal: Journal, damage: Callable[[Path], object], says: str
 ) -> None:
     backend = cluster_of(3)

@@ -89,7 +89,7 @@ async def test_a_live_move_is_followed_proven_cleared_and_closed(
     assert {r.migration.source for r in reports if r.migration} == {source}
 
 
-async def test_the_constraint_stands_until_the_source_has_let_go(
+async def test_constraint_stays_until_the_stop_on_the_source(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     target = elsewhere(backend, LIVE)
@@ -154,7 +154,7 @@ async def test_a_reboot_that_came_back_elsewhere_is_no_success(
     assert unfinished(journal) == []
 
 
-async def test_a_failed_migration_that_pacemaker_restarted_is_told(
+async def test_restart_after_a_failed_migration_is_reported(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     backend.world.guest(LIVE).on_fail = None
@@ -243,7 +243,7 @@ async def test_without_a_journal_nothing_is_sent(backend: SimulatedBackend, tmp_
     assert written(backend) == []
 
 
-async def test_a_command_that_fails_is_told(backend: SimulatedBackend, journal: Journal) -> None:
+async def test_failed_command_is_reported(backend: SimulatedBackend, journal: Journal) -> None:
     plan = await planned_move(backend, LIVE, elsewhere(backend, LIVE), journal, UNPROTECTED)
     backend.writer = Refusing(backend.writer, lambda: True)
     error = await failure_of(confirm_and_run(plan))
@@ -251,7 +251,7 @@ async def test_a_command_that_fails_is_told(backend: SimulatedBackend, journal: 
     assert found(backend, LIVE).constraints == ()
 
 
-async def test_a_clearing_that_fails_leaves_the_act_for_the_next_start(
+async def test_failed_clear_leaves_the_journal_entry_open(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     target, before, writer = elsewhere(backend, LIVE), await configured(backend), backend.writer
@@ -264,7 +264,7 @@ async def test_a_clearing_that_fails_leaves_the_act_for_the_next_start(
     assert (await configured(backend), unfinished(journal)) == (before, [])
 
 
-async def test_walking_away_leaves_the_migration_running_and_the_act_open(
+async def test_cancelled_move_leaves_migration_running_and_entry_open(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     target, before = elsewhere(backend, LIVE), await configured(backend)

@@ -48,7 +48,7 @@ async def test_a_node_needs_a_reboot_if_something_newer_is_installed(
         assert await outdated(backend, ["alpha"]) == {}
 
 
-async def test_a_node_that_does_not_tell_is_not_left_out_in_silence() -> None:
+async def test_node_without_an_answer_is_reported() -> None:
     async with calm() as backend:
         backend.world.state.hosts["bravo"].tells["installed and running"] = "6.1.0\n"
         with pytest.raises(Refused, match="not known whether it needs a reboot"):

@@ -147,13 +147,13 @@ async def test_both_front_ends_show_all_warnings_and_commands(context, operation
         assert [each["command"] for each in document["commands"]] == sent
 
 
-async def test_both_say_what_a_failure_does_during_a_rolling_reboot(context, capsys):
+async def test_both_front_ends_explain_failures_during_a_rolling_reboot(context, capsys):
     proposal = await propose(replace(context, policy=MigrationPolicy(False)), "rolling reboot")
     for shown in both_texts(proposal, capsys):
         assert "Pacemaker restarts the guest" in shown and "Pacemaker fences charlie" in shown
 
 
-async def test_both_say_that_a_ban_protects_its_vm(journal, capsys):
+async def test_both_front_ends_say_that_a_ban_protects_its_vm(journal, capsys):
     async with SimulatedBackend(4, 24, 1, 0, "unfit") as backend:
         [banned] = (vm.id for vm in backend.cluster.vms if vm.constraints)
         proposal = await propose_clear(Context(backend, journal), banned)
@@ -237,7 +237,7 @@ async def test_a_stop_that_was_confirmed_at_the_same_time_is_no_surprise(context
     assert place(context.backend, "cache") is None
 
 
-async def test_a_surprise_ends_a_queue(context):
+async def test_unexpected_harm_to_a_guest_ends_a_queue(context):
     one_by_one = replace(context, policy=MigrationPolicy(False))
     proposal = await propose_move(one_by_one, ["web1", "vpn"], "bravo")
     meanwhile(context.backend, '"delete"', partial(restart_cache, context.backend))
@@ -246,7 +246,7 @@ async def test_a_surprise_ends_a_queue(context):
     assert [place(context.backend, vm) for vm in ("web1", "vpn")] == ["bravo", "alpha"]
 
 
-async def test_a_surprise_ends_a_rolling_reboot(context):
+async def test_unexpected_harm_to_a_guest_ends_a_rolling_reboot(context):
     backend = context.backend
     plan = await plan_rolling_reboot(backend, restarted=("mail", "legacy-erp"))
     meanwhile(backend, "rolling-reboot --delete", partial(restart_cache, backend))
@@ -330,7 +330,7 @@ async def test_a_vm_whose_move_stops_a_companion_leaves_only_with_consent(journa
         assert leader.host == follower.host != node and leader.boots == 1
 
 
-async def test_the_last_word_on_a_vm_that_returns_is_where_it_has_returned_to(context):
+async def test_last_line_names_the_node_to_which_a_vm_returned(context):
     reports = await confirm_and_run(await propose_move(context, ["vpn"], "charlie"))
     assert place(context.backend, "vpn") == "alpha" and "vpn is on alpha" in reports[-1].text
 

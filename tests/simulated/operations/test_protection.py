@@ -24,7 +24,7 @@ async def test_a_protected_vm_is_blocked_and_not_restarted_by_a_failure(
     assert not rebooted(backend, before)
 
 
-async def test_what_is_protected_already_is_not_protected_again(
+async def test_protected_vm_is_not_protected_again(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     await carry_out(move, backend, "web1", "charlie", journal, protect=True)

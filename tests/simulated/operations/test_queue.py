@@ -57,7 +57,7 @@ async def watched(queue: MoveQueue) -> list[QueueState]:
     return [state async for state in queue.states.read()]
 
 
-async def test_as_many_as_the_limit_go_side_by_side_in_order_and_nothing_is_left(
+async def test_queue_runs_moves_in_order_up_to_its_limit_and_cleans_up(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     """Two are told in one write: told one by one, Pacemaker would begin the second later."""
@@ -95,7 +95,7 @@ async def test_each_move_keeps_its_constraint_or_does_not(
     assert unfinished(journal) == []
 
 
-async def test_one_after_the_other_where_the_operator_says_so(
+async def test_queue_runs_moves_one_by_one_on_request(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     queue = await to_bravo(backend, journal, *SEVERAL, protect=True)
@@ -107,7 +107,7 @@ async def test_one_after_the_other_where_the_operator_says_so(
     assert most_at_once(await watching) == 1
 
 
-async def test_the_next_is_planned_during_the_proof_and_not_sent_if_that_fails(
+async def test_next_move_is_not_sent_if_verifying_the_previous_fails(
     backend: SimulatedBackend, journal: Journal, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     queue = await to_bravo(backend, journal, *SEVERAL, protect=True)
@@ -129,7 +129,7 @@ async def test_the_next_is_planned_during_the_proof_and_not_sent_if_that_fails(
     assert [place(backend, vm) == "bravo" for vm in SEVERAL] == [True, False, False]
 
 
-async def test_whom_a_timeout_would_restart_goes_alone(
+async def test_vm_that_a_timeout_would_restart_migrates_alone(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     """Side by side they share the link, and each takes longer."""
@@ -140,7 +140,9 @@ async def test_whom_a_timeout_would_restart_goes_alone(
     assert most_at_once(await watching) == 1
 
 
-async def test_what_stops_a_guest_goes_alone(backend: SimulatedBackend, journal: Journal) -> None:
+async def test_move_that_stops_a_guest_runs_alone(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
     queue = await to_bravo(backend, journal, "web1", "legacy-erp", protect=True)
     watching = asyncio.create_task(watched(queue))
     await carry_out(queue.run)
@@ -149,7 +151,7 @@ async def test_what_stops_a_guest_goes_alone(backend: SimulatedBackend, journal:
     assert {"legacy-erp"} in running
 
 
-async def test_an_earlier_stay_on_the_target_is_forgotten_first(
+async def test_old_history_on_the_target_is_deleted_first(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     """Else a change of the configuration during the copy can end in a restart."""
@@ -164,7 +166,7 @@ async def test_an_earlier_stay_on_the_target_is_forgotten_first(
     assert sent == [str(command) for command in plan.commands]
 
 
-async def test_nothing_is_told_while_a_migration_of_somebody_else_is_in_flight(
+async def test_nothing_is_sent_during_a_colleagues_migration(
     journal: Journal,
 ) -> None:
     """Pacemaker would plan anew, and may restart the guest that was just copied."""
@@ -211,7 +213,7 @@ async def test_a_failure_stops_the_queue_and_the_rest_stays(
     assert "restarted" in queue.state.items[1].text
 
 
-async def test_what_has_become_worse_than_confirmed_is_not_sent(
+async def test_move_with_worse_verdict_than_confirmed_is_not_sent(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     queue = await to_bravo(backend, journal, "web1")
@@ -245,7 +247,7 @@ async def test_a_vm_that_was_taken_along_is_not_moved_again(
     assert left_behind(backend) == []
 
 
-async def test_paused_nothing_begins_and_resumed_the_rest_does(
+async def test_paused_queue_starts_no_move_until_resumed(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     queue = await to_bravo(backend, journal, *SEVERAL)
@@ -263,7 +265,7 @@ async def test_paused_nothing_begins_and_resumed_the_rest_does(
     assert set(states(queue).values()) == {ItemState.DONE}
 
 
-async def test_stopped_what_runs_arrives_and_the_rest_stays(
+async def test_stopped_queue_finishes_running_moves_and_starts_no_more(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     queue = await to_bravo(backend, journal, *SEVERAL)
@@ -280,7 +282,7 @@ async def test_stopped_what_runs_arrives_and_the_rest_stays(
     assert left_behind(backend) == []
 
 
-async def test_the_order_can_be_changed_and_one_taken_out(
+async def test_queued_moves_can_be_reordered_and_removed(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     queue = await to_bravo(backend, journal, *SEVERAL)
@@ -294,7 +296,7 @@ async def test_the_order_can_be_changed_and_one_taken_out(
     assert place(backend, "build-7") == "charlie"
 
 
-async def test_left_in_the_middle_the_migration_goes_on_and_its_act_stays_open(
+async def test_cancelled_queue_leaves_migration_running_and_entry_open(
     journal: Journal,
 ) -> None:
     async with SimulatedBackend(3, 16, 1, speed=5, scenario="calm") as backend:
@@ -328,7 +330,9 @@ async def test_two_that_were_left_in_flight_are_both_finished_by_the_next_start(
         assert unfinished(journal) == []
 
 
-async def test_read_only_and_twice_the_same(backend: SimulatedBackend, journal: Journal) -> None:
+async def test_queue_refuses_read_only_backend_and_duplicate_vms(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
     with pytest.raises(Refused, match="two nodes"):
         MoveQueue(backend, [Move("web1", "bravo"), Move("web1", "charlie")], nullcontext)
     async with SimulatedBackend(3, 16, 1, speed=60, scenario="calm", read_only=True) as looking:
@@ -358,7 +362,7 @@ async def test_vms_that_go_together_may_take_each_other_along(
         await carry_out(queue_of(alone).run)
 
 
-async def test_more_can_wait_at_the_end_but_no_vm_twice(
+async def test_moves_can_be_appended_but_no_vm_twice(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     queue = await to_bravo(backend, journal, "web1")

@@ -57,7 +57,7 @@ class Filling(Journal):
         return super().create_entry(intent, cluster)
 
 
-async def test_one_that_was_taken_out_may_be_anywhere(
+async def test_vm_removed_from_the_queue_may_be_on_any_node(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     queue = queue_of(await planned_move(backend, PAIR, "bravo", journal, UNPROTECTED, protect=True))
@@ -69,7 +69,7 @@ async def test_one_that_was_taken_out_may_be_anywhere(
     assert states(queue) == {"web1": ItemState.DONE}
 
 
-async def test_one_that_cannot_begin_keeps_nobody_before_it(
+async def test_move_that_cannot_begin_does_not_block_earlier_moves(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     queue = queue_of(await planned_move(backend, PAIR, "bravo", journal))
@@ -81,7 +81,7 @@ async def test_one_that_cannot_begin_keeps_nobody_before_it(
     assert unfinished(journal) == []
 
 
-async def test_what_cannot_be_journaled_is_not_sent_and_nothing_stays_locked(
+async def test_journal_failure_sends_nothing_and_releases_all_locks(
     backend: SimulatedBackend, tmp_path: Path
 ) -> None:
     journal = Filling(tmp_path)
@@ -92,7 +92,7 @@ async def test_what_cannot_be_journaled_is_not_sent_and_nothing_stays_locked(
     assert unfinished(journal) == []
 
 
-async def test_those_that_may_no_longer_be_together_are_not_sent_together(
+async def test_moves_that_became_incompatible_are_not_sent_together(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     """Each of them alone would still go live."""
@@ -106,7 +106,7 @@ async def test_those_that_may_no_longer_be_together_are_not_sent_together(
     assert (rebooted(backend, before), left_behind(backend), unfinished(journal)) == (set(), [], [])
 
 
-async def test_what_the_doctor_has_found_since_keeps_a_move_that_waited(
+async def test_new_finding_of_the_doctor_stops_a_queued_move(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     def advised(verdict: Verdict) -> Verdict:

@@ -86,13 +86,13 @@ async def test_an_abandoned_move_is_shown_and_a_colleague_takes_it_back(
     assert (await configured(backend), abandoned(backend)) == (before, [])
 
 
-async def test_the_next_move_takes_back_what_the_last_has_left(backend, journal, theirs, before):
+async def test_next_move_reverts_records_of_an_abandoned_move(backend, journal, theirs, before):
     await abandon(backend, journal)
     await carry_out(move, backend, "web1", "alpha", theirs)
     assert await configured(backend) == before
 
 
-async def test_what_somebody_has_changed_since_stays(backend, journal, theirs):
+async def test_clear_keeps_a_setting_that_a_colleague_has_changed(backend, journal, theirs):
     await abandon(backend, journal)
     edit = '<primitive id="web1"><operations><op id="web1-migrate_to" on-fail="stop"/></operations>'
     typed(backend, *commands.SET_OPERATION, f"{edit}</primitive>")

@@ -75,7 +75,7 @@ async def test_an_abort_leaves_the_rest_to_the_colleague_who_guards_it(
     assert left_behind(backend) == []
 
 
-async def test_a_vm_that_is_given_back_meanwhile_is_not_touched_any_more(
+async def test_rescue_leaves_vm_alone_once_its_maintenance_has_ended(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     home, before = await sent_away(backend), boots(backend)
@@ -108,7 +108,7 @@ async def test_maintenance_that_nobody_takes_back_stays_as_it_was_set(
     assert rebooted(backend, before) == set()
 
 
-async def test_what_has_come_to_rest_is_not_taken_up_again(
+async def test_rescue_is_not_resumed_for_a_stable_vm(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     """Killed before its first command; the colleague's migration has arrived since."""
@@ -159,7 +159,7 @@ async def test_an_abort_goes_on_when_a_node_is_lost_at_any_command_of_it(
     assert unfinished(journal) == []
 
 
-async def test_what_a_standby_has_in_flight_is_guarded_when_the_dc_changes(
+async def test_migrations_of_a_standby_are_guarded_when_the_dc_changes(
     journal: Journal, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The new DC does not know of the copies, and would begin them once more."""

@@ -104,7 +104,7 @@ async def test_a_move_that_is_refused_has_changed_nothing(
     assert unfinished(journal) == []
 
 
-async def test_a_copy_that_nobody_could_save_is_not_put_into_maintenance(
+async def test_vm_that_cannot_be_rescued_is_not_put_into_maintenance(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     """A colleague removes its constraint: the plan has said what that may do."""
@@ -197,7 +197,7 @@ async def test_a_standby_of_either_kind_is_ended(
     assert node is not None and not node.standby
 
 
-async def test_only_proof_says_that_a_guest_does_not_run_where_nobody_looks(
+async def test_guest_counts_as_absent_from_unprobed_node_only_with_proof(
     backend: SimulatedBackend,
 ) -> None:
     """Pacemaker was stopped on its node, and a VM in maintenance goes on running there."""
@@ -239,9 +239,7 @@ async def test_only_proof_says_that_a_guest_does_not_run_where_nobody_looks(
     ],
     ids=["runs", "another", "its file", "xen", "own processes only", "no arguments", "nothing"],
 )
-def test_a_list_of_processes_proves_something_only_where_it_is_whole(
-    processes: str, absent: bool
-) -> None:
+def test_incomplete_process_list_proves_nothing(processes: str, absent: bool) -> None:
     facts = Facts("alpha", {PROCESSES.name: ProbeResult(0, processes)})
     assert is_absent(facts, VM) is absent
     assert not is_absent(Facts("alpha", error="no route to host"), VM)
@@ -259,7 +257,7 @@ async def test_an_abort_that_pacemaker_would_undo_at_once_is_refused(
     assert (written(backend), unfinished(journal)) == ([], [])
 
 
-async def test_a_node_that_no_standby_would_hold_is_not_emptied(
+async def test_evacuation_is_refused_if_standby_would_have_no_effect(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     """`crm_standby` would end well, and change nothing."""

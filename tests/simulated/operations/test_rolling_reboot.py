@@ -144,7 +144,7 @@ async def test_vms_that_make_room_return_as_well(
     assert places(backend) == homes and left_behind(backend) == []
 
 
-async def test_a_command_that_does_nothing_ends_it_there(
+async def test_ineffective_reboot_command_stops_the_rolling_reboot(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     plan = await plan_rolling_reboot(backend, ["charlie", "alpha"], command=("true",))
@@ -164,7 +164,7 @@ async def test_a_command_that_does_nothing_ends_it_there(
     assert known is not None and known.standby, "it stays as it is"
 
 
-async def test_a_node_that_does_not_come_back_ends_it_until_somebody_has_helped(
+async def test_node_that_stays_down_stops_rolling_reboot_until_repaired(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     homes, guests, out = places(backend), boots(backend), watch_nodes(backend)
@@ -181,7 +181,9 @@ async def test_a_node_that_does_not_come_back_ends_it_until_somebody_has_helped(
     assert_all_is_done(backend, journal, homes)
 
 
-async def test_a_copy_that_fails_ends_it_there(backend: SimulatedBackend, journal: Journal) -> None:
+async def test_failed_migration_stops_the_rolling_reboot(
+    backend: SimulatedBackend, journal: Journal
+) -> None:
     guests = boots(backend)
     backend.world.guest("db-primary").memory_bytes = 8 * GiB
     backend.world.fail_next_migration("db-primary")
@@ -259,7 +261,7 @@ async def test_no_second_node_goes_into_standby_after_a_colleagues(
     assert str(commands.standby("charlie", on=True)) not in written(backend)
 
 
-async def test_a_second_operator_sees_it_and_is_refused(
+async def test_second_operator_sees_the_rolling_reboot_and_is_refused(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     plan = await plan_rolling_reboot(backend, ["charlie"], pauses=[Pause.BEFORE])
@@ -270,7 +272,7 @@ async def test_a_second_operator_sees_it_and_is_refused(
         await plan_rolling_reboot(backend, ["alpha"], mark="carl@desk since noon")
 
 
-async def test_it_pauses_where_the_operator_wants_to_work_by_hand(
+async def test_rolling_reboot_pauses_where_requested(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     homes = places(backend)
@@ -307,7 +309,7 @@ POINTS = (
 
 
 @pytest.mark.parametrize("point", POINTS)
-async def test_killed_at_any_point_it_goes_on_when_told(
+async def test_rolling_reboot_continues_after_a_kill_at_any_point(
     backend: SimulatedBackend, journal: Journal, point: str
 ) -> None:
     homes, guests, out = places(backend), boots(backend), watch_nodes(backend)
@@ -319,7 +321,7 @@ async def test_killed_at_any_point_it_goes_on_when_told(
     assert (left_behind(backend), marks(backend), unfinished(journal)) == ([], [], [])
 
 
-async def test_it_is_found_again_when_all_marks_and_the_old_operation_history_are_gone(
+async def test_rolling_reboot_is_recognized_without_marks_or_old_history(
     backend: SimulatedBackend, journal: Journal
 ) -> None:
     before = await configured(backend)

@@ -189,7 +189,7 @@ async def test_only_a_device_that_is_known_to_isolate_the_node_counts(
     assert (why in await complaints(backend, "fencing")) is is_ruled_out, "the doctor agrees"
 
 
-async def test_the_fencer_says_whom_a_device_reaches(backend: SmallCluster) -> None:
+async def test_fence_device_targets_come_from_the_fencer(backend: SmallCluster) -> None:
     backend.add_device("pdu", "fence_apc")
     listed = ProbeResult(0, "pdu\n1 fence device found\n")
     backend.answers = {"fencers of alpha": listed, "fencers of bravo": listed}
@@ -300,7 +300,7 @@ async def test_the_next_turn_waits_until_the_storage_is_promoted_again(
     assert len(back_at) == 2 and set(alone) == {"Promoted"}
 
 
-async def test_a_node_that_only_votes_stands_in_no_way(journal: Journal) -> None:
+async def test_quorum_only_node_is_no_obstacle(journal: Journal) -> None:
     async with living(SmallCluster(3)) as backend:
         await backend.stand_by("charlie")
         plan = await plan_rolling_reboot(backend, ["alpha", "bravo"])
@@ -393,7 +393,7 @@ async def test_a_vm_that_can_start_on_no_other_node_does_not_come_back(nodes, su
         assert all("is missing" in each.reason for each in without_alpha.down)
 
 
-async def test_what_no_boot_brings_back_is_in_the_plan(backend: SmallCluster) -> None:
+async def test_plan_names_what_will_not_start_after_the_boot(backend: SmallCluster) -> None:
     backend.answers["units at boot"] = ProbeResult(0, "pacemaker enabled\nsanlock disabled\n")
     backend.answers["mounts at boot"] = ProbeResult(0, "manual ocfs2 /srv/a\nmanual nfs /home\n")
     report = Report((), devices={"web1": GuestDevices((GuestDisk("vda", "/srv/a/web1.img"),), ())})

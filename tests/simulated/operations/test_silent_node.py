@@ -22,7 +22,7 @@ def silence(backend: SimulatedBackend, for_s: float) -> None:
     asyncio.get_running_loop().call_later(for_s, backend.world.resume_pacemaker_answers)
 
 
-async def test_an_evacuation_that_begins_in_that_moment_waits(journal: Journal) -> None:
+async def test_evacuation_waits_while_the_queried_node_is_silent(journal: Journal) -> None:
     async with calm() as backend:
         proposal = await propose_evacuation(Context(backend, journal), "alpha")
         silence(backend, 0.5)
@@ -32,7 +32,7 @@ async def test_an_evacuation_that_begins_in_that_moment_waits(journal: Journal) 
         assert backend.world.state.hosts["alpha"].standby
 
 
-async def test_where_nobody_speaks_for_long_it_is_refused(journal: Journal) -> None:
+async def test_operation_is_refused_if_no_node_answers_for_long(journal: Journal) -> None:
     async with calm() as backend:
         silence(backend, 120.0)
         await backend.refresh()
@@ -42,7 +42,7 @@ async def test_where_nobody_speaks_for_long_it_is_refused(journal: Journal) -> N
         assert written(backend) == []
 
 
-async def test_what_a_move_would_do_is_asked_of_the_successor() -> None:
+async def test_move_is_simulated_on_the_next_node_that_answers() -> None:
     async with calm() as backend:
         silence(backend, 0.5)
         await backend.refresh()
@@ -50,7 +50,7 @@ async def test_what_a_move_would_do_is_asked_of_the_successor() -> None:
         assert (await backend.plan(["gitlab"], "bravo")).verdict.kind is VerdictKind.LIVE
 
 
-async def test_who_has_been_silent_for_long_is_not_waited_for_again() -> None:
+async def test_long_silent_node_is_not_waited_for_again() -> None:
     async with calm() as backend:
         silence(backend, 1.0)  # whoever waits would hear it again
         await backend.advance(60.0)

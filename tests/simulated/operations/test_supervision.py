@@ -152,7 +152,7 @@ async def test_a_busy_guest_is_slowed_down_within_the_limit_of_the_site(scene):
 
 
 @pytest.mark.parametrize("protect", [True, False])
-async def test_a_hopeless_copy_is_aborted_and_the_pause_that_is_named_does_it(scene, protect):
+async def test_hopeless_migration_is_aborted_and_suggested_pause_works(scene, protect):
     await scene.given(migrate_to_timeout_s=60)
     await scene.plan(protect=protect)
     idle = scene.guest.dirty_rate_bytes_per_s
@@ -177,7 +177,7 @@ async def test_a_small_budget_also_lowers_the_pause(scene, own):
 
 
 @pytest.mark.parametrize("cause", ["ban", "standby"])
-async def test_what_forces_a_failed_vm_away_is_taken_back_if_it_is_ours(scene, cause):
+async def test_recovery_reverts_own_change_that_forces_the_vm_away(scene, cause):
     backend, context = scene.backend, Context(scene.backend, scene.journal)
     for name in running_on(backend, SOURCE) - {VM}:
         typed(backend, *commands.set_meta(name, "target-role", "Stopped").argv)

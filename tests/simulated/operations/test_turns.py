@@ -45,14 +45,16 @@ async def test_the_primary_is_copied_last_as_the_plan_says(backend, journal, mov
 @pytest.mark.parametrize("task", ["migrate_to", "migrate_from"])
 @pytest.mark.parametrize("failing", PAIR)
 @pytest.mark.parametrize("moved", PAIR)
-async def test_after_a_failure_both_run_on_together(backend, journal, moved, failing, task):
+async def test_both_companions_keep_running_together_after_a_failure(
+    backend, journal, moved, failing, task
+):
     backend.world.fail_next_migration(failing, task)
     error = await failure_of(carry_out(move, backend, moved, "bravo", journal))
     assert f"the migration of {failing} to bravo failed" in str(error)
     assert found(backend, "web1").nodes == found(backend, "dns1").nodes
 
 
-async def test_a_colleague_takes_an_abandoned_turn_back(backend, journal, tmp_path):
+async def test_colleague_reverts_an_abandoned_migration_order(backend, journal, tmp_path):
     before = await configured(backend)
     await cut_short(
         lambda said: "waits for dns1" in said.text, move, backend, "web1", "bravo", journal
@@ -82,7 +84,7 @@ async def test_giving_up_a_copy_spares_the_vm_that_is_ordered_after_it(backend, 
     assert "the copy of web1 was aborted" in str(error)
 
 
-async def test_so_does_giving_up_a_copy_that_a_standby_has_caused(journal):
+async def test_giving_up_a_standby_migration_spares_the_dependent_vm(journal):
     async with calm() as backend:
         companion, before = backend.world.guest("dns1"), boots(backend)
         companion.colocated_with, companion.after = "web1", ("web1",)

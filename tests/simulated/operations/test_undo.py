@@ -81,7 +81,7 @@ async def test_a_reboot_cannot_be_undone_and_says_why(journal: Journal) -> None:
         assert "memory" in past.why_not
 
 
-async def test_a_move_is_taken_back_by_another_one(journal: Journal) -> None:
+async def test_move_is_undone_by_a_move_back(journal: Journal) -> None:
     async with calm() as backend:
         before = boots(backend)
         await carry_out(move, backend, "web1", "bravo", journal)
@@ -90,7 +90,7 @@ async def test_a_move_is_taken_back_by_another_one(journal: Journal) -> None:
         assert rebooted(backend, before) == set()
 
 
-async def test_what_somebody_else_has_taken_back_is_not_undone_again(journal: Journal) -> None:
+async def test_action_that_a_colleague_reverted_is_not_undone_again(journal: Journal) -> None:
     async with calm() as backend:
         await make(backend, ChangeKind.STOP, "web1", journal)
         role = ("--meta", "--delete-parameter", "target-role")
