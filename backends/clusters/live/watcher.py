@@ -1,4 +1,4 @@
-"""Reads Pacemaker through one queried node; another takes over when it stops answering."""
+"""Read Pacemaker through one node, and switch when that node falls silent or loses quorum."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from backends.clusters.live import polling
 from backends.clusters.live.fetch import fetch_state
 from backends.clusters.live.members import ask_node_names
 from backends.clusters.ssh import Host, HostPool
-from backends.model.cluster import CibVersion
+from backends.model.cluster import LOST, CibVersion, NodeKind
 from backends.model.errors import ClusterStopped, TimedOut, VmferryError
 from backends.model.replace import replace
 from backends.pacemaker.agents import Agents
@@ -39,6 +39,10 @@ FAILOVER_S = 10.0
 FAILOVER_MOST_TIMES = 3
 """How many times `FAILOVER_S` the answer of a node that is to take over may take, as long as more
 of it arrives."""
+QUORUM_WITHIN_S = 3.0
+"""How long the first state without quorum is withheld while the other nodes are asked."""
+QUORUM_EVERY_S = 2.0
+"""The pause between later searches for a node with quorum."""
 LONGEST_PAUSE_S = 5.0
 REST_FACTOR = 2.0
 """The pause after a read, as a multiple of the fastest recent read. It spares a large cluster.
@@ -81,7 +85,7 @@ class PacemakerWatcher:
         self._is_late = False
 
     async def active_host(self) -> Host:
-        """The queried node. While another node takes over, wait for it up to `FAILOVER_S`, and
+        """Return the queried node. While another node takes over, wait up to `FAILOVER_S`, and
         for as long as its answer is only late.
 
         Raises `ClusterStopped`.
@@ -114,7 +118,7 @@ class PacemakerWatcher:
             node = await introduction
         finally:
             await cancel(introduction)
-        self._publish(host, replace(reading, host=node) if node else reading)
+        await self._accept(host, replace(reading, host=node) if node else reading)
 
     def look(self) -> None:
         """Read soon, because vmferry has changed something."""
@@ -126,7 +130,8 @@ class PacemakerWatcher:
         is_due = self._changed.is_set()
         self._changed.clear()  # this read covers it
         try:
-            self._publish(host, await self._read(host))
+            while not await self._accept(host, await self._read(host)):
+                host = await self.active_host()
         except BaseException:
             if is_due:
                 self._changed.set()
@@ -139,7 +144,7 @@ class PacemakerWatcher:
         while True:
             try:
                 if self._host is None:
-                    self._publish(*await self._fail_over())
+                    await self._accept(*await self._fail_over())
                 failures = 0
                 await self._listen(self.host)
             except VmferryError as error:
@@ -158,7 +163,17 @@ class PacemakerWatcher:
                 self._read_lines(host, lines),
                 self._read_if_silent(host),
                 self._read_on_change(host),
+                self._leave_minority(host),
             )
+
+    async def _leave_minority(self, host: Host) -> None:
+        """Search for quorum whenever this node has none. Return once another node is queried."""
+        while self._host is host:
+            await asyncio.sleep(QUORUM_EVERY_S)
+            if self.reading.cluster.quorum is False:
+                found = await self._find_quorum(self.reading, FAILOVER_S)
+                if found is not None and not self.reading.cluster.quorum:
+                    self._publish(*found)
 
     async def _read_lines(self, host: Host, lines: AsyncIterator[str]) -> None:
         async for line in lines:
@@ -221,7 +236,10 @@ class PacemakerWatcher:
                 continue
             self._changed.clear()
             started = time.monotonic()
-            self._publish(host, reading := await self._read(host))
+            await self._accept(host, reading := await self._read(host))
+            if self._host is not host:
+                self._changed.set()
+                return
             self._read_if_outdated()
             took_s.append((time.monotonic() - started) / reading.attempts)
             await asyncio.sleep(REST_FACTOR * min(took_s))
@@ -232,6 +250,43 @@ class PacemakerWatcher:
             return await fetch_state(host, self._agents, self._reading)
         finally:
             self._reads -= 1
+
+    async def _accept(self, host: Host, reading: PacemakerState) -> bool:
+        """Publish the state, or that of a node with quorum if this node has just lost quorum.
+
+        A minority takes the healthy nodes for lost, and a write to its CIB does not reach them.
+        Return `False`, and publish nothing, if another node has taken over during the read.
+        """
+        found = None
+        was_searched = self._host is not None and self.reading.cluster.quorum is False
+        if reading.cluster.quorum is False and not was_searched:
+            found = await self._find_quorum(reading, QUORUM_WITHIN_S)
+        if self._host not in (None, host):
+            return False
+        self._publish(*(found or (host, reading)))
+        return True
+
+    async def _find_quorum(
+        self, minority: PacemakerState, within_s: float
+    ) -> tuple[Host, PacemakerState] | None:
+        """Return the first node outside this partition that reports quorum, with its state."""
+
+        async def ask(name: str) -> tuple[Host, PacemakerState]:
+            host = self._host_pool.host(name)
+            while True:
+                reading = await fetch_state(host, self._agents, minority)
+                if reading.cluster.quorum:
+                    return host, reading
+                if reading.cluster.quorum is False:
+                    raise ClusterStopped("it has no quorum", where=name)
+                await asyncio.sleep(SHORTEST_PAUSE_S)  # its partition is electing a DC
+
+        nodes = minority.cluster.nodes
+        if others := [n.name for n in nodes if n.kind is NodeKind.MEMBER and n.state in LOST]:
+            with suppress(TimeoutError, VmferryError):
+                async with asyncio.timeout(stretch(within_s)):
+                    return await first_success(*map(ask, others), raises=VmferryError)
+        return None
 
     def _publish(self, host: Host, reading: PacemakerState) -> None:
         self._host = host
@@ -244,7 +299,7 @@ class PacemakerWatcher:
         self._on_state(reading)
 
     async def _fail_over(self) -> tuple[Host, PacemakerState]:
-        """The first node that answers. Raises the error of the last one that did not."""
+        """Return the first node that answers. Raises the error of the last one that did not."""
         hosts = [self._host_pool.host(node.name) for node in self.reading.status.nodes]
         return await first_success(*map(self._try_host, hosts), raises=VmferryError)
 

@@ -1,0 +1,54 @@
+"""The queried node is one with quorum, if any such node answers."""
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+
+from backends.clusters.live import watcher
+from backends.model.cluster import NodeState
+from backends.model.errors import Unreachable
+from backends.model.replace import replace
+from support.core.clusters import NODES, make_cluster
+
+
+@pytest.fixture
+def scene(monkeypatch):
+    """Return a watcher whose nodes report the values in `quorum`. Other nodes are unreachable."""
+    hosts = {node.name: SimpleNamespace(name=node.name) for node in NODES}
+    scene = SimpleNamespace(quorum={}, shown=[], entry=hosts["charlie"], delays=[])
+
+    async def fetch_state(host, *_):
+        if host.name not in scene.quorum:
+            raise Unreachable("no route to host")
+        nodes = (n if n.name == host.name else replace(n, state=NodeState.UNCLEAN) for n in NODES)
+        cluster = replace(make_cluster(nodes=tuple(nodes)), quorum=scene.quorum[host.name])
+        if scene.delays:
+            await scene.delays.pop().wait()
+        return SimpleNamespace(host=host.name, cluster=cluster, proven=True)
+
+    monkeypatch.setattr(watcher, "fetch_state", fetch_state)
+    monkeypatch.setattr(watcher, "ask_node_names", lambda *_: asyncio.sleep(0))
+    pool = SimpleNamespace(host=hosts.get)
+    scene.watcher = watcher.PacemakerWatcher(pool, None, None, scene.shown.append, None)
+    return scene
+
+
+@pytest.mark.parametrize(("bravo", "queried"), [(True, "bravo"), (False, "charlie")])
+async def test_minority_is_shown_only_if_no_node_has_quorum(scene, bravo, queried):
+    scene.quorum = {"charlie": False, "bravo": bravo}
+    await scene.watcher.open(scene.entry)
+    assert [each.host for each in scene.shown] == [queried] == [scene.watcher.host.name]
+
+
+async def test_late_answer_of_the_minority_does_not_undo_the_switch(scene):
+    scene.quorum = {"charlie": True, "bravo": True}
+    await scene.watcher.open(scene.entry)
+    scene.delays.append(arrival := asyncio.Event())
+    late = asyncio.create_task(scene.watcher.read_now())
+    await asyncio.sleep(0)
+    scene.quorum["charlie"] = False
+    await scene.watcher.read_now()
+    arrival.set()
+    await late
+    assert [each.host for each in scene.shown] == ["charlie", "bravo", "bravo"]
