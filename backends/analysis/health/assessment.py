@@ -21,6 +21,7 @@ from backends.analysis.health.causes import (
     why_down,
     why_lost,
 )
+from backends.analysis.health.holds import judge_holds
 from backends.analysis.health.leftovers import judge_leftovers
 from backends.analysis.health.problems import (
     Grade,
@@ -137,6 +138,7 @@ class HealthAssessor:
         yield tuple(_while_rescued(each, rescued) for each in problems) if rescued else problems
         yield tuple(_of_copies(cluster, known.forecasts))
         yield tuple(judge_leftovers(cluster))
+        yield tuple(judge_holds(cluster))
         faulty = frozenset(name for name, fault in faults.items() if fault)
         if known.report is not self._report[0] or faulty != self._faulty:
             self._report = (known.report, tuple(_of_report(known.report, faulty)))

@@ -19,14 +19,14 @@ from backends.operations.core.guests import PROCESSES, list_guests
 
 
 def can_be_probed(node: Node) -> bool:
-    """Whether Pacemaker probes resources on this node. It does not where it is about to stop."""
+    """Return whether Pacemaker probes resources on this node. A shutdown ends the probing."""
     return node.state not in LOST and not node.shutting_down
 
 
 async def nodes_in_doubt(
     backend: Backend, intent: RescueIntent, fenced_before: Collection[Fencing]
 ) -> tuple[str, ...]:
-    """The nodes on which the guest may run unseen, because nothing proves that it does not."""
+    """Return the unprobed nodes for which nothing proves that the guest is absent."""
     cluster = backend.cluster
     vm = cluster.vm(intent.vm)
     seen = {node.name for node in cluster.nodes if can_be_probed(node)}
@@ -42,8 +42,8 @@ async def nodes_in_doubt(
 
 
 def _possible_nodes(intent: RescueIntent) -> frozenset[str]:
-    """The nodes where the guest may be: source, target, and those whose last recorded operation is
-    not a stop."""
+    """Return the nodes where the guest may be: source, target, and those whose last recorded
+    operation is not a stop."""
     last = {node: task for node, task, *_ in intent.calls if task != "monitor"}
     named = {intent.source, intent.target, *(n for n, t in last.items() if t != "stop")}
     return frozenset(name for name in named if name)
@@ -52,7 +52,7 @@ def _possible_nodes(intent: RescueIntent) -> frozenset[str]:
 def _was_fenced(
     cluster: Cluster, node: str, intent: RescueIntent, before: Collection[Fencing]
 ) -> bool:
-    """Whether the node was fenced after the workflow began.
+    """Return whether the node was fenced after the workflow began.
 
     Up to Pacemaker 2.1.5 a fencing event has no time that can be compared. Then it must be missing
     in `before`, or the VM's history on that node must be gone: Pacemaker deletes it once the node
@@ -71,19 +71,19 @@ def _was_fenced(
 
 
 def is_absent(facts: Facts, domain: str) -> bool:
-    """Whether the node lists all its processes, and none of them runs this domain."""
+    """Return whether the node lists all its processes, and none of them runs this domain."""
     guests = list_guests(facts)
     return guests is not None and domain not in guests
 
 
 def fenced_nodes(cluster: Cluster) -> frozenset[Fencing]:
-    """The successful fencing events so far."""
+    """Return the successful fencing events so far."""
     return frozenset(event for event in cluster.fencing if event.status == "success")
 
 
 async def has_died(backend: Backend, vm: VM) -> bool:
-    """Whether each node on which Pacemaker takes the VM for active proves that it is not. If
-    Pacemaker knows of none, each node that is up has to."""
+    """Return whether the guest has no process on any node where Pacemaker reports the VM as
+    active. If there is no such node, check every node that is up."""
     up = (node.name for node in backend.cluster.nodes if can_be_probed(node))
     facts = await backend.examine(dict.fromkeys(vm.nodes or up, (PROCESSES,)))
     return bool(facts) and all(is_absent(each, vm.domain or vm.id) for each in facts.values())

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+import time
 
 from msgspec import Struct
 
@@ -16,13 +17,11 @@ from backends.backend import Backend
 from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.cluster import VM
-from backends.model.errors import CommandFailed, Refused
+from backends.model.errors import CommandFailed, Refused, WorkflowFailed
 from backends.model.findings import Probe
 from backends.model.plan import Command
-from backends.model.replace import replace
 from backends.operations.core.run import Run, start_run
 from backends.operations.core.steps import (
-    Progress,
     ProgressCallback,
     Stage,
     require_vm,
@@ -33,7 +32,10 @@ NONE = "None"
 NO_DOMAIN = "failed to get domain"
 """What virsh prints if the domain is not on that node."""
 ASK_AGAIN_S = 1.0
-_LINE = re.compile(r"^(Job type|Operation):\s*(.*?)\s*$", re.MULTILINE)
+REPORT_EVERY_S = 15.0
+OVERDUE_S = 300.0
+"""How long Pacemaker may report `migrate_to` as pending beyond its timeout, as during a fencing."""
+_LINE = re.compile(r"^(Job type|Operation|Data remaining):\s*(.*?)\s*$", re.MULTILINE)
 
 
 class Job(Struct, frozen=True):
@@ -42,10 +44,12 @@ class Job(Struct, frozen=True):
 
     kind: str | None
     error: str = ""
+    remaining: str | None = None
+    """The data that is still to be sent, such as `1.5 GiB`."""
 
 
 async def ask_job(backend: Backend, node: str, domain: str) -> Job:
-    """The job of the domain on that node. The request takes the same path as an abort would."""
+    """Return the domain's job on that node. The request takes the same path as an abort."""
     probe = Probe.of(f"job {domain}", *commands.VIRSH, "domjobinfo", domain)
     facts = await backend.collect(node, [probe])
     if facts.error is not None:
@@ -59,11 +63,11 @@ async def ask_job(backend: Backend, node: str, domain: str) -> Job:
         return Job(None, said or f"virsh exited with {output.exit_status}")
     if found["Job type"] == NONE:
         return Job(NONE)
-    return Job(found.get("Operation", MIGRATION_OUT))
+    return Job(found.get("Operation", MIGRATION_OUT), remaining=found.get("Data remaining"))
 
 
 async def require_job_control(backend: Backend, vm: VM, source: str) -> None:
-    """Raises `Refused` if libvirt on the source does not answer this login."""
+    """Raise `Refused` if libvirt on the source does not answer this login."""
     job = await ask_job(backend, source, vm.domain or vm.id)
     if vm.domain is not None and NO_DOMAIN in job.error:
         raise Refused("the guest has already switched over: let the migration finish")
@@ -78,35 +82,36 @@ async def require_job_control(backend: Backend, vm: VM, source: str) -> None:
 
 
 async def end_copy(run: Run, vm: VM, source: str) -> None:
-    """End the migration out of `source` as soon as libvirt has begun it."""
-    said = ""
-
-    def report_news(progress: Progress) -> None:
-        nonlocal said
-        if progress.text != said:
-            run.report(progress)
-        said = progress.text
-
+    """Abort the migration out of `source` as soon as libvirt has begun it. Raises `WorkflowFailed`
+    if the migration is still pending long after its timeout."""
+    run, said, said_at = run.about(vm.id), "", 0.0
+    end = time.monotonic() + (vm.migrate_to_timeout_s or 0) + run.backend.limit_s(OVERDUE_S)
     while is_copying(require_vm(run.cluster, vm.id), source):
-        if await end_job(replace(run, report=report_news), vm, source):
+        job = await ask_job(run.backend, source, vm.domain or vm.id)
+        if job.kind == MIGRATION_OUT:
+            await abort_job(run, vm, source)
             return
+        text, now = _waiting(vm, source, job), time.monotonic()
+        if now > end:
+            raise WorkflowFailed(
+                f"the migration of {vm.id} could not be aborted, and is pending beyond its timeout",
+                fix=f"check Pacemaker and libvirt on {source}, then run `vmferry abort {vm.id}`",
+            )
+        if text != said or now > said_at + REPORT_EVERY_S:
+            run.say(Stage.ABORTING, text)
+            said, said_at = text, now
         await asyncio.sleep(ASK_AGAIN_S)
         await run.backend.refresh()
 
 
-async def end_job(run: Run, vm: VM, source: str) -> bool:
-    """End the domain's job if it is an outgoing migration, and return whether it is one."""
-    run, job = run.about(vm.id), await ask_job(run.backend, source, vm.domain or vm.id)
-    if job.kind != MIGRATION_OUT:
-        run.say(Stage.ABORTING, _waiting(vm, source, job))
-        return False
+async def abort_job(run: Run, vm: VM, source: str) -> None:
+    """Abort the domain's job, which the caller has just seen to be an outgoing migration."""
     try:
         await run.on_node(commands.abort_job(vm.domain or vm.id, source), Stage.ABORTING)
     except CommandFailed as error:
         # The job may have ended by itself just before. How it ended is seen next.
         run.say(Stage.ABORTING, f"there was no job to stop: {error.what}")
     run.say(Stage.FOLLOWING, "waiting until the migration has ended")
-    return True
 
 
 def _waiting(vm: VM, source: str, job: Job) -> str:
@@ -120,7 +125,7 @@ def _waiting(vm: VM, source: str, job: Job) -> str:
 
 
 def is_copying(vm: VM, source: str) -> bool:
-    """Whether Pacemaker waits for the end of a migration from that node."""
+    """Return whether Pacemaker waits for the end of a migration from that node."""
     last = last_operation(vm, source)
     return last is not None and last.task == "migrate_to" and last.pending
 

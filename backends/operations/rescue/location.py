@@ -14,6 +14,7 @@ from backends.model import commands
 from backends.model.cluster import LOST, VM, Cluster, Fencing, NodeState
 from backends.model.errors import WorkflowFailed
 from backends.model.plan import Command
+from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.core.run import Run
 from backends.operations.core.steps import (
@@ -22,11 +23,18 @@ from backends.operations.core.steps import (
     require_vm,
 )
 from backends.operations.rescue.absence import can_be_probed, nodes_in_doubt
-from backends.operations.rescue.jobs import end_job
+from backends.operations.rescue.jobs import (
+    MIGRATION_OUT,
+    REPORT_EVERY_S,
+    abort_job,
+    ask_job,
+    is_copying,
+)
 
 ENDED_WITHIN_S = 3600.0
 """Long, because a guarded migration may take as long as it needs."""
 PROBED_WITHIN_S = 60.0
+ABORTED_WITHIN_S = 60.0
 FENCED_WITHIN_S = 300.0
 """How long to wait until a lost node is fenced or comes back."""
 STOPS_WITHIN_S = 3.0
@@ -40,7 +48,7 @@ class MaintenanceEnded(Exception):
 
 
 async def require_maintenance(backend: Backend, vm: str) -> None:
-    """Raises `MaintenanceEnded` if the VM is no longer in maintenance."""
+    """Raise `MaintenanceEnded` if the VM is no longer in maintenance."""
     await backend.refresh()
     if not require_vm(backend.cluster, vm).maintenance:
         raise MaintenanceEnded
@@ -61,6 +69,7 @@ async def locate_guest(
     fencing events before the rescue began. Raises `WorkflowFailed` and `MaintenanceEnded`.
     """
     vm, backend, run = intent.vm, run.backend, run.about(intent.vm)
+    await _finish_job(run, intent, ends=ends)
     began = time.monotonic()
     places: tuple[str, ...] | None = None
     while time.monotonic() < began + ENDED_WITHIN_S:
@@ -97,8 +106,9 @@ async def locate_guest(
         if doubt:
             text = f"it may still run on {all_of(doubt)}: waiting until that is clear"
             run.say(Stage.PROBING, text)
-        if len(places) > 1 and ends:
-            await end_job(run, found, intent.source or places[0])
+        if len(places) > 1:
+            run.say(Stage.PROBING, f"its domain still exists on {all_of(places)}: waiting")
+            await _finish_job(run, replace(intent, source=intent.source or places[0]), ends=ends)
         await asyncio.sleep(LOOK_AGAIN_S)
     where = f"still active on {all_of(places)}" if places else "Pacemaker cannot find it anywhere"
     raise WorkflowFailed(
@@ -107,9 +117,46 @@ async def locate_guest(
     )
 
 
+async def _finish_job(run: Run, intent: RescueIntent, *, ends: bool) -> None:
+    """Wait for the end of a migration job of libvirt that has outlasted `migrate_to`.
+
+    The job is aborted if `ends`, if its target is lost, or after `ENDED_WITHIN_S`. Raises
+    `WorkflowFailed` if it survives the abort and may still arrive, and `MaintenanceEnded`.
+    """
+    began = due_at = time.monotonic()
+    aborted_at: float | None = None
+    while (source := run.cluster.node(intent.source or "")) and source.state not in LOST:
+        vm = require_vm(run.cluster, intent.vm)
+        job = await ask_job(run.backend, source.name, vm.domain or vm.id)
+        if job.kind != MIGRATION_OUT or is_copying(vm, source.name):
+            return
+        await require_maintenance(run.backend, vm.id)
+        target, now = run.cluster.node(intent.target or ""), time.monotonic()
+        what = f"libvirt on {source.name} still has a migration job for {vm.id}"
+        if aborted_at is not None and now > aborted_at + run.backend.limit_s(ABORTED_WITHIN_S):
+            fix = f"restart libvirt on {source.name}, which leaves its guests running"
+            if target is None or target.state is not NodeState.OFFLINE:
+                raise WorkflowFailed(
+                    f"{vm.id} stays in maintenance mode: {what}, in spite of an abort",
+                    fix=f"{fix}; then run `vmferry abort {vm.id}`",
+                )
+            run.say(Stage.ABORTING, f"{what}. Before the next migration, {fix}")
+            return
+        if now >= due_at:
+            due_at = now + REPORT_EVERY_S
+            run.say(Stage.FOLLOWING, f"{what}: {job.remaining} left" if job.remaining else what)
+        is_futile = (
+            target is not None and not can_be_probed(target)
+        ) or now > began + ENDED_WITHIN_S
+        if aborted_at is None and (ends or is_futile):
+            aborted_at = now
+            await abort_job(run, vm, source.name)
+        await asyncio.sleep(LOOK_AGAIN_S)
+
+
 def _patience_s(cluster: Cluster, nodes: Collection[str]) -> float:
-    """How long to wait for proof. Fencing takes its time, but a node that left the cluster cleanly
-    will not be fenced."""
+    """Return how long to wait for proof. Fencing takes its time, but a node that left the cluster
+    cleanly will not be fenced."""
     lost = (cluster.node(name) for name in nodes)
     is_unclean = any(node is not None and node.state is NodeState.UNCLEAN for node in lost)
     return FENCED_WITHIN_S if is_unclean else PROBED_WITHIN_S
@@ -128,7 +175,7 @@ def _in_doubt(vm: str, nodes: Collection[str]) -> WorkflowFailed:
 
 
 def probe_commands(cluster: Cluster, vm: VM, nodes: Collection[str] = ()) -> tuple[Command, ...]:
-    """The commands that find out where the VM runs. `nodes`: nodes that know it besides those in
+    """Return the commands that probe the VM. `nodes`: nodes that know the VM besides those in
     its history.
 
     If Pacemaker has stopped on a node that is still a member of the cluster, the others are probed
@@ -195,7 +242,7 @@ async def _look_anew(run: Run, intent: RescueIntent) -> VM | None:
 
 
 def _leaving(backend: Backend) -> str:
-    """The names of the nodes that are shutting down. They answer no probe."""
+    """Return the names of the nodes that are shutting down. They answer no probe."""
     nodes = backend.cluster.nodes
     return ", ".join(n.name for n in nodes if n.shutting_down and n.state not in LOST)
 

@@ -78,3 +78,9 @@ def test_what_was_answered_in_time_counts() -> None:
     """A domain that hangs does not hide what was learned of the others before."""
     (finding,) = judged(ProbeResult(None, told(external="nightly\n")))
     assert finding.check == "snapshots"
+
+
+def test_a_migration_job_unknown_to_pacemaker_has_to_be_aborted() -> None:
+    job = BACKUP.replace("Backup  ", "Outgoing migration").replace("539", "190539")
+    (finding,) = judged(told(job=job))
+    assert finding.effect is Effect.SENDING_FAILS and "domjobabort web1" in lines(finding)[0]

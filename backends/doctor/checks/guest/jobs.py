@@ -41,6 +41,8 @@ Domains with an apostrophe in their name are left out, because virsh cannot be g
 this way."""
 _MIGRATIONS = frozenset({"Outgoing migration", "Incoming migration"})
 """Jobs that the cluster state already shows."""
+_SHOWN_AFTER_MS = 10_000
+"""A younger migration job may have begun after the cluster state was read."""
 
 
 class SnapshotsAndJobs(Struct, frozen=True):
@@ -51,6 +53,8 @@ class SnapshotsAndJobs(Struct, frozen=True):
     """The operation, as `domjobinfo` names it."""
     block_jobs: tuple[str, ...] = ()
     """Their types, as `blockjob` names them."""
+    is_migrating: bool = False
+    """Whether an outgoing migration has run for more than `_SHOWN_AFTER_MS`."""
 
 
 def probes(context: CheckContext, node: str) -> Iterator[Probe]:
@@ -75,11 +79,14 @@ def parse(text: str) -> dict[str, SnapshotsAndJobs]:
 def _held(told: Mapping[str, list[str]]) -> SnapshotsAndJobs:
     operations = [value for key, value in map(_pair, told.get("job", ())) if key == "Operation"]
     types = [line.removeprefix("type=") for line in told.get("block", ()) if "type=" in line]
+    elapsed_ms = dict(map(_pair, told.get("job", ()))).get("Time elapsed", "").partition(" ")[0]
+    is_old = elapsed_ms.isdecimal() and int(elapsed_ms) > _SHOWN_AFTER_MS
     return SnapshotsAndJobs(
         tuple(told.get("external", ())),
         tuple(told.get("internal", ())),
         next((operation for operation in operations if operation not in _MIGRATIONS), None),
         tuple(dict.fromkeys(types)),
+        is_migrating=is_old and "Outgoing migration" in operations,
     )
 
 
@@ -102,7 +109,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
             output, known = _answers(context)[vm.node]
             held = known.get(name_of_domain(context, vm))
             if held is not None:
-                yield from _judge_vm(vm, held)
+                yield from _judge_vm(context, vm, held)
                 continue
             what = "its snapshots and jobs"
             seen = f"{what}: libvirt on {vm.node} did not describe its domain"
@@ -115,7 +122,13 @@ def judge(context: CheckContext) -> Iterator[Finding]:
             )
 
 
-def _judge_vm(vm: VM, held: SnapshotsAndJobs) -> Iterator[Finding]:
+def _may_be_migrating(context: CheckContext, vm: VM) -> bool:
+    """Return whether Pacemaker migrates the VM, or a guard or a recovery will see to its job."""
+    states = (context.cluster, context.sampled or context.cluster)
+    return vm.maintenance or vm.failed or any(each.migration(vm.id) for each in states)
+
+
+def _judge_vm(context: CheckContext, vm: VM, held: SnapshotsAndJobs) -> Iterator[Finding]:
     name = shlex.quote(vm.domain or vm.id)
     if held.external or held.internal:
         yield _of_snapshots(vm, held, name)
@@ -126,6 +139,13 @@ def _judge_vm(vm: VM, held: SnapshotsAndJobs) -> Iterator[Finding]:
             "a migration waits 30 s for it to end, and then fails",
             f"wait until it has ended: virsh -c qemu:///system domjobinfo {name}",
         )
+    elif held.is_migrating and not _may_be_migrating(context, vm):
+        yield _refused(
+            vm,
+            "libvirt runs a migration job that Pacemaker does not know of",
+            'a new migration fails with "another migration job is already running"',
+            f"virsh -c qemu:///system domjobabort {name}    # the guest keeps running",
+        )
     elif held.block_jobs:
         yield _refused(
             vm,
@@ -133,7 +153,7 @@ def _judge_vm(vm: VM, held: SnapshotsAndJobs) -> Iterator[Finding]:
             "libvirt refuses to migrate it until that has ended",
             f"wait until it has ended: virsh -c qemu:///system blockjob {name} DISK --info",
         )
-    if held == SnapshotsAndJobs():
+    elif not (held.external or held.internal):
         yield Finding(Topic.STORAGE, "jobs", State.OK, "no snapshots, no job under way", vm=vm.id)
 
 
