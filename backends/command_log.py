@@ -40,6 +40,7 @@ class CommandLog:
         self._sent: deque[SentCommand] = deque(maxlen=keep)
         self._latest: Latest[tuple[SentCommand, ...]] = Latest()
         self._number = 0
+        self._kept_chars = 0
 
     @property
     def sent(self) -> tuple[SentCommand, ...]:
@@ -55,6 +56,8 @@ class CommandLog:
         """Record one command from start to end, however it ends."""
         self._number += 1
         entry = SentCommand(self._number, node, masked(command), time.time(), writes=writes)
+        if self._sent and len(self._sent) == self._sent.maxlen:
+            self._kept_chars -= self._sent.popleft().kept_chars
         self._sent.append(entry)
         self._publish()
         recorder = Recorder()
@@ -74,19 +77,19 @@ class CommandLog:
             for index in range(len(self._sent) - 1, -1, -1):
                 if self._sent[index].number == entry.number:
                     self._sent[index] = done
+                    self._kept_chars += done.kept_chars
                     break
             self._make_room()
             self._publish()
 
     def _make_room(self) -> None:
         """Delete the input and output of the oldest commands, but keep the commands themselves."""
-        beyond = sum(sent.kept_chars for sent in self._sent) - self._keep_chars
         for index, sent in enumerate(self._sent):
-            if beyond <= 0:
+            if self._kept_chars <= self._keep_chars:
                 return
             if sent.kept_chars:
                 self._sent[index] = replace(sent, stdin=None, stdout=None, stderr=None)
-                beyond -= sent.kept_chars
+                self._kept_chars -= sent.kept_chars
 
     def _publish(self) -> None:
         self._latest.publish(self.sent)

@@ -46,6 +46,13 @@ def test_the_oldest_lose_what_they_said_and_none_is_lost() -> None:
     assert sum(sent.kept_chars for sent in log.sent) <= 25
 
 
+def test_commands_that_have_left_the_log_take_no_room() -> None:
+    log = CommandLog(keep=2, keep_chars=25)
+    for number in range(4):
+        said(log, b"%d" % number * 10)
+    assert [sent.stdout.text[0] for sent in log.sent] == ["2", "3"]
+
+
 @pytest.mark.parametrize(
     "text",
     [
