@@ -17,7 +17,7 @@ from typing import TextIO
 
 from simulation.checkers import REFUSED
 from simulation.operations import OPERATIONS
-from simulation.search import choose_operation, seeded, shortened, singles
+from simulation.search import choose_operation, prepare_worker, search_seed, singles
 from simulation.trial import Case, Result, run
 from tui.cli.startup import THRESHOLD
 
@@ -29,8 +29,8 @@ def main() -> int:
         result = run(given.replay[0])
         print(*result.trace, sep="\n")
         return bool(result.complaints)
-    gc.freeze()
-    with ProcessPoolExecutor(given.jobs) as pool, Path(given.failures).open("w") as failures:
+    pool = ProcessPoolExecutor(given.jobs, initializer=prepare_worker)
+    with pool, Path(given.failures).open("w") as failures:
         return _report(_run_chosen(given, pool), failures)
 
 
@@ -80,7 +80,7 @@ def _run_chosen(given: argparse.Namespace, pool: Executor) -> Iterator[Result]:
         first, _, last = given.seeds.partition("-")
         seeds = range(int(first), int(last or first) + 1)
         wanted = [seed for seed in seeds if choose_operation(Random(seed)) in given.operations]
-        return pool.map(_short, wanted[sample])
+        return pool.map(search_seed, wanted[sample])
     if given.replay or given.replay_file is not None:
         listed = (*given.replay, *(given.replay_file or ()))
         cases = [case for case in listed if case.operation in given.operations]
@@ -88,11 +88,6 @@ def _run_chosen(given: argparse.Namespace, pool: Executor) -> Iterator[Result]:
         cases = [case for some in pool.map(singles, given.operations) for case in some]
     chosen = [case for case in cases if re.search(given.only, str(case))]
     return pool.map(run, chosen[sample], chunksize=8)
-
-
-def _short(seed: int) -> Result:
-    result = seeded(seed)
-    return shortened(result) if result.complaints else result
 
 
 def _report(results: Iterable[Result], failures: TextIO) -> int:

@@ -56,7 +56,8 @@ class Process:
     def events(self, kind: str) -> list[dict[str, Any]]:
         """What `--json` has printed."""
         lines = (line for line in self.output["stdout"].splitlines() if line.startswith("{"))
-        return [each for each in map(json.loads, lines) if each["event"] == kind]
+        candidates = (line for line in lines if f'"{kind}"' in line)
+        return [each for each in map(json.loads, candidates) if each["event"] == kind]
 
     @property
     def last_line(self) -> str:
@@ -113,6 +114,12 @@ class Process:
         return self._to_thread.get().result()
 
 
+def get_current_user() -> str | None:
+    """Return the operator of the vmferry that calls this, or `None` outside any."""
+    process = _CURRENT.get(None)
+    return None if process is None else process.operator.name
+
+
 class _Stream(io.TextIOBase):
     encoding, errors = "utf-8", "strict"
 
@@ -139,8 +146,8 @@ def own_machines(home: Path) -> Iterator[None]:
         "sys.stdout": _Stream("stdout"),
         "sys.stderr": _Stream("stderr"),
         "platformdirs.user_state_path": lambda *_: _CURRENT.get().state,
-        "getpass.getuser": lambda: _CURRENT.get().operator.name,
-        "socket.gethostname": lambda: f"desk-of-{_CURRENT.get().operator.name}",
+        "getpass.getuser": get_current_user,
+        "socket.gethostname": lambda: f"desk-of-{get_current_user()}",
         "secrets.token_hex": lambda size: f"{next(numbers):0{2 * size}x}",
         "time.thread_time": lambda: 0.0,
         "os.fsync": lambda _: None,

@@ -2,15 +2,25 @@
 
 from __future__ import annotations
 
+import gc
 import random
 from functools import cache
 from operator import itemgetter
 
+from simulation.caching import cache_pure_functions
 from simulation.operations import OPERATIONS
 from simulation.trial import Case, Result, run
+from tui.cli.startup import THRESHOLD
 
 _LATER_BY = 12
 """About as many moments as a recovery has."""
+
+
+def prepare_worker() -> None:
+    """Set up a process that will run many cases."""
+    cache_pure_functions()
+    gc.set_threshold(THRESHOLD)
+    gc.freeze()
 
 
 @cache
@@ -42,6 +52,12 @@ def seeded(seed: int) -> Result:
     first, *others = sorted(strikes, key=itemgetter(1))
     later = ((name, at + chance.choice((0, chance.randint(0, _LATER_BY)))) for name, at in others)
     return run(Case(seed, operation, (first, *later)))
+
+
+def search_seed(seed: int) -> Result:
+    """Run the case of a seed, and shorten it if it fails."""
+    result = seeded(seed)
+    return shortened(result) if result.complaints else result
 
 
 def shortened(result: Result) -> Result:

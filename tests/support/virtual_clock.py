@@ -36,6 +36,9 @@ class VirtualLoop(LoopTimeEventLoop, asyncio.SelectorEventLoop):
 
     def __init__(self, epoch: float | None = None) -> None:
         super().__init__(noop_cycles=0)
+        # Polling is much of the cost of an iteration, so it waits until no callback is ready.
+        poll = self._selector.select
+        self._selector.select = lambda timeout: [] if timeout == 0 else poll(timeout)
         # No two readings are equal, as on a real machine: journals are sorted by them.
         base = count(time.time() if epoch is None else epoch, 1e-6)
         self._patches = ExitStack()

@@ -1,0 +1,109 @@
+"""Caches slow pure functions, because most runs of a search begin alike.
+
+Only a search of `python -m simulation` uses this. Tests do not, since they replace parts of
+vmferry, and neither does the replay of a single case.
+"""
+
+from __future__ import annotations
+
+import pickle
+import sys
+from collections import OrderedDict
+from collections.abc import Callable
+from copy import deepcopy
+from dataclasses import fields
+from functools import wraps
+from hashlib import sha1
+from pkgutil import resolve_name
+from typing import Any
+
+import msgspec
+
+from backends.clusters.simulated import cib
+from backends.clusters.simulated.state import State
+from backends.doctor.context import CheckContext
+from backends.model.replace import replace
+from simulation.processes import get_current_user
+
+_PURE = (
+    "audit.survey:_read_fencing",
+    "clusters.simulated.cib:cib",
+    "doctor.examine:judge",
+    "doctor.examine:probes_by_node",
+    "doctor.resources:parse_configuration",
+    "doctor.resources:parse_vms",
+    "doctor.script:script",
+    "domain.parser:parse_domain",
+    "operations.core.writes:list_writes",
+)
+"""Functions in `backends`. Each result depends only on the arguments and on the user's name, and no
+caller changes it."""
+_KEPT_RESULTS = 512
+"""For each function."""
+
+
+def cache_pure_functions() -> None:
+    """Turn the caches on for the rest of this process."""
+    for name in _PURE:
+        function = resolve_name(f"backends.{name}")
+        _replace_everywhere(function, _cache(function))
+    build = _cache(cib.configuration_element)
+    _replace_everywhere(cib.configuration_element, lambda s: deepcopy(build(_drop_status(s))))
+
+
+def _drop_status(state: State) -> State:
+    """Return the state without what changes all the time and is no part of the configuration."""
+    return replace(
+        state,
+        **dict.fromkeys(("now", "version", "signs", "busy", "unsettled", "touched", "new_loads")),
+        hosts={name: replace(each, tells=None, call_id=None) for name, each in state.hosts.items()},
+        guests={
+            name: replace(each, activity=None, history=None, cpu_percent=None, completed_job=None)
+            for name, each in state.guests.items()
+        },
+    )
+
+
+def _cache(function: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap a function like `lru_cache`, but compare the contents of any arguments."""
+    results: OrderedDict[bytes, Any] = OrderedDict()
+
+    @wraps(function)
+    def cached(*arguments: Any, **options: Any) -> Any:
+        given = [*map(_list_contents, arguments)], options, get_current_user()
+        key = sha1(_encode(given)).digest()
+        if key not in results:
+            results[key] = function(*arguments, **options)
+            if len(results) > _KEPT_RESULTS:
+                results.popitem(last=False)
+        results.move_to_end(key)
+        return results[key]
+
+    return cached
+
+
+def _list_contents(argument: object) -> object:
+    if isinstance(argument, State):
+        return replace(argument, random=None, logs=None)
+    if isinstance(argument, CheckContext):
+        return [getattr(argument, each.name) for each in fields(argument) if each.repr]
+    return argument
+
+
+def _encode_other(value: object) -> object:
+    """Encode what msgspec does not know. A function is equal only to itself."""
+    if callable(value):
+        return _FUNCTIONS.setdefault(value, len(_FUNCTIONS))
+    if hasattr(value, "__dict__"):
+        return type(value).__name__, vars(value)
+    return pickle.dumps(value)
+
+
+_FUNCTIONS: dict[object, int] = {}
+_encode = msgspec.msgpack.Encoder(enc_hook=_encode_other).encode
+
+
+def _replace_everywhere(old: Callable[..., Any], new: Callable[..., Any]) -> None:
+    for module in [*sys.modules.values()]:
+        if vars(module).get(old.__name__) is old:
+            setattr(module, old.__name__, new)
