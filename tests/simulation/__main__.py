@@ -94,7 +94,7 @@ def _report(results: Iterable[Result], failures: TextIO) -> int:
     began, codes, combined, cases = time.monotonic(), [], 0, defaultdict(list)
     excuses: Counter[str] = Counter()
     for result in results:
-        excuses.update(getattr(result, "excuses", ()))
+        excuses.update(result.excuses)
         codes.append(result.code)
         combined += len(result.case.strikes) > 1
         for complaint in result.complaints:
