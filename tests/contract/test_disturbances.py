@@ -39,9 +39,18 @@ def send_twice(cluster):
 
 
 def time_out(cluster):
-    """Only on the lab does libvirt's job outlast the timeout, until a recovery ends it."""
+    """Abort libvirt's job after the timeout. That succeeds, because the job still runs."""
     cluster.rest(hurry=False)
-    cluster.type(ABORT)
+    typed(ABORT)(cluster)
+
+
+def arrive_unseen(cluster):
+    """Let the guest arrive on a node that leaves, and release the VM when no probe has found it."""
+    typed(GUARD)(cluster)
+    cluster.leave(TARGET)
+    for line in (f"crm_resource --refresh -r {VM}", f"crm_resource -r {VM} -m -d maintenance"):
+        cluster.rest()
+        typed(line)(cluster)
 
 
 ARRIVES = "web2 on bravo"
@@ -72,6 +81,12 @@ REACTIONS = {
     ),
     "source-silent": (lambda cluster: cluster.stop_libvirt(SOURCE), SOURCE_LOST, "blocked"),
     "target-silent": (lambda cluster: cluster.stop_libvirt(TARGET), TARGET_LOST, "blocked"),
+    "source-leaves": (lambda cluster: cluster.leave(SOURCE), None, f"web1 on charlie, {ARRIVES}"),
+    "target-leaves": (
+        arrive_unseen,
+        None,
+        "web2 on alpha and bravo, db1 rebooted, mail1 rebooted",
+    ),
     "hand-moves-it": (
         typed(f"crm_resource --move -r {VM} -N {DC}"),
         None,
@@ -105,6 +120,7 @@ BEFOREHAND = {
 }
 ALIKE = {
     "dc-dies": {"third-dies"},
+    "copy-stalls": {"copy-times-out"},
     "killed": {"killed-for-good", "ctrl-c", "command-lost", "vmferry-clears-it"},
     "hand-moves-other": {"hand-overtakes", "vmferry-moves-other"},
 }
@@ -130,7 +146,7 @@ def list_changes(cluster, before):
     for vm, (node, boots) in before.items():
         if vm not in after:
             yield f"{vm} down"
-        elif after[vm][1] != boots:
+        elif after[vm][1] != boots and " and " not in after[vm][0]:
             yield f"{vm} rebooted" + f" on {after[vm][0]}" * (vm == VM)
         elif after[vm][0] != node:
             yield f"{vm} on {after[vm][0]}"

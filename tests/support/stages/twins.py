@@ -30,6 +30,7 @@ FAILING_ARRIVAL = f"""<op id="{VM}-migrate_from" timeout="10s"><instance_attribu
 class RealTwin:
     def __init__(self, lab: Lab) -> None:
         self._lab = lab
+        self._left: set[str] = set()
         lab.wait(self._elect, PATIENCE_S, f"{DC} is the DC")
         lab.cluster.ask(*ADD, order_after(VM, DEPENDENT))
         lab.cluster.ask(*ADD, SLOW_COPY)
@@ -53,6 +54,20 @@ class RealTwin:
         self.kill(DC)
         log = Log(self._lab)
         self._lab.wait(lambda: log.find("Initiating migrate_to"), PATIENCE_S, "the new DC acts")
+
+    def leave(self, node: str) -> None:
+        """Stop Pacemaker and Corosync on the node. Pacemaker waits for the end of the copy."""
+        lab, leaving = self._lab, f"nodes/node[@name='{node}'][@shutdown='true']"
+        lab.run(node, "sh", "-c", "kill $(cat /run/pacemakerd.pid)")
+        lab.wait(lambda: lab.crm_mon().findall(leaving), PATIENCE_S, "the shutdown")
+        with hurried(lab):
+            lab.wait(
+                lambda: not lab.run(node, "pidof", "pacemakerd", check=False).strip(),
+                PATIENCE_S,
+                "the end of Pacemaker",
+            )
+        lab.run(node, "sh", "-c", "kill $(pidof corosync)")
+        self._left.add(node)
 
     def end_guest(self) -> None:
         with restarted_libvirtd(self._lab, SOURCE):
@@ -82,7 +97,7 @@ class RealTwin:
             active = status.iterfind("nodes/node[@online='true']")
             dc = status.find("summary/current_dc").get("name")
             return (
-                {node.get("name") for node in active} == self.powered()
+                {node.get("name") for node in active} == self.powered() - self._left
                 and not cluster.pending()
                 and "S_IDLE" in cluster.ask("crmadmin", "--status", dc)
                 and cluster.ask("cibadmin", "-Q", "--no-children") == version
@@ -123,6 +138,9 @@ class SimulatedTwin:
             )
         self._world, self._state = World(state), state
         self.kill, self.stop_libvirt = self._world.kill, self._world.stop_libvirt
+
+    def leave(self, node: str) -> None:
+        self._world.stop_pacemaker(node)
 
     def type(self, line: str) -> int:
         return self._world.execute(shlex.split(line), SOURCE).exit_status
