@@ -156,6 +156,8 @@ def list_meta_sets(state: State, name: str) -> dict[str, Mapping[str, str]]:
     """Return a resource's sets by id. An attribute stands in the set in which it was created."""
     guest, further = state.guests.get(name), state.records.get(name, {})
     meta = state.meta.get(name, {}) if guest is None else _list_meta(guest)
+    if not further:
+        return {f"{name}-meta": dict(meta)}
     elsewhere = {key for pairs in further.values() for key in pairs}
     sets: dict[str, Mapping[str, str]] = {f"{name}-meta": _without(meta, elsewhere)}
     for set_id, pairs in further.items():

@@ -73,10 +73,12 @@ def _begin(state: State, guest: Guest, action: Action) -> None:
 
 def step(state: State, seconds: float) -> None:
     """Let that much time pass for every activity."""
-    links = _links(state)
     for guest in state.guests.values():
         if guest.orphaned_copy is not None:
-            _continue_orphaned_copy(state, guest, guest.orphaned_copy, seconds, links)
+            _continue_orphaned_copy(state, guest, guest.orphaned_copy, seconds)
+    if not state.busy:
+        return
+    links = _links(state)
     for vm in list(state.busy):
         guest = state.guests[vm]
         activity = guest.activity
@@ -99,7 +101,8 @@ def _links(state: State) -> Counter[str]:
     for vm in state.busy:
         activity = state.guests[vm].activity
         if activity is not None and activity.stage is Stage.MIGRATE_TO:
-            links.update(node for node in (activity.source, activity.target) if node)
+            for node in filter(None, (activity.source, activity.target)):
+                links[node] += 1
     return links
 
 
@@ -240,16 +243,14 @@ def _send_memory(
     return copy.done
 
 
-def _continue_orphaned_copy(
-    state: State, guest: Guest, job: Activity, seconds: float, links: Counter[str]
-) -> None:
+def _continue_orphaned_copy(state: State, guest: Guest, job: Activity, seconds: float) -> None:
     """Advance a migration job for which Pacemaker no longer waits."""
     source, *targets = (state.hosts[node] for node in (job.source, job.target) if node)
     if not source.alive or any(host.libvirt_down for host in (source, *targets)):
         guest.orphaned_copy = None
     elif job.target is None or not state.hosts[job.target].alive:
         job.target = None
-    elif _send_memory(state, guest, job, seconds, links):
+    elif _send_memory(state, guest, job, seconds, _links(state)):
         guest.orphaned_copy, guest.found_on = None, guest.found_on or (job.target,)
         if guest.half_on == job.target:
             guest.host, guest.half_on = job.target, job.source

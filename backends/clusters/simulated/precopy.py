@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from msgspec import Struct
 
 from backends.analysis.moves.progress import KEPT_PASSES
 from backends.model.migration import QEMU_PAUSE_MS
@@ -10,8 +10,7 @@ from backends.model.migration import QEMU_PAUSE_MS
 DEFAULT_DOWNTIME_S = QEMU_PAUSE_MS / 1000
 
 
-@dataclass(slots=True)
-class PreCopy:
+class PreCopy(Struct):
     """One copy of a guest's memory. The first iteration sends all of it. Each further one sends
     what was dirtied during the one before. Once the rest can be sent within the downtime limit, the
     guest is halted for it."""

@@ -61,7 +61,7 @@ def _primitive(
     meta, above = state.meta.get(name, {}), state.meta.get(parent or "", {})
     maintenance = _is_on(meta.get("maintenance", above.get("maintenance")))
     unmanaged = (meta.get("is-managed", above.get("is-managed")) or "").casefold() in _FALSE
-    if _is_disabled(state, name, parent):  # it stops after the VMs that need it
+    if state.meta and _is_disabled(state, name, parent):  # it stops after the VMs that need it
         users = (g for g in state.guests.values() if parent and parent in (g.group, *g.needs))
         used = {guest.host for guest in users}
         nodes = [node for node in nodes if node in used]

@@ -60,6 +60,7 @@ _PHASES = {
     Stage.STOP_SOURCE: Phase.STOPPING,
 }
 _AT_REST = (VMState.RUNNING, VMState.FAILED, VMState.BLOCKED)
+_LIBVIRT_UP = LibvirtStatus(HypervisorState.UP, libvirt=LIBVIRT, emulator=QEMU)
 _LIVE = LiveMigration(True)
 _NOT_LIVE = LiveMigration(False, "allow-migrate is not set on it")
 
@@ -70,6 +71,7 @@ class SnapshotBuilder:
     def __init__(self) -> None:
         self._vms: dict[str, VM] = {}
         self._nodes: dict[str, Node] = {}
+        self._node_inputs: dict[str, tuple[object, ...]] = {}
         self._last: Cluster | None = None
 
     def paint(self, state: State) -> Cluster:
@@ -134,7 +136,12 @@ class SnapshotBuilder:
             activity = state.guests[vm].activity
             if activity is not None and activity.stage is Stage.MIGRATE_TO and activity.target:
                 memory[activity.target] += state.guests[vm].memory_bytes
+        dc, unmanaged = state.dc, [guest.kept() for guest in state.unmanaged.values()]
         for host in state.hosts.values():
+            inputs = (dc, unmanaged, memory[host.name], work[host.name] // host.cpus)
+            if self._node_inputs.get(host.name) == (host, inputs):
+                continue
+            self._node_inputs[host.name] = (replace(host), inputs)
             node = node_of(state, host, memory[host.name], work[host.name])
             if self._nodes.get(host.name) != node:
                 self._nodes[host.name] = node
@@ -208,7 +215,7 @@ def _hypervisor(host: Host) -> LibvirtStatus:
         return LibvirtStatus(HypervisorState.UNKNOWN, "the node does not answer", host.lost_at)
     if host.libvirt_down is not None:
         return LibvirtStatus(HypervisorState.DOWN, host.libvirt_down, host.libvirt_since)
-    return LibvirtStatus(HypervisorState.UP, libvirt=LIBVIRT, emulator=QEMU)
+    return _LIBVIRT_UP
 
 
 def _node_state(host: Host) -> NodeState:

@@ -371,8 +371,10 @@ class State(Struct):
 
     @property
     def dc(self) -> str | None:
-        ready = (host.name for host in self.hosts.values() if host.online and not host.pending)
-        return next(ready, None)
+        for host in self.hosts.values():
+            if host.online and not host.pending:
+                return host.name
+        return None
 
     def kept(self, earlier: State | None = None) -> State:
         """A copy that later changes do not affect. VMs that have not changed since `earlier`,

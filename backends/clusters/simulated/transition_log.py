@@ -23,7 +23,7 @@ class TransitionLog:
     def note(self, state: State) -> None:
         """Keep the current input. An unchanged one is not kept again, and without a DC no decision
         is made."""
-        if state.dc is None or state.version == self._last:
+        if state.version == self._last or state.dc is None:
             return
         self._last = state.version
         file = PeFile(state.dc, f"pe-input-{self._count}.bz2", state.now, 0)
