@@ -59,6 +59,9 @@ class GuestLedger:
             return "was removed from the configuration"
         if name in self._restarted and vm.nodes:
             return "was restarted"
+        node = self._last.node(vm.node or "")
+        if vm.maintenance and node is not None and not node.unclean and node.state in LOST:
+            return None  # Pacemaker has left the node, and the guest; a fencing would erase this
         if vm.state is VMState.STOPPED or _is_lost(self._last, vm.node):
             return "was stopped"
         if vm.state in (VMState.FAILED, VMState.BLOCKED) and failed_migration(vm) is None:

@@ -23,7 +23,6 @@ from backends.operations.adoption.release import RELEASE
 from backends.operations.adoption.run import ADOPTION
 from backends.operations.change.proposal import CHANGE
 from backends.operations.core.closing import ClosingCheck
-from backends.operations.core.run import start_run
 from backends.operations.core.spec import OperationSpec
 from backends.operations.core.steps import Progress, ProgressCallback, Stage
 from backends.operations.evacuation.proposal import EVACUATION
@@ -37,6 +36,7 @@ from backends.operations.reboot.progress import is_marked
 from backends.operations.reboot.proposal import ROLLING_REBOOT
 from backends.operations.rescue.proposal import RESCUE
 from backends.operations.rescue.supervision import SUPERVISE, supervise_again
+from backends.operations.rescue.supervisor import start_operation
 from backends.operations.unstandby import UNSTANDBY
 
 OPERATIONS: tuple[OperationSpec[Any], ...] = (
@@ -173,8 +173,8 @@ async def resume(backend: Backend, entry: JournalEntry, report: ProgressCallback
             report(Progress(vm, Stage.DONE, f"{vm}: nothing had been sent, nothing is left to do"))
         else:
             async with (
-                start_run(backend, journal, report, intent.run) as run,
-                ClosingCheck(backend, journal, intent.consented).watching(),
+                start_operation(backend, journal, report, intent.run) as run,
+                ClosingCheck(run, intent.consented).watching(),
                 supervise_again(replace(run, entries=(entry,), losses=intent.losses)) as supervised,
             ):
                 await spec.finish(supervised, intent)

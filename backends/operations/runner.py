@@ -5,23 +5,24 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from backends.model.errors import Refused
+from backends.model.errors import Refused, WorkflowFailed
 from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.core.closing import ClosingCheck
 from backends.operations.core.facts import confirm_facts
-from backends.operations.core.hindsight import bring_up_to_date
 from backends.operations.core.losses import require_accepted
+from backends.operations.core.outcome import describe_news
 from backends.operations.core.proposal import AnyProposal, Consent
-from backends.operations.core.run import Run, start_run
+from backends.operations.core.run import Run
 from backends.operations.core.safeguards import Safeguards
 from backends.operations.core.steps import Progress, ProgressCallback, Stage
 from backends.operations.rescue.supervision import protect_for_good, supervise
+from backends.operations.rescue.supervisor import start_operation
 
 
 async def run_proposal(proposal: AnyProposal, consent: Consent, report: ProgressCallback) -> None:
-    """Raises `Refused` if nothing was sent; `WorkflowFailed` if the operation did not complete, or
-    if a guest came to harm."""
+    """Carry out a proposal. Raises `Refused` if nothing was sent; `WorkflowFailed` if the cluster
+    does not meet its goal in the end, or if a guest came to harm."""
     backend = proposal.context.backend
     result: list[Progress] = []
     has_ended = False
@@ -39,18 +40,24 @@ async def run_proposal(proposal: AnyProposal, consent: Consent, report: Progress
     async with safe_path(proposal, consent, hold_result) as run:
         await proposal.run(proposal, run)
         has_ended = True
+    is_partial = any(last.partial for last in result)
+    if proposal.goal and not is_partial and (lacking := [*proposal.goal(backend.cluster)]):
+        raise WorkflowFailed(
+            "; ".join((*lacking, *(f"before that, {last.text}" for last in result))),
+            fix="`vmferry since 10m` shows what else has happened",
+        )
     for last in result:
-        text = bring_up_to_date(last.text, {last.vm: last.node}, backend.cluster)
-        report(replace(last, text=text))
+        news = describe_news(last.text, {last.vm: last.node}, backend.cluster)
+        report(replace(last, text="; before that, ".join((*news, last.text))))
 
 
 @asynccontextmanager
 async def safe_path(
     proposal: AnyProposal, consent: Consent, report: ProgressCallback
 ) -> AsyncIterator[Run]:
-    """All that surrounds the commands of an operation."""
+    """Check consent and facts, and yield a supervised `Run` whose guests are checked at its end."""
     backend, journal = proposal.context.backend, proposal.context.journal
-    async with start_run(backend, journal, report) as run:
+    async with start_operation(backend, journal, report) as run:
         require_possible(proposal)
         _require_consent(proposal, consent)
         await confirm_facts(backend, proposal.facts, allow_unchecked=consent.unchecked)
@@ -64,7 +71,7 @@ async def safe_path(
             losses=consent.losses,
             losses_checked_at=proposal.losses_checked_at,
         )
-        check = ClosingCheck(backend, journal, (*consent.stopped, *proposal.dead), proposal.actions)
+        check = ClosingCheck(run, (*consent.stopped, *proposal.dead), proposal.actions)
         safeguards = Safeguards() if proposal.in_turns else proposal.safeguards
         async with check.watching(), supervise(run, safeguards) as supervised:
             await protect_for_good(supervised)

@@ -5,10 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from enum import StrEnum
 
-from msgspec import Struct
-
 from backends.analysis.op_history import Call, operation_key, ran_on_before
-from backends.analysis.preconditions import unprotected
 from backends.model.cluster import LOST, VM, Cluster, ConstraintKind, Phase, VMState
 
 SETTLED_S = 5.0
@@ -24,10 +21,15 @@ class MoveOutcome(StrEnum):
     FAILED = "failed"
     BLOCKED = "failed and blocked"
     CALLED_OFF = "called off"
+    IGNORED = "ignored by Pacemaker"
     DISTURBED = "somebody else changed its constraint during the copy"
     FORGOTTEN = "Pacemaker lost track of the copy while it was still running"
     ENDANGERED = "the cluster changed during the copy, and the guest would have been restarted"
     """Predicted: Pacemaker's next actions would not let the migration finish."""
+
+
+GUARDED = (MoveOutcome.DISTURBED, MoveOutcome.FORGOTTEN, MoveOutcome.ENDANGERED)
+"""The outcomes of a migration that needed a guard."""
 
 
 def endangered(cluster: Cluster, vm: str) -> tuple[str, ...]:
@@ -115,21 +117,12 @@ def outcome_so_far(
     return MoveOutcome.FAILED if failed else MoveOutcome.UNDERWAY
 
 
-class Observation(Struct, frozen=True):
-    """What only several cluster states, or the scheduler, can tell of a move."""
-
-    quiet_s: float = 0.0
-    """For how long neither the VM nor the cluster has done anything."""
-    is_untracked: bool = False
-    is_endangered: bool = False
-
-
 def judge_move(
-    cluster: Cluster, vm: VM, target: str, before: Collection[Call], observation: Observation
+    cluster: Cluster, vm: VM, target: str, before: Collection[Call], quiet_s: float
 ) -> MoveOutcome:
-    """Whether the move has ended, needs a rescue, or is still under way. `before`: the VM's history
-    when it was requested."""
-    migration, is_settled = cluster.migration(vm.id), observation.quiet_s >= SETTLED_S
+    """Return how the move has ended, or that it is under way. `before`: the VM's history when the
+    move was requested. `quiet_s`: for how long the VM and the cluster have done nothing."""
+    migration, is_settled = cluster.migration(vm.id), quiet_s >= SETTLED_S
     outcome = outcome_so_far(before, vm, target, in_flight=migration is not None)
     if vm.maintenance and not (is_settled and outcome is MoveOutcome.MOVED):
         outcome = MoveOutcome.UNDERWAY
@@ -137,15 +130,6 @@ def judge_move(
         return MoveOutcome.UNDERWAY
     if outcome is not MoveOutcome.UNDERWAY:
         return outcome
-    # If the requirements of a rescue are not met, the copy is left alone, as the plan has said.
-    if unprotected(cluster, vm) is None:
-        is_copied = migration and (migration.phase, migration.target) == (Phase.COPYING, target)
-        if is_copied and not is_preferred_on(vm, target) and not vm.maintenance:
-            return MoveOutcome.DISTURBED
-        if observation.is_untracked:
-            return MoveOutcome.FORGOTTEN
-        if is_copied and observation.is_endangered:
-            return MoveOutcome.ENDANGERED
     if migration is None and _rests_elsewhere(vm, target) and why_closed(cluster, vm, target):
         return MoveOutcome.CALLED_OFF
     return MoveOutcome.CALLED_OFF if is_settled and called_off(vm, target) else outcome

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from backends.analysis.moves.batches import with_history_cleared
 from backends.journal.intents import ChangeIntent
 from backends.model.audit import PlannedMoves
@@ -13,7 +15,7 @@ from backends.operations.change.kinds import SPECS, warning_of
 from backends.operations.change.plan import predict_change
 from backends.operations.change.proofs import is_reached
 from backends.operations.change.rules import plan_change
-from backends.operations.change.run import finish_change, make_change
+from backends.operations.change.run import finish_change, list_unmet, make_change
 from backends.operations.core.completion import complete
 from backends.operations.core.proposal import Context, Level, Proposal, Remark, describe_actions
 from backends.operations.core.run import Run
@@ -36,6 +38,7 @@ async def propose_change(context: Context, change: Change | str) -> Proposal[Cha
         context=context,
         plan=change,
         run=_run,
+        goal=partial(list_unmet, change),
         name=change.name or "cluster",
         title=spec.title.format(change.name),
         label=spec.title.format(change.name),

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
-from functools import partial
 
 from backends.aio.limits import stretch
 from backends.aio.threads import run_in_thread
-from backends.analysis.op_history import calls, was_started
+from backends.analysis.op_history import calls
 from backends.analysis.states import node_state_text, standing_text
 from backends.journal.format import End
 from backends.journal.intents import ChangeIntent
 from backends.model.change import Change, ChangeKind, Outcome, Step
-from backends.model.cluster import Cluster, Failure, Fencing, VMState
+from backends.model.cluster import Cluster, Failure, Fencing
 from backends.model.commands import meta_changed_by
 from backends.model.errors import (
     CommandFailed,
@@ -36,17 +35,15 @@ from backends.operations.core.steps import (
     settled,
 )
 from backends.operations.rescue.absence import fenced_nodes
-from backends.operations.rescue.guard import MigrationGuard
 from backends.operations.rescue.location import FENCED_WITHIN_S
 from backends.pacemaker.cib.relevance import is_relevant_change
 from backends.pacemaker.xml import truth
 
-__all__ = ["PredictedChange", "finish_change", "make_change", "predict_change"]
+__all__ = ["PredictedChange", "finish_change", "list_unmet", "make_change", "predict_change"]
 
 IDLE_S = 30.0
 """If the cluster does nothing at all for this long, a change will not have its effect any more."""
 PROBE_BEGINS_WITHIN_S = 10.0
-_RUNNING = (VMState.RUNNING, VMState.PAUSED)
 
 
 async def make_change(run: Run, change: Change, *, confirmed: Collection[str] = ()) -> None:
@@ -109,42 +106,41 @@ def _is_for_now(step: Step) -> bool:
 async def _carry_out(run: Run, intent: ChangeIntent) -> None:
     """Send the commands that were not sent yet, and prove each of them. An edit is always made
     again: it changes nothing where it has arrived."""
-    running = {vm.id: calls(vm) for vm in run.cluster.vms if vm.state in _RUNNING}
     sent, concerned = run.entry.sent, {intent.vm} - {""}
     places = {vm.id: vm.node for vm in run.cluster.vms}
-    guard = partial(MigrationGuard(run).check, concerned)
     resource, fenced_before = run.cluster.resource(intent.vm), fenced_nodes(run.cluster)
     begun = [number for number, step in enumerate(intent.steps) if step.command.meaning in sent]
-    with run.following(concerned):
-        for number, step in enumerate(intent.steps):
-            is_sent = number in begun and not (number == begun[-1] and step.command.edit)
-            if is_sent and step is not intent.steps[-1]:
-                continue
-            if not is_sent:
-                concerned |= await _send(run, intent, step, first=number == 0)
-            run.say(Stage.FOLLOWING, _waiting(intent, step))
-            await _prove(run, intent, step, guard, fenced_before)
-            if step.until == Outcome.PROBED and resource is not None:
-                await _wait_until_found(run, resource)
-        await settled(run.backend, concerned, guard)
+    for number, step in enumerate(intent.steps):
+        is_sent = number in begun and not (number == begun[-1] and step.command.edit)
+        if is_sent and step is not intent.steps[-1]:
+            continue
+        if not is_sent:
+            concerned |= await _send(run, intent, step, first=number == 0)
+        run.say(Stage.FOLLOWING, _waiting(intent, step))
+        await _prove(run, intent, step, fenced_before)
+        if step.until == Outcome.PROBED and resource is not None:
+            await _wait_until_found(run, resource)
+    await settled(run.backend, concerned)
+    while await run.supervisor.wait_for_rescues():
+        await settled(run.backend, concerned)
     moved = [vm for vm in run.cluster.vms if vm.id in concerned and vm.node != places.get(vm.id)]
     trips = tuple((vm.id, places.get(vm.id), vm.node) for vm in moved)
     run.entry.note(Stage.PROVING, "it has taken effect", trips=trips)
-    restarted = {
-        vm.id for vm in run.cluster.vms if vm.id in running and was_started(running[vm.id], vm)
-    }
     run.entry.close("done")
-    if intent.kind in (ChangeKind.CLEANUP, ChangeKind.REFRESH):
-        restarted.discard(intent.vm)  # the probe has found that its guest had ended
-    if unconfirmed := sorted(restarted - {*intent.confirmed}):
-        raise WorkflowFailed(
-            f"{', '.join(unconfirmed)} restarted unexpectedly during this change",
-            fix=f"`vmferry why {unconfirmed[0]}` says what happened",
-        )
     done = SPECS[ChangeKind(intent.kind)].done.format(intent.vm or intent.node)
     run.say(Stage.DONE, done)
 
 
+def list_unmet(change: Change, cluster: Cluster) -> Iterator[str]:
+    """Name the lasting effect of the change, if something else has undone it since its proof."""
+    last, vm = change.steps[-1], cluster.vm(change.vm)
+    if vm is None or last.bystander is not None or change.kind in _PASSING:
+        return
+    if not is_reached(cluster, last.until, vm.id, last.node or change.node):
+        yield standing_text(vm)
+
+
+_PASSING = (ChangeKind.CLEANUP, ChangeKind.REFRESH)
 _UNTIL = {
     Outcome.PROBED: "has been checked by Pacemaker",
     Outcome.AWAY: "has left the node",
@@ -194,14 +190,13 @@ async def _prove(
     run: Run,
     intent: ChangeIntent,
     step: Step,
-    guard: Callable[[], Awaitable[None]],
     fenced_before: frozenset[Fencing],
 ) -> None:
     """Wait until the cluster state proves the effect. Raises `WorkflowFailed`."""
     failed_before = run.cluster.failures
 
     async def watch() -> None:
-        await guard()
+        await run.supervisor.wait_for_rescues()
         if step.until == Outcome.RUNNING and step is intent.steps[-1]:
             await _require_next_try(run, intent, failed_before)
 

@@ -9,15 +9,14 @@ from contextlib import aclosing, asynccontextmanager, suppress
 from itertools import chain
 
 from backends.aio.limits import stretch
-from backends.aio.race import cancel
 from backends.analysis.surprises import GuestLedger
-from backends.backend import Backend, ticking
-from backends.journal.store import Journal
+from backends.backend import ticking
 from backends.model.errors import TimedOut, VmferryError, WorkflowFailed
 from backends.model.plan import Action
 from backends.model.text import some_of
 from backends.operations.core.copies import find_copies
-from backends.operations.core.hindsight import bring_up_to_date, list_places
+from backends.operations.core.outcome import Setback, conclude, note_setbacks
+from backends.operations.core.run import Run
 from backends.operations.core.steps import SETTLED_WITHIN_S, is_busy
 
 IDLE_S = 30.0
@@ -32,13 +31,12 @@ class ClosingCheck:
 
     def __init__(
         self,
-        backend: Backend,
-        journal: Journal,
+        run: Run,
         consented: Collection[str],
         actions: Iterable[Action] = (),
     ) -> None:
-        self._backend = backend
-        self._journal = journal
+        self._backend = backend = run.backend
+        self._journal, self._supervisor = run.journal, run.supervisor
         self._consented = consented
         self._expected = {_resource(action.resource) for action in actions}
         self._began = time.time()
@@ -48,26 +46,23 @@ class ClosingCheck:
 
     @asynccontextmanager
     async def watching(self) -> AsyncIterator[None]:
-        """Raises `WorkflowFailed` at the end if a guest came to harm, also with another error."""
-        watcher = asyncio.create_task(self._watch())
-        try:
-            yield
-            await self.settle()
-        except VmferryError as error:
-            if isinstance(error, WorkflowFailed) and not self._backend.cluster.stale_pacemaker():
-                places = list_places(self._backend.cluster)
-                with suppress(VmferryError):
-                    await self.settle()
-                error.what = bring_up_to_date(error.what, places, self._backend.cluster)
-            texts = [*self._surprises().values()]
-            if texts or isinstance(error, WorkflowFailed):
+        """Watch the guests. Raises `WorkflowFailed` at the end if one came to harm, also together
+        with another error."""
+        with self._supervisor.observing(self._ledger.take):
+            try:
+                yield
+                await self.settle()
+            except VmferryError as error:
+                setbacks = note_setbacks(error, self._backend.cluster)
+                has_acted = isinstance(error, WorkflowFailed)
+                if has_acted and not self._backend.cluster.stale_pacemaker():
+                    with suppress(VmferryError):
+                        await self.settle()
+                if not (texts := [*self._surprises().values()]) and not has_acted:
+                    raise
                 texts += await self._explain_failures()
-            if more := [text for text in texts if text not in error.what]:
-                what = "; ".join((error.what, *more))
-                raise WorkflowFailed(what, where=error.where, fix=error.fix) from error
-            raise
-        finally:
-            await cancel(watcher)
+                setbacks += (Setback(WorkflowFailed(t), {}) for t in texts if t not in error.what)
+                raise conclude(setbacks, self._backend.cluster) from error
         if surprises := self._surprises() | await find_copies(self._backend, self._expected):
             fix = f"`vmferry why {next(iter(surprises))}` says what happened"
             raise WorkflowFailed(
@@ -107,12 +102,8 @@ class ClosingCheck:
         )
         return [str(error) for error in chain.from_iterable(errors)]
 
-    async def _watch(self) -> None:
-        async for cluster in self._backend.states():
-            self._ledger.take(cluster)
-
     async def _pending(self) -> set[str]:
-        """Between two transitions nothing is under way, so the scheduler is asked as well."""
+        """Return the awaited resources that are busy, or that the scheduler would act on."""
         await self._backend.wait_for_answer(within_s=0)  # one that is only late
         if under_way := self._under_way():
             return under_way
@@ -130,7 +121,7 @@ class ClosingCheck:
         return self._awaited((*busy, *self._ledger.missing().difference(self._consented)))
 
     def _awaited(self, resources: Iterable[str]) -> set[str]:
-        """Those of the plan, and every guest but those that somebody else moves."""
+        """Select the resources of the plan, and every guest that nobody else moves."""
         return {
             name
             for name in map(_resource, resources)

@@ -20,6 +20,7 @@ from backends.model.record import Record
 from backends.model.text import some_of
 from backends.operations.core.facts import Judgement
 from backends.operations.core.losses import GuestLoss
+from backends.operations.core.outcome import Goal
 from backends.operations.core.run import Run
 from backends.operations.core.safeguards import Safeguards
 
@@ -86,6 +87,7 @@ class Proposal(Struct, Generic[P], frozen=True, kw_only=True):
     """Such as `shutting down web1`."""
 
     # What happens
+    goal: Goal | None = None
     commands: tuple[Command, ...] = ()
     """Exactly what is sent, in order. A draft has edits, of which `complete` makes writes."""
     actions: tuple[Action, ...] = ()

@@ -13,8 +13,9 @@ from collections.abc import (
     Iterator,
     Sequence,
 )
-from contextlib import asynccontextmanager, contextmanager, suppress
+from contextlib import AbstractContextManager, asynccontextmanager, contextmanager, suppress
 from functools import partial
+from typing import Protocol
 
 from backends.analysis.hosts import find_acting_nodes
 from backends.analysis.moves.batches import earlier_stays
@@ -23,6 +24,7 @@ from backends.analysis.stops import stopped_guests, why_fenced, why_start_fences
 from backends.backend import Backend
 from backends.journal.store import Intent, Journal
 from backends.model import commands as build
+from backends.model.change import Hold
 from backends.model.cluster import VM, Cluster
 from backends.model.errors import (
     Outdated,
@@ -36,10 +38,11 @@ from backends.operations.core.baseline import take_baseline
 from backends.operations.core.facts import require_live, require_newest_data
 from backends.operations.core.life import SignOfLife
 from backends.operations.core.losses import find_losses, is_recent, require_accepted
+from backends.operations.core.outcome import Claim, Outcome, Setback
+from backends.operations.core.release import Keep, Release, examine_release, list_held
 from backends.operations.core.safeguards import (
     choose_safeguards,
     drop_needed,
-    list_releases,
 )
 from backends.operations.core.sender import Sender, read_only_error
 from backends.operations.core.simulation import predict_diverted_starts, predict_side_effects
@@ -71,13 +74,37 @@ after it."""
 TakenBack = Callable[[Cluster], Iterable[Record]]
 
 
+class Supervision(Protocol):
+    """What the parts of an operation may ask of the loop that watches its migrations."""
+
+    def steering(self, run: Run) -> AbstractContextManager[None]:
+        """Steer by the safeguards of this run, and write into its journal entry."""
+
+    def observing(self, observer: Callable[[Cluster], None]) -> AbstractContextManager[None]:
+        """Call the observer with each cluster state."""
+
+    def watch(self, vms: Iterable[str]) -> None:
+        """Supervise the migrations of these VMs too."""
+
+    async def follow(self, run: Run, claim: Claim) -> Outcome:
+        """Report a migration's progress, and return its outcome. Raises `WorkflowFailed`."""
+
+    async def wait_for_rescues(self) -> bool:
+        """Wait until no VM is being guarded or recovered, and return whether one was."""
+
+    async def recover_blocked(self) -> bool:
+        """Recover the protected VMs that are blocked, and return whether any was rescued."""
+
+    def list_setbacks(self) -> list[Setback]:
+        """Return the failures of migrations that no outcome has reported."""
+
+
 class Run(Sender, frozen=True, kw_only=True):
     """One confirmed operation. Its parts get copies, with their own journal entries and consent."""
 
     turn: asyncio.Lock
     """Lets its parts make their changes one by one, so that they do not outdate each other."""
-    followed: list[Collection[str]]
-    """The VMs whose copies its parts are guarding themselves. The supervision guards all others."""
+    supervision: Supervision | None = None
     adopted: frozenset[tuple[str, str]] = frozenset()
     """The keys of the abandoned records that it takes back."""
     bans: Collection[str] = ()
@@ -86,17 +113,22 @@ class Run(Sender, frozen=True, kw_only=True):
     """The VMs that may move without an answer about their data."""
     stoppable: Collection[str] = ()
     """The guests that may stop."""
-    doomed: Collection[str] = ()
+    expected_to_fail: Collection[str] = ()
     """Further VMs whose migration is tried even if it is expected to fail."""
-    crowded: Collection[str] = ()
+    overcommitted: Collection[str] = ()
     """The VMs whose plan says that the target has too little memory."""
     losses: Collection[str] = ()
     """The losses of state that the operator has accepted, as `GuestLoss.summary`."""
     losses_checked_at: float | None = None
 
     @property
+    def supervisor(self) -> Supervision:
+        assert self.supervision is not None, "only start_operation() gives a Run a supervisor"
+        return self.supervision
+
+    @property
     def records(self) -> list[Record]:
-        """Those that it has to take back."""
+        """The records that this run must revert."""
         return [
             each
             for each in self.cluster.records
@@ -111,21 +143,13 @@ class Run(Sender, frozen=True, kw_only=True):
 
     @contextmanager
     def begin(self, intent: Intent) -> Iterator[Run]:
-        """A part with a new journal entry. Raises `BadConfiguration` if that cannot be written."""
+        """Yield a part with a new journal entry. Raises `BadConfiguration` without a journal."""
         intent = replace(intent, cluster=self.cluster.name, at=time.time(), run=self.life.run)
         entry = self.journal.create_entry(replace(intent, losses=tuple(self.losses)), self.cluster)
         try:
             yield replace(self, entries=(entry,), subject="")
         finally:
             entry.release()
-
-    @contextmanager
-    def following(self, vms: Collection[str]) -> Iterator[None]:
-        self.followed.append(vms)
-        try:
-            yield
-        finally:
-            self.followed[:] = (each for each in self.followed if each is not vms)
 
     async def require_permission(self, commands: Sequence[Command]) -> None:
         """Raises `NotPermitted` with what is missing. Reports it if that cannot be found out."""
@@ -172,8 +196,8 @@ class Run(Sender, frozen=True, kw_only=True):
                 actions = await self._simulate(wanted)
                 migrating = {each.resource for each in actions if each.kind is ActionKind.MIGRATE}
                 spent = [each for each in taken_back(self.cluster) if each.cause not in migrating]
-                if releases := list_releases(spent):
-                    wanted, actions = await self._add_releases(releases, wanted, actions)
+                if holds := list_held(each for each in spent if each.cause != each.resource):
+                    wanted, actions = await self._add_releases(holds, wanted, actions)
                 if await self._clear_histories(actions, probed):
                     continue
                 guards = await choose_safeguards(self.backend, self.safeguards, wanted, actions)
@@ -182,19 +206,35 @@ class Run(Sender, frozen=True, kw_only=True):
                 if wanted:
                     await self.backend.refresh()  # a migration begins without a new epoch
                 spent = drop_needed(self.cluster, spent, actions)
+                self._watch(actions)
                 if await self._commit(baseline, has_no_migration, wanted, guards, spent, stage):
                     return actions
         raise _restless()
 
+    def _watch(self, actions: Iterable[Action]) -> None:
+        """Have the migrations of a write supervised, also those that no plan has foreseen."""
+        if vms := [each.resource for each in actions if each.kind is ActionKind.MIGRATE]:
+            self.supervisor.watch(vms)
+
     async def _add_releases(
-        self, releases: Sequence[Command], wanted: list[Command], actions: tuple[Action, ...]
+        self, holds: Sequence[Hold], wanted: list[Command], actions: tuple[Action, ...]
     ) -> tuple[list[Command], tuple[Action, ...]]:
-        """All of them, or else each that is harmless. The other holds stay, with their records."""
+        """Add the end of all holds, or else of each that may end. The others keep their records."""
         with suppress(Refused):
-            return [*releases, *wanted], await self._simulate([*releases, *wanted])
-        for each in releases if releases[1:] else ():
+            actions = await self.require_release(holds, edits=wanted)
+            return [*(hold.end for hold in holds), *wanted], actions
+        for each in holds if holds[1:] else ():
             wanted, actions = await self._add_releases([each], wanted, actions)
         return wanted, actions
+
+    async def require_release(
+        self, holds: Sequence[Hold], *, source: str | None = None, edits: Sequence[Command] = ()
+    ) -> tuple[Action, ...]:
+        """Return what Pacemaker does when these holds end. Raises `Refused` if they may not."""
+        release = Release(holds, self.stoppable, self.unchecked, source=source, edits=edits)
+        if isinstance(verdict := await examine_release(self.backend, release), Keep):
+            raise Refused(f"Pacemaker would {verdict.why}")
+        return verdict.actions
 
     async def during_copy(
         self, commands: Commands, stage: Stage, *, check: Check | None = None
@@ -206,7 +246,7 @@ class Run(Sender, frozen=True, kw_only=True):
     async def after_copy(
         self, commands: Commands, stage: Stage, *, check: Check | None = None
     ) -> None:
-        """For the later steps of a rescue, which simulates them itself. They wait only for the
+        """Send a later step of a rescue, which simulates it itself. Wait only for the
         copies that a change would turn into a restart. The migrations that `check` foresees get
         their safeguards. Raises what `Writer.send` raises."""
         await self._rescue(commands, stage, check, is_urgent=False)
@@ -228,6 +268,7 @@ class Run(Sender, frozen=True, kw_only=True):
                 if wanted and not is_urgent:
                     await self.let_migrations_begin(partial(is_fragile, self.cluster))
                     await self.backend.refresh()
+                self._watch(actions)
                 if await self._commit(baseline, may_write, wanted, guards, (), stage):
                     return
         raise _restless()
@@ -242,6 +283,9 @@ class Run(Sender, frozen=True, kw_only=True):
     async def _simulate(self, commands: Sequence[Command]) -> tuple[Action, ...]:
         if not commands:
             return ()
+        holds = {hold.end: hold for hold in list_held(self.cluster.records)}
+        if all(each in holds for each in commands):
+            return await self.require_release([holds[each] for each in commands])
         actions = await predict_side_effects(self.backend, commands, at_once=True)
         stopped = stopped_guests(self.cluster, actions)
         if names := ", ".join(vm for vm in stopped if vm not in self.stoppable):
@@ -282,8 +326,8 @@ class Run(Sender, frozen=True, kw_only=True):
             self.backend,
             targets,
             self.report,
-            {*self.stoppable, *self.doomed},
-            does_not_fit=self.crowded,
+            {*self.stoppable, *self.expected_to_fail},
+            does_not_fit=self.overcommitted,
             unchecked=self.unchecked,
         )
 
@@ -319,7 +363,7 @@ class Run(Sender, frozen=True, kw_only=True):
     # Waiting
 
     async def wait_for_migrations(self, stage: Stage = Stage.PREPARING) -> None:
-        """Until a fresh state shows none, since a change of the configuration would endanger it.
+        """Wait until a fresh state shows no migration, which a change would endanger.
         Raises `Unreachable` if Pacemaker does not answer; `Refused` if one would never end."""
         while True:
             if self.cluster.migrations:
@@ -347,7 +391,7 @@ async def start_run(
     if backend.writer is None:
         raise read_only_error()
     async with SignOfLife(backend, earlier) as life:
-        yield Run(backend, journal, report, life, turn=asyncio.Lock(), followed=[])
+        yield Run(backend, journal, report, life, turn=asyncio.Lock())
 
 
 def _list(commands: Commands, cluster: Cluster) -> list[Command]:

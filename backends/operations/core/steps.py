@@ -81,7 +81,8 @@ def is_busy(cluster: Cluster) -> bool:
 
 
 def is_calm(cluster: Cluster) -> bool:
-    """Until then, what Pacemaker does about a failure may look like the effect of a change."""
+    """Return whether nothing is running or waits to be fenced. Until then, what Pacemaker does
+    about a failure may look like the effect of a change."""
     return not is_busy(cluster) and not any(node.unclean for node in cluster.nodes)
 
 
@@ -132,36 +133,41 @@ def require_vm(cluster: Cluster, vm_id: str) -> VM:
     return vm
 
 
+class Silence:
+    """Measures for how long Pacemaker has not answered on any node."""
+
+    def __init__(self) -> None:
+        self._answered_at = time.monotonic()
+
+    def take(self, cluster: Cluster) -> None:
+        """Raise `WorkflowFailed` if the silence has lasted for `LOST_AFTER_S`."""
+        if (silence := cluster.stale_pacemaker()) is None:
+            self._answered_at = time.monotonic()
+        elif (silent_s := time.monotonic() - self._answered_at) > stretch(LOST_AFTER_S):
+            raise WorkflowFailed(
+                f"no node has answered for {span_text(silent_s)}: {silence.reason}",
+                fix="vmferry finishes this at its next start",
+            )
+
+
 async def follow_states(backend: Backend) -> AsyncGenerator[Cluster]:
-    """Like `ticking`. Raises `WorkflowFailed` when no node has answered for `LOST_AFTER_S`."""
-    answered_at = time.monotonic()
+    """Yield states like `ticking`. Raises `WorkflowFailed` after a long `Silence`."""
+    silence = Silence()
     async with aclosing(ticking(backend)) as states:
         async for cluster in states:
-            if (silence := cluster.stale_pacemaker()) is None:
-                answered_at = time.monotonic()
-            elif (silent_s := time.monotonic() - answered_at) > stretch(LOST_AFTER_S):
-                raise WorkflowFailed(
-                    f"no node has answered for {span_text(silent_s)}: {silence.reason}",
-                    fix="vmferry finishes this at its next start",
-                )
+            silence.take(cluster)
             yield cluster
 
 
-async def settled(
-    backend: Backend,
-    resources: Collection[str],
-    meanwhile: Callable[[], Awaitable[None]] | None = None,
-) -> None:
+async def settled(backend: Backend, resources: Collection[str]) -> None:
     """Wait until the scheduler is done with these resources. Between a change and its consequences
     no operation is running, so the scheduler is also asked what it would still do.
 
-    `meanwhile` is called with each state. Raises `WorkflowFailed` if this takes more than an hour.
+    Raises `WorkflowFailed` if this takes more than an hour.
     """
     end = time.monotonic() + SETTLED_WITHIN_S
     async with aclosing(follow_states(backend)) as states:
         async for cluster in states:
-            if meanwhile is not None:
-                await meanwhile()
             busy = _under_way(cluster, resources)
             if not busy and cluster.stale_pacemaker() is None:
                 busy = await _planned(backend, resources)

@@ -43,7 +43,7 @@ from backends.operations.evacuation.rules import (
     on_node,
 )
 from backends.operations.evacuation.run import Evacuation, finish_evacuation
-from backends.operations.evacuation.steps import describe_remaining
+from backends.operations.evacuation.steps import describe_remaining, list_unmet
 from backends.operations.move.queue import MoveQueue
 
 _NAME_WIDTH = 20
@@ -136,6 +136,7 @@ def _draft(
         context=context,
         plan=plan,
         run=partial(_run, way, on_queue),
+        goal=partial(list_unmet, plan.node),
         name=node,
         title=f"Evacuate {node} {way.value}",
         label=label if is_whole else "Move the others",

@@ -177,7 +177,6 @@ async def finish_evacuation(run: Run, intent: EvacuationIntent) -> None:
 
 
 async def _finish(run: Run, intent: EvacuationIntent) -> None:
-    with run.following([each.vm for each in intent.evacuees]):
-        await follow(run, intent)
+    outcomes = await follow(run, intent)
     await clear(run, intent)
-    close_and_report(run, intent)
+    close_and_report(run, intent, outcomes)

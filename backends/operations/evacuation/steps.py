@@ -8,17 +8,16 @@ could go back to the node. Nothing is changed while a migration is running.
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from contextlib import aclosing
+import asyncio
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from itertools import chain
 from typing import NoReturn
 
 from backends.aio.limits import stretch
 from backends.analysis.constraints import clearing_own
-from backends.analysis.moves.outcome import MoveOutcome, outcome_so_far
+from backends.analysis.moves.outcome import SETTLED_S, MoveOutcome, outcome_so_far
 from backends.analysis.op_history import calls
-from backends.analysis.preconditions import unprotected
 from backends.analysis.states import standing_text, state_text
 from backends.journal.format import Closed, End, Note
 from backends.journal.intents import EvacuationIntent, Evacuee, MoveIntent
@@ -29,13 +28,11 @@ from backends.model.plan import Command
 from backends.model.record import Record
 from backends.model.replace import replace
 from backends.model.text import some_of
+from backends.operations.core.outcome import Claim, Outcome
 from backends.operations.core.run import Run
 from backends.operations.core.steps import (
-    Progress,
     Stage,
-    follow_states,
     has_no_migration,
-    is_busy,
     require_vm,
 )
 from backends.operations.evacuation.rules import (
@@ -45,14 +42,9 @@ from backends.operations.evacuation.rules import (
     on_node,
 )
 from backends.operations.move.queue import STOPPED
-from backends.operations.rescue.hazards import EndangeredCopies, UntrackedCopies
-from backends.operations.rescue.run import guard_all
 
 IDLE_S = 60.0
 """If Pacemaker does nothing for this long, it will do nothing more."""
-SETTLED_S = 5.0
-"""A VM that is at rest on another node for this long has arrived, even if its history was
-deleted."""
 
 
 async def to_standby(run: Run, intent: EvacuationIntent, check: Callable[[], None]) -> None:
@@ -96,74 +88,58 @@ async def give_up(
     )
 
 
-async def follow(run: Run, intent: EvacuationIntent) -> None:
-    """Wait until every VM has left the node and all else has stopped there, or
-    until Pacemaker does nothing more.
+async def follow(run: Run, intent: EvacuationIntent) -> list[Outcome]:
+    """Wait until every VM has left the node and all else has stopped there, or until Pacemaker
+    does nothing more. Return the outcome for each VM."""
+    node, said = intent.node, ""
+    claims = (_make_claim(intent, each) for each in intent.evacuees if run.cluster.vm(each.vm))
+    outcomes = await asyncio.gather(*(run.supervisor.follow(run, claim) for claim in claims))
 
-    A VM whose migration would end in a restart is guarded (`guard_all`).
-    """
-    backend, node, report = run.backend, intent.node, run.report
-    said: dict[str, Progress] = {}
-    seen: object = None
-    copies, arrivals = UntrackedCopies(), EndangeredCopies(backend)
-    quiet_since = time.monotonic()
-    async with aclosing(follow_states(backend)) as states:
-        async for cluster in states:
-            vms = [vm for vm in (cluster.vm(e.vm) for e in intent.evacuees) if vm is not None]
-            silent = cluster.stale_pacemaker() is not None
-            now = [(vm.state, vm.nodes, vm.history) for vm in vms]
-            if seen != (seen := now) or silent or is_busy(cluster):
-                quiet_since = time.monotonic()
-            for vm in vms:
-                migration = cluster.migration(vm.id)
-                progress = Progress(vm.id, Stage.FOLLOWING, standing_text(vm), migration)
-                if said.get(vm.id) != progress:
-                    said[vm.id] = progress
-                    report(progress)
-            if silent:
-                continue
-            endangered = await arrivals.find([vm.id for vm in vms])
-            newest = backend.cluster  # `cluster` is old if guarding took a while
-            here = [vm for vm in map(newest.vm, (vm.id for vm in vms)) if vm is not None]
-            lost = [vm for vm in here if copies.is_untracked(newest, vm) or vm.id in endangered]
-            unsafe = [vm for vm in lost if unprotected(newest, vm) is None]
-            if unsafe:
-                await guard_all(run, intent, unsafe)
-                continue
-            quiet_s = time.monotonic() - quiet_since
-            known = cluster.node(node)
-            standby = known is None or known.standby
-            waiting = [e for e in intent.evacuees if not _ended(cluster, e, node, quiet_s)]
-            # Also one that made room for another, and came here before the standby.
-            leaving = [vm for vm in on_node(cluster, node) if not _stays(vm)]
-            resources = [
-                each.id
-                for each in active_resources(cluster, node)
-                if each.managed and not (each.blocked or each.maintenance)
-            ]
-            stopping = Progress(
-                "", Stage.FOLLOWING, f"waiting for the stop of {some_of(resources)}"
-            )
-            if resources and not leaving and said.get("") != stopping:
-                said[""] = stopping
-                report(stopping)
-            if (standby and not (waiting or leaving or resources)) or quiet_s > stretch(IDLE_S):
-                return
+    def is_empty(cluster: Cluster) -> bool:
+        nonlocal said
+        # A VM that made room for another may have come here before the standby.
+        if not all(map(_stays, on_node(cluster, node))):
+            return False
+        active, known = active_resources(cluster, node), cluster.node(node)
+        names = [r.id for r in active if r.managed and not (r.blocked or r.maintenance)]
+        if names and said != (said := some_of(names)):
+            run.say(Stage.FOLLOWING, f"waiting for the stop of {said}")
+        return not names and (known is None or known.standby)
+
+    if all(each.end is not MoveOutcome.IGNORED for each in outcomes):
+        await run.until(is_empty, within_s=IDLE_S, idle=True)
+    await run.supervisor.wait_for_rescues()
+    return outcomes
 
 
-def _ended(cluster: Cluster, evacuee: Evacuee, node: str, quiet_s: float) -> bool:
-    vm = cluster.vm(evacuee.vm)
-    if vm is None or _stays(vm):
-        return True
-    if cluster.migration(vm.id) is not None:
-        return False
-    if not vm.nodes:
-        # It is stopped: on the way to another node, or for good.
-        return evacuee.target is None or quiet_s > stretch(IDLE_S) / 2
-    if node in vm.nodes:
-        return False
+def _make_claim(intent: EvacuationIntent, evacuee: Evacuee) -> Claim:
+    return Claim(
+        vm=evacuee.vm,
+        source=intent.node,
+        target=evacuee.target,
+        calls=evacuee.calls,
+        removed=evacuee.removed,
+        confirmed=intent.consented,
+        judge=partial(_judge_departure, evacuee, intent.node),
+    )
+
+
+def _judge_departure(
+    evacuee: Evacuee, node: str, cluster: Cluster, vm: VM, quiet_s: float
+) -> MoveOutcome:
+    """Return how the VM has left the node, that it stays, or that it is under way."""
     end = _standing(cluster, evacuee, vm, node)
-    return end in (MoveOutcome.MOVED, MoveOutcome.REBOOTED) or quiet_s > SETTLED_S
+    if _stays(vm):
+        return MoveOutcome.CALLED_OFF if end is MoveOutcome.UNDERWAY else end
+    if cluster.migration(vm.id) is None and node not in vm.nodes:
+        if not vm.nodes:  # stopped: on the way to another node, or for good
+            is_final = evacuee.target is None or quiet_s > stretch(IDLE_S) / 2
+            return MoveOutcome.REBOOTED if is_final else MoveOutcome.UNDERWAY
+        if end in (MoveOutcome.MOVED, MoveOutcome.REBOOTED):
+            return end
+        if quiet_s > SETTLED_S:
+            return MoveOutcome.UNPROVEN
+    return MoveOutcome.IGNORED if quiet_s > stretch(IDLE_S) else MoveOutcome.UNDERWAY
 
 
 def _stays(vm: VM) -> bool:
@@ -181,6 +157,7 @@ async def clear(run: Run, intent: EvacuationIntent) -> None:
     """Remove the constraints of the moves, except where that would bring a VM back to the node or
     harm a guest."""
     await wait_for_copies(run, Stage.CLEARING)
+    await run.supervisor.wait_for_rescues()
     vms = _vms_with_move_constraint(run, intent)
     if vms and await _remove_constraints(run, intent, vms) and len(vms) > 1:
         for vm in vms:
@@ -189,14 +166,14 @@ async def clear(run: Run, intent: EvacuationIntent) -> None:
 
 
 async def wait_for_copies(run: Run, stage: Stage) -> None:
-    """For those that the state shows. It is not read anew: each change does that itself."""
+    """Wait for the migrations that the last state shows. Each change reads a fresh one itself."""
     if not has_no_migration(run.cluster):
         await run.wait_for_migrations(stage)
 
 
 async def _remove_constraints(run: Run, intent: EvacuationIntent, vms: Collection[str]) -> bool:
-    """In one write, and only those that still name the evacuation's target. Returns whether they
-    have to stay."""
+    """Remove in one write the constraints that still name the evacuation's targets. Return whether
+    they have to stay."""
 
     def list_edits(cluster: Cluster) -> list[Command]:
         own = {*_vms_with_move_constraint(run, intent)} & {*vms}
@@ -244,7 +221,9 @@ def _vms_with_move_constraint(run: Run, intent: EvacuationIntent) -> list[str]:
 
 
 def _has_moved(run: Run, vm: str) -> bool:
-    """A colleague may have chosen the same target. Only the journal knows the moves of an earlier
+    """Return whether this evacuation has moved the VM.
+
+    A colleague may have chosen the same target. Only the journal knows the moves of an earlier
     version, of a login that may write no record, and of a VM that has been held since."""
     if any(each.resource == vm and each.prefers for each in run.records):
         return True
@@ -275,10 +254,11 @@ def has_move_constraint(vm: VM, target: str | None) -> bool:
     return any(c.kind is ConstraintKind.PREFER and c.node == target for c in vm.constraints)
 
 
-def close_and_report(run: Run, intent: EvacuationIntent) -> None:
+def close_and_report(run: Run, intent: EvacuationIntent, outcomes: Iterable[Outcome]) -> None:
     """Close the journal entry and report the result. Raises `WorkflowFailed` if that is not what
     was confirmed."""
     cluster, node = run.cluster, intent.node
+    rebooted = {each.vm for each in outcomes if each.end is MoveOutcome.REBOOTED}
     moved: list[str] = []
     restarted: list[str] = []
     wrong: list[str] = []
@@ -291,7 +271,7 @@ def close_and_report(run: Run, intent: EvacuationIntent) -> None:
         elif vm.node is None:
             words = f"{vm.id} {state_text(vm)}"
             (restarted if evacuee.reboot else wrong).append(words)
-        elif _standing(cluster, evacuee, vm, node) is not MoveOutcome.REBOOTED:
+        elif vm.id not in rebooted:
             # One that an earlier evacuation moved is only here for its constraint.
             if not set(calls(vm)) <= set(evacuee.calls):
                 moved.append(vm.id)
@@ -319,6 +299,13 @@ def close_and_report(run: Run, intent: EvacuationIntent) -> None:
     results += [f"{_names(restarted)} restarted, as confirmed"] if restarted else []
     text = f"{place} and empty: {'; '.join(results)}"
     run.say(Stage.DONE, text)
+
+
+def list_unmet(node: str, cluster: Cluster) -> Iterator[str]:
+    """Name what keeps this node from being evacuated."""
+    if (known := cluster.node(node)) is not None and not known.standby:
+        yield f"{node} is no longer in standby"
+    yield from map(standing_text, on_node(cluster, node))
 
 
 def _state(vm: VM) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 
 from msgspec import Struct
@@ -11,8 +11,10 @@ from backends.analysis.constraints import describe
 from backends.analysis.moves.batches import move_commands
 from backends.analysis.moves.queue import ItemState, Move, confirmed
 from backends.analysis.moves.verdict import how_to_keep, make_plan
+from backends.analysis.states import standing_text
 from backends.journal.intents import MoveIntent
 from backends.model.audit import PlannedMoves
+from backends.model.cluster import Cluster
 from backends.model.errors import Refused, WorkflowFailed
 from backends.model.plan import Plan, Verdict, VerdictKind
 from backends.model.replace import replace
@@ -93,6 +95,7 @@ def _draft(
         context=context,
         plan=options,
         run=_run,
+        goal=partial(_list_misplaced, verdicts),
         name=vms[0].id if len(vms) == 1 else "",
         title=title,
         label="Move",
@@ -149,6 +152,14 @@ def moves_of(proposal: MoveProposal) -> tuple[Move, ...]:
         for verdict in proposal.verdicts
         for move in confirmed(verdict)
     )
+
+
+def _list_misplaced(verdicts: Iterable[Verdict], cluster: Cluster) -> Iterator[str]:
+    """Describe each VM that is not on its target, unless its plan has said that it will return."""
+    for verdict in verdicts:
+        for vm in filter(None, map(cluster.vm, verdict.vms)):
+            if vm.node != verdict.node and verdict.returns_to is None:
+                yield f"{standing_text(vm)}, not on {verdict.node}"
 
 
 async def _run(proposal: MoveProposal, run: Run) -> None:

@@ -213,7 +213,8 @@ class MoveQueue:
             plans = await self._plan_during_proof(run, wave)
             if plans is None and not self._is_held_up:
                 await run.about(wave[0].vm).wait_for_migrations()
-            self._halt_if_companion_failed(run)
+            if await self._wait_for_companions(run):
+                plans = None
             if self._is_held_up:
                 if self._waits(wave[0].vm):
                     self._put(wave[0])
@@ -266,7 +267,7 @@ class MoveQueue:
             return nullcontext()
         consented = [vm for item in self._state.items for vm in item.move.reboots]
         actions = [action for plan in plans for action in plan.verdict.actions]
-        return ClosingCheck(self._backend, run.journal, consented, actions).watching()
+        return ClosingCheck(run, consented, actions).watching()
 
     def _waits(self, vm: str) -> bool:
         """Whether the VM has not been removed from the queue meanwhile."""
@@ -294,14 +295,18 @@ class MoveQueue:
                 return
             await asyncio.gather(*map(self._follow, parts, intents))
 
-    def _halt_if_companion_failed(self, run: Run) -> None:
-        """Its copy may end later than that of the VM with which it had to move."""
-        if self._state.stopped is not None or not self._state.having(ItemState.DONE):
-            return
-        for vm in run.cluster.vms:
-            if vm.id in run.safeguards.tied and blocking_migration(vm):
-                self._error = WorkflowFailed(f"{vm.id} had to move along, and did not arrive")
-                self._halt("a migration failed")
+    async def _wait_for_companions(self, run: Run) -> bool:
+        """Let the VMs that had to move along be rescued, and return whether any was. Stop the queue
+        if one did not arrive."""
+        is_due = run.safeguards.tied and self._state.having(ItemState.DONE)
+        if self._state.stopped is not None or not is_due:
+            return False
+        had_rescue = await run.supervisor.recover_blocked()
+        tied = filter(None, map(run.cluster.vm, run.safeguards.tied))
+        if run.supervisor.list_setbacks() or any(map(blocking_migration, tied)):
+            self._error = WorkflowFailed("a VM that had to move along did not arrive")
+            self._halt("a migration failed")
+        return had_rescue
 
     async def _follow(self, run: Run, intent: MoveIntent) -> None:
         try:

@@ -52,8 +52,10 @@ async def send_moves(run: Run, plans: Sequence[Plan], *, for_good: bool) -> None
     run = replace(
         run,
         stoppable=[vm for entry in run.entries for vm in entry.intent.confirmed],
-        doomed={*beside, *(vm for each in verdicts for vm in each.expected_failures)},
-        crowded=[vm for each in verdicts if each.kind is VerdictKind.NO_ROOM for vm in each.vms],
+        expected_to_fail={*beside, *(vm for each in verdicts for vm in each.expected_failures)},
+        overcommitted=[
+            vm for each in verdicts if each.kind is VerdictKind.NO_ROOM for vm in each.vms
+        ],
     )
     for vm, node in targets.items():
         run.about(vm).say(Stage.PREPARING, f"moving {vm} to {node}")

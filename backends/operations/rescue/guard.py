@@ -1,71 +1,65 @@
-"""Guards the migrations of an operation, if they would end in a restart of the guest."""
+"""The rescues that the supervisor begins during a copy, without asking the operator again."""
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Collection
-from contextlib import aclosing
+from collections.abc import Callable
+from contextlib import nullcontext
 
-from backends.backend import ticking
-from backends.model.errors import Refused, VmferryError
-from backends.model.record import Life
+from backends.model import commands
+from backends.model.cluster import VM, Phase
+from backends.model.errors import Refused
+from backends.model.replace import replace
+from backends.operations.core.outcome import Claim
 from backends.operations.core.run import Run
+from backends.operations.core.safeguards import Safeguard, list_holds
 from backends.operations.core.steps import Stage
-from backends.operations.rescue.hazards import EndangeredCopies, UntrackedCopies
-from backends.operations.rescue.run import rescue
-from backends.operations.rescue.steps import RescueMode
+from backends.operations.rescue.jobs import end_copy
+from backends.operations.rescue.run import make_intent, rescue
+from backends.operations.rescue.steps import RescueMode, finish_rescue
 
 
-def list_taken(run: Run) -> set[str]:
-    """The VMs that another operation has in hand now. That one guards and recovers them."""
-    others = (each for each in run.cluster.records if each.run != run.life.run)
-    return {each.resource for each in others if each.life is not Life.ABANDONED}
+async def guard_copy(run: Run, vm: VM, claim: Claim | None, on_held: Callable[[], None]) -> None:
+    """Hold the VM at once, let its copy end, probe it, and hand it back to Pacemaker.
+
+    Without a claim its constraints stay. Raises `WorkflowFailed` and `NotPermitted`.
+    """
+    intent = replace(make_intent(run.cluster, vm, RescueMode.GUARD), keep=claim is None)
+    if claim is not None:
+        others = tuple(name for name in claim.confirmed if name != vm.id)
+        intent = replace(
+            intent,
+            source=claim.source,
+            target=claim.target,
+            earlier=claim.removed,
+            confirmed=others,
+        )
+    if claim is not None and claim.is_move:
+        intent = replace(intent, calls=claim.calls, maintenance=None)
+    else:
+        await run.require_permission([commands.hold(vm.id, vm.id), commands.reprobe(vm.id)])
+    with nullcontext(run) if claim and claim.is_move else run.begin(intent) as part:
+        await finish_rescue(part, replace(intent, at=part.entry.intent.at), on_held)
 
 
-class MigrationGuard:
-    def __init__(self, run: Run) -> None:
-        self._run = run
-        self._untracked = UntrackedCopies()
-        self._endangered = EndangeredCopies(run.backend)
-        self._checking = asyncio.Lock()
-        self.errors: list[VmferryError] = []
-        """Those that `follow` has met."""
+async def guard_and_abort(run: Run, vm: VM, source: str, protection: Safeguard | None) -> None:
+    """Abort the copy as `vmferry abort` does. If that is refused and the VM is protected, let the
+    copy fail instead. Raises `Refused` and `WorkflowFailed`."""
+    try:
+        await rescue(run, vm.id, RescueMode.ABORT, unasked=True)
+    except Refused:
+        if protection is None:
+            raise
+        await _hold_companions(run, protection)
+        await end_copy(run, vm, source)
 
-    async def follow(self) -> None:
-        """Guard each migration of the plan that nobody else follows: that of a VM which moves
-        along, makes room or returns."""
-        run = self._run
-        planned = {each.vm for each in run.safeguards.vms}
-        async with aclosing(ticking(run.backend)) as states:
-            async for cluster in states:
-                if cluster.stale_pacemaker() is None:
-                    async with self._checking:
-                        try:
-                            await self.check(planned.difference(*run.followed, list_taken(run)))
-                        except VmferryError as error:
-                            self.errors.append(error)
 
-    async def finish(self) -> bool:
-        """Wait until `follow` has no VM in hand. Returns whether it had to wait."""
-        was_busy = self._checking.locked()
-        async with self._checking:
-            return was_busy
-
-    async def check(self, resources: Collection[str]) -> None:
-        """Call it with each new state. If it guards a VM, it returns when that has ended. Raises
-        `WorkflowFailed`."""
-        endangered = await self._endangered.find(resources)
-        cluster = self._run.cluster
-        # It has to see the end of each copy, also of one that is no longer among these.
-        untracked = {vm.id for vm in cluster.vms if self._untracked.is_untracked(cluster, vm)}
-        lost = untracked.intersection(resources)
-        guards = map(self._guard, sorted(lost | endangered))
-        for error in filter(None, await asyncio.gather(*guards, return_exceptions=True)):
-            raise error
-
-    async def _guard(self, vm: str) -> None:
-        try:
-            await rescue(self._run, vm, RescueMode.GUARD, keep=True)
-            self._untracked.forget(vm)
-        except Refused as error:
-            self._run.about(vm).say(Stage.FOLLOWING, f"{vm} cannot be guarded: {error.what}")
+async def _hold_companions(run: Run, safeguard: Safeguard) -> None:
+    """Hold the dependents that were to migrate along, unless that would keep the VM from leaving:
+    a guard would then take the copy over, and let it begin again."""
+    vm, cluster = safeguard.vm, run.cluster
+    begun = tuple(each for each in cluster.migrations if each.phase is not Phase.WAITING)
+    losses = (pair for each in run.safeguards.companions for pair in each.losses)
+    others = {*safeguard.dependents} - {lost for failed, lost in losses if failed == vm}
+    holds = list_holds(replace(cluster, migrations=begun), run.safeguards, [vm], others)
+    if holds and any(each.resource == vm for each in await run.backend.simulate(holds)):
+        await run.during_copy(lambda _: holds, Stage.GUARDING)

@@ -42,10 +42,6 @@ class UntrackedCopies:
     def __init__(self) -> None:
         self._seen: dict[str, _Copy] = {}
 
-    def forget(self, vm: str) -> None:
-        """For a caller that has missed the end of its copy."""
-        self._seen.pop(vm, None)
-
     def is_untracked(self, cluster: Cluster, vm: VM) -> bool:
         """Whether this VM was being copied, and Pacemaker no longer waits for the end of that.
 
@@ -181,7 +177,9 @@ class EndangeredCopies:
     def _assume_the_worst(
         self, vms: Collection[str], asked_at: float, limit_s: float
     ) -> frozenset[str]:
-        """A needless guard stops no guest. But if only the queried node was lost, another one
+        """Return the copies to guard while the scheduler does not answer.
+
+        A needless guard stops no guest. But if only the queried node was lost, another one
         answers soon, so a copy that nothing speaks against gets `limit_s`."""
         if self._unanswered_since is None:
             self._unanswered_since = asked_at

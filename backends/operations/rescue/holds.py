@@ -6,10 +6,9 @@ import asyncio
 from collections.abc import Collection, Sequence
 from functools import partial
 
-from backends.analysis.hosts import find_acting_nodes
 from backends.analysis.op_history import calls
 from backends.analysis.states import is_down
-from backends.analysis.stops import stopped_guests, why_migration_fails, why_start_fences
+from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
 from backends.journal.store import JournalEntry
@@ -22,7 +21,6 @@ from backends.model.replace import replace
 from backends.model.text import all_of
 from backends.operations.core.bystanders import find_bystanders, plan_hold
 from backends.operations.core.run import Run
-from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
     Stage,
     require_vm,
@@ -41,7 +39,7 @@ from backends.operations.rescue.location import (
 def with_holds(
     cluster: Cluster, vm: str, inner: Sequence[Command], holds: Sequence[Hold]
 ) -> tuple[Command, ...]:
-    """A held VM that is migrating is probed too, since its migration ends in maintenance."""
+    """Put these holds around the commands. A held VM that is migrating is probed too."""
     migrating = [require_vm(cluster, hold.resource) for hold in holds if hold.migration]
     return (
         *(hold.begin(vm) for hold in holds),
@@ -52,7 +50,7 @@ def with_holds(
 
 
 def find_holds(cluster: Cluster, vm: str) -> tuple[Hold, ...]:
-    """What any operation holds for the sake of this VM. Its rescue takes that over."""
+    """Return the holds that any operation has set for this VM. Its rescue takes them over."""
     trips = {each.vm: (each.source, each.target) for each in cluster.migrations}
     return tuple(
         Hold(record.resource, record.maintenance.before, trips.get(record.resource))
@@ -147,10 +145,7 @@ async def _end_hold(run: Run, intent: RescueIntent, hold: Hold) -> bool:
 
     async def simulate() -> Sequence[Action]:
         nonlocal actions
-        actions = await predict_side_effects(run.backend, [hold.end])
-        if stopped := _unconfirmed_stops(run.cluster, intent, actions):
-            raise Refused(f"Pacemaker would stop {stopped}")
-        await require_arrivals(run, actions)
+        actions = await run.allowing((intent.vm, *intent.confirmed)).require_release([hold])
         return actions
 
     try:
@@ -164,18 +159,6 @@ async def _end_hold(run: Run, intent: RescueIntent, hold: Hold) -> bool:
     if actions:
         await settled(run.backend, {action.primitive for action in actions})
     return True
-
-
-async def require_arrivals(run: Run, actions: Sequence[Action]) -> None:
-    """Raises `Refused` if one of these moves and starts is sure to fail, or a move to lose data. A
-    rescue does not stop at what is only likely, or not known."""
-    await run.backend.wait_for_libvirt(find_acting_nodes(run.cluster, actions))
-    if fenced := why_start_fences(run.cluster, actions):
-        raise Refused(fenced)
-    for why in filter(None, (why_migration_fails(run.cluster, each) for each in actions)):
-        raise Refused(why)
-    moved = [action.resource for action in actions]
-    await replace(run, doomed=moved, unchecked=moved).require_live(actions)
 
 
 def require_no_holds(run: Run, intent: RescueIntent, problem: str | None = None) -> None:

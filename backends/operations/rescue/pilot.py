@@ -1,239 +1,314 @@
-"""Steers the migrations of one VM: raises the pause, and gives up a copy that cannot finish."""
+"""Remember what the supervisor has seen of one VM, and carry out the steps chosen for it."""
 
 from __future__ import annotations
 
 import asyncio
-from collections import deque
-from collections.abc import Sequence
-from contextlib import aclosing
+import time
+from collections.abc import Coroutine, Sequence
+from contextlib import suppress
+from typing import Any
 
-from backends.analysis.hosts import find_slow_nodes, why_no_libvirt
 from backends.analysis.moves.convergence import (
-    RATE_WINDOW_S,
+    CopyMeter,
     allowed_pause_ms,
-    cannot_arrive,
     explain_abort,
     first_pause_ms,
-    must_abort,
 )
 from backends.analysis.moves.outcome import MoveOutcome, outcome_so_far
-from backends.analysis.op_history import calls
-from backends.analysis.stops import why_start_fences
-from backends.backend import ticking
-from backends.journal.intents import MoveIntent
+from backends.analysis.op_history import calls, failed_migration, runs_on_after_failure
 from backends.model import commands
-from backends.model.cluster import LOST, VM, Cluster, Migration, NodeState, Phase
+from backends.model.change import Hold
+from backends.model.cluster import VM, Cluster, Migration, Phase
 from backends.model.errors import CommandFailed, Refused, VmferryError, WorkflowFailed
-from backends.model.plan import Command
+from backends.model.migration import DEFAULT_MAX_PAUSE_MS
+from backends.model.plan import Action
+from backends.model.record import Life
 from backends.model.replace import replace
 from backends.operations.core.bystanders import is_active
 from backends.operations.core.measurements import read_pause_ms, record_result
-from backends.operations.core.protection import needs_block
+from backends.operations.core.outcome import Claim, Outcome, Setback, note_setbacks
+from backends.operations.core.release import list_held, prevents_failover
 from backends.operations.core.run import Run
-from backends.operations.core.safeguards import Safeguard, list_holds, list_releases
-from backends.operations.core.simulation import predict_side_effects
-from backends.operations.core.steps import Stage, require_vm
+from backends.operations.core.steps import Stage, is_busy, require_vm
 from backends.operations.rescue.absence import has_died
+from backends.operations.rescue.guard import guard_and_abort, guard_copy
 from backends.operations.rescue.jobs import end_copy
 from backends.operations.rescue.location import finish_arrivals
+from backends.operations.rescue.policy import (
+    RESCUES,
+    AbortCause,
+    Copy,
+    Situation,
+    Step,
+    why_abort,
+    why_guard,
+)
 from backends.operations.rescue.recovery import blocking_migration, recover
-from backends.operations.rescue.run import rescue
-from backends.operations.rescue.steps import RescueMode
+from backends.operations.rescue.replicas import ReplicaWatch, is_disconnected_anyway
 
-_SURELY_IN_USE = 0.5
-"""The share of a guest's resident memory that is taken to be neither empty nor QEMU's own."""
-
-
-class _Copy:
-    """What has been seen of one memory copy, and done about it."""
-
-    def __init__(self, vm: VM, migration: Migration, resident_bytes: int | None) -> None:
-        self.source = migration.source
-        self.pause_ms = first_pause_ms(vm)
-        self.is_given_up = False
-        self._effort: tuple[int, int | None] | None = None
-        self._improved_at_s = 0.0
-        self._rates: deque[tuple[float, int]] = deque()
-        self._unsent_bytes = _SURELY_IN_USE * min(resident_bytes or 0, vm.memory_bytes or 0)
-
-    def measure_stall_s(self, migration: Migration) -> float:
-        effort, elapsed_s = (self.pause_ms, migration.throttle_percent), migration.elapsed_s or 0.0
-        if not migration.stalled or effort != self._effort:
-            self._effort, self._improved_at_s = effort, elapsed_s
-        return elapsed_s - self._improved_at_s
-
-    def is_too_slow(self, migration: Migration) -> bool:
-        now_s, rate, rates = migration.elapsed_s, migration.rate_bytes_per_s, self._rates
-        if now_s is None or rate is None:
-            return False
-        then_s, earlier_rate = rates[-1] if rates else (0.0, rate)
-        self._unsent_bytes -= max(rate, earlier_rate) * max(0.0, now_s - then_s)
-        rates.append((now_s, rate))
-        while len(rates) > 1 and rates[1][0] <= now_s - RATE_WINDOW_S:
-            rates.popleft()
-        is_steady = rates[0][0] <= now_s - RATE_WINDOW_S
-        best_rate = max(each for _, each in rates)
-        return is_steady and cannot_arrive(migration, best_rate, self._unsent_bytes)
+Work = Coroutine[Any, Any, None]
 
 
 class Pilot:
-    def __init__(self, run: Run, safeguard: Safeguard) -> None:
-        self.vm = safeguard.vm
-        self._run = run.about(self.vm)
-        self._safeguard = safeguard
-        self._steering = asyncio.Lock()
-        self._at_rest = require_vm(run.cluster, self.vm)
-        self._copy: _Copy | None = None
-        self._aborted: Migration | None = None
-        self._has_checked_guest = False
-        self._death: VmferryError | None = None
+    def __init__(self, run: Run, vm: VM, replicas: ReplicaWatch) -> None:
+        self.vm, self.run = vm.id, run.about(vm.id)
+        self.claim: Claim | None = None
+        self.hazard: MoveOutcome | None = None
+        self.is_recovery_due = False
+        self.recoveries = 0
+        self.setbacks: list[Setback] = []
+        """The failures that no claim has received."""
+        self._replicas = replicas
+        self._safeguard = run.safeguards.of(vm.id)
+        self._claimant: tuple[Run, asyncio.Future[Outcome]] | None = None
+        self._outcome = Outcome(vm.id, MoveOutcome.UNDERWAY)
+        self._source, self._calls = vm.node, calls(vm)
+        self._copy: Copy | None = None
+        self._meter: CopyMeter | None = None
+        self._aborted: tuple[str | None, VmferryError] | None = None
+        self._status: object = None
+        self._quiet_since = time.monotonic()
 
-    def list_errors(self) -> list[VmferryError]:
-        errors = [self._death] if self._death is not None else []
-        vm = self._run.cluster.vm(self.vm)
-        if self._aborted is not None and (vm is None or vm.nodes != (self._aborted.target,)):
-            what, fix = explain_abort(self._aborted, self._safeguard.max_pause_ms)
-            errors.append(WorkflowFailed(what, fix=fix))
-        return errors
+    # Claims
 
-    async def follow(self) -> None:
-        async with aclosing(ticking(self._run.backend)) as states:
-            async for _ in states:
-                await self.steer()
+    def accept(self, run: Run, claim: Claim) -> asyncio.Future[Outcome]:
+        """Return the future outcome of this migration. `run`: the part that awaits it."""
+        self.claim, self._claimant = claim, (run, asyncio.get_running_loop().create_future())
+        self._outcome, self._status = Outcome(self.vm, MoveOutcome.UNDERWAY), None
+        if claim.is_move:
+            self._source, self._calls = claim.source, claim.calls
+        return self._claimant[1]
 
-    async def steer(self) -> None:
-        """Do what the newest state calls for. What cannot be done is only reported."""
-        async with self._steering:
-            cluster = self._run.cluster
-            vm, migration = cluster.vm(self.vm), cluster.migration(self.vm)
-            if vm is None or cluster.stale_pacemaker() is not None:
-                return
-            try:
-                if (ends := self._list_futile_holds(cluster)) and not await self._would_fence(ends):
-                    await self._run.during_copy(self._list_futile_holds, Stage.RELEASING)
-                elif migration is None:
-                    self._copy = None
-                    await self._hand_back_if_dead(vm)
-                    await self._report_arrival(vm)
-                elif migration.phase is Phase.COPYING:
-                    await self._converge(vm, migration)
-                elif any(needs_block(cluster, each) for each in self._safeguard.dependents):
-                    await finish_arrivals(self._run)
-            except VmferryError as error:
-                self._run.say(Stage.FOLLOWING, f"{vm.id}: {error.text}")
-
-    def _list_futile_holds(self, cluster: Cluster) -> list[Command]:
-        """A hold must not keep Pacemaker from recovering what has gone down with its node. While
-        the VM itself is in maintenance, its rescue needs the holds, and ends them."""
-        holds = [each for each in self._run.records if each.resource != each.cause == self.vm]
-        if not holds or (vm := cluster.vm(self.vm)) is None or vm.maintenance:
-            return []
-        source = cluster.node(self._at_rest.node or "")
-        is_lost = source is not None and source.state in LOST
-        return list_releases(r for r in holds if is_lost or not is_active(cluster, r.resource))
-
-    async def _would_fence(self, releases: Sequence[Command]) -> bool:
-        """The scheduler is asked only while a libvirt is silent."""
-        cluster = self._run.cluster
-        slow = find_slow_nodes(cluster)
-        if not slow and not any(
-            why_no_libvirt(cluster, n.name) for n in cluster.nodes if n.can_host
-        ):
-            return False
-        actions = await predict_side_effects(self._run.backend, releases, at_once=True)
-        may_hang = any(each.target in slow for each in actions)
-        return may_hang or why_start_fences(cluster, actions) is not None
-
-    async def _converge(self, vm: VM, migration: Migration) -> None:
-        budget_ms = self._safeguard.max_pause_ms
-        if self._copy is None or self._copy.source != migration.source:
-            self._copy = _Copy(vm, migration, self._safeguard.resident_bytes)
-            self._has_checked_guest = False
-        copy, target = self._copy, self._run.cluster.node(migration.target or "")
-        if copy.is_given_up:
+    def answer(self, end: MoveOutcome | BaseException) -> None:
+        """End the claim with its outcome, or with the error that prevents one."""
+        claimant, self.claim, self._claimant = self._claimant, None, None
+        if claimant is None or claimant[1].done():
             return
-        due_ms, is_too_long = allowed_pause_ms(vm, migration, budget_ms), copy.pause_ms > budget_ms
-        # Only if it is protected and nothing depends on it is a bare abort enough.
-        is_blocked = self._safeguard.protect and vm.blocks_on_failure
-        is_alone = is_blocked and not self._safeguard.dependents
-        timed = vm if is_alone else replace(vm, migrate_to_on_fail=None)
-        is_hopeless = copy.is_too_slow(migration) or must_abort(
-            timed, migration, copy.measure_stall_s(migration)
+        if isinstance(end, MoveOutcome):
+            claimant[1].set_result(replace(self._outcome, end=end))
+        else:
+            claimant[1].set_exception(end)
+
+    @property
+    def part(self) -> Run:
+        """The part of the operation that has claimed the VM; otherwise the whole."""
+        return self._claimant[0] if self._claimant else self.run
+
+    def explain_abort(self) -> list[Setback]:
+        """Return why the copy was aborted, unless the VM has arrived all the same."""
+        vm = self.run.cluster.vm(self.vm)
+        if self._aborted is None or (vm is not None and vm.nodes == (self._aborted[0],)):
+            return []
+        return [Setback(self._aborted[1], {})]
+
+    def _fail(self, error: VmferryError, *, is_claimed: bool) -> None:
+        if is_claimed:
+            self._outcome = replace(self._outcome, failure=error)
+        else:
+            self.setbacks += note_setbacks(error, self.run.cluster)
+
+    # Observing
+
+    def observe(self, cluster: Cluster, vm: VM) -> Situation:
+        """Add this state to what is remembered, and return all that `next_step` depends on."""
+        migration, status = cluster.migration(vm.id), (vm.state, vm.nodes, vm.history)
+        if status != self._status or cluster.stale_pacemaker() or is_busy(cluster):
+            self._status, self._quiet_since = status, time.monotonic()
+        if migration is None or (self._copy and self._copy.source != migration.source):
+            self._copy = None
+        if migration is not None and migration.phase is Phase.COPYING:
+            self._measure(vm, migration)
+        others = (r for r in cluster.records if r.resource == vm.id and r.run != self.run.life.run)
+        return Situation(
+            cluster=cluster,
+            vm=vm,
+            safeguard=self._safeguard,
+            claim=self.claim,
+            copy=self._copy,
+            hazard=self.hazard,
+            quiet_s=time.monotonic() - self._quiet_since,
+            has_futile_holds=bool(self._list_futile_holds(cluster)),
+            has_arrived=migration is None and self._judge_arrival(vm) is not None,
+            is_recovery_due=self.is_recovery_due,
+            is_taken=any(record.life is not Life.ABANDONED for record in others),
         )
-        if target is not None and target.state is NodeState.OFFLINE and vm.blocks_on_failure:
-            copy.is_given_up = True  # it would wait for the dead node until its timeout
-            await self._abort(vm, migration, guarded=not is_blocked)
-        elif is_hopeless and not vm.maintenance:
-            copy.is_given_up = True
-            await self._abort(vm, migration, guarded=not is_alone)
-            self._aborted = migration
-        elif migration.iteration and (due_ms > copy.pause_ms or is_too_long):
-            copy.pause_ms, backend = due_ms, self._run.backend
-            # A longer pause that an operator has allowed meanwhile is not taken back.
-            if is_too_long or due_ms > (await read_pause_ms(backend, vm, copy.source) or 0):
-                await self._allow_pause(vm, copy.source, due_ms)
 
-    async def _allow_pause(self, vm: VM, source: str, pause_ms: int) -> None:
-        """The copy may end at any moment, and take the domain on the source with it."""
+    def _measure(self, vm: VM, migration: Migration) -> None:
+        if self._copy is None or self._meter is None:
+            planned = self._safeguard
+            sizes = (planned.resident_bytes, planned.dirty_rate) if planned else (None, None)
+            self._copy = Copy(migration.source, first_pause_ms(vm))
+            self._meter = CopyMeter(vm, *sizes)
+        self._meter.take(migration, self._copy.pause_ms)
+        self._note(stalled_s=self._meter.stalled_s, is_too_slow=self._meter.is_too_slow)
 
-        def is_copying() -> bool:
-            migration = self._run.cluster.migration(vm.id)
-            return migration is not None and migration.phase is Phase.COPYING
+    def _note(self, **facts: Any) -> None:
+        self._copy = self._copy and replace(self._copy, **facts)
 
-        if not is_copying():
+    def _judge_arrival(self, vm: VM) -> MoveOutcome | None:
+        """Return how the VM has come to another node; `None` unless it rests on one."""
+        if vm.node is None or self._source in (None, vm.node):
+            return None
+        end = outcome_so_far(self._calls, vm, vm.node, in_flight=False)
+        return None if end in (MoveOutcome.UNDERWAY, MoveOutcome.BLOCKED) else end
+
+    def _list_futile_holds(self, cluster: Cluster) -> list[Hold]:
+        """Return the holds for this VM's sake that keep something down. While the VM itself is in
+        maintenance mode, its rescue needs them, and ends them."""
+        holds = list_held(r for r in self.run.records if r.resource != r.cause == self.vm)
+        if not holds or require_vm(cluster, self.vm).maintenance:
+            return []
+        return [
+            hold
+            for hold in holds
+            if prevents_failover(cluster, hold.resource, self._source)
+            or not is_active(cluster, hold.resource)
+        ]
+
+    # Acting
+
+    def begin(self, step: Step, now: Situation) -> Work | None:
+        """Note that the step has begun, and return the work that it takes."""
+        vm, migration = now.vm, now.cluster.migration(self.vm)
+        match step:
+            case Step.GUARD:
+                claim = now.claim if RESCUES.isdisjoint(now.running) else None
+                return self.begin_guard(vm, claim, why_guard(now) or MoveOutcome.ENDANGERED)
+            case Step.ABORT | Step.GUARD_AND_ABORT if migration and now.copy:
+                self._give_up(migration, now.copy, why_abort(now, now.copy, migration))
+                if step is Step.ABORT:
+                    return end_copy(self.run, vm, migration.source)
+                self._note(has_rescue=True)
+                protection = now.safeguard if now.is_protected else None
+                return guard_and_abort(self.run, vm, migration.source, protection)
+            case Step.RAISE_PAUSE if migration and now.copy:
+                return self._raise_pause(vm, migration, now.copy.pause_ms)
+            case Step.CHECK_REPLICA if migration:
+                return self._check_replica(migration)
+            case Step.CHECK_GUEST:
+                return self._check_guest(vm)
+            case Step.RECOVER:
+                self.is_recovery_due = False
+                return self._recover(vm, is_move=now.is_move)
+            case Step.END_HOLDS:
+                return self._end_holds()
+            case Step.SKIP_STOP:
+                return finish_arrivals(self.run)
+            case Step.CHECK_ARRIVAL:
+                return self._check_arrival(vm, is_move=now.is_move)
+            case Step.DONE if now.claim:
+                self.answer(now.claim.judge(now.cluster, vm, now.quiet_s))
+        return None
+
+    def begin_guard(self, vm: VM, claim: Claim | None, hazard: MoveOutcome) -> Work:
+        """Note that the copy is guarded, and return the work that this takes."""
+        self.hazard = None
+        self._note(has_rescue=True)
+        beside = (each.id for each in self.run.cluster.vms if each != vm and failed_migration(each))
+        self._outcome = replace(self._outcome, failed_beside=tuple(beside))
+        return self._guard(vm, claim, hazard)
+
+    async def _guard(self, vm: VM, claim: Claim | None, hazard: MoveOutcome) -> None:
+        is_move, run = bool(claim and claim.is_move), self.part if claim else self.run
+        try:
+            await guard_copy(run, vm, claim, lambda: self._note(has_rescue=True, is_held=True))
+        except VmferryError as error:
+            self._fail(error, is_claimed=is_move)
+        if is_move:
+            self.answer(hazard)
+
+    def _give_up(self, migration: Migration, copy: Copy, cause: AbortCause | None) -> None:
+        self._note(is_given_up=True)
+        what, fix = f"the copy of {self.vm} was aborted, since", None
+        if cause is AbortCause.STALE_REPLICA:
+            what, fix = f"{what} {copy.stale_replica}", "repair DRBD: see `vmferry doctor`"
+        elif cause is AbortCause.TARGET_LOST:
+            what = f"{what} {migration.target} had left the cluster"
+        else:
+            what, fix = explain_abort(migration, self._budget_ms)
+        self._aborted = migration.target, WorkflowFailed(what, fix=fix)
+
+    @property
+    def _budget_ms(self) -> int:
+        return self._safeguard.max_pause_ms if self._safeguard else DEFAULT_MAX_PAUSE_MS
+
+    async def _raise_pause(self, vm: VM, migration: Migration, present_ms: int) -> None:
+        """Allow the pause that is due, unless an operator has allowed a longer one meanwhile."""
+        source, due_ms = migration.source, allowed_pause_ms(vm, migration, self._budget_ms)
+        self._note(pause_ms=due_ms)
+
+        def is_copying() -> bool:  # the end of the copy takes the domain on the source with it
+            now = self.run.cluster.migration(vm.id)
+            return now is not None and now.phase is Phase.COPYING
+
+        is_too_long = present_ms > self._budget_ms
+        if is_too_long or due_ms > (await read_pause_ms(self.run.backend, vm, source) or 0):
+            try:
+                if is_copying():
+                    command = commands.set_downtime(vm.domain or vm.id, source, due_ms)
+                    await self.run.on_node(command, Stage.FOLLOWING)
+            except CommandFailed:
+                if is_copying():
+                    raise
+
+    async def _check_replica(self, migration: Migration) -> None:
+        if migration.target is not None:
+            why = await self._replicas.find_stale(self.vm, migration.source, migration.target)
+            self._note(stale_replica=why)
+
+    async def _check_guest(self, vm: VM) -> None:
+        """Have a dead guest recovered at once. A running one waits for the other migrations."""
+        if not self.recoveries and await has_died(self.run.backend, vm):
+            self.is_recovery_due = True
+
+    async def _recover(self, vm: VM, *, is_move: bool) -> None:
+        if (failed := blocking_migration(vm)) is None:
             return
         try:
-            command = commands.set_downtime(vm.domain or vm.id, source, pause_ms)
-            await self._run.on_node(command, Stage.FOLLOWING)
-        except CommandFailed:
-            if is_copying():
-                raise
+            error: VmferryError = await recover(self.part if is_move else self.run, vm, failed)
+        except VmferryError as raised:
+            error = raised
+        now = self.run.cluster.vm(vm.id)
+        has_retried = runs_on_after_failure(vm) == failed.node and vm.id in self.run.safeguards.tied
+        if is_move:
+            self._fail(error, is_claimed=True)
+            self.answer(MoveOutcome.BLOCKED)
+        elif has_retried and now and now.nodes == (failed.target,) and not now.maintenance:
+            self.run.say(Stage.FOLLOWING, f"{vm.id} has reached {failed.target} at the second try")
+        else:
+            self.recoveries += 1
+            self.setbacks = [replace(each, is_past=True) for each in self.setbacks]
+            self._fail(error, is_claimed=False)
 
-    async def _abort(self, vm: VM, migration: Migration, *, guarded: bool) -> None:
-        if guarded:
-            try:
-                return await rescue(self._run, vm.id, RescueMode.ABORT, unasked=True)
-            except Refused:
-                if not (self._safeguard.protect and vm.blocks_on_failure):
-                    raise
-            await self._hold_companions()
-        await end_copy(self._run, vm, migration.source)
+    async def _end_holds(self) -> None:
+        holds = self._list_futile_holds(self.run.cluster)
 
-    async def _hold_companions(self) -> None:
-        """The dependents that were to migrate along. If they would keep the VM from leaving, a
-        guard would take the copy over, and then let it begin again."""
-        run, cluster = self._run, self._run.cluster
-        begun = tuple(each for each in cluster.migrations if each.phase is not Phase.WAITING)
-        losses = (pair for each in run.safeguards.companions for pair in each.losses)
-        others = {*self._safeguard.dependents} - {vm for one, vm in losses if one == self.vm}
-        holds = list_holds(replace(cluster, migrations=begun), run.safeguards, [self.vm], others)
-        if holds and any(each.resource == self.vm for each in await run.backend.simulate(holds)):
-            await run.during_copy(lambda _: holds, Stage.GUARDING)
+        async def check() -> Sequence[Action]:
+            if holds != self._list_futile_holds(self.run.cluster):
+                raise Refused("other holds are concerned by now")
+            return await self.run.require_release(holds, source=self._source)
 
-    async def _hand_back_if_dead(self, vm: VM) -> None:
-        """A guest that runs can wait for the end of the operation. One that has died cannot."""
-        failed = blocking_migration(vm) if self._safeguard.protect else None
-        if failed is not None and not self._has_checked_guest:
-            self._has_checked_guest = True
-            if not self._is_moved_to(failed.target) and await has_died(self._run.backend, vm):
-                self._death = await recover(self._run, vm, failed)
+        with suppress(Refused):  # it is tried again, and the last line names what is left
+            ends = [hold.end for hold in holds]
+            await self.run.during_copy(lambda _: ends, Stage.RELEASING, check=check)
 
-    async def _report_arrival(self, vm: VM) -> None:
-        source, target, run = self._at_rest.node, vm.node, self._run
-        if source is None or target is None or source == target:
+    async def _check_arrival(self, vm: VM, *, is_move: bool) -> None:
+        """Record what the migration took, and check that the guest has its newest data."""
+        run, end = self.run, self._judge_arrival(vm)
+        source, target = self._source or "", vm.node or ""
+        self._source, self._calls = target, calls(vm)
+        if end is MoveOutcome.REBOOTED:
             return
-        outcome = outcome_so_far(calls(self._at_rest), vm, target, in_flight=False)
-        if outcome is MoveOutcome.UNDERWAY:
-            return
-        self._at_rest = vm
-        if outcome is MoveOutcome.MOVED and not self._is_moved_to(target):
+        try:
+            why = await self._replicas.find_stale(vm.id, source, target)
+        except VmferryError as error:
+            why = f"DRBD could not be checked ({error.text})"
+        if why is not None and not is_disconnected_anyway(run.cluster, source):
+            what = f"{vm.id} has migrated to {target}, and may have old data there: {why}"
+            fix = "check DRBD on both nodes before you reconnect them: see `vmferry doctor`"
+            self._fail(WorkflowFailed(what, fix=fix), is_claimed=is_move)
+        if end is MoveOutcome.MOVED:
             result = await record_result(run.backend, run.journal, vm, source, target)
-            if result is not None:
+            self._outcome = replace(self._outcome, result=result)
+            if result is not None and not is_move:
                 run.say(Stage.DONE, str(result), result=result)
-
-    def _is_moved_to(self, target: str | None) -> bool:
-        """Whether a move is taking the VM there, which sees to its end itself."""
-        return any(
-            isinstance(intent, MoveIntent) and (intent.vm, intent.target) == (self.vm, target)
-            for intent in self._run.journal.running(self._run.cluster)
-        )

@@ -18,7 +18,12 @@ from backends.operations.core.spec import OperationSpec
 from backends.operations.core.steps import Stage, require_vm
 from backends.operations.rescue.absence import has_died
 from backends.operations.rescue.run import Causes, effective_mode, objection, plan_rescue, rescue
-from backends.operations.rescue.steps import RescueMode, finish_rescue, is_own_maintenance, rests
+from backends.operations.rescue.steps import (
+    RescueMode,
+    finish_rescue,
+    is_own_maintenance,
+    is_stable,
+)
 
 
 class RescueTexts(Struct, frozen=True):
@@ -160,7 +165,7 @@ async def _finish(run: Run, intent: RescueIntent) -> None:
     this rescue."""
     vm = require_vm(run.cluster, intent.vm)
     is_held = vm.maintenance and is_own_maintenance(run, vm.id)
-    if is_held or not rests(vm) or run.cluster.migration(vm.id):
+    if is_held or not is_stable(vm) or run.cluster.migration(vm.id):
         await finish_rescue(run, intent)
     else:
         run.entry.close("nothing left to do")

@@ -16,7 +16,7 @@ from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, Operation, VMState
 from backends.model.errors import Refused, VmferryError, WorkflowFailed
-from backends.model.plan import Action, Command
+from backends.model.plan import Action, ActionKind, Command
 from backends.model.replace import replace
 from backends.operations.core.run import Run
 from backends.operations.core.steps import (
@@ -100,8 +100,8 @@ async def recover(run: Run, vm: VM, failed: Operation) -> WorkflowFailed:
 
 
 async def _choose_anchor(run: Run, vm: VM, source: str) -> Command | None:
-    """The command after which the recovered VM stays on its source; `None` if it does anyway.
-    Raises `Refused` if there is none."""
+    """Return the command that keeps the recovered VM on its source; `None` if it stays anyway, or
+    has to follow a companion by a second migration. Raises `Refused` if no command keeps it."""
     backend, cluster = run.backend, run.cluster
     recovery = steps(cluster, vm, RescueMode.RECOVER, earlier=list_causes(run, vm))
 
@@ -117,11 +117,13 @@ async def _choose_anchor(run: Run, vm: VM, source: str) -> Command | None:
         actions = await backend.simulate((*recovery, anchor))
         if not any(map(leaves, actions)) and not stopped_guests(cluster, actions):
             return anchor
+    if vm.id in run.safeguards.tied and all(each.kind is ActionKind.MIGRATE for each in planned):
+        return None
     raise Refused(f"its guest keeps running on {source}, but Pacemaker would at once {planned[0]}")
 
 
 def _list_retractions(run: Run, vm: str, source: str) -> Iterator[Command]:
-    """A standby or a ban is only taken back if this operation has set it."""
+    """Yield the commands that revert a standby or a ban which this operation has set."""
     cluster = run.cluster
     node, bans = require_node(cluster, source), require_vm(cluster, vm).constraints
     lift_ban = replace(commands.clear_move(vm, source), purpose=f"lift its ban from {source}")

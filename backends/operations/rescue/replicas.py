@@ -6,12 +6,21 @@ import asyncio
 
 from backends.aio.race import cancel
 from backends.backend import Backend
+from backends.model.cluster import LOST, Cluster
 from backends.model.errors import TimedOut
 from backends.model.findings import Facts
 
 ANSWER_WITHIN_S = 8.0
 SECOND_ANSWER_WITHIN_S = 0.5
 """How long to wait for one end of the migration after the other end has reported its state."""
+
+
+def is_disconnected_anyway(cluster: Cluster, source: str) -> bool:
+    """Return whether DRBD is expected to lose the node that a VM has just left: the node is down,
+    or its standby makes Pacemaker stop DRBD there."""
+    node = cluster.node(source)
+    is_managed = any((each.agent or "").endswith(":drbd") for each in cluster.resources)
+    return node is None or node.state in LOST or (node.standby and is_managed)
 
 
 class ReplicaWatch:

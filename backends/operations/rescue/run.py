@@ -10,9 +10,7 @@ requirements of these steps are checked before the first one
 
 from __future__ import annotations
 
-import time
 from collections.abc import Collection, Sequence
-from contextlib import ExitStack
 
 from msgspec import Struct
 
@@ -21,7 +19,7 @@ from backends.analysis.preconditions import NEEDED, Need, Workflow, unmet, why_u
 from backends.analysis.states import state_text
 from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
-from backends.journal.intents import EvacuationIntent, MoveIntent, RescueIntent
+from backends.journal.intents import MoveIntent, RescueIntent
 from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.change import Hold
@@ -34,7 +32,7 @@ from backends.model.cluster import (
     Phase,
     VMState,
 )
-from backends.model.errors import Refused, TimedOut, VmferryError
+from backends.model.errors import Refused, TimedOut
 from backends.model.plan import Action, Command
 from backends.model.record import ABANDONED_AFTER_S, Life
 from backends.model.replace import replace
@@ -53,10 +51,10 @@ from backends.operations.rescue.steps import (
     RescueMode,
     find_guard,
     finish_rescue,
+    is_stable,
     list_clearing,
     list_group_clearing,
     list_removable,
-    rests,
 )
 
 Causes = tuple[Constraint, ...] | None
@@ -311,40 +309,9 @@ async def _cut(run: Run, vm: VM, source: str) -> None:
     run.say(Stage.FOLLOWING, f"waiting until {vm.id} is out of maintenance mode")
     now = await run.until_vm(
         vm.id,
-        lambda now: now.own_maintenance != vm.own_maintenance and rests(now),
+        lambda now: now.own_maintenance != vm.own_maintenance and is_stable(now),
         "its guard to end maintenance mode",
         within_s=PROBED_WITHIN_S + RELEASED_WITHIN_S,
         idle=True,
     )
     run.say(Stage.DONE, f"{vm.id} is on {now.node}; its guest was not restarted")
-
-
-async def guard_all(run: Run, evacuation: EvacuationIntent, vms: Sequence[VM]) -> None:
-    """Put all these VMs into maintenance first, then finish the rescue of one after the other.
-
-    Each rescue has an entry of its own. If one fails, the error is reported, and its entry stays
-    open.
-    """
-    targets = {each.vm: each.target for each in evacuation.evacuees}
-    removed = {each.vm: each.removed for each in evacuation.evacuees}
-    intents = [
-        replace(
-            make_intent(run.cluster, vm, RescueMode.GUARD),
-            at=time.time(),
-            source=evacuation.node,
-            target=targets.get(vm.id),
-            keep=False,
-            earlier=removed.get(vm.id, ()),
-            confirmed=tuple(name for name in evacuation.consented if name != vm.id),
-        )
-        for vm in vms
-    ]
-    with ExitStack() as entries:
-        guards = [(entries.enter_context(run.begin(intent)), intent) for intent in intents]
-        for part, intent in guards:
-            await part.during_copy(commands.hold(intent.vm, intent.vm), Stage.GUARDING)
-        for part, intent in guards:
-            try:
-                await finish_rescue(part, intent)
-            except VmferryError as error:
-                part.say(Stage.FOLLOWING, str(error))

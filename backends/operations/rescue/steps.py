@@ -9,12 +9,10 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from enum import StrEnum
 from functools import partial
 from weakref import WeakKeyDictionary
-
-from msgspec import Struct
 
 from backends.aio.limits import stretch
 from backends.analysis.constraints import clearing_only, clearing_own, removed_by_move
@@ -26,32 +24,22 @@ from backends.analysis.stops import stopped_guests
 from backends.backend import Backend
 from backends.journal.intents import RescueIntent
 from backends.model import commands
-from backends.model.cluster import (
-    VM,
-    Cluster,
-    Constraint,
-    ConstraintKind,
-    Fencing,
-    NodeState,
-    VMState,
-)
+from backends.model.change import Hold
+from backends.model.cluster import VM, Cluster, Constraint, ConstraintKind, Fencing, VMState
 from backends.model.errors import (
     ClusterStopped,
     Outdated,
-    Refused,
     TimedOut,
     Unreachable,
     WorkflowFailed,
 )
-from backends.model.plan import Action, ActionKind, Command
+from backends.model.plan import Action, Command
 from backends.model.record import TURN, Record
 from backends.model.replace import replace
-from backends.operations.core.facts import require_newest_data
+from backends.operations.core.release import Go, Guard, Release, examine_release, list_held
 from backends.operations.core.run import Run
-from backends.operations.core.simulation import predict_side_effects
 from backends.operations.core.steps import (
     Stage,
-    is_calm,
     require_vm,
     settled,
 )
@@ -64,7 +52,6 @@ from backends.operations.rescue.holds import (
     locate_bystanders,
     recorded_holds,
     remaining_holds,
-    require_arrivals,
     require_no_holds,
 )
 from backends.operations.rescue.jobs import end_copy
@@ -102,15 +89,12 @@ class RescueMode(StrEnum):
     """End the memory copy of a guarded VM. Its guard does the rest."""
 
 
-class _Objection(Struct, frozen=True):
-    why: str
-    """What Pacemaker would do."""
-    when: str = "fix the cause, then"
-
-
-async def finish_rescue(run: Run, intent: RescueIntent) -> None:
+async def finish_rescue(
+    run: Run, intent: RescueIntent, on_held: Callable[[], None] = lambda: None
+) -> None:
     """Carry out the steps that are still to do. If the queried node stops answering, or the guest
-    ends after its probe, start again from the first step.
+    ends after its probe, start again from the first step. `on_held` is called as soon as a failure
+    of the copy would stop no guest.
 
     Raises `WorkflowFailed`; `Unreachable`, `TimedOut` or `ClusterStopped` if no other node takes
     over.
@@ -119,7 +103,7 @@ async def finish_rescue(run: Run, intent: RescueIntent) -> None:
     while True:
         began = time.monotonic()
         try:
-            await _carry_out(run, intent, fenced_before)
+            await _carry_out(run, intent, fenced_before, on_held)
             return
         except (Unreachable, TimedOut, ClusterStopped, Outdated) as error:
             now = time.monotonic()
@@ -148,7 +132,9 @@ def is_own_maintenance(run: Run, vm: str) -> bool:
     return bool(notes) and not notes[-1].edits
 
 
-async def _carry_out(run: Run, intent: RescueIntent, fenced_before: Collection[Fencing]) -> None:
+async def _carry_out(
+    run: Run, intent: RescueIntent, fenced_before: Collection[Fencing], on_held: Callable[[], None]
+) -> None:
     name, vm = intent.vm, require_vm(run.cluster, intent.vm)
     is_own = not vm.maintenance or is_own_maintenance(run, name)
     if not vm.maintenance and (reason := unprotected(run.cluster, vm)):
@@ -164,6 +150,7 @@ async def _carry_out(run: Run, intent: RescueIntent, fenced_before: Collection[F
         await begin_holds(run, name)
     elif intent.kind != RescueMode.ABORT:  # an abort has just found that it needs none
         await hold_bystanders(run, intent)
+    on_held()
     if intent.kind == RescueMode.ABORT or _target_leaves(run.cluster, name):
         await end_copy(run, vm, intent.source or "")
     run.say(Stage.FOLLOWING, "waiting until the migration has ended")
@@ -190,7 +177,16 @@ async def _carry_out(run: Run, intent: RescueIntent, fenced_before: Collection[F
             await locate_bystanders(run, intent, fenced_before)
             # What must run with the VM follows it first: while held, it would attract the VM.
             await end_holds(run, intent)
-            await _release(run, intent, found, runs_on_after_failure(ended) or ended.node)
+            is_holding = bool(remaining_holds(run))  # later holds are for the next migration
+            own = _find_own_hold(run.cluster, intent)
+            last_node = runs_on_after_failure(ended) or ended.node
+            planned = await _release(run, intent, own, found, last_node)
+        now = await _wait_until_stable(run, intent, own, found, planned)
+        if is_holding:
+            async with _PROBING[run.backend]:
+                await end_holds(run, intent)
+            require_no_holds(run, intent)
+        _report_result(run, intent, found, now)
     except MaintenanceEnded:
         await _report_ended_maintenance(run, intent)
 
@@ -247,7 +243,7 @@ async def _report_ended_maintenance(run: Run, intent: RescueIntent) -> None:
     """Report the VM's state after somebody else has ended its maintenance. Raises `WorkflowFailed`
     if its guest was restarted."""
     vm = intent.vm
-    now = await run.until_vm(vm, rests, "it to settle", within_s=RELEASED_WITHIN_S, idle=True)
+    now = await run.until_vm(vm, is_stable, "it to settle", within_s=RELEASED_WITHIN_S, idle=True)
     await end_holds(run, intent)
     require_no_holds(run, intent)
     run.entry.close("taken out of maintenance by somebody else")
@@ -257,36 +253,49 @@ async def _report_ended_maintenance(run: Run, intent: RescueIntent) -> None:
     run.say(Stage.DONE, f"{text}, and was not restarted")
 
 
-async def _release(run: Run, intent: RescueIntent, found: VM, last_node: str | None) -> None:
-    """End the maintenance, unless that would harm a guest. `found`: the VM after its probe.
-    `last_node`: where it has run last, if that is known. Raises `WorkflowFailed`."""
-    vm, guard = intent.vm, find_guard(run.cluster, intent.vm)
-    before = guard.maintenance.before if guard and guard.maintenance else intent.maintenance
-    command, planned = commands.release(vm, before), list[Action]()
+def _find_own_hold(cluster: Cluster, intent: RescueIntent) -> Hold:
+    recorded = list_held(filter(None, [find_guard(cluster, intent.vm)]))
+    return recorded[0] if recorded else Hold(intent.vm, intent.maintenance)
+
+
+async def _release(
+    run: Run, intent: RescueIntent, own: Hold, found: VM, last_node: str | None
+) -> list[Action]:
+    """End the VM's maintenance mode, and return what Pacemaker then does to the VM. `found`: the VM
+    after its probe. Raises `WorkflowFailed` if that would harm a guest."""
+    vm, command, planned = intent.vm, own.end, list[Action]()
     await require_maintenance(run.backend, vm)
-    if await _is_moved_by_group(run.backend, found, command):
-        await run.after_copy(commands.for_good(commands.clear(found.group or "")), Stage.CLEARING)
+    if await _is_moved_by_group(run.backend, intent, found, command):
+        await run.after_copy(partial(list_group_clearing, intent), Stage.CLEARING)
 
     async def simulate() -> Sequence[Action]:
-        actions = await _require_harmless(run, intent, found, command, last_node)
+        actions = await _require_harmless(run, intent, found, own, last_node)
         planned[:] = (action for action in actions if action.resource == vm)
         return actions
 
-    is_holding = bool(remaining_holds(run))  # what is held from now on is for the next migration
     await run.after_copy(command, Stage.RELEASING, check=simulate)
-    too_late = _came_too_late(intent, found)
+    return planned
+
+
+async def _wait_until_stable(
+    run: Run, intent: RescueIntent, own: Hold, found: VM, planned: Sequence[Action]
+) -> VM:
+    """Wait until Pacemaker has done what it planned for the released VM, and return the VM."""
+    vm, before, too_late = intent.vm, own.before, _came_too_late(intent, found)
     if planned and (too_late or found.node is None or require_vm(run.cluster, vm).is_disabled):
         await settled(run.backend, [vm])  # until that begins, it seems to rest
-    now = await run.until_vm(
+    return await run.until_vm(
         vm,
-        lambda vm: _is_handed_back(run.cluster, vm, before) and (rests(vm) or _is_blocked(vm)),
+        lambda vm: _is_handed_back(run.cluster, vm, before) and (is_stable(vm) or _is_blocked(vm)),
         "it to settle outside maintenance mode",
         within_s=ENDED_WITHIN_S if planned else RELEASED_WITHIN_S,
         idle=True,
     )
-    if is_holding:
-        await end_holds(run, intent)
-        require_no_holds(run, intent)
+
+
+def _report_result(run: Run, intent: RescueIntent, found: VM, now: VM) -> None:
+    """Close the entry, and say where the VM is. Raises `WorkflowFailed` if its guest stopped."""
+    vm, too_late = intent.vm, _came_too_late(intent, found)
     if _is_blocked(now):
         run.entry.close("blocked again")
         what = f"{vm} was recovered, but its next migration failed too"
@@ -331,93 +340,63 @@ def _ran(intent: RescueIntent) -> bool:
     return intent.source is not None
 
 
-async def _is_moved_by_group(backend: Backend, vm: VM, release: Command) -> bool:
+async def _is_moved_by_group(
+    backend: Backend, intent: RescueIntent, vm: VM, release: Command
+) -> bool:
     """Whether only a constraint of its group would move the VM again. `release`: the command that
     ends its maintenance."""
-    if vm.group is None or not vm.group_constraints:
+    if not (edits := list_group_clearing(intent, backend.cluster)):
         return False
     if all(action.resource != vm.id for action in await backend.simulate([release])):
         return False
-    predicted = await backend.simulate([commands.clear(vm.group), release])
+    predicted = await backend.simulate([*edits, release])
     calm = all(action.resource != vm.id for action in predicted)
     return calm and not stopped_guests(backend.cluster, predicted)
 
 
 async def _require_harmless(
-    run: Run, intent: RescueIntent, found: VM, release: Command, last_node: str | None
+    run: Run, intent: RescueIntent, found: VM, own: Hold, last_node: str | None
 ) -> Sequence[Action]:
-    """What Pacemaker does after the release of the VM. Raises `WorkflowFailed`, and closes the
-    entry, if the VM has to stay in maintenance; `Outdated` if it has to be probed again."""
+    """Return what Pacemaker does after the release of the VM. Raises `WorkflowFailed`, and closes
+    the entry, if the VM has to stay in maintenance; `Outdated` if it has to be probed again."""
     end, said = time.monotonic() + stretch(STARTS_WITHIN_S), None
     while True:
-        answer = await _judge_release(run, intent, release, last_node)
+        guard = Guard(intent.vm, intent.source, last_node, _must_stay(run.cluster, intent))
+        release = Release([own], intent.confirmed, run.unchecked, guard)
+        answer = await examine_release(run.backend, release)
         vm = require_vm(run.cluster, intent.vm)
         is_gone = vm.missing and (not found.missing or await has_died(run.backend, vm))
         if found.node is not None and (vm.node is None or is_gone):
             raise Outdated(f"{vm.id} is in maintenance mode, and its guest has just ended")
-        if not isinstance(answer, _Objection):
-            return answer
-        may_pass = vm.node is None or bool(run.cluster.stale) or not is_calm(run.cluster)
-        if not may_pass or time.monotonic() > end:
+        if isinstance(answer, Go):
+            return answer.actions
+        if not answer.may_pass or time.monotonic() > end:
             problem = (
                 f"{vm.id} runs on {vm.node or 'no node'} and stays in maintenance mode, because "
                 f"Pacemaker would immediately {answer.why}"
             )
             require_no_holds(run, intent, problem)
             run.entry.close(f"left in maintenance: {answer.why}")
-            raise WorkflowFailed(problem, fix=f"{answer.when} run: {release}")
+            raise WorkflowFailed(problem, fix=f"once that is safe, run: {own.end}")
         if said != (said := answer.why):
             run.say(Stage.RELEASING, f"{vm.id} has to wait: Pacemaker would {said}")
         await asyncio.sleep(STARTS_WITHIN_S / 10)
-
-
-async def _judge_release(
-    run: Run, intent: RescueIntent, release: Command, last_node: str | None
-) -> Sequence[Action] | _Objection:
-    vm = require_vm(run.cluster, intent.vm)
-    # A stop that a colleague has ordered meanwhile is no harm, nor is what follows from it.
-    disabled = (each.id for each in run.cluster.vms if each.is_disabled and each.nodes)
-    edits = [*(commands.set_meta(name, "target-role", "Started") for name in disabled), release]
-    predicted = await run.backend.simulate(edits)
-    planned = [action for action in predicted if action.resource == vm.id]
-    # If the guest runs nowhere, a start is just what is wanted.
-    if planned and vm.node is not None and not (vm.is_disabled or _may_go_on(intent, vm, planned)):
-        return _Objection(" and ".join(map(str, planned)))
-    effects = await predict_side_effects(run.backend, edits, at_once=True) if predicted else ()
-    others = {*stopped_guests(run.cluster, effects)} - {vm.id, *intent.confirmed}
-    if names := ", ".join(sorted(others)):
-        why = f"stop {names}, which was not confirmed"
-        return _Objection(why, f"once it is safe to stop {names},")
-    try:
-        await require_arrivals(run, effects)
-        if vm.id not in run.unchecked and not _has_lost_source(run.cluster, intent):
-            elsewhere = (action for action in planned if action.target != last_node)
-            await require_newest_data(run.backend, elsewhere)
-    except Refused as error:
-        return _Objection(f"{'move' if vm.node else 'start'} it, and {error.what}")
-    return await run.backend.simulate([release]) if edits[1:] else predicted
-
-
-def _has_lost_source(cluster: Cluster, intent: RescueIntent) -> bool:
-    """Then the guest is started wherever Pacemaker would have recovered it. A source that is
-    joining again may bring newer data. If the source is not known, it may be any node."""
-    sources = [cluster.node(intent.source)] if intent.source else cluster.nodes
-    lost = (NodeState.UNCLEAN, NodeState.OFFLINE)
-    return any(each is None or each.state in lost for each in sources)
 
 
 def _came_too_late(intent: RescueIntent, vm: VM) -> bool:
     return intent.kind == RescueMode.ABORT and vm.node not in (None, intent.source)
 
 
-def _may_go_on(intent: RescueIntent, vm: VM, planned: Collection[Action]) -> bool:
-    """Only an abort that came in time must keep the VM from moving. All others may migrate live."""
-    has_to_stay = intent.kind == RescueMode.ABORT and not _came_too_late(intent, vm)
-    is_live = all(action.kind is ActionKind.MIGRATE for action in planned)
-    return is_live and (not has_to_stay or is_wanted_elsewhere(vm, intent.target))
+def _must_stay(cluster: Cluster, intent: RescueIntent) -> bool:
+    """Return whether an abort came in time, and nobody has sent the VM elsewhere since."""
+    vm = require_vm(cluster, intent.vm)
+    is_in_time = intent.kind == RescueMode.ABORT and not _came_too_late(intent, vm)
+    bans = (c for c in (*vm.constraints, *vm.group_constraints) if c.kind is ConstraintKind.BAN)
+    is_sent_away = is_wanted_elsewhere(vm, intent.target) or any(c.node == vm.node for c in bans)
+    return is_in_time and not is_sent_away
 
 
-def rests(vm: VM) -> bool:
+def is_stable(vm: VM) -> bool:
     """Whether the VM is stable on one node, or proven to be on none."""
     if vm.failed or is_pending(vm):
         return False

@@ -1,32 +1,28 @@
-"""See to it that each migration of an operation finishes, or that its guest stays where it is.
+"""Begin and end the supervision of an operation, which has a journal entry of its own.
 
-The supervision surrounds the operation, and has a journal entry of its own. A `Pilot` steers each
-copy, and a `MigrationGuard` keeps it from ending in a restart. At the end the supervision recovers
-the VMs that are blocked, and takes back the records that are left. A move guards and recovers its
-own VM and reports its own result, with the same functions.
+In between, the `Supervisor` steers each copy. At the end, the VMs that are blocked are recovered,
+and the records that are left are reverted.
 """
 
 from __future__ import annotations
 
-import asyncio
 import time
-from collections.abc import AsyncIterator, Collection, Sequence
+from collections.abc import AsyncIterator, Collection
 from contextlib import aclosing, asynccontextmanager
 
 from backends.aio.limits import stretch
-from backends.aio.race import cancel
 from backends.analysis.health.leftovers import advise_on_unreadable
 from backends.analysis.op_history import calls
 from backends.backend import Backend, ticking
 from backends.journal.intents import Evacuee, SupervisionIntent
-from backends.model.cluster import LOST, Cluster
-from backends.model.errors import VmferryError, WorkflowFailed, join_errors
+from backends.model.cluster import Cluster
+from backends.model.errors import VmferryError, WorkflowFailed
 from backends.model.migration import DEFAULT_MAX_PAUSE_MS
 from backends.model.plan import ActionKind
 from backends.model.record import Record, describe_settings
 from backends.model.replace import replace
-from backends.operations.core.bystanders import find_dependents, is_active
-from backends.operations.core.hindsight import bring_up_to_date, list_places
+from backends.operations.core.bystanders import find_dependents
+from backends.operations.core.outcome import Setback, conclude, note_setbacks
 from backends.operations.core.protection import needs_block, protections
 from backends.operations.core.run import Run
 from backends.operations.core.safeguards import Safeguard, Safeguards, choose_turns
@@ -42,16 +38,14 @@ from backends.operations.core.steps import (
     settled,
 )
 from backends.operations.core.turns import find_companions
-from backends.operations.rescue.guard import MigrationGuard, list_taken
 from backends.operations.rescue.location import FENCED_WITHIN_S
-from backends.operations.rescue.pilot import Pilot
-from backends.operations.rescue.recovery import blocking_migration, recover
+from backends.operations.rescue.recovery import blocking_migration
 from backends.pacemaker.cib.overrides import as_records
 
 BEGINS_WITHIN_S = 30.0
 """A migration that the scheduler wants, but an idle cluster has not begun by then, will not."""
-_RECOVERIES = 2
-"""A recovery may send VMs back, and these migrations can fail too."""
+_ROUNDS = 4
+"""A recovery, or the end of a hold, may cause further migrations."""
 
 
 @asynccontextmanager
@@ -86,7 +80,7 @@ async def protect_for_good(run: Run) -> None:
 
 @asynccontextmanager
 async def supervise_again(run: Run) -> AsyncIterator[Run]:
-    """The same for the entry of an operation that was interrupted."""
+    """Supervise an interrupted operation with the safeguards that its journal has recorded."""
     own = run.entry.intent
     if isinstance(own, SupervisionIntent):
         yield replace(run, safeguards=await _recall(run, own))
@@ -115,72 +109,45 @@ async def _recall(run: Run, intent: SupervisionIntent) -> Safeguards:
 
 @asynccontextmanager
 async def _steer(run: Run, *, winds_up: bool = True) -> AsyncIterator[None]:
-    pilots = [Pilot(run, each) for each in run.safeguards.vms]
-    guard = MigrationGuard(run)
-    tasks = [asyncio.create_task(pilot.follow()) for pilot in pilots]
-    if pilots:
-        tasks.append(asyncio.create_task(guard.follow()))
-    errors: list[VmferryError] = []
-    recovered: dict[str, VmferryError] = {}
-    left: list[VmferryError] = []
-    try:
+    setbacks: list[Setback] = []
+    with run.supervisor.steering(run):
         try:
             yield
         except VmferryError as error:
-            errors.append(error)
-        places = list_places(run.cluster)
+            setbacks += note_setbacks(error, run.cluster)
+        left: list[Setback] = []
+        blocked = _list_blocked(run.cluster)
         try:
-            if winds_up and (pilots or run.records or _is_supervision(run)):
-                await _wind_up(run, pilots, guard, recovered)
+            await run.supervisor.wait_for_rescues()
+            if winds_up and (run.safeguards.vms or run.records or _is_supervision(run)):
+                await _wind_up(run)
         except VmferryError as error:
-            left.append(error)
-        await guard.finish()
-        for task in tasks:
-            if task.done() and not isinstance(task.exception(), VmferryError):
-                task.result()
-    finally:
-        await cancel(*tasks)
-    for each in errors:
-        each.what = bring_up_to_date(each.what, places, run.cluster)
-    if recovered:  # what the operation has said of the cluster may no longer be true
-        earlier = (each for each in errors if all(each.text != e.text for e in recovered.values()))
-        errors = [WorkflowFailed(f"before that, {each.text}", fix=each.fix) for each in earlier]
-    steered = (error for pilot in pilots for error in pilot.list_errors())
-    if errors := [*steered, *recovered.values(), *errors, *guard.errors, *left]:
-        raise join_errors(errors)
+            left += note_setbacks(error, run.cluster)
+        if (steered := run.supervisor.list_setbacks()) and blocked != _list_blocked(run.cluster):
+            setbacks = [replace(each, is_past=True) for each in setbacks]
+    if setbacks := [*steered, *setbacks, *left]:
+        raise conclude(setbacks, run.cluster)
+
+
+def _list_blocked(cluster: Cluster) -> list[str]:
+    return [vm.id for vm in cluster.vms if blocking_migration(vm)]
 
 
 def _is_supervision(run: Run) -> bool:
     return any(isinstance(entry.intent, SupervisionIntent) for entry in run.entries)
 
 
-async def _wind_up(
-    run: Run, pilots: Sequence[Pilot], guard: MigrationGuard, recovered: dict[str, VmferryError]
-) -> None:
-    """Wait for the last migration, recover what is blocked, and take the records back. `recovered`
-    gets the failures that the operation has not seen. Raises `WorkflowFailed` if any stays."""
+async def _wind_up(run: Run) -> None:
+    """Wait for the last migration, recover what is blocked, and revert the records. Raises
+    `WorkflowFailed` if any of them stays."""
     if not _is_supervision(run):
         run = replace(run, entries=())  # its entry has been closed
-    for attempt in range(_RECOVERIES + 1):
-        vms = {*(pilot.vm for pilot in pilots), *(each.resource for each in run.records)}
+    for _ in range(_ROUNDS):
+        vms = {*(each.vm for each in run.safeguards.vms), *(each.resource for each in run.records)}
         await _wait_for_migrations(run.backend, vms)
-        while await guard.finish():
-            await _wait_for_migrations(run.backend, vms)
-        for pilot in pilots:
-            await pilot.steer()
-        protected = filter(
-            None, map(run.cluster.vm, run.safeguards.protected if run.entries else ())
-        )
-        blocked = [
-            vm.id for vm in protected if blocking_migration(vm) and vm.id not in list_taken(run)
-        ]
-        if not blocked and attempt < _RECOVERIES and await _take_back(run):
-            continue  # the end of a hold has let a VM migrate
-        if not blocked or attempt == _RECOVERIES:
+        rescue = run.supervisor.recover_blocked if run.entries else run.supervisor.wait_for_rescues
+        if not await rescue() and not await _take_back(run):
             break
-        for vm in (require_vm(run.cluster, name) for name in blocked):
-            if failed := blocking_migration(vm):
-                recovered[vm.id] = await recover(run, vm, failed)
     await _take_back(run)
     if any(each.resource != each.cause for each in run.records):
         # What speaks against the end of a hold may pass, and its node may be about to be fenced.
@@ -199,7 +166,7 @@ async def _wind_up(
 
 
 def _is_safeguard_left(record: Record) -> bool:
-    """Whoever leaves a VM in maintenance or stopped has said so."""
+    """Return whether the record has more than a guard or a stop, which are reported elsewhere."""
     return any(each.cause != record.resource for each in record.settings)
 
 
@@ -234,7 +201,7 @@ async def _wait_for_migrations(backend: Backend, vms: Collection[str]) -> None:
 
 
 async def _take_back(run: Run) -> bool:
-    """Returns whether that makes Pacemaker act."""
+    """Revert the records that are no longer needed, and return whether Pacemaker acts on that."""
 
     def list_spent(cluster: Cluster) -> list[Record]:
         records = (*run.records, *_old_records(run))
@@ -242,10 +209,6 @@ async def _take_back(run: Run) -> bool:
 
     if not list_spent(run.cluster):
         return False
-    if any(node.state in LOST for node in run.cluster.nodes):
-        # What has gone down with its node starts wherever Pacemaker would have recovered it.
-        down = (each.resource for each in run.records if not is_active(run.cluster, each.resource))
-        run = replace(run, unchecked=(*run.unchecked, *down))
     actions = await run.change(lambda _: (), Stage.CLEARING, taken_back=list_spent)
     if started := [each.resource for each in actions if each.revives]:
         await settled(run.backend, started)  # then what depends on them can be released too

@@ -10,9 +10,9 @@ from backends.clusters.simulated import SimulatedBackend, snapshot
 from backends.model import commands
 from backends.model.cluster import LIBVIRT_HUNG_AFTER_S, HypervisorState, LibvirtStatus
 from backends.model.errors import Refused
-from backends.operations.core.run import start_run
 from backends.operations.core.steps import Stage
 from backends.operations.evacuation.rules import EvacuationWay
+from backends.operations.rescue.supervisor import start_operation
 from support.operations.acts import confirm, evacuate, move, planned_move
 from support.operations.scene import HookedWriter, boots, place, running_on, typed
 from support.workflow_helpers import carry_out, found
@@ -53,7 +53,7 @@ async def count_checks(backend, journal, way, during_first=None):
         if next(checks) == 0 and during_first:
             await during_first()
 
-    async with start_run(backend, journal, lambda _: None) as run:
+    async with start_operation(backend, journal, lambda _: None) as run:
         await getattr(run, way)(commands.hold("web1", "web1"), Stage.PREPARING, check=check)
     assert found(backend, "web1").maintenance
     return next(checks)
@@ -173,6 +173,6 @@ async def test_move_is_refused_if_libvirt_hangs_after_the_plan(backend, journal,
 async def test_stop_is_refused_once_a_slow_libvirt_counts_as_hung(backend, journal, monkeypatch):
     delay_libvirt(monkeypatch, place(backend, "web1"), 3600)
     stop = commands.set_meta("web1", "target-role", "Stopped")
-    async with start_run(backend, journal, lambda _: None) as run:
+    async with start_operation(backend, journal, lambda _: None) as run:
         with pytest.raises(Refused, match=r"libvirt is hung .* would be fenced"):
             await run.allowing([*boots(backend)]).change(stop, Stage.CHANGING)

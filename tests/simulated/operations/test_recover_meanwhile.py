@@ -15,12 +15,11 @@ from backends.journal.store import Journal
 from backends.model import commands
 from backends.model.errors import Unreachable
 from backends.model.plan import Command
-from backends.operations.core.run import start_run
 from backends.operations.core.steps import Progress, Stage
 from backends.operations.evacuation.plan import plan_evacuation
 from backends.operations.evacuation.rules import EvacuationWay, Outcome
-from backends.operations.rescue.guard import MigrationGuard
 from backends.operations.rescue.steps import RescueMode
+from backends.operations.rescue.supervisor import start_operation
 from support.operations.acts import evacuate, next_start, rescue
 from support.operations.scene import HookedWriter, boots, left_behind, place, rebooted
 from support.waiting import until
@@ -197,10 +196,8 @@ async def test_a_copy_that_another_part_has_aborted_is_not_guarded_afterwards(
     """The supervision may see a copy before its move begins to follow it."""
     reports = []
     await sent_away(backend)
-    async with start_run(backend, journal, reports.append) as run:
-        guard = MigrationGuard(run)
-        await guard.check([VM])
+    async with start_operation(backend, journal, reports.append) as run:
+        run.supervisor.watch([VM])
         await carry_out(rescue, backend, VM, RescueMode.ABORT, journal)
-        await guard.check([])
-        await guard.check([VM])
+        assert not await run.supervisor.wait_for_rescues()
     assert reports == []
