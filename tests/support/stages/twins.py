@@ -122,6 +122,9 @@ class RealTwin:
         found = self._lab.crm_mon().find(f"resources/resource[@id='{VM}']")
         return found.get("blocked") == found.get("failed") == "true"
 
+    def counts_as_stopped(self) -> bool:
+        return self._lab.crm_mon().find(f"resources/resource[@id='{VM}']").get("role") == "Stopped"
+
 
 class SimulatedTwin:
     def __init__(self) -> None:
@@ -181,3 +184,6 @@ class SimulatedTwin:
 
     def is_blocked(self) -> bool:
         return self._state.guests[VM].blocked
+
+    def counts_as_stopped(self) -> bool:
+        return self._state.guests[VM].host is None
