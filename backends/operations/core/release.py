@@ -88,6 +88,7 @@ def _list_objections(release: Release, cluster: Cluster, evidence: Evidence) -> 
     is_failover = guard is None and all(
         prevents_failover(cluster, hold.resource, release.source) for hold in release.holds
     )
+    yield from _list_unfenced(cluster, actions)
     if guard and (vm := cluster.vm(guard.vm)) and vm.node is not None and not vm.is_disabled:
         own = [action for action in actions if action.resource == vm.id]
         if own and (guard.must_stay or any(each.kind is not ActionKind.MIGRATE for each in own)):
@@ -111,11 +112,22 @@ def _list_objections(release: Release, cluster: Cluster, evidence: Evidence) -> 
             yield f"{start}, and {doubt}"
 
 
+def _list_unfenced(cluster: Cluster, actions: Iterable[Action]) -> Iterator[str]:
+    """Name the actions that would harm a held guest which has outlived Pacemaker on its node."""
+    for action in actions:
+        node, vm = cluster.node(action.resource), cluster.vm(action.resource)
+        if action.kind is ActionKind.FENCE and node is not None and not node.unclean:
+            yield f"fence {node.name}, where Pacemaker has stopped and guests may still run"
+        elif action.revives and vm is not None and {*vm.found_on} - {action.target}:
+            yield f"{action}, although its guest runs on {vm.found_on[0]}"
+
+
 def prevents_failover(cluster: Cluster, resource: str, source: str | None) -> bool:
     """Return whether the hold of this resource keeps Pacemaker from recovering what went down with
     a node: the resource itself, or the VM that was leaving `source`."""
-    lost = {node.name for node in cluster.nodes if node.state in LOST}
-    return source in lost or (bool(lost) and not is_active(cluster, resource))
+    lost = {node.name: node for node in cluster.nodes if node.state in LOST}
+    is_source_gone = source in lost and not lost[source].unclean
+    return is_source_gone or (bool(lost) and not is_active(cluster, resource))
 
 
 def _list_needed(cluster: Cluster, holds: Iterable[Hold]) -> Iterator[Record]:

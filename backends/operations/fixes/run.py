@@ -9,17 +9,16 @@ started with. So by default such a fix waits for the VM's next stop
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 
 from backends.aio.limits import stretch
-from backends.analysis.op_history import Call, calls, was_started
+from backends.analysis.op_history import calls, was_started
 from backends.analysis.states import standing_text
 from backends.backend import Backend
 from backends.journal.format import End
 from backends.journal.intents import FixIntent
-from backends.journal.store import JournalEntry
 from backends.model.cluster import ConstraintKind
 from backends.model.errors import CommandFailed, NotPermitted, Refused, VmferryError, WorkflowFailed
 from backends.model.meaning import Verb
@@ -84,12 +83,7 @@ async def finish_fix(run: Run, intent: FixIntent) -> None:
     """
     backend, entry = run.backend, run.entry
     vm_id, told = intent.vm, in_short(intent.commands)
-    before = {vm.id: calls(vm) for vm in backend.cluster.vms}
     waited = intent.when == When.AT_NEXT_STOP
-    if waited:
-        del before[vm_id]  # its operator may stop and start it at any time
-    else:
-        before[vm_id] = intent.calls
     to_do = await _to_do(backend, intent.commands)
     if waited and to_do and not await is_stopped_for_good(backend, vm_id):
         run.say(Stage.DONE, f"{told}: {When.AT_NEXT_STOP}")
@@ -113,13 +107,11 @@ async def finish_fix(run: Run, intent: FixIntent) -> None:
             await settled(backend, {action.resource for action in actions})
     if intent.reboot:
         await settled(backend, {vm_id})
-    restarted = _prove(
-        backend, entry, before, {*run.stoppable, *([vm_id] if intent.reboot else ())}
-    )
+    entry.close("cured")
     if waited:
         how = "while it was stopped"
-    elif vm_id in restarted:
-        how = "restarted, as confirmed"
+    elif (vm := backend.cluster.vm(vm_id)) and was_started(intent.calls, vm):
+        how = "restarted, as confirmed" if intent.reboot else "it was restarted meanwhile"
     else:
         how = "not restarted yet" if intent.reboot else "nothing was restarted"
     run.say(Stage.DONE, f"{told} ({how})")
@@ -208,28 +200,6 @@ async def _wait_until_configured(run: Run, vm: str, command: Command) -> None:
             f"timed out after {stretch(SHOWN_WITHIN_S):.0f} s: the configuration does not show "
             f"`{command}`; {_standing(run.backend, vm)}"
         )
-
-
-def _prove(
-    backend: Backend,
-    entry: JournalEntry,
-    before: Mapping[str, tuple[Call, ...]],
-    confirmed: Collection[str],
-) -> set[str]:
-    """Close the journal entry and return the VMs that were restarted. Raises `WorkflowFailed` if a
-    restart was not confirmed."""
-    restarted = {
-        vm.id for vm in backend.cluster.vms if vm.id in before and was_started(before[vm.id], vm)
-    }
-    entry.note(Stage.PROVING, f"restarted: {', '.join(sorted(restarted)) or 'nothing'}")
-    entry.close("cured")
-    if unconfirmed := sorted(restarted - set(confirmed)):
-        raise WorkflowFailed(
-            f"{', '.join(unconfirmed)} restarted unexpectedly during this change; "
-            f"{_standing(backend, entry.intent.resource)}",
-            fix="the change itself has been made; check the failed actions for the reason",
-        )
-    return restarted
 
 
 def _standing(backend: Backend, vm_id: str) -> str:

@@ -80,7 +80,7 @@ async def test_a_migration_that_fails_was_warned_of_and_is_no_success(journal: J
         assert any("restarts the guest" in warning for warning in proposal.warnings)
         backend.world.fail_next_migration("web1")
         error = await failure_of(confirm_and_run(proposal))
-        assert "web1 restarted unexpectedly" in error.what
+        assert "web1 was restarted without your consent" in error.what
 
 
 async def test_the_migration_is_guarded_if_its_target_goes_into_standby(journal: Journal) -> None:
