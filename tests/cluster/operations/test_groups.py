@@ -8,7 +8,7 @@ from lab.pace import held, hurried
 from search.traits import configured
 from support.engine.aftermath import in_maintenance
 from support.engine.copies import Log, fail_copy, is_copying
-from support.engine.operator import DONE, FAILED
+from support.engine.operator import DONE
 
 
 @contextmanager
@@ -37,11 +37,23 @@ def test_an_aborted_transition_restarts_neither_guest(operator, aftermath, lab):
 
 
 @pytest.mark.variant
-def test_a_failed_second_migration_restarts_neither_guest(operator, aftermath, lab):
-    with second_copy(operator, aftermath, lab, FAILED):
+def test_a_failed_second_migration_is_repeated(operator, aftermath, lab):
+    with second_copy(operator, aftermath, lab, DONE):
         fail_copy(lab, "web2")
-    with hurried(lab):  # as advised
-        operator.insist("abort", "web2", "--yes").expect(DONE)
-        operator.run("clear", "web1", "--yes").expect(DONE)
     aftermath.check()
     assert lab.where("web1") == lab.where("web2") == "bravo"
+
+
+@pytest.mark.variant
+def test_an_evacuation_goes_on_after_the_second_try_of_a_tied_vm(operator, aftermath, lab):
+    with configured(lab, ["order web1 web2", "colocation web1 web2 INFINITY"], slow=["web2"]):
+        aftermath.begin()
+        with operator.running("evacuate", "alpha", "--yes") as evacuation:
+            with held(lab, "web2"):
+                evacuation.until(lambda: is_copying(lab, "web2"), "the second copy")
+                fail_copy(lab, "web2")
+            with hurried(lab):
+                evacuation.end().expect(DONE)
+        assert lab.where("web1") == lab.where("web2") != "alpha"
+        operator.run("unstandby", "alpha", "--yes").expect(DONE)
+        aftermath.check()

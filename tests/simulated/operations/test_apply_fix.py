@@ -218,7 +218,7 @@ async def test_unconfirmed_restart_is_reported(backend: SimulatedBackend, journa
     set_role(backend, "Started")
     await until(lambda: found(backend, "web1").state is VMState.RUNNING, "web1 running")
     error = await failure_of(carry_out(resume, backend, left(backend, journal)))
-    assert isinstance(error, WorkflowFailed) and "web1 restarted unexpectedly" in str(error)
+    assert isinstance(error, WorkflowFailed) and "web1 was restarted" in str(error)
     assert unfinished(journal) == []
 
 

@@ -1,0 +1,101 @@
+"""The supervisor's next step for a VM, and the policy for holds."""
+
+import pytest
+
+from backends.analysis.moves.outcome import MoveOutcome
+from backends.model.change import Hold
+from backends.model.cluster import Migration, NodeState, Phase, VMState
+from backends.model.errors import Refused, WorkflowFailed
+from backends.model.plan import Action, ActionKind
+from backends.model.replace import replace
+from backends.operations.core.outcome import conclude, note_setbacks
+from backends.operations.core.release import Evidence, Go, Guard, Release, judge_release
+from backends.operations.core.safeguards import Safeguard
+from backends.operations.rescue.policy import Copy, Situation, Step, next_step
+from support.core.clusters import make_cluster, vm
+
+COPY, PROTECTED = Copy("alpha", 300), Safeguard("web1", 500, protect=True)
+STALE = replace(COPY, stale_replica="it is outdated")
+
+
+def with_node(cluster, name, state):
+    changes = {"state": state, "unclean": state is NodeState.UNCLEAN}
+    nodes = (replace(each, **changes) if each.name == name else each for each in cluster.nodes)
+    return replace(cluster, nodes=tuple(nodes))
+
+
+def copying(**facts):
+    blocks = {"migrate_to_on_fail": "block", "migrate_from_on_fail": "block"}
+    web1 = vm("web1", state=VMState.MIGRATING, **blocks)
+    migration = Migration("web1", "alpha", "bravo", Phase.COPYING)
+    cluster = replace(make_cluster(web1), migrations=(migration,), startup_probes=True)
+    return replace(Situation(cluster=cluster, vm=web1, safeguard=PROTECTED, copy=COPY), **facts)
+
+
+@pytest.mark.parametrize(
+    ("facts", "step"),
+    [
+        ({}, Step.CHECK_REPLICA),
+        ({"resting": [Step.CHECK_REPLICA]}, None),
+        ({"hazard": MoveOutcome.ENDANGERED}, Step.GUARD),
+        ({"hazard": MoveOutcome.ENDANGERED, "is_taken": True}, Step.CHECK_REPLICA),
+        ({"copy": STALE}, Step.ABORT),
+        ({"copy": STALE, "safeguard": None}, Step.GUARD_AND_ABORT),
+        (
+            {"copy": STALE, "safeguard": replace(PROTECTED, dependents=("db",))},
+            Step.GUARD_AND_ABORT,
+        ),
+        ({"copy": replace(STALE, has_rescue=True)}, None),
+        ({"copy": replace(STALE, has_rescue=True, is_held=True)}, Step.ABORT),
+        ({"copy": replace(STALE, is_given_up=True)}, None),
+    ],
+)
+def test_next_step_during_a_copy(facts, step):
+    assert next_step(copying(**facts)) is step
+
+
+@pytest.mark.parametrize(("quorum", "step"), [(True, Step.ABORT), (False, Step.CHECK_REPLICA)])
+def test_only_a_partition_with_quorum_gives_up_a_lost_target(quorum, step):
+    cluster = with_node(copying().cluster, "bravo", NodeState.UNCLEAN)
+    assert next_step(copying(cluster=replace(cluster, quorum=quorum))) is step
+
+
+HEALTHY = make_cluster(vm("web1"), vm("db", "bravo"))
+FENCED = with_node(HEALTHY, "alpha", NodeState.OFFLINE)
+HOLD, GUARD = Release([Hold("web1")]), Guard("web1", "alpha", "alpha", must_stay=False)
+STOP = Evidence((Action(ActionKind.STOP, "db", "bravo"),))
+MIGRATION = Evidence((Action(ActionKind.MIGRATE, "web1", "alpha", "bravo"),))
+START = Action(ActionKind.START, "web1", None, "bravo")
+DOUBTFUL = Evidence((START,), start_doubts=((START, "DRBD is not connected"),))
+
+
+@pytest.mark.parametrize(
+    ("release", "cluster", "evidence", "may_end"),
+    [
+        (HOLD, HEALTHY, Evidence(()), True),
+        (HOLD, HEALTHY, STOP, False),
+        (replace(HOLD, stoppable=["db"]), HEALTHY, STOP, True),
+        (HOLD, FENCED, STOP, True),
+        (HOLD, FENCED, Evidence((Action(ActionKind.FENCE, "alpha"),)), False),
+        (HOLD, HEALTHY, DOUBTFUL, False),
+        (HOLD, FENCED, DOUBTFUL, True),
+        (HOLD, HEALTHY, replace(MIGRATION, move_fault="its replica is stale"), False),
+        (replace(HOLD, guard=GUARD), HEALTHY, MIGRATION, True),
+        (replace(HOLD, guard=replace(GUARD, must_stay=True)), HEALTHY, MIGRATION, False),
+    ],
+)
+def test_whether_a_hold_may_end(release, cluster, evidence, may_end):
+    assert isinstance(judge_release(release, cluster, evidence), Go) is may_end
+
+
+def test_the_last_line_begins_with_the_present_place_however_often_the_vm_has_moved():
+    error = WorkflowFailed("web1 stays on alpha", fix="try again")
+    for before, now in (("alpha", "bravo"), ("bravo", "charlie")):
+        setbacks = note_setbacks(error, make_cluster(vm("web1", before)))
+        error = conclude(setbacks, make_cluster(vm("web1", now)))
+    assert str(error) == "web1 is running on charlie; before that, web1 stays on alpha — try again"
+
+
+def test_a_refusal_stays_a_refusal():
+    refusal = Refused("web1 stays on alpha")
+    assert conclude(note_setbacks(refusal, HEALTHY), make_cluster(vm("web1", "bravo"))) is refusal
