@@ -11,7 +11,7 @@ from simulation.downtime import list_held_down
 from simulation.excuses import Limit, Reason
 from simulation.exit_codes import check_exit_code
 from simulation.foresight import foresee, without_constraints
-from simulation.witness import BLIND_S, STOPPED, copying, find_owners, find_tied, get_id
+from simulation.witness import BLIND_S, STOPPED, Witness, copying, find_owners, find_tied, get_id
 
 if TYPE_CHECKING:
     from simulation.processes import Process
@@ -57,7 +57,9 @@ def _excuse_write(
 def _excuse_removal(trial: Trial, process: Process, setting: str) -> Reason | Limit | None:
     if trial.conduct[process].may_remove(setting):
         return Reason.CONFIRMED_REMOVAL
-    if find_owners(trial.state, [setting]) - trial.state.guests.keys():
+    # The removal of a resource begins with the end of its probes.
+    staying = {vm for vm, guest in trial.state.guests.items() if guest.is_probed}
+    if find_owners(trial.state, [setting]) - staying:
         return Reason.RESOURCE_REMOVED
     is_of_failed_move = any(
         get_id(setting) == f"cli-prefer-{guest.id}" and f" node={node} " in setting
@@ -115,15 +117,27 @@ def _check_last_line(trial: Trial, process: Process) -> Iterator[str]:
 
 def find_pins(trial: Trial, process: Process, left: set[str]) -> Iterator[str]:
     """Yield the constraints that this vmferry had to leave after a failure, since a guest would
-    move or stop without them. It must also have told the operator."""
+    move or stop without them, now or when they were set. It must also have told the operator."""
     said = process.output["stderr"] + str(process.events("progress"))
-    for setting in sorted(left & trial.witness.settings()):
-        name = get_id(setting)
-        if name.startswith("cli-") and "constraint" in said and trial.has_gone_wrong:
-            free = foresee(without_constraints(trial.witness, [name]))
-            pinned = foresee(trial.witness)
-            if free.moved - pinned.moved or free.harms.keys() - pinned.harms.keys():
+    if "constraint" in said and (process.code or trial.disturbed or trial.referee.troubled_at):
+        for setting in sorted(left & trial.witness.settings()):
+            if setting in trial.anchors or _is_needed(trial.witness, setting):
                 yield setting
+
+
+def find_anchors(trial: Trial, added: set[str]) -> Iterator[str]:
+    """Yield the new constraints that keep a VM on its node when its recovery ends."""
+    for setting in added:
+        guest = trial.state.guests.get(get_id(setting).removeprefix("cli-prefer-"))
+        if guest and trial.referee.is_troubled(guest.id) and f" node={guest.host} " in setting:
+            yield setting
+
+
+def _is_needed(present: Witness, setting: str) -> bool:
+    if not get_id(setting).startswith("cli-"):
+        return False
+    free, pinned = foresee(without_constraints(present, [get_id(setting)])), foresee(present)
+    return bool(free.moved - pinned.moved or free.harms.keys() - pinned.harms.keys())
 
 
 def check_leftovers(trial: Trial, left: set[str], check: Process) -> Iterator[str]:

@@ -48,6 +48,7 @@ class Limit(StrEnum):
     HARMFUL_START = "A dead guest stays down if its start would do harm"
     FAILED_MOVE = "A recovery removes the constraint of the failed move"
     PIN = "A constraint can stay after a failure"
+    FROZEN_MIGRATION = "A migration that stands still blocks other changes"
 
 
 @dataclass(eq=False)
@@ -83,6 +84,10 @@ class Ledger:
         for excuse in self._open:
             if excuse.due_at < now and excuse.is_delayed():
                 excuse.due_at = now
+
+    def expects(self, harm: Harm) -> bool:
+        """Tell whether an open excuse names this very harm."""
+        return any(each.harm.boot and each.covers(harm) for each in self._open)
 
     def redeem(self, harm: Harm) -> Excuse | None:
         """Return an excuse for the harm, and use it up. The order for a stop leaves it open."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
+from backends.clusters.simulated.state import Stage
 from simulation.excuses import Limit, Reason
 from simulation.foresight import foresee
 from simulation.witness import BLIND_S, Witness, find_tied
@@ -38,11 +39,11 @@ def _excuse_missed_goal(trial: Trial, process: Process) -> Reason | None:
     return Reason.WILL_RETURN if returns and is_confirmed else None
 
 
-def _excuse_failure(trial: Trial, process: Process) -> Reason | None:
+def _excuse_failure(trial: Trial, process: Process) -> Reason | Limit | None:
     if None in trial.disturbed:
         return Reason.DISTURBED
     goal, outset = trial.operation.goal, trial.outset
-    is_idle = not trial.conduct[process].touched
+    is_idle = not trial.conduct[process].touched and not outset.state.busy
     if is_idle and trial.operation.bare and goal(outset.state, trial.roles):
         return Reason.NOTHING_TO_DO
     stages = _play_bare_commands(trial, outset)
@@ -50,6 +51,9 @@ def _excuse_failure(trial: Trial, process: Process) -> Reason | None:
     has_harm = any(each.reason is not Reason.CONSENT for each in trial.referee.excused.values())
     if has_harm or trial.disturbed & find_tied(trial.state, involved):
         return Reason.DISTURBED
+    for guest in filter(None, map(trial.state.guests.get, trial.disturbed)):
+        if guest.activity is not None and guest.activity.stage is Stage.HELD:
+            return Limit.FROZEN_MIGRATION
     for start in (outset, *trial.after_strikes):
         stages = _play_bare_commands(trial, start)
         harmed = {harm.vm for each in stages for harm in each.harms}
@@ -60,8 +64,8 @@ def _excuse_failure(trial: Trial, process: Process) -> Reason | None:
 
 
 def _play_bare_commands(trial: Trial, start: Witness) -> list[Witness]:
-    """Return the world at rest before the operation's bare commands, and after each of them."""
-    stages = [foresee(start)]
+    """Return the world before the operation's bare commands, and at rest after each line."""
+    stages = [start if trial.outset.state.busy else foresee(start)]
     for line in trial.operation.bare:
-        stages.append(foresee(stages[-1], trial.fill(line)))
+        stages.append(foresee(stages[-1], *trial.fill(line).split("; ")))
     return stages

@@ -54,6 +54,11 @@ _META = "crm_resource -r {vm} -m -p"
 _MIGRATE = (_MOVE, _CLEAR)
 _UNSTANDBY = "crm_standby -N {source} -v off"
 _STOP, _START = f"{_META} target-role -v Stopped", f"{_META} target-role -v Started"
+_RESCUE = (
+    f"{_META} maintenance -v true; virsh domjobabort {{vm}}; {_CLEAR}",
+    "crm_resource --refresh -r {vm}",
+    f"{_META} maintenance -v false",
+)
 _FENCE = "stonith_admin --reboot {source}"
 
 
@@ -195,8 +200,8 @@ _LISTED = {
         f"{_OWN_CONSTRAINTS}|id={{vm}}-migrate_",
         bare=(_MOVE,),
     ),
-    "abort": Operation("abort {vm}", _is_managed, _OWN_CONSTRAINTS, _copying),
-    "recover": Operation("abort {vm}", _is_managed, _OWN_CONSTRAINTS, _blocked),
+    "abort": Operation("abort {vm}", _is_managed, _OWN_CONSTRAINTS, _copying, bare=_RESCUE),
+    "recover": Operation("abort {vm}", _is_managed, _OWN_CONSTRAINTS, _blocked, bare=_RESCUE),
     "start": Operation(
         "start {stopped}",
         lambda s, r: s.guests[r.stopped].host,

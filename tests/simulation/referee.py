@@ -198,7 +198,9 @@ class Referee:
         now, future = self._state.now, foresee(self._witness)
         if not future.harms:
             return future
-        other, own = set(list_other_harm()), self.own_migrations
+        # An event can postpone harm that an earlier one has excused.
+        other = {each for each in list_other_harm() if not self._ledger.expects(each)}
+        own = self.own_migrations
         guarded = foresee(self._witness, guarded=own) if own else future
         for harm, at in future.harms.items():
             if harm in other and (at, harm.what) != (now, STOPPED):

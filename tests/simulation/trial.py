@@ -96,6 +96,8 @@ class Trial:
         self.conduct: dict[Process, Conduct] = {}
         self.interrupted: set[Process] = set()
         self.set_by_hand: set[str] = set()
+        self.anchors: set[str] = set()
+        """The constraints that a vmferry has set to keep a failed VM on its node."""
         self.pins: set[str] = set()
         """The constraints that a vmferry had to leave."""
         self.spared: set[tuple[str, int]] = set()
@@ -199,10 +201,6 @@ class Trial:
         """Tell whether the goal holds, apart from the constraints that others have set since."""
         kept = [each for each in self.state.constraints if each in self.outset.state.constraints]
         return bool(self.operation.goal(replace(self.state, constraints=kept), self.roles))
-
-    @property
-    def has_gone_wrong(self) -> bool:
-        return bool(self.disturbed or self.referee.troubled_at)
 
     def list_running(self) -> list[Process]:
         return [each for each in self.conduct if not each.ended.is_set()]
@@ -387,6 +385,7 @@ class Trial:
             if not conduct.is_resuming:
                 conduct.changed ^= before ^ after
             self._removed_by_hand -= after
+            self.anchors = self.anchors & after | {*checkers.find_anchors(self, after - before)}
             self._note_holds(filter(self.is_purpose, after - before))
             self._complain(checkers.check_write(self, process, before, after))
         return result
