@@ -74,7 +74,7 @@ class _Judged(NamedTuple):
 
 
 def judge_health(cluster: Cluster, known: HealthInputs) -> Health:
-    """The health of one cluster state. `known`: what is known in addition to it."""
+    """Return the health of one cluster state. `known`: what is known in addition to it."""
     return HealthAssessor().judge(cluster, known)
 
 
@@ -231,7 +231,7 @@ def _no_quorum(cluster: Cluster) -> Problem:
 
 
 def _fault_of(cluster: Cluster, node: Node) -> str:
-    """What is wrong with a node and with all VMs on it; empty if nothing is."""
+    """Return what is wrong with a node and with all VMs on it; empty if nothing is."""
     if node.state in LOST:
         return fault_of_lost(cluster, node.name)
     silent = node.hypervisor.is_silent or any(each.node == node.name for each in cluster.stale)
@@ -343,7 +343,8 @@ def _steps_for_state(vm: VM) -> tuple[Step, ...]:
 
 
 def _of_vm(known: _Judged) -> Iterator[Problem]:
-    """What is wrong with a VM. A failure that Pacemaker remembers of a VM that runs is over."""
+    """Yield what is wrong with a VM. A failure that Pacemaker remembers of a VM that runs is
+    over."""
     vm, failures = known.vm, known.failures
     own = known.outage.fault if known.outage is not None else f"VM {vm.id}"
     grade = Grade.NOTE if vm.state is VMState.STOPPED else _VM_PROBLEMS.get(vm.state)

@@ -30,7 +30,7 @@ class Cause(Struct, frozen=True):
 
 
 def is_halted(cluster: Cluster) -> bool:
-    """Whether Pacemaker starts no VM and fences no node, for want of quorum."""
+    """Return whether Pacemaker starts no VM and fences no node, for want of quorum."""
     return cluster.quorum is False and cluster.no_quorum_policy != "ignore"
 
 
@@ -39,7 +39,7 @@ def fault_of_lost(cluster: Cluster, node: str) -> str:
 
 
 def failed_fencings(cluster: Cluster, node: str) -> list[Fencing]:
-    """The failed attempts to fence a node that is unclean now, the oldest first."""
+    """Return the failed attempts to fence a node that is unclean now, the oldest first."""
     attempts = [each for each in reversed(cluster.fencing) if each.node == node]
     failed: list[Fencing] = []
     for each in sorted(attempts, key=lambda each: each.at or 0.0):
@@ -105,7 +105,7 @@ def why_down(cluster: Cluster, vm: VM, failures: Sequence[Failure], errors: Erro
 
 
 def _held(cluster: Cluster, vm: VM) -> Cause | None:
-    """A setting because of which Pacemaker does not try to start it."""
+    """Return a setting because of which Pacemaker does not try to start it."""
     if cluster.stops_all:
         end = Step("unset it", "crm_attribute --name stop-all-resources --delete")
         return Cause("stop-all-resources", "stop-all-resources is set", (end,))
@@ -138,7 +138,8 @@ def _failed(cluster: Cluster, vm: VM, failures: Sequence[Failure], errors: Error
 
 
 def _failures_of_needed(cluster: Cluster, vm: VM, nodes: set[str]) -> list[Failure]:
-    """The failed starts of what the VM needs, and has on none of these nodes; the newest last."""
+    """Return the failed starts of what the VM needs, and has on none of these nodes; the newest
+    last."""
     lacking = {(each.needs, each.node) for each in vm.obstacles if each.needs}
     needed = {name for name, _ in lacking if all((name, node) in lacking for node in nodes)}
     starts = (each for each in cluster.failures if each.task == "start" and nodes)
@@ -147,7 +148,7 @@ def _failures_of_needed(cluster: Cluster, vm: VM, nodes: set[str]) -> list[Failu
 
 
 def _lineage(cluster: Cluster, name: str) -> Iterator[str]:
-    """A resource, and the groups and clones that contain it."""
+    """Yield a resource, and the groups and clones that contain it."""
     yield name
     if (resource := cluster.resource(name)) is not None and resource.parent is not None:
         yield from _lineage(cluster, resource.parent)
@@ -159,15 +160,16 @@ def _bans(vm: VM, nodes: set[str]) -> list[str]:
 
 
 def _barriers(vm: VM, nodes: set[str]) -> Iterator[tuple[str, str]]:
-    """What keeps it from these nodes: pairs of a node and a reason."""
+    """Yield what keeps it from these nodes: pairs of a node and a reason."""
     banned = _bans(vm, nodes)
     yield from ((node, f"it is banned from {all_of(banned)}") for node in banned)
     yield from ((each.node, each.reason) for each in vm.obstacles if each.node in nodes)
 
 
 def down_no_later_than(cluster: Cluster, vm: VM) -> float | None:
-    """A time since which a VM that is down or lost has not run, from the cluster state alone.
-    Fencing deletes the history of its node, so an older stop elsewhere may not be its last."""
+    """Return a time since which a VM that is down or lost has not run, from the cluster state
+    alone. Fencing deletes the history of its node, so an older stop elsewhere may not be its
+    last."""
     if vm.node is not None:
         return next((each.at for each in failed_fencings(cluster, vm.node)), None)
     stops = [op.at for op in vm.history if op.task == "stop" and op.at]

@@ -57,8 +57,8 @@ _VM_SEVERITY = {
 
 
 def changes(before: Cluster, after: Cluster) -> tuple[Event, ...]:
-    """The events between two states of one cluster: first the cluster's, then those of nodes, VMs,
-    failures and fencing."""
+    """Return the events between two states of one cluster: first the cluster's, then those of
+    nodes, VMs, failures and fencing."""
     if before == after:
         return ()
     author = _author(before, after)
@@ -67,7 +67,7 @@ def changes(before: Cluster, after: Cluster) -> tuple[Event, ...]:
 
 
 def _broken_migrations(before: Cluster, after: Cluster) -> dict[str, str]:
-    """The VMs whose migration involved a node that was lost just now, and that node."""
+    """Return the VMs whose migration involved a node that was lost just now, and that node."""
     lost = {node.name for node in after.nodes if node.state in _GONE}
     lost -= {node.name for node in before.nodes if node.state in _GONE}
     return {

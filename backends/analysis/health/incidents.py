@@ -39,7 +39,7 @@ class Incident(Struct, frozen=True):
         return self.subject, self.at
 
     def goes_on(self, subject: str, at: float) -> bool:
-        """Whether an event of this subject at this time belongs to the same fault."""
+        """Return whether an event of this subject at this time belongs to the same fault."""
         return subject == self.subject and abs(at - self.events[-1].at) <= ONE_FAULT_S
 
     @property
@@ -52,17 +52,17 @@ class Incident(Struct, frozen=True):
 
     @property
     def restarts(self) -> dict[str, float]:
-        """The VMs whose guests it restarted, and when, epoch seconds."""
+        """Return the VMs whose guests it restarted, and when, epoch seconds."""
         return {e.vm: e.at for e in self.events if e.kind in _REBOOTS and e.vm is not None}
 
     @property
     def restarted(self) -> tuple[str, ...]:
-        """The VMs whose guests it restarted."""
+        """Return the VMs whose guests it restarted."""
         return tuple(self.restarts)
 
     @property
     def text(self) -> str:
-        """The whole fault in a sentence."""
+        """Return the whole fault in a sentence."""
         if self.vm is None and self.node is not None:
             return self._of_node(self.node)
         kinds = [event.kind for event in self.events]
@@ -88,7 +88,7 @@ def _is_bad(event: Event) -> bool:
 
 
 def is_alarm(event: Event) -> bool:
-    """Whether an event is to be seen by the operator. A fencing is, even if it went well."""
+    """Return whether an event is to be seen by the operator. A fencing is, even if it went well."""
     return _is_bad(event) or event.kind == "fencing"
 
 
@@ -101,7 +101,8 @@ class IncidentWatch:
     def new(
         self, events: Iterable[Event], is_planned: Callable[[Event], bool] = lambda _: False
     ) -> tuple[Event, ...]:
-        """The first events of the incidents that begin with these. What is planned is none."""
+        """Return the first events of the incidents that begin with these. What is planned is
+        none."""
         found: list[Event] = []
         for event in filterfalse(is_planned, filter(is_alarm, events)):
             grown = with_event(self._known, event)
@@ -112,7 +113,7 @@ class IncidentWatch:
 
 
 def with_event(known: Iterable[Incident], event: Event) -> tuple[Incident, ...]:
-    """The incidents with this event in that of its subject, or in a new one."""
+    """Return the incidents with this event in that of its subject, or in a new one."""
     subject = event.cause or event.vm or event.node or event.kind
     found = tuple(known)
     same = next((each for each in reversed(found) if each.goes_on(subject, event.at)), None)
@@ -123,8 +124,8 @@ def with_event(known: Iterable[Incident], event: Event) -> tuple[Incident, ...]:
 
 
 def next_incident(events: Iterable[Event], shown: float, towards: int) -> Event | None:
-    """The first bad event of the nearest incident before (−1) or after (1) the moment `shown`. Bad
-    events that follow each other closely are one incident, whatever they are about."""
+    """Return the first bad event of the nearest incident before (−1) or after (1) the moment
+    `shown`. Bad events that follow each other closely are one incident, whatever they are about."""
     bad = sorted(filter(_is_bad, events), key=lambda event: event.at)
     firsts = bad[:1] + [now for last, now in pairwise(bad) if now.at - last.at > _TOGETHER_S]
     beyond = [event for event in firsts if (event.at - shown) * towards > 0]

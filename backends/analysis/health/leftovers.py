@@ -34,7 +34,7 @@ def describe_record(record: Record, *others: Record) -> str:
 
 
 def describe_cost(record: Record) -> str:
-    """What follows if nobody takes it back."""
+    """Return what follows if nobody takes it back."""
     if record.unreadable is not None:
         return f"what it stands for may keep Pacemaker from restarting {record.resource}"
     if record.maintenance is not None:
@@ -76,7 +76,7 @@ def require_readable(cluster: Cluster, resource: str) -> None:
 
 
 def list_leftovers(cluster: Cluster) -> list[Record]:
-    """The records whose operation is not known to run."""
+    """Return the records whose operation is not known to run."""
     return [each for each in cluster.records if each.life in (Life.ABANDONED, Life.UNKNOWN)]
 
 

@@ -17,8 +17,8 @@ _AROUND_S = 30.0
 
 
 def group_moves(events: Sequence[Event]) -> dict[int, list[Event]]:
-    """The steps of each move, and each other event alone, by the index of the first. A warning or a
-    failure is never a step."""
+    """Return the steps of each move, and each other event alone, by the index of the first. A
+    warning or a failure is never a step."""
     groups: dict[int, list[Event]] = {}
     moves: dict[str | None, list[Event]] = {}
     preparations: dict[str | None, list[int]] = {}
@@ -50,8 +50,8 @@ def _results(steps: Sequence[Event]) -> Iterator[Event]:
 
 
 def headline(steps: Sequence[Event]) -> Event:
-    """The one event that stands for a group. The result of vmferry's own move has its duration and
-    downtime already."""
+    """Return the one event that stands for a group. The result of vmferry's own move has its
+    duration and downtime already."""
     start = next((step for step in steps if step.kind == _STARTED), steps[0])
     result = next(_results(steps), start)
     if len(steps) == 1:

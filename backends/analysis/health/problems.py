@@ -139,7 +139,7 @@ class Health(Struct, frozen=True):
 
     @property
     def worst(self) -> Problem | None:
-        """The problem to show next to the quorum. Notes are never shown there."""
+        """Return the problem to show next to the quorum. Notes are never shown there."""
         return next(iter(self.urgent), None)
 
     @property
@@ -148,15 +148,15 @@ class Health(Struct, frozen=True):
 
     @property
     def is_outage(self) -> bool:
-        """Whether guests are down, or Pacemaker can restart none. What a further failure would do
-        is no good news then."""
+        """Return whether guests are down, or Pacemaker can restart none. What a further failure
+        would do is no good news then."""
         return bool(self.down) or any(each.kind in _STANDSTILL for each in self.urgent)
 
     def casualties(self, cause: Problem) -> tuple[Problem, ...]:
         return self.down.get(cause.fault, ())
 
     def causes(self, subject: str) -> tuple[Problem, ...]:
-        """What is behind the problems of a VM or a node. A lost quorum and a failed fencing
+        """Return what is behind the problems of a VM or a node. A lost quorum and a failed fencing
         concern each: Pacemaker does not get beyond them by itself."""
         own = self.vms.get(subject) or self.nodes.get(subject, ())
         causes = {each.fault: each for each in self.urgent if each.fault}
@@ -182,7 +182,7 @@ class Health(Struct, frozen=True):
 
 
 def one_for_each_fault(problems: Iterable[Problem]) -> Iterator[Problem]:
-    """The urgent problems, each fault once.
+    """Yield the urgent problems, each fault once.
 
     That a move would fail is the consequence of what else is wrong with the VM, if anything is.
     """
@@ -226,8 +226,8 @@ class Assessment(Struct, frozen=True):
         return self.mobilities.get(vm.id) or from_configuration(vm)
 
     def of(self, vm: VM) -> tuple[Forecast | None, Mobility, Grade, float | None, str | None]:
-        """The forecast for its memory copy, its mobility, the grade of its worst problem, when its
-        guest was restarted, and where it will go when its turn comes."""
+        """Return the forecast for its memory copy, its mobility, the grade of its worst problem,
+        when its guest was restarted, and where it will go when its turn comes."""
         name = vm.id
         wrong = self.health.vms.get(name)
         return (

@@ -94,7 +94,7 @@ def _down(seen: _Seen, vm: VM, cluster: Cluster) -> _Seen:
 
 
 def _new_start(seen: _Seen, vm: VM) -> Operation | None:
-    """The start of the guest that runs now, if it was running before without it."""
+    """Return the start of the guest that runs now, if it was running before without it."""
     new = (op for op in vm.history if op.task == "start" and op.succeeded)
     return next((op for op in new if op not in seen.history), None)
 
@@ -110,7 +110,7 @@ def _event(seen: _Seen, vm: VM, started: Operation, now: float) -> Event:
 
 
 def _why(seen: _Seen, vm: VM) -> str:
-    """The operation that failed since it was last seen running."""
+    """Return the operation that failed since it was last seen running."""
     failed = [
         op
         for op in vm.history
@@ -128,7 +128,7 @@ def _why(seen: _Seen, vm: VM) -> str:
 
 
 def as_recorded(event: Event, entries: Sequence[Entry]) -> Event:
-    """The event itself if it has no estimate, or if its outage is not recorded."""
+    """Return the event itself if it has no estimate, or if its outage is not recorded."""
     if not event.is_estimated:
         return event
     found = [
@@ -182,6 +182,6 @@ class ResetAndPauseWatch:
 
 
 def _runs(vm: VM) -> bool:
-    """Whether libvirt says so. While it does not answer, a paused guest counts as running, and has
-    no load."""
+    """Return whether libvirt says so. While it does not answer, a paused guest counts as running,
+    and has no load."""
     return vm.state is VMState.RUNNING and vm.cpu_percent is not None

@@ -17,7 +17,7 @@ _CHANGING = (VMState.STARTING, VMState.STOPPING, VMState.MIGRATING)
 
 
 def contradicts(cluster: Cluster, vm: VM, found_on: Sequence[str]) -> bool:
-    """Whether a guest on these nodes runs twice, or where Pacemaker does not expect it.
+    """Return whether a guest on these nodes runs twice, or where Pacemaker does not expect it.
 
     The two may differ while Pacemaker works on the VM, or has yet to probe it.
     """
@@ -28,8 +28,8 @@ def contradicts(cluster: Cluster, vm: VM, found_on: Sequence[str]) -> bool:
 
 
 def corrects(cluster: Cluster, vm: VM, found_on: Sequence[str]) -> bool:
-    """Whether the guest is on another of Pacemaker's nodes than its history suggests, as when virsh
-    reports a failure although the guest has arrived."""
+    """Return whether the guest is on another of Pacemaker's nodes than its history suggests, as
+    when virsh reports a failure although the guest has arrived."""
     is_other = len(found_on) == 1 and found_on[0] in vm.nodes and found_on[0] != vm.node
     return is_other and not _is_changing(cluster, vm)
 

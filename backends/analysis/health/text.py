@@ -12,7 +12,7 @@ _TOGETHER_S = 30.0
 
 
 def moment_of(cluster: Cluster, now: float) -> float:
-    """The time up to which outages are counted: that of a past state, or now."""
+    """Return the time up to which outages are counted: that of a past state, or now."""
     return cluster.history_position.at if cluster.history_position else now
 
 
@@ -28,7 +28,7 @@ def headline(health: Health, cause: Problem, now: float) -> str:
 
 
 def unnamed(health: Health, cause: Problem) -> Sequence[Problem]:
-    """The casualties that the headline only counts."""
+    """Return the casualties that the headline only counts."""
     down = health.casualties(cause)
     return () if down == (cause,) else down
 
@@ -58,7 +58,7 @@ def step_text(step: Step) -> str:
 
 
 def details(health: Health, cause: Problem, now: float) -> Iterator[str]:
-    """What stands between the headline and the steps."""
+    """Yield what stands between the headline and the steps."""
     if down := unnamed(health, cause):
         yield f"down: {casualties_text(down, now)}"
     if cause.meaning:

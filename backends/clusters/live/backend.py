@@ -108,7 +108,7 @@ class LiveBackend(Backend):
 
     @cached_property
     def record(self) -> NodeHistory:
-        """The cluster's history, as its nodes have recorded it."""
+        """Return the cluster's history, as its nodes have recorded it."""
         from backends.clusters.live.history import node_history
 
         return node_history(lambda: self._host_pool, self.agents)

@@ -47,5 +47,5 @@ class SshHistorySource(HistorySource):
 
 
 def node_history(host_pool: Callable[[], HostPool], agents: Agents) -> NodeHistory:
-    """The history that the nodes have recorded, read through a host pool of the caller."""
+    """Return the history that the nodes have recorded, read through a host pool of the caller."""
     return NodeHistory(SshHistorySource(host_pool, shared=True), agents)

@@ -214,7 +214,8 @@ def _correct_stopped(
 
 
 def _is_absent(vm: VM, node: str) -> bool:
-    """Whether Pacemaker's last operation on the node shows that the VM does not run there."""
+    """Return whether Pacemaker's last operation on the node shows that the VM does not run
+    there."""
     done = [operation for operation in vm.history if operation.node == node]
     if not done or done[-1].pending:
         return False
@@ -301,8 +302,8 @@ def _merge_migration(
 
 
 def affected_nodes(before: Cluster | None, after: Cluster) -> frozenset[str]:
-    """The nodes that have changed, and the nodes of VMs and migrations that have. Empty without an
-    earlier state, since watching has only just begun.
+    """Return the nodes that have changed, and the nodes of VMs and migrations that have. Empty
+    without an earlier state, since watching has only just begun.
 
     libvirt on these nodes may have something new to report, so it is sampled at once. A changed
     constraint, or a VM that runs nowhere, is no reason to sample every node.

@@ -93,7 +93,7 @@ SIGN_OF_LIFE = "#"
 
 
 def parse_version(line: str) -> CibVersion | None:
-    """The CIB's version in a line; `None` if the line reports an operation or is invalid."""
+    """Return the CIB's version in a line; `None` if the line reports an operation or is invalid."""
     if not line.startswith("<cib "):
         return None
     try:

@@ -94,7 +94,7 @@ class Queries:
     async def predict_each(
         self, vms: Sequence[str], nodes: Sequence[str], kept: Collection[str]
     ) -> AsyncGenerator[Mapping[str, Prediction], None]:
-        """The predictions as they come.
+        """Yield the predictions as they come.
 
         One run of the scheduler answers for all nodes if the moves influence nothing else. For the
         others it needs the whole CIB. That takes seconds in a large cluster, so several nodes share
@@ -147,8 +147,8 @@ class Queries:
     async def predict_separately(
         self, vms: Sequence[str], nodes: Sequence[str], kept: Collection[str]
     ) -> dict[str, Mapping[str, Prediction]]:
-        """The predictions by VM and node, as if each VM were the only one that moves. VMs that may
-        influence others are left out."""
+        """Return the predictions by VM and node, as if each VM were the only one that moves. VMs
+        that may influence others are left out."""
         host = await self._pacemaker_watcher.active_host()
         cib = self._pacemaker_watcher.reading.cib_text
         found: dict[str, Mapping[str, Prediction]] = {}

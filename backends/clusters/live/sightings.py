@@ -79,7 +79,8 @@ class Sightings:
 
 
 def _as_seen(vm: VM, node: str, samples: Mapping[str, Sample]) -> VM | None:
-    """The VM on this node. A paused domain proves nothing while another node does not answer."""
+    """Return the VM on this node. A paused domain proves nothing while another node does not
+    answer."""
     domain = samples[node].domains[vm.domain or vm.id]
     if domain.state is not DomainState.RUNNING and not samples.keys() >= set(vm.nodes):
         return None
@@ -94,7 +95,8 @@ def _as_seen(vm: VM, node: str, samples: Mapping[str, Sample]) -> VM | None:
 
 
 def _find(name: str, samples: Mapping[str, Sample]) -> tuple[str, ...]:
-    """The nodes with this guest. A paused domain beside a running one is a migration's target."""
+    """Return the nodes with this guest. A paused domain beside a running one is a migration's
+    target."""
     states = {
         node: domain.state
         for node, sample in sorted(samples.items())

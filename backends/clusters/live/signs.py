@@ -68,7 +68,7 @@ class Signs:
         await (await self._queried()).run(argv)
 
     def add_to(self, cluster: Cluster) -> Cluster:
-        """The cluster with the life of each record."""
+        """Return the cluster with the life of each record."""
         runs = {each.run for each in cluster.records}
         self._recorded = runs if cluster.stale_pacemaker() is None else None
         self._wanted = sorted(runs - self._own.keys())

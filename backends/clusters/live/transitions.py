@@ -72,7 +72,7 @@ class _Scheduler:
         self._last: tuple[bytes, Transition] | None = None
 
     async def decide(self, argv: Sequence[str], cib: bytes) -> Transition:
-        """The actions in this state, without those that the cluster takes anyway."""
+        """Return the actions in this state, without those that the cluster takes anyway."""
         actions = await self._ask(argv, cib)
         if actions and self._pending is None:
             request = await run_in_thread(commands_request, self._original, ())
@@ -92,7 +92,7 @@ class _Scheduler:
         return self._last[1]
 
     async def carry_out(self, argv: Sequence[str], cib: bytes, actions: Transition) -> bytes:
-        """The CIB once the transition that was decided last has succeeded."""
+        """Return the CIB once the transition that was decided last has succeeded."""
         decided = self._decisions[-1]
         if sum(action.kind is ActionKind.MIGRATE for action in decided) >= MANY_MIGRATIONS:
             arrived, recorded = await run_in_thread(record_arrivals, cib, decided)
@@ -120,7 +120,7 @@ class _Scheduler:
 
 
 def _without_history(cib: bytes, step: Sequence[Command]) -> bytes | None:
-    """The CIB before the probes of this step; `None` if it is the same as after them."""
+    """Return the CIB before the probes of this step; `None` if it is the same as after them."""
     if not (probes := probed_by(step)):
         return None
     root = parse(cib, "cibadmin")

@@ -99,7 +99,7 @@ class PacemakerWatcher:
 
     @property
     def host(self) -> Host:
-        """The queried node. Raises `ClusterStopped` while there is none."""
+        """Return the queried node. Raises `ClusterStopped` while there is none."""
         if self._host is None:
             raise ClusterStopped("no node answers for the cluster", fix="wait, or check the nodes")
         return self._host
