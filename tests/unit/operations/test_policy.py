@@ -26,7 +26,7 @@ def with_node(cluster, name, state):
 
 def copying(**facts):
     blocks = {"migrate_to_on_fail": "block", "migrate_from_on_fail": "block"}
-    web1 = vm("web1", state=VMState.MIGRATING, **blocks)
+    web1 = replace(vm("web1"), state=VMState.MIGRATING, **blocks)
     migration = Migration("web1", "alpha", "bravo", Phase.COPYING)
     cluster = replace(make_cluster(web1), migrations=(migration,), startup_probes=True)
     return replace(Situation(cluster=cluster, vm=web1, safeguard=PROTECTED, copy=COPY), **facts)
