@@ -152,16 +152,6 @@ def ban(vm: str, node: str, lifetime: str | None = None) -> Command:
     )
 
 
-def prefer(vm: str, node: str, lifetime: str | None = None) -> Command:
-    """Move the VM and keep the constraint. `crm_resource` refuses the VM's current node."""
-    limit = () if lifetime is None else ("--lifetime", lifetime)
-    return Command(
-        (*move(vm, node).argv, *limit),
-        f"let {vm} prefer {node}",
-        meaning=Meaning(Verb.MOVE, (vm,), node),
-    )
-
-
 def add_constraint(constraint: Constraint) -> Command:
     """Set a ban or a preference with the elements and ids that `crm_resource` writes."""
     name, vm, node = map(escaped, (constraint.id, constraint.vm, constraint.node or ""))

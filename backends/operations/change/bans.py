@@ -50,9 +50,8 @@ def _prefer(cluster: Cluster, vm: VM, node: str, lifetime_s: int | None) -> Chan
             return f"{vm.id} {has} {each.node}: `{lift}` ends that"
     end = None if lifetime_s is None else _date(cluster.taken_at + lifetime_s)
     new = Constraint(f"cli-prefer-{vm.id}", vm.id, node, ConstraintKind.PREFER, end)
-    command = commands.prefer(vm.id, node, _duration(lifetime_s))
-    prefer = _set(new) if node == vm.node else Step(command, Outcome.PREFERRED, node)
-    steps, undo = (*map(_lift, old), prefer), (_lift(new),)
+    # `crm_resource --move` would also delete a ban that a colleague has set since the plan.
+    steps, undo = (*map(_lift, old), _set(new)), (_lift(new),)
     return Change(ChangeKind.PREFER, steps, undo, vm.id, vm.node or "", lifetime_s=lifetime_s)
 
 

@@ -38,7 +38,7 @@ async def propose_change(context: Context, change: Change | str) -> Proposal[Cha
         context=context,
         plan=change,
         run=_run,
-        goal=partial(list_unmet, change),
+        goal=partial(list_unmet, change, predicted.actions),
         name=change.name or "cluster",
         title=spec.title.format(change.name),
         label=spec.title.format(change.name),

@@ -22,6 +22,7 @@ from backends.model.errors import (
     Unreachable,
     WorkflowFailed,
 )
+from backends.model.plan import Action
 from backends.model.resources import Resource
 from backends.model.text import all_of
 from backends.operations.change.kinds import SPECS
@@ -131,12 +132,14 @@ async def _carry_out(run: Run, intent: ChangeIntent) -> None:
     run.say(Stage.DONE, done)
 
 
-def list_unmet(change: Change, cluster: Cluster) -> Iterator[str]:
+def list_unmet(change: Change, planned: Sequence[Action], cluster: Cluster) -> Iterator[str]:
     """Name the lasting effect of the change, if something else has undone it since its proof."""
     last, vm = change.steps[-1], cluster.vm(change.vm)
     if vm is None or last.bystander is not None or change.kind in _PASSING:
         return
-    if not is_reached(cluster, last.until, vm.id, last.node or change.node):
+    was_to_go = any((each.resource, each.target) == (vm.id, last.node) for each in planned)
+    is_away = change.kind is ChangeKind.PREFER and was_to_go and vm.node != last.node
+    if is_away or not is_reached(cluster, last.until, vm.id, last.node or change.node):
         yield standing_text(vm)
 
 

@@ -109,9 +109,11 @@ class Sender(Waiter, frozen=True):
         rest = [each for each in wanted if each.edit is None]
         all_edits = (*edits, *guards)
 
-        def make_patch(cib: bytes) -> tuple[Command | None, int]:
+        def make_patch(
+            cib: bytes, parts: Sequence[Command] = all_edits
+        ) -> tuple[Command | None, int]:
             editor = Editor(cib, self.life.owner)
-            patch = editor.write(all_edits, taken_back, self.safeguards.denied, followed_by=rest)
+            patch = editor.write(parts, taken_back, self.safeguards.denied, followed_by=rest)
             return patch, editor.epoch
 
         patch, epoch = await run_in_thread(make_patch, cib)
@@ -124,12 +126,13 @@ class Sender(Waiter, frozen=True):
                 if rest and self._epoch != epoch + 1:
                     await require_only_patched(self.backend, cib, patch, rest)
             except (Unreachable, TimedOut) as error:
-                # Only the answer may have been lost. A patch cannot take effect twice.
+                # Only the answer may have been lost. A patch takes effect whole, and only once.
                 await self.backend.wait_for_answer()
                 await self.backend.refresh()
                 if self.cluster.stale_pacemaker() is not None:
                     raise
-                missing, _ = await run_in_thread(make_patch, await self.backend.configuration())
+                now = await self.backend.configuration()
+                missing, _ = await run_in_thread(make_patch, now, edits or guards)
                 if missing is not None:
                     raise Outdated(error.what) from error
             except NotPermitted as error:

@@ -67,6 +67,9 @@ def failed_move(
             cause = why_closed(cluster, vm, intent.target) if vm is not None else None
             what = f"the move was called off{f', since {cause}' if cause else ''}: {now}"
             fix = "nothing is left to do"
+        case MoveOutcome.IGNORED:
+            what = f"Pacemaker did nothing more for the move: {now}"
+            fix = f"`vmferry preview {intent.vm}` shows where it can go"
         case _:
             what = f"the move {end.value}: {now}"
             fix = f"{why}; its constraint was removed"

@@ -37,6 +37,7 @@ from backends.operations.rescue.recovery import blocking_migration
 
 IDLE_S = 60.0
 """If the cluster does nothing at all about a move for this long, it will not do it."""
+_NOT_MOVED = (MoveOutcome.FAILED, MoveOutcome.CALLED_OFF, MoveOutcome.IGNORED)
 
 
 async def complete_migration(run: Run, intent: MoveIntent) -> None:
@@ -49,7 +50,7 @@ async def complete_migration(run: Run, intent: MoveIntent) -> None:
     entry, target, before = run.entry, intent.target, run.cluster
     outcome = await run.supervisor.follow(run, _make_claim(run, intent))
     end, vm = outcome.end, require_vm(run.cluster, intent.vm)
-    if end is MoveOutcome.IGNORED:
+    if end is MoveOutcome.IGNORED and run.cluster.migration(vm.id) is not None:
         what = f"Pacemaker did nothing for {stretch(IDLE_S):.0f} s: {standing_text(vm)}"
         raise WorkflowFailed(what, fix=_why_idle(vm, target))
     if end in GUARDED:  # the guard has removed the constraint, and closed the entry
@@ -65,7 +66,7 @@ async def complete_migration(run: Run, intent: MoveIntent) -> None:
         raise outcome.failure or failed_move(before, run.cluster, intent, end)
     run.say(Stage.PROVING, f"{standing_text(vm)}: {end.value}")
     expected = MoveOutcome.REBOOTED if intent.reboot else MoveOutcome.MOVED
-    closed = End.NOT_MOVED if end in (MoveOutcome.FAILED, MoveOutcome.CALLED_OFF) else End.DONE
+    closed = End.NOT_MOVED if end in _NOT_MOVED else End.DONE
     errors, ahead = [*filter(None, [outcome.failure])], _list_failed_ahead(run, run.cluster, vm)
     try:
         await _clear(run, intent, has_failed=end is not expected)

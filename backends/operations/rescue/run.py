@@ -44,7 +44,13 @@ from backends.operations.core.steps import (
     require_vm,
 )
 from backends.operations.rescue.holds import find_diverted, find_holds, record_holds, with_holds
-from backends.operations.rescue.jobs import end_copy, require_job_control
+from backends.operations.rescue.jobs import (
+    MIGRATION_OUT,
+    abort_job,
+    ask_job,
+    end_copy,
+    require_job_control,
+)
 from backends.operations.rescue.location import PROBED_WITHIN_S, probe_commands, skip_due_stops
 from backends.operations.rescue.steps import (
     RELEASED_WITHIN_S,
@@ -257,6 +263,12 @@ async def rescue(
         await _cut(run, vm, intent.source or "")
         return
     if is_guarded(run.journal, run.cluster, vm):
+        source = intent.source if way is RescueMode.RECOVER else None
+        if source and (await ask_job(backend, source, vm.domain or vm.id)).kind == MIGRATION_OUT:
+            # The job has outlasted `migrate_to`, and the guard waits for its end.
+            await abort_job(run, vm, source)
+            await _cut(run, vm, source)
+            return
         guard = find_guard(run.cluster, vm_id)
         raise Refused(
             f"{vm_id} is already guarded{f' by {guard.by}' if guard else ''}, and stays in "

@@ -94,7 +94,7 @@ def test_a_dry_run_shows_the_exact_commands_and_sends_none(vmferry: Vmferry) -> 
         (("maintenance", "web1"), "--set-parameter maintenance --parameter-value true"),
         (("maintenance", "alpha"), "crm_attribute --node alpha --name maintenance --update true"),
         (("maintenance", "cluster"), "crm_attribute --type crm_config --name maintenance-mode"),
-        (("prefer", "web1", "bravo", "--for", "1d"), "--node bravo --lifetime P1D"),
+        (("prefer", "web1", "bravo", "--for", "1d"), 'id="cli-prefer-lifetime-end-web1"'),
         (("refresh", "fencing"), "crm_resource --refresh --resource fencing"),
         (("unmanage", "web1"), "--set-parameter is-managed --parameter-value false"),
     ],

@@ -167,6 +167,9 @@ async def test_a_guarded_migration_survives_its_timeout(
         await operator.press("g")
         await operator.until_sees("web1 is already guarded")
         await operator.press("escape")
+        await operator.until_sees("still has a migration job")
+        await operator.press("a")
+        await confirm(operator)
         await operator.until(lambda: arrived(operator, "web1", str(home)), "back at rest")
         assert boots(operator) == before
         assert not left_behind(operator)

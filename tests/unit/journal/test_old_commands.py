@@ -14,12 +14,13 @@ from backends.model.meaning import Meaning
 from backends.model.replace import replace
 
 BAN = Constraint("cli-ban-web1-on-alpha", "web1", "alpha", ConstraintKind.BAN)
+MOVE = commands.move("web1", "alpha")
 MIGRATE_TO = (("id", "web1-to"), ("name", "migrate_to"), ("interval", "0"), ("timeout", "60s"))
 COMMANDS = (
     commands.patch("<diff/>", "patch"),
     commands.moves({"web1": "bravo"}),
     commands.moves({"web1": "bravo", "web2": "alpha"}),
-    commands.prefer("web1", "alpha", "PT2H"),
+    replace(MOVE, argv=(*MOVE.argv, "--lifetime", "PT2H")),
     commands.ban("web1", "alpha", "PT2H"),
     commands.clear("web1"),
     commands.clear_move("web1", "alpha"),
