@@ -55,7 +55,7 @@ async def take_baseline(backend: Backend) -> AsyncIterator[Baseline]:
     """Begin with the present CIB, and add each new configuration until the context ends."""
     version = backend.cluster.version
     baseline = Baseline(await backend.configuration())
-    if version is not None and (b"epoch", b"%d" % version.epoch) not in _read_epochs(baseline.cib):
+    if version is not None and version.epoch < int(_read_epochs(baseline.cib).get(b"epoch", 0)):
         await backend.refresh()  # the commands are derived from the state, which must not be older
 
     async def follow() -> None:
