@@ -117,6 +117,7 @@ BEFOREHAND = {
     "copy-stalls": typed(SHORT_TIMEOUT),
 }
 ALIKE = {
+    "source-leaves": {"source-stops-services"},
     "dc-dies": {"third-dies"},
     "copy-stalls": {"copy-times-out"},
     "killed": {"killed-for-good", "ctrl-c", "command-lost", "vmferry-clears-it"},

@@ -122,6 +122,23 @@ def _leaves(role: str) -> Disturbance:
     return Disturbance(strike, Blame.ITS_OWN)
 
 
+def _stop_services(trial: Trial) -> None:
+    """Stop Pacemaker on the source and then libvirt, as for an upgrade. Neither shows a guest."""
+    node, loop = trial.roles.source, asyncio.get_running_loop()
+    host = trial.state.hosts[node]
+    loop.call_later(BACK_AFTER_S - 1, trial.world.start_libvirt, node)
+    _leaves("source").strike(trial)
+    latest = trial.state.now + BACK_AFTER_S / 2
+
+    def stop_libvirt() -> None:
+        if not host.online:
+            trial.world.stop_libvirt(node)
+        elif trial.state.now < latest:
+            loop.call_later(0.25, stop_libvirt)
+
+    stop_libvirt()
+
+
 def _time_out(trial: Trial) -> None:
     trial.world.time_out_migration(copying(trial.state)[0].id)
 
@@ -180,6 +197,7 @@ DISTURBANCES = {
     "third-dies": _dies("third"),
     "source-leaves": _leaves("source"),
     "target-leaves": _leaves("target"),
+    "source-stops-services": Disturbance(_stop_services, Blame.ITS_OWN),
     "source-silent": _silent("source"),
     "target-silent": _silent("target"),
     "replica-stale": Disturbance(_split, Blame.ITS_OWN),

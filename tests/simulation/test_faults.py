@@ -37,7 +37,7 @@ FAULTS = {
     ),
     "no node is in doubt": (
         {"operations.rescue.location.nodes_in_doubt": _find_none},
-        "abort source-leaves",
+        "abort source-stops-services",
         "web1 ran twice",
     ),
     "the hold of a VM on a lost node stays": (
@@ -77,7 +77,10 @@ FAULTS = {
         "removed a colleague's",
     ),
     "an evacuation does not ask the replicas": (
-        {"operations.core.run.Run.require_live": _nothing},
+        {
+            "operations.core.run.Run.require_live": _nothing,
+            "operations.rescue.replicas.ReplicaWatch.find_stale": _nothing,
+        },
         "evacuate replica-lures",
         "web1 ran on stale data",
     ),

@@ -287,7 +287,7 @@ def vm_of(state: State, guest: Guest) -> VM:
             any(s.name == "on-fail" for r in _records(state, guest.id) for s in r.settings),
             () if guest.is_probed else tuple(state.hosts),
         ),
-        found_on=guest.found_on,
+        found_on=tuple(n for n in guest.found_on if state.hosts[n].libvirt_down is None),
         history=tuple(guest.history.values()),
         obstacles=tuple(_obstacles(state, guest)),
     )

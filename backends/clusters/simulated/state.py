@@ -430,6 +430,7 @@ class State(Struct):
     def touch_node(self, node: str) -> None:
         """Note that every VM on this node has changed."""
         self.touched.update(guest.id for guest in self.on(node))
+        self.touched.update(guest.id for guest in self.guests.values() if node in guest.found_on)
 
     def configured(self) -> None:
         """Note a changed configuration: count up the CIB's epoch, and have the scheduler run."""
