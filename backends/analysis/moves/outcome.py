@@ -35,9 +35,12 @@ GUARDED = (MoveOutcome.DISTURBED, MoveOutcome.FORGOTTEN, MoveOutcome.ENDANGERED)
 def endangered(cluster: Cluster, vm: str) -> tuple[str, ...]:
     """The other migrating VMs whose guests Pacemaker may restart if the CIB changes now.
 
-    Their targets are nodes where they ran before; see `commands.clear_node_history`.
+    Their targets are nodes where they ran before; see `commands.clear_node_history`. A migration
+    that only waits for this VM's is safe, since the change aborts the transition before it begins.
     """
     others = [(cluster.vm(m.vm), m) for m in cluster.migrations if m.vm != vm]
+    if cluster.migration(vm) and all(each.phase is Phase.WAITING for _, each in others):
+        return ()
     return tuple(
         other.id
         for other, migration in others

@@ -143,6 +143,10 @@ async def propose_rescue(context: Context, name: str, mode: RescueMode) -> Propo
 
 
 async def _run(proposal: Proposal[Rescue], run: Run) -> None:
+    for other in endangered(run.cluster, proposal.name):
+        if other not in proposal.stopped:
+            what = f"{other} has begun to migrate, and a change now could restart its guest"
+            raise Refused(what, fix="review the new plan; nothing was changed")
     await rescue(
         run,
         proposal.name,
