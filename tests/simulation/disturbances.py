@@ -56,6 +56,11 @@ def _in_a_copy(trial: Trial, moment: Moment) -> bool:
     return moment is Moment.WAITING and bool(copying(trial.state))
 
 
+def _lost(when: Moment) -> Disturbance:
+    """Lose one command or its answer. That concerns no VM, since vmferry can try again."""
+    return Disturbance(lambda t: t.lose_connection(), fits=lambda _, m: m is when, about="")
+
+
 def _fail(task: str) -> Disturbance:
     def strike(trial: Trial) -> None:
         guest = copying(trial.state)[0]
@@ -182,10 +187,8 @@ DISTURBANCES = {
     "killed": Disturbance(lambda trial: trial.kill(trial.operator), fits=_always),
     "killed-for-good": Disturbance(lambda trial: trial.kill(trial.colleague), fits=_always),
     "ctrl-c": Disturbance(lambda trial: trial.interrupt(trial.colleague)),
-    "command-lost": Disturbance(
-        lambda t: t.lose_connection(), fits=lambda _, m: m is Moment.SENDING
-    ),
-    "answer-lost": Disturbance(lambda t: t.lose_connection(), fits=lambda _, m: m is Moment.SENT),
+    "command-lost": _lost(Moment.SENDING),
+    "answer-lost": _lost(Moment.SENT),
     "copy-fails": _fail("migrate_to"),
     "arrival-fails": _fail("migrate_from"),
     "copy-stalls": Disturbance(_stall, Blame.IF_FOREIGN, _in_a_copy),

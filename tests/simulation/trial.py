@@ -360,6 +360,8 @@ class Trial:
                 raise asyncio.CancelledError
             if self._is_lost:
                 self._is_lost = False
+                if command.node or command.argv[0] == "stonith_admin":  # not safe to repeat
+                    self.disturbed.add(None)
                 raise Unreachable("the connection was lost", where=command.node or "alpha")
 
         self.notice_plan(process)
