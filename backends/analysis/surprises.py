@@ -14,7 +14,9 @@ _UP = (VMState.RUNNING, VMState.PAUSED, VMState.MIGRATING)
 class GuestLedger:
     """Takes each state of the cluster, because a cleanup or a reboot deletes the evidence."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Cluster, risks: Collection[tuple[str, str]] = ()) -> None:
+        self._risks = risks
+        """The plan's warnings: if the migration of the first VM fails, the second may stop."""
         self._first = self._last = cluster
         self.guests = {vm.id: vm for vm in cluster.vms if _is_up(cluster, vm)}
         """Those that ran at the beginning."""
@@ -38,10 +40,15 @@ class GuestLedger:
     def surprises(self, consented: Collection[str]) -> dict[str, str]:
         """A sentence by VM. No consent covers a guest that runs twice."""
         sentences = {}
+        failed = {each.resource for each in self.failures if each.task.startswith("migrate_")}
+        warned = {then: first for first, then in self._risks if first in failed}
         for name in self.guests:
             if name not in consented and (fate := self._fate(name)):
                 cause = f" ({self._causes[name]})" if name in self._causes else ""
                 sentences[name] = f"{name} {fate} without your consent{cause}"
+                if name in warned and not cause:
+                    why = f"after the failed migration of {warned[name]}"
+                    sentences[name] = f"{name} {fate} {why}, as the plan had warned"
         for vm in self._last.vms:
             nodes = _copies(self._last, vm.id)
             if len(nodes) > max(1, len(_copies(self._first, vm.id))):

@@ -66,14 +66,14 @@ async def safe_path(
         run = replace(
             run,
             unchecked=unchecked,
+            safeguards=Safeguards() if proposal.in_turns else proposal.safeguards,
             adopted=adopted,
             bans=proposal.bans,
             losses=consent.losses,
             losses_checked_at=proposal.losses_checked_at,
         )
         check = ClosingCheck(run, (*consent.stopped, *proposal.dead), proposal.actions)
-        safeguards = Safeguards() if proposal.in_turns else proposal.safeguards
-        async with check.watching(), supervise(run, safeguards) as supervised:
+        async with check.watching(), supervise(run, run.safeguards) as supervised:
             await protect_for_good(supervised)
             yield supervised
             await check.settle()

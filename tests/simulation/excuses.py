@@ -21,6 +21,7 @@ class Reason(StrEnum):
     ALREADY_DUE = "the harm was due before vmferry began"
     UNPREVENTABLE = "no guard could have prevented the harm"
     FOLLOWER = "the guest is ordered after one that was stopped"
+    SAME_REPLICA = "the guest restarted on the replica that it had last written to"
     NO_QUORUM = "a disturbance cost the quorum"
     NEW_COPY = "the copy began in the last second"
     DEAD_TARGET = "the target of the copy was dead"

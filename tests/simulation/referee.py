@@ -45,6 +45,7 @@ class Referee:
         self.troubled_at: dict[str, float] = {}
         """When each VM was last failed, stalled, guarded, down in a hold, or being rescued."""
         self.excused: dict[Harm, Excuse] = {}
+        self._last_places: dict[tuple[str, int | None], tuple[str, ...]] = {}
         self._plans: list[dict] = []
         self._failed: set[str] = set()
         self._events: list[_Event] = []
@@ -56,12 +57,15 @@ class Referee:
         self._ledger.expire()
         harms, guests = self._witness.look(), self._state.all_guests
         self._follow_migrations()
+        self._last_places |= {(vm, self._witness.boots[vm]): g.runs_on for vm, g in guests.items()}
         harms.sort(key=lambda each: bool(guests[each.vm].after))
         return [str(each) for each in harms if not self._redeem(each)]
 
     def _redeem(self, harm: Harm) -> bool:
         self._note(str(harm))
         if (excuse := self._ledger.redeem(harm)) is None:
+            if self._has_restarted_in_place(harm):
+                return self._ledger.accept(Reason.SAME_REPLICA, str(harm))
             return self._has_lost_newest_data(harm) and self._ledger.accept(
                 Limit.STALE_START, str(harm)
             )
@@ -72,6 +76,12 @@ class Referee:
             is_away = partial(self._is_away, harm.vm)
             self._excuse_stops(Reason.FOLLOWER, excuse.event, followers, is_away)
         return True
+
+    def _has_restarted_in_place(self, harm: Harm) -> bool:
+        """Tell whether the guest's previous boot ended on this replica, with an excuse."""
+        if harm.what != STALE or harm._replace(boot=harm.boot - 1) not in self.excused:
+            return False
+        return self._last_places[harm.vm, harm.boot - 1] == self._last_places[harm.vm, harm.boot]
 
     def _has_lost_newest_data(self, harm: Harm) -> bool:
         """Tell whether this is a start after an excused stop, with no current replica left."""

@@ -41,7 +41,8 @@ class ClosingCheck:
         self._expected = {_resource(action.resource) for action in actions}
         self._began = time.time()
         self._earlier = {migration.vm for migration in backend.cluster.migrations}
-        self._ledger = GuestLedger(backend.cluster)
+        risks = [pair for each in run.safeguards.companions for pair in each.losses]
+        self._ledger = GuestLedger(backend.cluster, risks)
         self._is_settled = False
 
     @asynccontextmanager

@@ -49,17 +49,17 @@ async def guard_and_abort(run: Run, vm: VM, source: str, protection: Safeguard |
     except Refused:
         if protection is None:
             raise
-        await _hold_companions(run, protection)
+        await _hold_dependents(run, protection)
         await end_copy(run, vm, source)
 
 
-async def _hold_companions(run: Run, safeguard: Safeguard) -> None:
-    """Hold the dependents that were to migrate along, unless that would keep the VM from leaving:
+async def _hold_dependents(run: Run, safeguard: Safeguard) -> None:
+    """Hold the dependents that a failure would stop, unless that would keep the VM from leaving:
     a guard would then take the copy over, and let it begin again."""
     vm, cluster = safeguard.vm, run.cluster
     begun = tuple(each for each in cluster.migrations if each.phase is not Phase.WAITING)
     losses = (pair for each in run.safeguards.companions for pair in each.losses)
-    others = {*safeguard.dependents} - {lost for failed, lost in losses if failed == vm}
+    others = run.safeguards.tied - {lost for failed, lost in losses if failed == vm}
     holds = list_holds(replace(cluster, migrations=begun), run.safeguards, [vm], others)
     if holds and any(each.resource == vm for each in await run.backend.simulate(holds)):
         await run.during_copy(lambda _: holds, Stage.GUARDING)

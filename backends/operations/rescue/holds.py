@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from functools import partial
 
 from backends.analysis.op_history import calls
@@ -111,8 +111,17 @@ async def hold_bystanders(run: Run, intent: RescueIntent) -> None:
         )
     known = {hold.resource for hold in recorded_holds(run.entry)}
     inherited = (hold for hold in find_holds(cluster, name) if hold.resource not in known)
-    record_holds(run.entry, (*inherited, *bystanders.holds))
+    record_holds(run.entry, (*inherited, *bystanders.holds, *_hold_arriving(run, name)))
     await begin_holds(run, name)
+
+
+def _hold_arriving(run: Run, vm: str) -> Iterator[Hold]:
+    """Yield holds for the dependents whose migration is just ending. The scheduler shows what it
+    would do to them only afterwards."""
+    safeguard, ending = run.safeguards.of(vm), (Phase.SWITCHING, Phase.STOPPING)
+    for each in run.cluster.migrations:
+        if safeguard and each.vm in safeguard.dependents and each.phase in ending:
+            yield from filter(None, [plan_hold(run.cluster, each.vm)])
 
 
 async def locate_bystanders(

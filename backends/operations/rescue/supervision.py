@@ -142,8 +142,9 @@ async def _wind_up(run: Run) -> None:
     `WorkflowFailed` if any of them stays."""
     if not _is_supervision(run):
         run = replace(run, entries=())  # its entry has been closed
+    vms = {each.vm for each in run.safeguards.vms}
     for _ in range(_ROUNDS):
-        vms = {*(each.vm for each in run.safeguards.vms), *(each.resource for each in run.records)}
+        vms.update(each.resource for each in run.records)
         await _wait_for_migrations(run.backend, vms)
         rescue = run.supervisor.recover_blocked if run.entries else run.supervisor.wait_for_rescues
         if not await rescue() and not await _take_back(run):

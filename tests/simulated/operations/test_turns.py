@@ -84,6 +84,17 @@ async def test_giving_up_a_copy_spares_the_vm_that_is_ordered_after_it(backend, 
     assert "the copy of web1 was aborted" in str(error)
 
 
+async def test_a_restart_that_the_plan_warned_of_is_reported_as_such(journal):
+    async with calm() as backend:
+        companion = backend.world.guest("dns1")
+        companion.colocated_with, companion.after = "web1", ("web1",)
+        backend.world.fail_next_migration("web1")
+        evacuation = carry_out(evacuate, backend, "alpha", EvacuationWay.STANDBY, journal)
+        error = await failure_of(evacuation)
+        assert "after the failed migration of web1, as the plan had warned" in str(error)
+        assert "without your consent" not in str(error)
+
+
 async def test_giving_up_a_standby_migration_spares_the_dependent_vm(journal):
     async with calm() as backend:
         companion, before = backend.world.guest("dns1"), boots(backend)
