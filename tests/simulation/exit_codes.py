@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from backends.clusters.simulated.state import Stage
 from simulation.excuses import Limit, Reason
 from simulation.foresight import foresee
+from simulation.operations import has_booted
 from simulation.witness import BLIND_S, Witness, find_tied
 
 if TYPE_CHECKING:
@@ -54,6 +55,8 @@ def _excuse_failure(trial: Trial, process: Process) -> Reason | Limit | None:
     for guest in filter(None, map(trial.state.guests.get, trial.disturbed)):
         if guest.activity is not None and guest.activity.stage is Stage.HELD:
             return Limit.FROZEN_MIGRATION
+        if guest.maintenance and goal is has_booted:
+            return Limit.NEW_WEAKNESS
     for start in (outset, *trial.after_strikes):
         stages = _play_bare_commands(trial, start)
         harmed = {harm.vm for each in stages for harm in each.harms}

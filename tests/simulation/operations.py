@@ -172,7 +172,7 @@ def _is_empty(state: State, roles: Roles) -> bool:
     return state.hosts[roles.source].stands_by and not any(state.on(roles.source))
 
 
-def _has_booted(state: State, roles: Roles) -> bool:
+def has_booted(state: State, roles: Roles) -> bool:
     return state.hosts[roles.source].boots > 1
 
 
@@ -254,7 +254,7 @@ _LISTED = {
         bare=(_UNSTANDBY,),
     ),
     "fence-test": Operation(
-        "fence-test {source}", _has_booted, setup=_typed(_STANDBY), bare=(_FENCE,)
+        "fence-test {source}", has_booted, setup=_typed(_STANDBY), bare=(_FENCE,)
     ),
     "confirm-fencing": Operation(
         "confirm-fencing {source} --powered-off --allow-reboot",
@@ -263,7 +263,7 @@ _LISTED = {
     ),
     "rolling-reboot": Operation(
         "rolling-reboot {source}",
-        _has_booted,
+        has_booted,
         goes_on="rolling-reboot --continue",
         bare=(_STANDBY, _FENCE, _UNSTANDBY),
     ),

@@ -191,6 +191,7 @@ class Run(Sender, frozen=True, kw_only=True):
             await self.wait_for_migrations(Stage.PREPARING if stage is Stage.MOVING else stage)
             async with take_baseline(self.backend) as baseline:
                 wanted = _list(commands, self.cluster)
+                is_valid = partial(_has_same_nodes, self.cluster, has_no_migration)
                 if check is not None:
                     await check()
                 actions = await self._simulate(wanted)
@@ -207,7 +208,7 @@ class Run(Sender, frozen=True, kw_only=True):
                     await self.backend.refresh()  # a migration begins without a new epoch
                 spent = drop_needed(self.cluster, spent, actions)
                 self._watch(actions)
-                if await self._commit(baseline, has_no_migration, wanted, guards, spent, stage):
+                if await self._commit(baseline, is_valid, wanted, guards, spent, stage):
                     return actions
         raise _restless()
 
@@ -263,13 +264,14 @@ class Run(Sender, frozen=True, kw_only=True):
                 await self.until(may_write)
             async with take_baseline(self.backend) as baseline:
                 wanted = _list(commands, self.cluster)
+                is_valid = partial(_has_same_nodes, self.cluster, may_write)
                 actions = (await check() if check is not None else None) or ()
                 guards = await choose_safeguards(self.backend, self.safeguards, wanted, actions)
                 if wanted and not is_urgent:
                     await self.let_migrations_begin(partial(is_fragile, self.cluster))
                     await self.backend.refresh()
                 self._watch(actions)
-                if await self._commit(baseline, may_write, wanted, guards, (), stage):
+                if await self._commit(baseline, is_valid, wanted, guards, (), stage):
                     return
         raise _restless()
 
@@ -396,6 +398,13 @@ async def start_run(
 
 def _list(commands: Commands, cluster: Cluster) -> list[Command]:
     return [commands] if isinstance(commands, Command) else [*commands(cluster)]
+
+
+def _has_same_nodes(checked: Cluster, condition: Callable[[Cluster], bool], now: Cluster) -> bool:
+    """Return whether the condition holds, and no node has left or joined since the checks began.
+    That changes no epoch, so the conditional write would not notice it."""
+    before, after = ([(n.state, n.shutting_down) for n in each.nodes] for each in (checked, now))
+    return before == after and condition(now)
 
 
 def _is_forgotten(backend: Backend, node: str, vm: VM) -> bool:
