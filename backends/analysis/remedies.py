@@ -26,6 +26,21 @@ _REMEDIES = (
         (Topic.STORAGE, Topic.DEVICES),
     ),
     Remedy(
+        "error connecting: (permission denied|operation not (permitted|supported))",
+        "give the disk's secret on {node} the right Ceph key (virsh secret-set-value)",
+        (Topic.STORAGE,),
+    ),
+    Remedy(
+        "error connecting: |gluster connection for volume",
+        "make sure that the disk's storage servers run, and that {node} can reach them",
+        (Topic.STORAGE,),
+    ),
+    Remedy(
+        "lockspace for path .* does not exist",
+        "restart libvirt on {node}, so that it registers its lockspace with virtlockd",
+        (Topic.LOCKING,),
+    ),
+    Remedy(
         r"host key verification|permission denied \(|authentication failed|certificate",
         "repair the keys or certificates with which the other nodes log in to {node}",
         (Topic.TRANSPORT,),

@@ -21,6 +21,8 @@ _SLACK_S = 2.5
 """Operation histories have whole seconds, and the result is logged after the end."""
 _NOTICED_S = 120.0
 """A monitor finds out only later that a guest has ended."""
+_GIVES_UP_S = 330.0
+"""QEMU waits 300 s for Ceph's monitors, and only then logs why it cannot start."""
 _SAME_OUTPUT_S = 0.5
 _LONGEST = 600
 
@@ -32,23 +34,33 @@ _NOISE = re.compile(
 _CONSEQUENCE = re.compile(
     r"Broken pipe|Connection reset|unexpectedly failed|cause is unknown|domain is no(t| longer) run"
     r"|End of file while reading|(closed the|connecting to) monitor[^:]*:?$|client socket is closed"
+    r"|TLS channel: Input/output error|TLS connection was non-properly terminated"
+    r"|^\S+: (Not a migration stream|load of migration failed: [\w/ ]+)$"
 )
 """What one end sees when the other has failed."""
+_OF_OPTION = re.compile(r"\S+: -\w+ ")
+"""While QEMU starts, its errors begin with the option that it could not apply."""
 _DECORATION = re.compile(r"^error: |^\w+:\d+ : |\d{4}-\d\d-\d\dT[\d:.]+Z |-\w+ \{.*\}: ")
 
 
 def period(operation: FailedOperation) -> tuple[float, float]:
     """From when to when its error may have been logged."""
     before_s = _NOTICED_S if operation.task == "monitor" else _SLACK_S
-    return operation.began - before_s, operation.ended + _SLACK_S
+    after_s = _GIVES_UP_S if operation.starts_qemu_on else _SLACK_S
+    return operation.began - before_s, operation.ended + after_s
 
 
 def diagnose(
     operation: FailedOperation, lines: Sequence[LogLine], gaps: Sequence[Gap]
 ) -> OperationError:
     since, until = period(operation)
-    during = sorted((line for line in lines if since <= line.at <= until), key=lambda line: line.at)
-    messages = [*_output(operation, during), *_errors(operation, during)]
+    lines = sorted((line for line in lines if since <= line.at <= until), key=lambda line: line.at)
+    during = [line for line in lines if line.at <= operation.ended + _SLACK_S]
+    messages = [
+        *_find_late_errors(operation, lines),
+        *_output(operation, during),
+        *_errors(operation, during),
+    ]
     if not messages:
         missing = next((f"{g.node}: {g.reason}" for g in gaps if g.node in operation.nodes), None)
         absent = f"it is not, or no longer, in the logs of {all_of(operation.nodes)}"
@@ -57,6 +69,21 @@ def diagnose(
     if len(message) > _LONGEST:
         message = f"{message[: _LONGEST // 2]} … {message[-_LONGEST // 2 :]}"
     return OperationError(operation, message, node)
+
+
+def _find_late_errors(
+    operation: FailedOperation, lines: Sequence[LogLine]
+) -> Iterator[tuple[str, str]]:
+    """Yield the errors of a QEMU process that was still starting when the operation ended."""
+    place, is_own = (Source.QEMU, operation.starts_qemu_on), False
+    for line in lines:
+        if (line.source, line.node) != place or operation.resource not in line.vms:
+            continue
+        is_late = line.at > operation.ended + _SLACK_S
+        if line.text.startswith("starting up"):
+            is_own = line.at <= operation.ended
+        elif is_own and is_late and line.level is Level.ERROR and _OF_OPTION.match(line.text):
+            yield line.node, _plain(line.text)
 
 
 def _output(operation: FailedOperation, lines: Sequence[LogLine]) -> Iterator[tuple[str, str]]:

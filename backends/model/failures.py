@@ -31,6 +31,12 @@ class FailedOperation(Struct, frozen=True):
         return (self.node,) if self.peer is None else (self.node, self.peer)
 
     @property
+    def starts_qemu_on(self) -> str | None:
+        """The node on which this operation starts a QEMU process, if it does."""
+        nodes = {"start": self.node, "migrate_to": self.peer}
+        return nodes.get(self.task) if self.domain else None
+
+    @property
     def lacks_reason(self) -> bool:
         """Whether Pacemaker knows no more than that it failed."""
         return not self.reason or _SAYS_NOTHING.fullmatch(self.reason) is not None

@@ -51,3 +51,41 @@ def test_errors_of_other_vms_times_and_nodes_are_not_taken():
 def test_a_line_that_names_no_vm_is_marked():
     error = diagnose(MIGRATION, [line("No space left", "bravo", Source.LIBVIRT, ())], [])
     assert error.message == "No space left (logged by libvirt on bravo at that time)"
+
+
+@pytest.mark.parametrize(
+    ("node", "cause"),
+    [
+        ("bravo", "qemu: Verify failed: No certificate was found."),
+        ("alpha", "qemu: Certificate does not match the hostname bravo"),
+    ],
+)
+def test_a_broken_tls_channel_is_only_a_consequence(node, cause):
+    broken = "Cannot read from TLS channel: Input/output error"
+    lines = [
+        line(f"web1_migrate_to_0@alpha output [ error: operation failed: {broken} ]"),
+        line("qemu: Not a migration stream", "bravo", Source.QEMU),
+        line("qemu: load of migration failed: Invalid argument", "bravo", Source.QEMU),
+        line(cause, node, Source.QEMU),
+    ]
+    assert diagnose(MIGRATION, lines, []).message == cause
+
+
+NO_CEPH = 'qemu: -blockdev {"driver":"rbd"}: error connecting: Connection timed out'
+
+
+def qemu_log(error, *starts):
+    started = (Source.QEMU, Level.NOTICE, "qemu(web1)", "starting up libvirt", ("web1",))
+    failed = line(error, "bravo", Source.QEMU, at=402)
+    return [*(LogLine(at, "bravo", *started) for at in starts), failed]
+
+
+def test_the_error_of_a_qemu_that_gives_up_after_the_operation_is_found():
+    error = diagnose(MIGRATION, qemu_log(NO_CEPH, 101), [])
+    assert error.message == "qemu: error connecting: Connection timed out"
+    assert "that bravo can reach them" in fix_for(error)
+
+
+def test_later_errors_of_another_qemu_or_of_a_running_one_are_not_taken():
+    assert diagnose(MIGRATION, qemu_log(NO_CEPH, 101, 200), []).message is None
+    assert diagnose(MIGRATION, qemu_log("qemu: error while loading", 101), []).message is None
