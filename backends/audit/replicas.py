@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from backends.doctor.replicas import Daemons, describe_unchecked, find_degraded, list_unchecked
+from backends.doctor.checks.storage.kind import Daemons, Spare
+from backends.doctor.replicas import describe_need, find_services
 from backends.model.findings import ProbeResult
 from backends.model.reboot import Problem
 
@@ -13,9 +14,10 @@ def judge_replicas(
     node: str, daemons: Daemons, answers: Mapping[str, ProbeResult]
 ) -> Iterator[Problem]:
     """Yield what has to be waited for (`passes`), or the storage that could not be judged."""
-    if degraded := find_degraded(daemons, answers):
-        system, reason = degraded
-        yield Problem(f"{system} on {node}", f"{system} needs {node}: {reason}", passes=True)
-        return
-    for system in list_unchecked(daemons, answers):
-        yield Problem(f"{system} on {node}", describe_unchecked(node, system))
+    problems: dict[str, Problem] = {}
+    for kind, service, own in find_services(daemons):
+        if need := service.judge(own, answers):
+            text, passes = describe_need(kind, node, need), need.spare is not Spare.UNKNOWN
+            if passes or kind.name not in problems:
+                problems[kind.name] = Problem(f"{kind.name} on {node}", text, passes=passes)
+    yield from problems.values()

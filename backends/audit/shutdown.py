@@ -18,8 +18,9 @@ from backends.audit.replicas import judge_replicas
 from backends.audit.storage import Disks, describe_fault, find_silent_replicas
 from backends.audit.survey import Survey, find_late, survey_nodes
 from backends.backend import Backend
+from backends.doctor.checks.storage.kind import Daemons
 from backends.doctor.probes import PROCESSES
-from backends.doctor.replicas import Daemons, parse_daemons, replica_probes
+from backends.doctor.replicas import parse_daemons, replica_probes
 from backends.model.audit import Loss, Shutdown
 from backends.model.cluster import Cluster
 from backends.model.findings import NO_ANSWER, ProbeResult, Report, State

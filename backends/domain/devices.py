@@ -64,6 +64,10 @@ def _with_source(disk: Disk, layer: etree._Element) -> Disk:
         remote=remote or source.get("volume"),
         pool=source.get("pool"),
         volume=source.get("volume"),
+        hosts=tuple((name, h.get("port")) for h in hosts if (name := h.get("name"))),
+        user=text(layer, "(. | source)/auth/@username"),
+        secret=text(layer, "(. | source)/auth/secret/@*[name() = 'uuid' or name() = 'usage']"),
+        config=text(source, "config/@file"),
         only_here=bool(hosts)
         and all(h.get("transport") == "unix" or h.get("name") in _LOCALHOST for h in hosts),
     )

@@ -51,6 +51,17 @@ class Disk(Struct, frozen=True):
     """The backing files that the XML lists, the nearest first, and then qcow2's data files."""
     mirror: str | None = None
     """The file to which a block job is writing."""
+    hosts: tuple[tuple[str, str | None], ...] = ()
+    """The name and the port of each server of a network disk."""
+    user: str | None = None
+    secret: str | None = None
+    """The UUID or the usage of the secret with which `user` logs in."""
+    config: str | None = None
+    """The configuration file of the storage's client."""
+
+    @property
+    def protocol(self) -> str | None:
+        return (self.remote or "").partition(" ")[0] if self.kind == "network" else None
 
     @property
     def source(self) -> str | None:

@@ -121,7 +121,7 @@ def _needed(setting: str | None, voters: int) -> int:
 
 
 class StorageServer(Struct, frozen=True):
-    """A node on which Ceph or Gluster serves the disks of these VMs."""
+    """A node that serves the disks of these VMs."""
 
     node: str
     system: str
@@ -132,3 +132,4 @@ class StorageServer(Struct, frozen=True):
     """Why that is not known."""
     may_be_degraded: bool = False
     """Whether the doubt comes from the storage, and not from a missing key or command."""
+    status_command: str = ""

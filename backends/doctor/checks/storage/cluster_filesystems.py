@@ -10,6 +10,7 @@ from msgspec import Struct
 from backends.doctor.checks.storage import fixes
 from backends.doctor.checks.storage.disks import Storage, managed_mounts
 from backends.doctor.checks.storage.filesystem_types import CLUSTERED
+from backends.doctor.checks.storage.kind import Kind, Question
 from backends.doctor.checks.storage.paths import Mount, parse_mounts
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import unanswered
@@ -276,3 +277,6 @@ def _wrong(
         impact=CANNOT_RUN if code is Code.NOT_MOUNTED else STORAGE_DOWN,
         code=code,
     )
+
+
+KIND = Kind("GFS2 or OCFS2", opens=Question(("file system",), judge, probes))

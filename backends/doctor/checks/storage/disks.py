@@ -65,6 +65,17 @@ class Storage(Struct, frozen=True):
         """The VMs with a disk for whose path `holds` is true."""
         return tuple(vm.id for vm, _ in context.vms if any(map(holds, self.paths_of(vm))))
 
+    def protocols_of(self, vm: VM) -> set[str]:
+        """Return the protocols and file systems of a VM's disks."""
+        found = {disk.protocol for disk in self.disks.get(vm.id, ()) if disk.protocol}
+        known = self.places.get(vm.node or "", {})
+        for place in filter(None, (known.get(d.path or "") for d in self.disks.get(vm.id, ()))):
+            if any(device.name.startswith("/dev/rbd") for device in place.devices):
+                found.add("rbd")
+            elif place.mount is not None:
+                found.add(place.mount.fstype)
+        return found
+
     def paths_of(self, vm: VM) -> list[PathInfo]:
         """What a VM's disks are on the node where it runs. Missing ones are left out."""
         known = self.places.get(vm.node or "", {})

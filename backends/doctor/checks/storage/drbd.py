@@ -15,6 +15,7 @@ from backends.doctor.checks.storage.drbd_config import Configured, View, in_forc
 from backends.doctor.checks.storage.drbd_replicas import count_replicas
 from backends.doctor.checks.storage.drbd_status import Net, Resource, peer_behind, stale_volumes
 from backends.doctor.checks.storage.filesystem_types import LOCAL
+from backends.doctor.checks.storage.kind import Kind, Question
 from backends.doctor.checks.storage.paths import PathInfo, own_file_system
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.resources import Resource as CibResource
@@ -547,3 +548,6 @@ def _try(parse: Callable[[str], T], text: str) -> T | None:
         return parse(text)
     except BadAnswer:
         return None
+
+
+KIND = Kind("DRBD", opens=Question(("drbd",), judge, probes), replica_sets=replica_sets)

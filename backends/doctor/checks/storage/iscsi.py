@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from msgspec import Struct
 
 from backends.doctor.checks.storage.disks import Storage
+from backends.doctor.checks.storage.kind import Kind, Question, Service
 from backends.doctor.context import CheckContext
 from backends.model.errors import BadAnswer
 from backends.model.findings import (
@@ -249,3 +250,8 @@ def _not_automatic(
             ),
             impact=UNPROTECTED,
         )
+
+
+KIND = Kind(
+    "iSCSI", opens=Question(("iscsi",), judge, probes), services=(Service(("tgtd", "iscsi_trx")),)
+)

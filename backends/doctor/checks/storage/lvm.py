@@ -8,6 +8,7 @@ from collections.abc import Iterator
 import msgspec
 
 from backends.doctor.checks.storage.disks import Storage
+from backends.doctor.checks.storage.kind import Kind, Question
 from backends.doctor.checks.storage.paths import own_file_system
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import decode, unanswered
@@ -301,3 +302,6 @@ def _unguarded(name: str) -> Finding:
         ),
         impact=UNPROTECTED,
     )
+
+
+KIND = Kind("LVM", opens=Question(("lvm",), judge, probes))

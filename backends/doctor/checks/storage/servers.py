@@ -1,23 +1,16 @@
-"""Ceph and Gluster on the nodes themselves: whether the guests' disks depend on a single node."""
+"""Storage: whether it serves I/O now, and whether it depends on a single node."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
-from backends.doctor.check import Check
-from backends.doctor.checks.storage.disks import known_disks, known_places
+from backends.doctor.check import Check, Recheck
+from backends.doctor.checks.storage.kind import Daemons, Spare
+from backends.doctor.checks.storage.kinds import KINDS
+from backends.doctor.checks.storage.suite import survey
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import PROCESSES
-from backends.doctor.replicas import (
-    Daemons,
-    describe_unchecked,
-    find_degraded,
-    list_unchecked,
-    parse_daemons,
-    replica_probes,
-    why_indispensable,
-)
-from backends.model.cluster import VM
+from backends.doctor.replicas import describe_need, find_services, parse_daemons, replica_probes
 from backends.model.findings import Finding, Fix, Probe, State, Topic
 from backends.model.impact import AT_RISK, NOW_UNKNOWN
 from backends.model.replace import replace
@@ -26,14 +19,7 @@ from backends.model.replicas import StorageServer
 _CHECK = "storage servers"
 _LIMIT_S = 10
 """Shorter than before a reboot: every examination waits for this."""
-_CEPHFS = frozenset({"ceph", "fuse.ceph", "fuse.ceph-fuse"})
-_SERVICES = (
-    ("Ceph", ("ceph-osd", "ceph-mon"), _CEPHFS | {"rbd"}),
-    ("Ceph", ("ceph-mds",), _CEPHFS),
-    ("Gluster", ("glusterfsd",), frozenset({"gluster", "fuse.glusterfs"})),
-)
-"""A system, some of its daemons, and the protocols and file systems that need these."""
-_STATUS = {"Ceph": "ceph health detail", "Gluster": "gluster volume status"}
+_PARTS = tuple(kind.serves for kind in KINDS)
 
 
 def _find_daemons(context: CheckContext, node: str) -> Daemons:
@@ -43,19 +29,22 @@ def _find_daemons(context: CheckContext, node: str) -> Daemons:
 def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     for probe in replica_probes(_find_daemons(context, node)):
         yield replace(probe, limit_s=_LIMIT_S)
+    yield from _state_probes(context, node)
 
 
-def _list_protocols(context: CheckContext, vm: VM) -> Iterator[str]:
-    """Yield the protocol or the file system of each of a VM's disks."""
-    places = known_places(context).get(vm.node or "", {})
-    for disk in known_disks(context).get(vm.id, ()):
-        if disk.path is None:
-            yield (disk.remote or "").partition(" ")[0]
-        elif (place := places.get(disk.path)) is not None:
-            if any(device.name.startswith("/dev/rbd") for device in place.devices):
-                yield "rbd"
-            elif place.mount is not None:
-                yield place.mount.fstype
+def _probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    for part in _PARTS:
+        yield from part.probes(context, node)
+
+
+def _state_probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    for part in _PARTS:
+        yield from part.further_probes(context, node)
+
+
+def _last_probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    for part in _PARTS:
+        yield from part.last_probes(context, node)
 
 
 @cached_per_context
@@ -65,29 +54,30 @@ def list_servers(context: CheckContext) -> tuple[StorageServer, ...]:
 
 
 def _judge_node(context: CheckContext, node: str) -> Iterator[StorageServer]:
-    running, answers = _find_daemons(context, node), context.facts[node].outputs
-    for system, names, protocols in _SERVICES:
-        if not (daemons := {name: running[name] for name in names if name in running}):
-            continue
-        vms = tuple(vm.id for vm, _ in context.vms if protocols & {*_list_protocols(context, vm)})
+    storage = survey(context)
+    for kind, service, daemons in find_services(_find_daemons(context, node)):
+        vms = tuple(vm.id for vm, _ in context.vms if service.protocols & storage.protocols_of(vm))
         if not vms:
             continue
-        server = StorageServer(node, system, vms)
-        if reason := why_indispensable(daemons, answers):
-            yield replace(server, why_needed=f"{system} needs {node}: {reason}")
-        elif degraded := find_degraded(daemons, answers):
-            doubt = f"{system} needs {node}: {degraded[1]}"
-            yield replace(server, doubt=doubt, may_be_degraded=True)
-        elif list_unchecked(daemons, answers):
-            is_late = not all(
-                context.output(node, p.name).answered for p in replica_probes(daemons)
-            )
-            yield replace(server, doubt=describe_unchecked(node, system), may_be_degraded=is_late)
-        else:
+        server = StorageServer(node, kind.name, vms, status_command=service.status_command)
+        need = service.judge(daemons, context.facts[node].outputs)
+        if need is None:
             yield server
+        elif need.spare is Spare.NO:
+            yield replace(server, why_needed=describe_need(kind, node, need))
+        else:
+            answers = (context.output(node, probe.name) for probe in service.probes(daemons))
+            is_grave = need.spare is Spare.NOT_YET or not all(each.answered for each in answers)
+            yield replace(server, doubt=describe_need(kind, node, need), may_be_degraded=is_grave)
+
+
+def _judge_state(context: CheckContext) -> Iterator[Finding]:
+    for part in _PARTS:
+        yield from part.judge(context, survey(context))
 
 
 def judge(context: CheckContext) -> Iterator[Finding]:
+    yield from _judge_state(context)
     for server in list_servers(context):
         if server.why_needed:
             yield Finding(
@@ -96,7 +86,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
                 State.WARNING,
                 server.why_needed,
                 "if that node is lost, the guests with a disk there freeze",
-                fixes=(Fix((_STATUS[server.system],)),),
+                fixes=(Fix((server.status_command,)),),
                 concerns=server.vms,
                 impact=AT_RISK,
             )
@@ -106,7 +96,15 @@ CHECK = Check(
     Topic.STORAGE,
     _CHECK,
     judge,
-    further_probes=further_probes,
+    _probes,
+    further_probes,
+    _last_probes,
+    before_move=Recheck(
+        tuple(name for part in _PARTS for name in part.findings),
+        _judge_state,
+        _probes,
+        _state_probes,
+    ),
     further_on_every_node=True,
     unanswered=NOW_UNKNOWN,
 )

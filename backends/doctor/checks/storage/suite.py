@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
 from backends.doctor.check import Check, Recheck
 from backends.doctor.checks.storage import (
     backing,
-    cluster_filesystems,
     constraints,
     disks,
     drbd,
     guest_files,
-    iscsi,
     lvm,
     providers,
     secrets,
@@ -20,6 +18,8 @@ from backends.doctor.checks.storage import (
 )
 from backends.doctor.checks.storage import paths as path_info
 from backends.doctor.checks.storage.disks import Storage
+from backends.doctor.checks.storage.kind import Judge
+from backends.doctor.checks.storage.kinds import KINDS
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import VERSION
 from backends.model.findings import Code, Doubt, Finding, Probe, State, Topic
@@ -27,8 +27,7 @@ from backends.model.impact import DATA_UNKNOWN, MIGRATION_FAILS, MIGRATION_UNKNO
 from backends.model.replace import replace
 from backends.model.replicas import DrbdDisks, ReplicaSet
 
-_PARTS = (drbd, iscsi, lvm, cluster_filesystems)
-Judge = Callable[[CheckContext, Storage], Iterator[Finding]]
+_PARTS = tuple(kind.opens for kind in KINDS)
 
 
 def probes(context: CheckContext, node: str) -> Iterator[Probe]:
@@ -44,6 +43,14 @@ def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     yield from _image_probes(context, node)
     yield from secrets.further_probes(context, node)
     yield from guest_files.further_probes(context, node)
+    for part in _PARTS:
+        yield from part.further_probes(context, node)
+
+
+def last_probes(context: CheckContext, node: str) -> Iterator[Probe]:
+    yield from volumes.last_probes(context, node)
+    for part in _PARTS:
+        yield from part.last_probes(context, node)
 
 
 def _image_probes(context: CheckContext, node: str) -> Iterator[Probe]:
@@ -57,7 +64,7 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         seen = "no VM runs, so no disk is in use"
         yield Finding(Topic.STORAGE, "disks", State.NOT_USED, seen)
         return
-    storage = _survey(context)
+    storage = survey(context)
     yield from disks.judge(context, storage)
     yield from (replace(each, code=Code.SECRETS) for each in secrets.judge(context))
     yield from constraints.judge(context, storage)
@@ -67,12 +74,12 @@ def judge(context: CheckContext) -> Iterator[Finding]:
 
 
 def replica_sets(context: CheckContext) -> tuple[ReplicaSet, ...]:
-    return drbd.replica_sets(context, _survey(context))
+    return tuple(each for kind in KINDS for each in kind.replica_sets(context, survey(context)))
 
 
 def list_drbd_disks(context: CheckContext) -> dict[str, DrbdDisks]:
     """Return the DRBD devices of each VM, unless it is not known whether the VM has any."""
-    storage, found = _survey(context), {}
+    storage, found = survey(context), {}
     for vm, _ in context.vms:
         if vm.node is not None and vm.id in storage.disks:
             places = storage.paths_of(vm)
@@ -84,7 +91,7 @@ def list_drbd_disks(context: CheckContext) -> dict[str, DrbdDisks]:
 
 
 @cached_per_context
-def _survey(context: CheckContext) -> Storage:
+def survey(context: CheckContext) -> Storage:
     storage = Storage(
         disks.known_disks(context), disks.known_places(context), lvm.same_groups(context)
     )
@@ -109,7 +116,7 @@ def _judge_part(context: CheckContext, storage: Storage, part: Judge) -> Iterato
 
 
 def state_probes(context: CheckContext, node: str) -> Iterator[Probe]:
-    """Disks on the network, such as Ceph's, need none."""
+    """Yield the probes before a move. Those of the first round are only needed for paths."""
     asked = list(_image_probes(context, node))
     if paths := disks.paths(context):
         asked.append(path_info.probe(disks.PLACES, paths))
@@ -117,12 +124,14 @@ def state_probes(context: CheckContext, node: str) -> Iterator[Probe]:
         yield from asked
         for part in _PARTS:
             yield from part.probes(context, node)
+    for part in _PARTS:
+        yield from part.further_probes(context, node)
 
 
 def _judge_state(context: CheckContext) -> Iterator[Finding]:
-    storage = _survey(context)
-    for part in (disks, *_PARTS):
-        for finding in _judge_part(context, storage, part.judge):
+    storage = survey(context)
+    for part in (disks.judge, *(each.judge for each in _PARTS)):
+        for finding in _judge_part(context, storage, part):
             yield from _allow_for_standby(context, storage, finding)
 
 
@@ -158,11 +167,11 @@ CHECK = Check(
     probes,
     further_probes,
     before_move=Recheck(
-        ("disks", "cache", "drbd", "iscsi", "lvm", "file system"),
+        ("disks", "cache", *(name for part in _PARTS for name in part.findings)),
         _judge_state,
         further_probes=state_probes,
     ),
-    last_probes=volumes.last_probes,
+    last_probes=last_probes,
     code=Code.DISKS,
     unanswered=replace(DATA_UNKNOWN, now=Now.UNKNOWN),
 )
