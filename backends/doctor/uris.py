@@ -169,6 +169,14 @@ def target_decides(resource: Resource) -> bool:
     return not named and not _tunnelled(resource)
 
 
+def tls_destination(resource: Resource) -> str | None:
+    """Return the name that QEMU is told to expect in the target's certificate, if any."""
+    found = re.search(
+        r"--tls-destination[=\s]+(\S+)", resource.parameters.get("migrate_options", "")
+    )
+    return found[1] if found is not None else None
+
+
 def _tunnelled(resource: Resource) -> bool:
     return bool(TUNNELS.intersection(resource.parameters.get("migrate_options", "").split()))
 

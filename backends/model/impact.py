@@ -56,7 +56,7 @@ class Now(StrEnum):
     UNPROTECTED = "unprotected"
     """It lacks a protection, such as fencing or a lock. The site may have chosen that."""
     AT_RISK = "at risk"
-    """Something redundant has failed, such as a replica or a link."""
+    """Something redundant has failed (a replica, a link), or a certificate expires soon."""
     IMPAIRED = "impaired"
     """It is paused, has no working disk, or is out of the cluster's control."""
     UNKNOWN = "unknown"

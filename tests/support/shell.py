@@ -36,7 +36,7 @@ MEANT = {
     "backends.clusters.hypervisor.virsh": "2064",  # the trap is for the present $!
     "backends.clusters.live.polling": "3045",  # `read -t` only in bash
     "backends.doctor.checks.guest.jobs": "2154",  # $names is set at run time
-    "backends.doctor.checks.network.certificates": "2086",  # a list of files
+    "backends.doctor.checks.network.certificate_files": "2086",  # a list of files
     "backends.doctor.checks.network.transport": "2119,2120",  # WORDS within a function
     "backends.doctor.checks.storage.drbd": "2015",
     "backends.doctor.probes": "2154",  # $names is set at run time

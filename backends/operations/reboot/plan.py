@@ -26,7 +26,7 @@ from backends.operations.reboot.own_node import (
     find_own_node,
     reboot_warnings,
 )
-from backends.operations.reboot.readiness import Examination, find_problems
+from backends.operations.reboot.readiness import Examination, find_problems, list_lost_redundancy
 from backends.operations.reboot.rejoin import has_libvirt
 from backends.operations.reboot.rules import (
     WAY,
@@ -126,6 +126,7 @@ async def plan_rolling_reboot(
     )
     marks = tuple(commands.mark_for_reboot(node, mark) for node in reboot.nodes)
     warnings = dict.fromkeys(_warnings(cluster, reboot, found.shutdowns, of_all=not nodes))
+    warnings |= dict.fromkeys(list_lost_redundancy(found.report))
     return RollingRebootPlan(
         reboot,
         tuple(turns),

@@ -15,6 +15,7 @@ from backends.model import findings as doctor
 from backends.model.audit import LossReport, Shutdown
 from backends.model.cluster import LOST, NodeKind
 from backends.model.errors import Refused
+from backends.model.impact import Now
 from backends.model.reboot import Problem, RollingReboot
 from backends.operations.core.run import Run
 from backends.operations.core.steps import (
@@ -70,6 +71,14 @@ def _of_doctor(report: doctor.Report) -> Iterator[Problem]:
             subject = found.vm or found.node or "the cluster"
             key = f"{found.topic.value}: {found.check} of {subject}"
             yield Problem(key, in_words(found), found.passes)
+
+
+def list_lost_redundancy(report: doctor.Report) -> Iterator[str]:
+    """Name the failed corosync links and SBD disks. They do not hold up a reboot."""
+    for found in report.findings:
+        of_node = found.topic is doctor.Topic.RESOURCE and not (found.vm or found.concerns)
+        if of_node and found.state is doctor.State.WARNING and found.impact.now is Now.AT_RISK:
+            yield in_words(found)
 
 
 async def require_ready(

@@ -20,6 +20,7 @@ from backends.model.findings import (
     Code,
     Doubt,
     Finding,
+    Fix,
     MigrationPath,
     ProbeResult,
     Report,
@@ -136,7 +137,8 @@ async def test_no_vm_comes_back_if_virtlockd_is_dead_on_all_survivors(backend):
     home = first_fate(await audit(backend)).node
     settings = {node: virtlockd.Settings() for node in NODES if node != home}
     sockets = dict.fromkeys(settings, ProbeResult(0, ""))
-    found = await audit_with(backend, *virtlockd.judge(settings, sockets, frozenset(), None))
+    dead = virtlockd.judge(settings, sockets, frozenset(), lambda _: Fix(()))
+    found = await audit_with(backend, *dead)
     assert summary(found, 0).startswith(f"cannot lose {home}:")
     assert "virtlockd is not listening" in summary(found, 0)
     assert not audit_change(found, await audit(backend), 0, "afterwards").improvements

@@ -316,12 +316,14 @@ async def test_the_reboot_command_has_no_shell(backend: SmallCluster, command: s
     assert (await plan_rolling_reboot(backend, command=("sh", "-c", command))).turns
 
 
-async def test_the_doctor_reports_a_dead_link(backend: SmallCluster) -> None:
+async def test_doctor_and_reboot_plan_name_a_dead_link(backend: SmallCluster) -> None:
     assert await complaints(backend, "corosync links") == ""
     link = "LINK ID {} udp\n\tstatus:\n\t\tnodeid:          2:\t{}\n"
     links = link.format(0, "connected") + link.format(1, "disconnected")
     backend.world.state.hosts["alpha"].tells["corosync links"] = links
     assert await complaints(backend, "corosync links") == "alpha: link 1 to bravo is down"
+    plan = await plan_rolling_reboot(backend, ["bravo"])
+    assert plan.turns and any("link 1 to bravo is down" in each.text for each in plan.problems)
 
 
 async def test_an_evacuation_says_before_and_afterwards_that_the_node_must_stay_up(

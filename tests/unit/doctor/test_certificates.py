@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import re
 import time
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from backends.doctor.checks.network.certificates import judge, probes, store_of
+from backends.doctor.checks.network.certificate_files import OF_QEMU, store_of
+from backends.doctor.checks.network.certificates import judge, probes
 from backends.doctor.context import CheckContext
+from backends.doctor.probes import VERSION
 from backends.model.findings import ProbeResult, State
-from support.doctor.cases import Text, found, make, resource, vm
+from backends.model.impact import Now
+from support.doctor.cases import Text, found, lines, make, resource, vm
 from support.doctor.tls import Authority, pem
 
 OVER_TLS = [(vm(), resource(parameters={}))]
@@ -128,16 +132,79 @@ def test_any_answer_can_be_read(text: str) -> None:
     store_of(ProbeResult(0, text))
 
 
-def test_the_certificates_of_qemu_are_looked_at_where_the_ram_is_encrypted() -> None:
-    own = resource(parameters={"migration_transport": "ssh", "migrate_options": "--tls"})
-    vms = [(vm(), own)]
-    assert [each.name for each in probes(make(vms=vms), "alpha")] == ["certificates of QEMU"]
-    outputs: dict[str, dict[str, Text]] = {
-        "alpha": {"certificates of QEMU": printed(days=(-30, -1))},
-        "bravo": {"certificates of QEMU": printed("another name")},
+def of_qemu(alpha, bravo=None, answers=None, **parameters):
+    """Return the problems of a VM whose RAM is encrypted."""
+    own = resource(
+        parameters={"migration_transport": "ssh", "migrate_options": "--tls", **parameters}
+    )
+    outputs = {
+        node: {OF_QEMU.name: text, "hostname": node, **(answers or {})}
+        for node, text in (("alpha", alpha), ("bravo", bravo or printed("bravo")))
     }
-    findings = list(judge(make(outputs, vms=vms, answered_at=time.time())))
-    assert [(each.state, each.node) for each in findings] == [
-        (State.WRONG, "alpha"),
-        (State.OK, "bravo"),
-    ]
+    case = make(outputs, vms=[(vm(), own)], answered_at=time.time())
+    assert list(probes(case, "alpha")) == [OF_QEMU]
+    return [each for each in judge(case) if each.state is not State.OK]
+
+
+def failing_targets(findings):
+    ways = (("alpha", "bravo"), ("bravo", "alpha"))
+    return {way[1] for way in ways for f in findings if f.hinders and f.affects("web1", *way)}
+
+
+@pytest.mark.parametrize(
+    ("fault", "targets"),
+    [
+        ({}, set()),
+        ({"days": (-30, -1)}, {"alpha"}),
+        ({"names": ("alpha.example",)}, {"alpha"}),
+        ({"without": "serverkey"}, {"alpha"}),
+        ({"without": "clientcert"}, {"bravo"}),
+        ({"without": "cacert"}, {"alpha", "bravo"}),
+    ],
+)
+def test_a_certificate_of_qemu_fails_only_the_migrations_that_use_it(fault, targets):
+    assert failing_targets(of_qemu(printed(**fault))) == targets
+
+
+@pytest.mark.parametrize(
+    ("release", "settings", "is_needed"),
+    [("6.10", "", True), ("6.0", "", False), ("6.0", "1", True), ("9.0", "10", False)],
+)
+def test_the_target_decides_whether_qemu_needs_a_client_certificate(release, settings, is_needed):
+    bravo = printed("bravo") + "".join(f"#verify {each}\n" for each in settings)
+    answers = {VERSION.name: f"Using library: libvirt {release}.0"}
+    assert bool(of_qemu(printed(without="client"), bravo, answers)) is is_needed
+
+
+@pytest.mark.parametrize(
+    ("name", "setup"),
+    [
+        ("alpha-m", {"migration_network_suffix": "-m"}),
+        ("alpha.fast", {"migrateuri": "tcp://%n.fast"}),
+        ("any", {"migrate_options": "--tls --tls-destination any"}),
+        ("alpha.lan", {"answers": {"hostname": "alpha.lan"}}),
+        ("ram", {"answers": {"libvirt settings": '/etc/libvirt/qemu.conf:migration_host="ram"'}}),
+    ],
+)
+def test_qemu_expects_the_name_to_which_the_ram_is_sent(name, setup):
+    assert "alpha" in failing_targets(of_qemu(printed(), **setup))
+    assert "alpha" not in failing_targets(of_qemu(printed(name), **setup))
+
+
+def test_without_the_host_name_the_certificate_of_qemu_is_not_checked():
+    findings = of_qemu(printed(), answers={"hostname": ProbeResult()})
+    assert {each.state for each in findings} == {State.UNKNOWN}
+
+
+@pytest.mark.parametrize(("migrates", "now"), [("true", Now.AT_RISK), ("false", Now.FINE)])
+def test_a_near_expiry_is_urgent_if_a_vm_migrates(migrates, now):
+    vms = [(vm(), resource(parameters={}, meta={"allow-migrate": migrates}))]
+    outputs = {"alpha": {"certificates": printed(days=(-1, 1))}}
+    finding = next(judge(make(outputs, vms=vms, answered_at=time.time())))
+    assert (finding.state, finding.impact.now, finding.hinders) == (State.WARNING, now, False)
+
+
+@pytest.mark.parametrize("role", ["server", "client"])
+def test_the_advice_writes_only_the_file_that_was_named(role):
+    finding = next(judge(context(printed(without=f"{role}cert").replace("/etc/pki", "/own"))))
+    assert re.findall(r">(/\S+)", "\n".join(lines(finding))) == [f"/own/libvirt/{role}cert.pem"]

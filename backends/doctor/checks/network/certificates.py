@@ -1,93 +1,80 @@
 """For migrations over TLS: whether certificates exist, are valid and have the right names.
 
 libvirt has its own certificates for the connection between two libvirts. QEMU has others for the
-RAM, which it uses with `--tls` in migrate_options. Paths: libvirt's "TLS setup" page; libvirtd.conf
-`ca_file`, `cert_file`, `key_file`; qemu.conf `migrate_tls_x509_cert_dir`,
-`default_tls_x509_cert_dir`. Private keys are not read, only checked for existence.
+RAM, which it uses with `--tls` in migrate_options.
 """
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
+from functools import partial
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature
 from msgspec import Struct
 
 from backends.doctor.check import Check
-from backends.doctor.checks.network.listener import CERTIFICATES, daemon_of, used_transports
+from backends.doctor.checks.network.certificate_files import (
+    CA,
+    CLIENT,
+    OF_QEMU,
+    PROBE,
+    SERVER,
+    CertificateFile,
+    Store,
+    names_in,
+    store_of,
+)
+from backends.doctor.checks.network.certificate_fixes import DOC, install_authority, reissue
+from backends.doctor.checks.network.hosts import default_ram_hosts
+from backends.doctor.checks.network.listener import daemon_of, used_transports
 from backends.doctor.checks.resource.fixes import set_for_migrations
 from backends.doctor.context import CheckContext, cached_per_context
-from backends.doctor.probes import unanswered
-from backends.doctor.uris import SSH, TLS, host_of, remote_uri, routes, transport_of
-from backends.model.findings import Code, Finding, Fix, Probe, ProbeResult, State, Topic
-from backends.model.impact import MIGRATION_FAILS, MIGRATION_RISKY, MIGRATION_UNKNOWN
+from backends.doctor.probes import libvirt_release, unanswered
+from backends.doctor.uris import (
+    SSH,
+    TLS,
+    host_of,
+    memory_host,
+    remote_uri,
+    target_decides,
+    tls_destination,
+)
+from backends.model.findings import (
+    Code,
+    Finding,
+    Fix,
+    MigrationPath,
+    Probe,
+    State,
+    Topic,
+)
+from backends.model.impact import (
+    MIGRATION_FAILS,
+    MIGRATION_RISKY,
+    MIGRATION_UNKNOWN,
+    Effect,
+    Impact,
+    Now,
+)
 
-_FUNCTIONS = r"""
-set_to() {
-  sed -n "s/^[[:space:]]*$1[[:space:]]*=[[:space:]]*\"\(.*\)\".*/\1/p" $files 2>/dev/null |
-    tail -n 1
-}
-show() {
-  printf '#%s %s\n' "$1" "$2"
-  [ "$1" = key ] && { [ -s "$2" ] && echo there; return; }
-  sed -n '/-BEGIN CERTIFICATE-/,/-END CERTIFICATE-/p' "$2" 2>/dev/null
-}
-"""
-PROBE = Probe(
-    CERTIFICATES,
-    _FUNCTIONS
-    + r"""
-files='/etc/libvirt/libvirtd.conf /etc/libvirt/virtproxyd.conf'
-ca=$(set_to ca_file); cert=$(set_to cert_file); key=$(set_to key_file)
-show ca "${ca:-/etc/pki/CA/cacert.pem}"
-show server "${cert:-/etc/pki/libvirt/servercert.pem}"
-show key "${key:-/etc/pki/libvirt/private/serverkey.pem}"
-show client /etc/pki/libvirt/clientcert.pem
-show key /etc/pki/libvirt/private/clientkey.pem
-true
-""",
-)
-OF_QEMU = Probe(
-    "certificates of QEMU",
-    _FUNCTIONS
-    + r"""
-files=/etc/libvirt/qemu.conf
-dir=$(set_to migrate_tls_x509_cert_dir)
-[ -z "$dir" ] && [ -d /etc/pki/libvirt-migrate ] && dir=/etc/pki/libvirt-migrate
-[ -z "$dir" ] && dir=$(set_to default_tls_x509_cert_dir)
-dir=${dir:-/etc/pki/qemu}
-show ca "$dir/ca-cert.pem"
-show server "$dir/server-cert.pem"
-show key "$dir/server-key.pem"
-if [ -e "$dir/client-cert.pem" ]; then
-  show client "$dir/client-cert.pem"
-  show key "$dir/client-key.pem"
-fi
-true
-""",
-)
-"""QEMU needs client certificates only if qemu.conf requires their verification."""
 SOON = timedelta(days=30)
 _CHECK = "certificates"
 _WHY = "a migration over TLS that needs this certificate fails at once"
-_DOC = "https://libvirt.org/kbase/tlscerts.html"
+_WHY_SOON = "from then on, a migration over TLS that needs this certificate fails"
+_VERIFIES_SINCE = (6, 10)
+"""From this release of libvirt on, QEMU demands a client certificate by default."""
 
 
-class Store(Struct, frozen=True):
-    """The certificates on one node, and the files that are missing or damaged."""
-
-    ca: tuple[x509.Certificate, ...] = ()
-    server: x509.Certificate | None = None
-    client: x509.Certificate | None = None
-    paths: tuple[tuple[str, str], ...] = ()
-    missing: tuple[str, ...] = ()
-    damaged: tuple[str, ...] = ()
-
-    def path(self, kind: str) -> str:
-        return dict(self.paths).get(kind, kind)
+class _Fault(Struct, frozen=True):
+    seen: str
+    paths: tuple[MigrationPath, ...]
+    state: State = State.WRONG
+    vms: tuple[str, ...] = ()
+    """Empty if it affects all VMs that use these certificates."""
+    of_trust: bool = False
+    """Whether the nodes trust different CAs, so that a new certificate would not help."""
 
 
 def probes(context: CheckContext, node: str) -> Iterator[Probe]:
@@ -118,9 +105,10 @@ def _judge(context: CheckContext, probe: Probe, vms: tuple[str, ...]) -> Iterato
     outputs = {
         node: context.output(node, probe.name) for node in context.nodes if context.answered(node)
     }
-    stores = {node: store_of(output) for node, output in outputs.items() if output.ok}
+    parsed = {node: store_of(output) for node, output in outputs.items() if output.ok}
+    stores = {node: store for node, store in parsed.items() if store.is_complete}
     unprepared = bool(stores) and not any(
-        any(_each(store)) or store.damaged for store in stores.values()
+        file.exists for store in stores.values() for file in store.files.values()
     )
     if probe is PROBE and unprepared and len(stores) == len(outputs):
         yield _without_tls(context, vms)
@@ -130,30 +118,63 @@ def _judge(context: CheckContext, probe: Probe, vms: tuple[str, ...]) -> Iterato
             yield unanswered(
                 Topic.LIBVIRT, _CHECK, node, "its certificates", output, MIGRATION_UNKNOWN
             )
-            continue
-        now = datetime.fromtimestamp(context.facts[node].answered_at, UTC)
-        names = _names_used(context, node) if probe is PROBE else []
-        found = list(_judge_node(node, stores, now, names))
-        yield from (
-            Finding(
-                Topic.LIBVIRT,
-                _CHECK,
-                state,
-                seen,
-                _WHY,
-                node,
-                fixes=_fixes(daemon_of(context, node).name) if probe is PROBE else _QEMU_FIXES,
-                concerns=vms,
-                # The check of the transport tries libvirt's own, in each direction.
-                impact=MIGRATION_FAILS
-                if state is State.WRONG and probe is not PROBE
-                else MIGRATION_RISKY,
-            )
-            for state, seen in found
+        else:
+            yield from _judge_node(context, probe, node, stores)
+
+
+def _judge_node(
+    context: CheckContext, probe: Probe, node: str, stores: Mapping[str, Store]
+) -> list[Finding]:
+    vms, store, names = _used(context)[probe], stores[node], _names_used(context, probe, node)
+    finding = partial(Finding, Topic.LIBVIRT, _CHECK, node=node)
+    found: list[Finding] = []
+    if unnamed := names.pop("", ()):
+        seen, paths = "its host name is not known", (MigrationPath(target=node),)
+        found.append(
+            finding(State.UNKNOWN, seen, concerns=unnamed, paths=paths, impact=MIGRATION_UNKNOWN)
         )
-        if not found:
-            seen = f"valid until {_end(stores[node]):%Y-%m-%d}"
-            yield Finding(Topic.LIBVIRT, _CHECK, State.OK, seen, node=node, concerns=vms)
+    now = datetime.fromtimestamp(context.facts[node].answered_at, UTC)
+    verifiers = [n for n in stores if probe is PROBE or _verifies(context, n, stores[n])]
+    for role, file in store.files.items():
+        peers = [n for n in (verifiers if role == CLIENT else stores) if n != node]
+        faults = (
+            *_find_missing(file, node, peers),
+            *_find_invalid(file, node, now),
+            *_find_untrusted(file, node, peers, stores),
+            *_find_wrong_names(file, node, names),
+        )
+        for fault in faults:
+            of_ca = role == CA or fault.of_trust
+            fix = install_authority(store) if of_ca else reissue(store, role, node, names)
+            reload = (_reload(context, node),) if probe is PROBE and role != CLIENT else ()
+            found.append(
+                finding(
+                    fault.state,
+                    fault.seen,
+                    _WHY if fault.state is State.WRONG else _WHY_SOON,
+                    fixes=(fix, *reload),
+                    concerns=fault.vms or vms,
+                    paths=fault.paths,
+                    impact=_impact(context, probe, fault.state),
+                )
+            )
+    ends = (each.not_valid_after_utc for f in store.files.values() for each in f.certificates)
+    return found or [finding(State.OK, f"valid until {min(ends):%Y-%m-%d}", concerns=vms)]
+
+
+def _verifies(context: CheckContext, node: str, store: Store) -> bool:
+    """Return whether QEMU on this node demands a certificate of the source."""
+    by_default = (libvirt_release(context, node) or _VERIFIES_SINCE) >= _VERIFIES_SINCE
+    return by_default if store.verifies is None else store.verifies
+
+
+def _impact(context: CheckContext, probe: Probe, state: State) -> Impact:
+    if state is State.WRONG:
+        # The check of the transport tries libvirt's own certificates, in each direction.
+        return MIGRATION_RISKY if probe is PROBE else MIGRATION_FAILS
+    resources = context.configuration.resources
+    is_needed = any(resources[vm].allow_migrate is not False for vm in _used(context)[probe])
+    return Impact(Effect.RISKY, now=Now.AT_RISK) if is_needed else MIGRATION_RISKY
 
 
 def _without_tls(context: CheckContext, vms: tuple[str, ...]) -> Finding:
@@ -172,7 +193,7 @@ def _without_tls(context: CheckContext, vms: tuple[str, ...]) -> Finding:
         _CHECK,
         State.WRONG,
         "the certificates for TLS are missing on every node",
-        f"a migration over TLS fails at once: use SSH, or issue certificates ({_DOC})",
+        f"a migration over TLS fails at once: use SSH, or issue certificates ({DOC})",
         fixes=tuple(changes),
         concerns=vms,
         impact=MIGRATION_FAILS,
@@ -180,72 +201,62 @@ def _without_tls(context: CheckContext, vms: tuple[str, ...]) -> Finding:
     )
 
 
-def store_of(output: ProbeResult) -> Store:
-    """Parse the output of `PROBE` or `OF_QEMU`."""
-    certificates: dict[str, tuple[x509.Certificate, ...]] = {}
-    paths: list[tuple[str, str]] = []
-    missing: list[str] = []
-    damaged: list[str] = []
-    for section in re.split(r"^#", output.stdout, flags=re.MULTILINE)[1:]:
-        head, _, body = section.partition("\n")
-        kind, _, path = head.partition(" ")
-        if not body.strip():
-            missing.append(path)
-        elif kind != "key":
-            paths.append((kind, path))
-            try:
-                certificates[kind] = tuple(x509.load_pem_x509_certificates(body.encode()))
-            except ValueError:
-                damaged.append(path)
-    server, client = certificates.get("server", ()), certificates.get("client", ())
-    return Store(
-        certificates.get("ca", ()),
-        server[0] if server else None,
-        client[0] if client else None,
-        tuple(paths),
-        tuple(missing),
-        tuple(damaged),
-    )
+def _paths(role: str, node: str, peer: str | None = None) -> tuple[MigrationPath, ...]:
+    """Return the migrations that use a certificate. The source is the client."""
+    incoming, outgoing = MigrationPath(peer, node), MigrationPath(node, peer)
+    return {SERVER: (incoming,), CLIENT: (outgoing,), CA: (incoming, outgoing)}[role]
 
 
-def _judge_node(
-    node: str, stores: dict[str, Store], now: datetime, names_used: list[str]
-) -> Iterator[tuple[State, str]]:
-    store = stores[node]
-    for path in store.missing:
-        yield State.WRONG, f"{path} is missing"
-    for path in store.damaged:
-        yield State.WRONG, f"{path} cannot be read as a certificate"
-    for kind, certificate in _each(store):
+def _find_missing(file: CertificateFile, node: str, peers: Sequence[str]) -> Iterator[_Fault]:
+    """Report missing files. Those of a client matter only to the `peers` that verify it."""
+    paths = _paths(file.role, node)
+    if file.role == CLIENT:
+        paths = tuple(MigrationPath(node, peer) for peer in peers)
+    for path in file.missing if paths else ():
+        yield _Fault(f"{path} is missing", paths)
+
+
+def _find_invalid(file: CertificateFile, node: str, now: datetime) -> Iterator[_Fault]:
+    paths = _paths(file.role, node)
+    if file.exists and not file.certificates:
+        yield _Fault(f"{file.path} cannot be read as a certificate", paths)
+    for certificate in file.certificates:
         start, end = certificate.not_valid_before_utc, certificate.not_valid_after_utc
         if now > end:
-            yield State.WRONG, f"{store.path(kind)} expired on {end:%Y-%m-%d}"
+            yield _Fault(f"{file.path} expired on {end:%Y-%m-%d}", paths)
         elif now < start:
-            yield State.WRONG, f"{store.path(kind)} is valid only from {start:%Y-%m-%d}"
+            yield _Fault(f"{file.path} is valid only from {start:%Y-%m-%d}", paths)
         elif end - now < SOON:
-            yield State.WARNING, f"{store.path(kind)} expires on {end:%Y-%m-%d}"
-    for kind, own in (("server", store.server), ("client", store.client)):
-        for other, theirs in stores.items():
-            if own is not None and theirs.ca and not _issued_by(own, theirs.ca):
-                whose = "its own CA" if other == node else f"the CA that {other} trusts"
-                yield State.WRONG, f"{store.path(kind)} is not issued by {whose}"
-    if store.server is not None:
-        names = names_in(store.server)
-        for name in names_used:
+            yield _Fault(f"{file.path} expires on {end:%Y-%m-%d}", paths, State.WARNING)
+
+
+def _find_untrusted(
+    file: CertificateFile, node: str, peers: Sequence[str], stores: Mapping[str, Store]
+) -> Iterator[_Fault]:
+    def distrusts(name: str) -> bool:
+        trusted = stores[name].files[CA].certificates
+        return bool(trusted) and not all(_issued_by(each, trusted) for each in file.certificates)
+
+    if file.role == CA:
+        return
+    others = list(filter(distrusts, peers))
+    if distrusts(node):
+        seen = f"{file.path} is not issued by its own CA"
+        yield _Fault(seen, _paths(file.role, node), of_trust=len(others) < len(peers))
+        return
+    for peer in others:
+        seen = f"{file.path} is not issued by the CA that {peer} trusts"
+        yield _Fault(seen, _paths(file.role, node, peer), of_trust=True)
+
+
+def _find_wrong_names(
+    file: CertificateFile, node: str, used: Mapping[str, tuple[str, ...]]
+) -> Iterator[_Fault]:
+    for names in map(names_in, file.certificates if file.role == SERVER else ()):
+        for name, vms in used.items():
             if not any(_matches(name, pattern) for pattern in names):
-                yield State.WRONG, f"{store.path('server')} is for {', '.join(names)}, not {name}"
-
-
-def _each(store: Store) -> Iterator[tuple[str, x509.Certificate]]:
-    for certificate in store.ca:
-        yield "ca", certificate
-    for kind, own in (("server", store.server), ("client", store.client)):
-        if own is not None:
-            yield kind, own
-
-
-def _end(store: Store) -> datetime:
-    return min(certificate.not_valid_after_utc for _, certificate in _each(store))
+                seen = f"{file.path} is for {', '.join(names)}, not {name}"
+                yield _Fault(seen, _paths(SERVER, node), vms=vms)
 
 
 def _issued_by(certificate: x509.Certificate, authorities: tuple[x509.Certificate, ...]) -> bool:
@@ -258,47 +269,33 @@ def _issued_by(certificate: x509.Certificate, authorities: tuple[x509.Certificat
     return False
 
 
-def names_in(certificate: x509.Certificate) -> tuple[str, ...]:
-    """The names that a certificate is for. The common name counts only if there are no others."""
-    try:
-        found = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except x509.ExtensionNotFound:
-        common = certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
-        return tuple(str(each.value) for each in common)
-    addresses = (str(address) for address in found.get_values_for_type(x509.IPAddress))
-    return (*found.get_values_for_type(x509.DNSName), *addresses)
-
-
 def _matches(name: str, pattern: str) -> bool:
     if pattern.startswith("*."):
         return name.partition(".")[2].lower() == pattern[2:].lower()
     return name.lower() == pattern.lower()
 
 
-def _names_used(context: CheckContext, node: str) -> list[str]:
-    uris = {remote_uri(route, node) for route, _ in routes(context)}
-    return sorted({host_of(uri) for uri in uris if transport_of(uri) == TLS} - {""})
+def _names_used(context: CheckContext, probe: Probe, node: str) -> dict[str, tuple[str, ...]]:
+    """Return the VMs by the name that they expect in a node's certificate; "" if it is unknown."""
+    users: dict[str, list[str]] = {}
+    for vm in _used(context)[probe]:
+        resource = context.configuration.resources[vm]
+        if probe is PROBE:
+            name = host_of(remote_uri(resource, node)) or None
+        elif target_decides(resource):
+            name = tls_destination(resource) or default_ram_hosts(context)[node]
+        else:
+            name = tls_destination(resource) or memory_host(resource, node)
+        if name is not None:
+            users.setdefault(name.strip("[]"), []).append(vm)
+    return {name: tuple(vms) for name, vms in users.items()}
 
 
-_QEMU_FIXES = (
-    Fix(("# issue new ones from the same CA; QEMU reads them at each migration", f"# see {_DOC}")),
-)
-
-
-def _fixes(daemon: str) -> tuple[Fix, ...]:
-    return (
-        Fix(
-            (
-                "certtool --generate-certificate --template server.info "
-                "--load-privkey /etc/pki/libvirt/private/serverkey.pem "
-                "--load-ca-certificate /etc/pki/CA/cacert.pem --load-ca-privkey cakey.pem "
-                "--outfile /etc/pki/libvirt/servercert.pem",
-                f"virt-admin -c {daemon}:///system server-update-tls {daemon}"
-                "    # or restart the daemon",
-                f"# see {_DOC}",
-            )
-        ),
-    )
+def _reload(context: CheckContext, node: str) -> Fix:
+    """Make libvirt's server read its files again. Clients and QEMU do so at each migration."""
+    daemon = daemon_of(context, node).name
+    update = f"virt-admin -c {daemon}:///system server-update-tls {daemon}"
+    return Fix((f"{update}    # or restart the daemon",))
 
 
 CHECK = Check(

@@ -53,9 +53,7 @@ def probes(context: CheckContext, node: str) -> Iterator[Probe]:
 def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     """Resolve the host names of the other nodes, where they differ from the nodes' names."""
     known = {name for names in _names(context).values() for name in names}
-    hostnames = (
-        {_default_ram_hosts(context)[other] for other in context.others(node)} - known - {""}
-    )
+    hostnames = {default_ram_hosts(context)[other] for other in context.others(node)} - known - {""}
     if hostnames:
         yield _lookup("host names", sorted(hostnames))
 
@@ -81,7 +79,7 @@ def _names(context: CheckContext) -> Mapping[str, tuple[str, ...]]:
 
 
 @cached_per_context
-def _default_ram_hosts(context: CheckContext) -> Mapping[str, str]:
+def default_ram_hosts(context: CheckContext) -> Mapping[str, str]:
     """Where each node's libvirt has the RAM sent by default: to `migration_host`, or to the node's
     own host name. Empty if that is not known."""
     lines = {node: context.output(node, HOSTNAME.name).lines for node in context.nodes}
@@ -113,13 +111,13 @@ def _judge_node(context: CheckContext, node: str) -> Iterator[Finding]:
                 good = False
                 yield finding
     for other in context.others(node):
-        name = _default_ram_hosts(context)[other]
+        name = default_ram_hosts(context)[other]
         if name in addresses and name not in _names(context)[other]:
             finding = _judge_name(context, node, other, name, addresses[name])
             if finding is not None:
                 good = False
                 yield finding
-    if _default_ram_hosts(context)[node].startswith("localhost"):
+    if default_ram_hosts(context)[node].startswith("localhost"):
         good = False
         yield Finding(
             Topic.NAMES,
@@ -127,7 +125,7 @@ def _judge_node(context: CheckContext, node: str) -> Iterator[Finding]:
             State.WRONG,
             (
                 "it tells other nodes to send the RAM of migrations to "
-                f"{_default_ram_hosts(context)[node]}"
+                f"{default_ram_hosts(context)[node]}"
             ),
             "libvirt refuses every migration to a host whose name is localhost",
             node,
@@ -213,7 +211,7 @@ def _users(context: CheckContext, name: str, node: str) -> tuple[str, ...]:
     for route, vms in routes(context):
         memory = memory_host(route, node)
         if target_decides(route):
-            memory = _default_ram_hosts(context)[node] or node
+            memory = default_ram_hosts(context)[node] or node
         if name in (host_of(remote_uri(route, node)), memory):
             users.update(vms)
     return tuple(vm.id for vm, _ in context.vms if vm.id in users)

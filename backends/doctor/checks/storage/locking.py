@@ -72,7 +72,7 @@ def probes(_case: CheckContext, _node: str) -> Iterator[Probe]:
 def further_probes(context: CheckContext, node: str) -> Iterator[Probe]:
     """Examine the directories that the settings from the first round name."""
     if (own := _settings_by_node(context).get(node)) and _uses(own, "virtlockd"):
-        yield leases.LOCKED_FILES
+        yield from (leases.LOCKED_FILES, virtlockd.STARTS)
     if paths := sorted(
         {path for each in _settings_by_node(context).values() for path in _directories(each)}
     ):
@@ -110,6 +110,10 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         yield from leases.of_sanlock(context, node, settings)
     for node, directories in of_lockd.items():
         yield from leases.of_virtlockd(context, node, directories)
+        if virtlockd.listens(sockets[node]):
+            starts = context.output(node, virtlockd.STARTS.name)
+            locked = context.output(node, leases.LOCKED_FILES.name)
+            yield from virtlockd.judge_lockspace(node, directories, starts, locked, restart(node))
     for path in sorted({each.directory for each in of_sanlock.values() if each.auto}):
         places = (_places(context, node).get(path) for node in of_sanlock)
         place = next((each for each in places if each and each.exists), path_info.PathInfo(path))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Mapping
 
 from msgspec import Struct
@@ -19,6 +20,14 @@ from backends.model.impact import CANNOT_RUN, RUN_UNKNOWN, UNPROTECTED
 from backends.model.replace import replace
 
 SOCKETS = Probe.of("locking sockets", "ss", "-Hlx")
+STARTS = Probe(
+    "locking daemons",
+    """ps -o comm=,etimes= -C virtlockd,libvirtd,virtqemud
+stat -c '%n %Y' /run/virtlockd.pid /run/libvirt/qemu/driver.pid 2>/dev/null; true""",
+)
+"""The ages of the daemons, and when virtlockd and libvirt's QEMU driver wrote their pid files."""
+_STARTUP_S = 30
+"""With socket activation, it is libvirt that starts virtlockd, at most this much later."""
 
 CONF = "/etc/libvirt/qemu-lockd.conf"
 _SOCKET = "/run/libvirt/virtlockd-sock"
@@ -60,7 +69,7 @@ def judge(
     devices. `restart` returns the fix that makes libvirt read its files again."""
     first = next(iter(settings.values()), Settings())
     for node, conf in settings.items():
-        problems = list(_of_node(node, conf, listens(sockets[node])))
+        problems = list(_of_node(node, listens(sockets[node]), restart(node)))
         if conf != first:
             named = ", ".join(f"{key} {path}" for key, path in conf.directories) or "no directory"
             why = (
@@ -87,7 +96,7 @@ def judge(
         )
 
 
-def _of_node(node: str, conf: Settings, listening: bool | None) -> Iterator[Finding]:
+def _of_node(node: str, listening: bool | None, restart: Fix) -> Iterator[Finding]:
     if listening is None:
         seen = "it is not known whether virtlockd is listening"
         yield Finding(
@@ -96,8 +105,42 @@ def _of_node(node: str, conf: Settings, listening: bool | None) -> Iterator[Find
     elif not listening:
         why = "libvirt uses virtlockd there: without it no guest starts on this node"
         fix = Fix(("systemctl enable --now virtlockd.socket",))
-        silent = _finding(node, State.WRONG, "virtlockd is not listening", why, fix)
-        yield replace(silent, impact=CANNOT_RUN, paths=(MigrationPath(target=node),))
+        yield _no_guest_starts(node, "virtlockd is not listening", why, fix, restart)
+
+
+def judge_lockspace(
+    node: str, conf: Settings, starts: ProbeResult, locked: ProbeResult, restart: Fix
+) -> Iterator[Finding]:
+    """Report a virtlockd that has lost its lockspaces: libvirt registers them only at its start.
+
+    virtlockd cannot list them. A file in `locked`, which it has open, proves that one exists.
+    """
+    is_in_use = any(f"{path.rstrip('/')}/" in locked.stdout for path in conf.paths)
+    if conf.paths and not is_in_use and _has_ended_since_libvirt_started(starts):
+        seen = "virtlockd has ended since libvirt started, and has lost its lockspace"
+        why = "no guest starts on this node until libvirt is restarted"
+        yield _no_guest_starts(node, seen, why, restart)
+
+
+def _has_ended_since_libvirt_started(starts: ProbeResult) -> bool:
+    """Require that ages and pid files agree.
+
+    A slow start of libvirt distorts the ages; a reload of virtlockd rewrites its pid file.
+    """
+    times = {
+        name: int(s)
+        for name, s in re.findall(r"([\w.]+) +(\d{1,12})$", starts.stdout, re.MULTILINE)
+    }
+    libvirt_s = times.get("virtqemud", times.get("libvirtd", 0))
+    delays = [libvirt_s - times.get("virtlockd", 0)]
+    if {"virtlockd", "virtlockd.pid", "driver.pid"} <= times.keys():
+        delays.append(times["virtlockd.pid"] - times["driver.pid"])
+    return min(delays) > _STARTUP_S
+
+
+def _no_guest_starts(node: str, seen: str, why: str, *fixes: Fix) -> Finding:
+    finding = _finding(node, State.WRONG, seen, why, *fixes)
+    return replace(finding, impact=CANNOT_RUN, paths=(MigrationPath(target=node),))
 
 
 def _finding(node: str, state: State, seen: str, why: str, *fixes: Fix) -> Finding:

@@ -87,10 +87,30 @@ def test_virtlockd_that_does_not_listen_is_wrong_there() -> None:
     (finding,) = bad(found(LOCKD, LOCKD, bravo={virtlockd.SOCKETS.name: "\n"}))
     assert (finding.state, finding.node) == (State.WRONG, "bravo")
     assert "virtlockd.socket" in finding.fixes[0].lines[0]
+    assert finding.fixes[1].lines == ("systemctl restart libvirtd",)
     assert (finding.effect, finding.paths) == (
         Effect.SENDING_FAILS,
         (MigrationPath(target="bravo"),),
     )
+
+
+@pytest.mark.parametrize(
+    ("ages", "pid_file_later_s", "locked", "is_lost"),
+    [
+        pytest.param("libvirtd 900\nvirtlockd 898", 1, "", False, id="socket activation"),
+        pytest.param("libvirtd 900\nvirtlockd 800", 1, "", False, id="slow libvirt"),
+        pytest.param("libvirtd 900\nvirtlockd 900", 800, "", False, id="reloaded"),
+        pytest.param("virtlockd 100", 800, "", False, id="idle libvirt has exited"),
+        pytest.param("libvirtd 900\nvirtlockd 100", 800, LOCKS, False, id="holds a lock"),
+        pytest.param("libvirtd 900\nvirtlockd 100", 800, "", True, id="restarted"),
+        pytest.param("virtqemud 900", 1, "", True, id="dead behind its socket"),
+    ],
+)
+def test_a_lost_lockspace_is_found(ages, pid_file_later_s, locked, is_lost) -> None:
+    conf = LOCKD + '/etc/libvirt/qemu-lockd.conf:file_lockspace_dir = "/srv/locks"\n'
+    starts = f"{ages}\n/run/virtlockd.pid {pid_file_later_s}\n/run/libvirt/qemu/driver.pid 0\n"
+    bravo = {virtlockd.STARTS.name: starts, leases.LOCKED_FILES.name: locked}
+    assert any("lost its lockspace" in f.seen for f in found(conf, conf, bravo=bravo)) is is_lost
 
 
 def test_locks_on_devices_do_not_cross_hosts() -> None:
