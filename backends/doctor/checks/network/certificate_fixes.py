@@ -66,8 +66,10 @@ def _template(
     store: Store, file: CertificateFile, node: str, names: Iterable[str]
 ) -> Iterator[str]:
     old = next(iter(file.certificates), None)
-    subject = old.subject.rfc4514_string() if old else ""
-    yield _setting("dn", subject) if subject else _setting("cn", node)
+    for part in old.subject if old else ():  # `dn` would mangle a value with a comma
+        yield _setting("dn_oid", f"{part.oid.dotted_string} {part.value!s}")
+    if old is None:
+        yield _setting("cn", node)
     # One file may serve both roles, through a link.
     roles = [r for r in (SERVER, CLIENT) if r == file.role or old in store.files[r].certificates]
     if SERVER in roles:
