@@ -10,7 +10,9 @@ PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, sys; sys.exit(sys.versi
             2>/dev/null && echo /usr/bin/)python3
 ROOT   := $(filter 0,$(shell id -u))
 JOBS   ?= 5
-LAB    := PYTHONPATH=tests $(BIN)/python -m lab $(if $(RELEASE),--release $(RELEASE))
+LAB    := PYTHONPATH=tests $(BIN)/python -m lab $(if $(RELEASE),--release $(RELEASE)) \
+            $(if $(PROFILE),--profile $(PROFILE))
+COMMA  := ,
 
 # The first Python of a version that runs: pyenv has commands for those that are not switched on, too.
 python = $(shell for each in python$(1) $(HOME)/.pyenv/versions/$(1).*/bin/python; do \
@@ -28,11 +30,13 @@ help:
 	@echo 'make test-system  the tests with sshd, terminals and the tools of Pacemaker (root)'
 	@echo 'make test-lab     the tests on a real cluster made of namespaces (root);'
 	@echo '                  SUITE= one of: $(SUITES);'
-	@echo '                  RELEASE= the Debian of its nodes: bookworm, trixie, sid'
+	@echo '                  RELEASE= the Debian of its nodes: bookworm, trixie, sid;'
+	@echo '                  with SUITE=stacks: PROFILE= selects, RECORD=1 records for make test'
 	@echo 'make test-search  random clusters and operations on the lab (root); SEEDS=1-20, RELEASE=, REPLAY='
 	@echo 'make check        ruff, mypy, import contracts, shellcheck'
 	@echo 'make format       format the code, and let ruff fix what it can'
-	@echo 'make lab          a real cluster on this machine, and the board on it (root); RELEASE='
+	@echo 'make lab          a real cluster on this machine, and the board on it (root); RELEASE=;'
+	@echo '                  PROFILE= any of: ceph,gluster,virtlockd,ipmi,links,tls'
 	@echo 'make lab-down     take that cluster down'
 	@echo 'make machines     two emulated machines with shared storage, and the board on them (root);'
 	@echo '                  PROFILE= one of: gfs2 lvmlockd ocfs2 drbd sbd'
@@ -67,11 +71,11 @@ test-system: $(STAMP)
 	$(PYTEST) --prepare -m 'not variant' tests/system
 
 # The suites of the lab, as arguments of pytest. docs/development/testing.md says what each is for.
-SUITES  := usual main long short all operations comparison upgrade incidents losses guests profiles options moves install dist
+SUITES  := usual main long short all operations comparison upgrade incidents losses guests profiles stacks options moves install dist
 SUITE   ?= usual
 CLUSTER := tests/cluster tests/contract
 TOOLS   := tests/system/options tests/system/pacemaker/test_scheduler.py tests/system/doctor
-REGULAR := lab and not (dist or upgrade or incident or profile or loss or guests or (comparison and not short))
+REGULAR := lab and not (dist or upgrade or incident or profile or loss or guests or stacks or (comparison and not short))
 USUAL   := $(REGULAR) and not (variant or install)
 suite.usual      := -m '$(USUAL)' $(CLUSTER)
 suite.main       := -m '$(USUAL) and not long' $(CLUSTER)
@@ -85,6 +89,7 @@ suite.incidents  := -m incident tests/cluster tests/system/history
 suite.losses     := -n 0 -m loss $(CLUSTER)
 suite.guests     := --dist load -m guests tests/cluster/operations
 suite.profiles   := --dist loadgroup tests/cluster/operations/test_profiles.py
+suite.stacks     := -n 0 -m stacks -k '$(subst $(COMMA), or ,$(PROFILE))' tests/cluster/stacks
 suite.options    := --dist load tests/system/options
 suite.moves      := --dist load tests/system/pacemaker/test_simulate_excerpt.py \
   $(if $(INPUTS),tests/support/pacemaker/moves_of_inputs.py tests/support/history/reasons_of_inputs.py)
@@ -97,7 +102,7 @@ size.moves       := VMFERRY_MOVE_CLUSTERS=5000 VMFERRY_SCHEDULER_INPUTS=$(INPUTS
 
 # What failed has a second try, by itself: on a busy machine a whole cluster may be late once. The
 # output names it. There is none after any harm to a guest (exit code 11).
-LAB_TESTS = VMFERRY_LAB_RELEASE=$(RELEASE) $(size.$(SUITE)) $(PYTEST) --prepare \
+LAB_TESTS = VMFERRY_LAB_RELEASE=$(RELEASE) VMFERRY_RECORD=$(RECORD) $(size.$(SUITE)) $(PYTEST) --prepare \
   -o cache_dir=.pytest_cache/$(SUITE)-$(RELEASE) \
   $(or $(suite.$(SUITE)),$(error SUITE=$(SUITE) is none of: $(SUITES)))
 test-lab: $(STAMP) $(filter dist,$(SUITE))

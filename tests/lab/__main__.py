@@ -7,7 +7,7 @@ import os
 import sys
 from pathlib import Path
 
-from lab import cache, keeper, releases
+from lab import cache, keeper, releases, stacks
 from lab.lab import Lab, base_directory
 from lab.status import report
 from lab.system import ENVIRONMENT, LabError
@@ -27,7 +27,9 @@ def main() -> int:
 def _do(arguments: argparse.Namespace) -> None:
     match arguments.command:
         case "up":
-            lab = Lab.up(arguments.nodes, arguments.base, release=arguments.release)
+            lab = Lab.up(
+                arguments.nodes, arguments.base, release=arguments.release, stacks=arguments.profile
+            )
             print(
                 f"up: {' '.join(lab.nodes)}\nssh -F {lab.ssh_config} alpha (in the lab's network)"
             )
@@ -35,6 +37,7 @@ def _do(arguments: argparse.Namespace) -> None:
             Lab(base_directory(arguments.base), cache.NODE_NAMES).down()
         case "prepare":
             cache.prepare()
+            stacks.install(arguments.profile)
             releases.prepare(releases.of_nodes(arguments.release, 3))
         case "keep":
             if keeper.keep(arguments.directory, arguments.owner):
@@ -53,19 +56,21 @@ def _do(arguments: argparse.Namespace) -> None:
             os.chdir("/")
             os.execvpe(words[0], words, ENVIRONMENT)
         case "board":
-            _board(arguments.base, arguments.release)
+            _board(arguments.base, arguments.release, arguments.profile)
         case "run":
             words = [*Lab.attach(arguments.base).network.prefix(), *arguments.words]
             os.execvp(words[0], words)
 
 
-def _board(base: str | None, release: str | None) -> None:
+def _board(base: str | None, release: str | None, profile: list[str]) -> None:
     """Become the board on a lab, which is brought up if there is none."""
     try:
         lab = Lab.attach(base)
     except LabError:
         print("building three nodes …", flush=True)
-        lab = Lab.up(3, base, release=release)
+        lab = Lab.up(3, base, release=release, stacks=profile)
+    if not set(profile) <= set(lab.stacks):
+        raise LabError("a lab without that profile is up: run `make lab-down` first")
     vmferry = Path(sys.executable).with_name("vmferry")
     options = ("--ssh-config", lab.ssh_config, "alpha")
     words = [str(word) for word in (*lab.network.prefix(), vmferry, *options)]
@@ -79,6 +84,12 @@ def _parser() -> argparse.ArgumentParser:
         "--release",
         help=f"what new nodes stand on: {', '.join((releases.HOST, *releases.RELEASES))}, or one "
         f"for each node, with commas (default: ${releases.VARIABLE}, or this machine's own)",
+    )
+    parser.add_argument(
+        "--profile",
+        type=lambda text: sorted(set(text.split(","))),
+        default=[],
+        help=f"the stacks of a new lab, with commas: {', '.join(stacks.STACKS)}",
     )
     commands = parser.add_subparsers(dest="command", required=True)
     up = commands.add_parser("up", help="bring a lab up")

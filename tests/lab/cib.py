@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element, SubElement
 
-from lab import files
+from lab import bmc, files
 
 MEMORY_MIB = 128
 MONITOR_S = 60
@@ -31,6 +31,20 @@ class VM:
     after_clone: bool = False
     group: str = ""
     memory_mib: int = MEMORY_MIB
+    write_every_s: int = 0
+    """How often the guest writes to its disk, and checks its last write."""
+    disk_type: str = "file"
+    source: str = "<source file='/srv/lab/images/{name}.img'/>"
+    tls: bool = False
+
+    @property
+    def transport(self) -> str:
+        return "tls" if self.tls else "tcp"
+
+    @property
+    def migrate_options(self) -> str:
+        """libvirt takes a bind mount for a file system that is not shared."""
+        return "--unsafe --tls" if self.tls else "--unsafe"
 
     @property
     def domain_name(self) -> str:
@@ -54,19 +68,24 @@ def preferred_node(vm: VM, nodes: Sequence[str]) -> str:
 
 def domain_xml(vm: VM) -> str:
     """The libvirt configuration of a VM."""
+    identity = uuid.uuid5(uuid.NAMESPACE_DNS, f"lab-{vm.name}")
+    usual = {each.name: f"41:{number:02x}" for number, each in enumerate(VMS, 1)}
     return files.fill(
         "domain.xml",
         name=vm.name,
         domain=vm.domain_name,
-        uuid=uuid.uuid5(uuid.NAMESPACE_DNS, f"lab-{vm.name}"),
-        mac=f"52:54:00:4c:41:{[each.name for each in VMS].index(vm.name) + 1:02x}",
+        uuid=identity,
+        mac=f"52:54:00:4c:{usual.get(vm.name, identity.bytes[:2].hex(':'))}",
         memory_mib=vm.memory_mib,
         dirty_mib_per_s=vm.dirty_mib_per_s,
         buffer_mib=vm.buffer_mib,
+        writes=f" lab.write={vm.write_every_s}" if vm.write_every_s else "",
+        disk_type=vm.disk_type,
+        source=vm.source.format(name=vm.name),
     )
 
 
-def cib_xml(nodes: Sequence[str]) -> str:
+def cib_xml(nodes: Sequence[str], vms: Sequence[VM] = VMS, *, ipmi: bool = False) -> str:
     """A CIB that has never run. A crm_feature_set newer than the daemons' fails every update."""
     cib = Element(
         "cib",
@@ -79,16 +98,21 @@ def cib_xml(nodes: Sequence[str]) -> str:
         },
     )
     configuration = SubElement(cib, "configuration")
-    _options(SubElement(configuration, "crm_config"))
+    _options(SubElement(configuration, "crm_config"), "reboot" if ipmi else "off")
     SubElement(configuration, "nodes")
     resources = SubElement(configuration, "resources")
     constraints = SubElement(configuration, "constraints")
-    _fencing(resources, nodes)
-    clone = SubElement(resources, "clone", id=CLONE)
-    _pairs(clone, "meta_attributes", f"{CLONE}-meta", {"interleave": "true"})
-    _dummy(clone, "storage")
+    if ipmi:
+        for node in nodes:
+            _ipmi_fencing(resources, constraints, node)
+    else:
+        _fencing(resources, nodes)
+    if any(vm.after_clone for vm in vms):
+        clone = SubElement(resources, "clone", id=CLONE)
+        _pairs(clone, "meta_attributes", f"{CLONE}-meta", {"interleave": "true"})
+        _dummy(clone, "storage")
     groups: dict[str, Element] = {}
-    for vm in VMS:
+    for vm in vms:
         node = preferred_node(vm, nodes)
         parent, placed = resources, vm.name
         if vm.group:
@@ -113,13 +137,13 @@ def cib_xml(nodes: Sequence[str]) -> str:
     return ElementTree.tostring(cib, encoding="unicode")
 
 
-def _options(parent: Element) -> None:
+def _options(parent: Element, stonith_action: str) -> None:
     """`load-threshold`: on a busy machine Pacemaker would begin one action a node at a time, and
     what is to be seen side by side would come one after the other."""
     options = {
         "cluster-name": "lab",
         "stonith-enabled": "true",
-        "stonith-action": "off",
+        "stonith-action": stonith_action,
         "dc-deadtime": "2s",
         "cluster-recheck-interval": "60s",
         "no-quorum-policy": "stop",
@@ -138,6 +162,18 @@ def _fencing(parent: Element, nodes: Sequence[str]) -> None:
     _operations(fencing, {"monitor": (120, 20)})
 
 
+def _ipmi_fencing(resources: Element, constraints: Element, node: str) -> None:
+    name = f"ipmi-{node}"
+    agent = {"id": name, "class": "stonith", "type": "fence_ipmilan"}
+    device = SubElement(resources, "primitive", agent)
+    login = {"ip": bmc.address(node), "username": "fencer", "password": bmc.PASSWORD}
+    parameters = {**login, "lanplus": "1", "cipher": "3", "pcmk_host_list": node}
+    _pairs(device, "instance_attributes", f"{name}-params", parameters)
+    _operations(device, {"monitor": (60, 60), "start": (0, 60)})
+    ban = {"id": f"{name}-elsewhere", "rsc": name, "node": node, "score": "-INFINITY"}
+    SubElement(constraints, "rsc_location", ban)
+
+
 def _dummy(parent: Element, name: str) -> None:
     agent = {"id": name, "class": "ocf", "provider": "pacemaker", "type": "Dummy"}
     _operations(SubElement(parent, "primitive", agent), {"monitor": (60, 20)})
@@ -149,9 +185,8 @@ def _virtual_domain(parent: Element, vm: VM) -> None:
     parameters = {
         "config": f"/srv/lab/vm/{vm.name}.xml",
         "hypervisor": "qemu:///system",
-        "migration_transport": "tcp",
-        # libvirt takes a bind mount for a file system that is not shared.
-        "migrate_options": "--unsafe",
+        "migration_transport": vm.transport,
+        "migrate_options": vm.migrate_options,
         "autoset_utilization_cpu": "false",
         "autoset_utilization_hv_memory": "false",
         "autoset_utilization_host_memory": "false",

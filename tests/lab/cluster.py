@@ -20,6 +20,7 @@ class Cluster:
     """The nodes together."""
 
     nodes: Sequence[Node]
+    vms: frozenset[str] = VM_NAMES
 
     def ask(self, *argv: object, stdin: str | None = None) -> str:
         """Run a command on the first node where it succeeds. Raises LabError where it does not."""
@@ -56,7 +57,7 @@ class Cluster:
     def placement(self) -> dict[str, str]:
         """Where each VM is Started, with no other node involved; others are left out."""
         status = self._status()
-        return {} if status is None else placement(status)
+        return {} if status is None else placement(status, self.vms)
 
     def is_idle(self) -> bool:
         """Is the DC idle, with nothing that it would still do?"""
@@ -77,7 +78,7 @@ class Cluster:
             for node in self.cib().iter("node_state")
             for resource in node.iter("lrm_resource")
             for operation in resource.iter("lrm_rsc_op")
-            if operation.get("op-status") == "-1" and resource.get("id") in VM_NAMES
+            if operation.get("op-status") == "-1" and resource.get("id") in self.vms
         ]
 
     def earlier_stays(self) -> list[tuple[str, str]]:
@@ -87,7 +88,7 @@ class Cluster:
             (name, place)
             for node in self.cib().iter("node_state")
             for resource in node.iter("lrm_resource")
-            if (name := resource.get("id", "")) in VM_NAMES
+            if (name := resource.get("id", "")) in self.vms
             and placement.get(name) != (place := node.get("uname", ""))
             and any(each.get("operation") != "monitor" for each in resource.iter("lrm_rsc_op"))
         ]
@@ -131,13 +132,13 @@ class Cluster:
             return None
 
 
-def placement(status: Element) -> dict[str, str]:
+def placement(status: Element, vms: frozenset[str] = VM_NAMES) -> dict[str, str]:
     """Where each VM is Started according to crm_mon."""
     found = {}
     for resource in status.iter("resource"):
         name, places = resource.get("id", ""), resource.findall("node")
         settled = resource.get("role") == "Started" and not resource.get("pending")
-        if name in VM_NAMES and settled and len(places) == 1:
+        if name in vms and settled and len(places) == 1:
             found[name] = places[0].get("name", "")
     return found
 

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab.cib import VMS
+from lab.cib import VM
 from lab.guest import Guest, ran_twice, read_console
 from lab.system import LabError, wait
 from support.waiting import PATIENCE_S
@@ -25,6 +25,7 @@ class Consoles:
     """All consoles of a lab, in one directory of its shared storage."""
 
     directory: Path
+    vms: tuple[VM, ...]
 
     def path(self, vm: str) -> Path:
         """The console of a VM; its guests write one after the other."""
@@ -36,7 +37,7 @@ class Consoles:
 
     def sizes(self) -> dict[str, int]:
         """How much every guest has said so far, in bytes."""
-        paths = {vm.name: self.path(vm.name) for vm in VMS}
+        paths = {vm.name: self.path(vm.name) for vm in self.vms}
         return {name: path.stat().st_size for name, path in paths.items() if path.exists()}
 
     def ran_twice(self, since: Mapping[str, int]) -> list[str]:
@@ -45,7 +46,7 @@ class Consoles:
 
     def all(self) -> dict[str, Guest | None]:
         """What every guest last said."""
-        return {vm.name: self.last(vm.name) for vm in VMS}
+        return {vm.name: self.last(vm.name) for vm in self.vms}
 
     def wait(
         self,

@@ -94,7 +94,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     """
     for item in items:
         uses_lab = FIXTURES.intersection(getattr(item, "fixturenames", ()))
-        if uses_lab or item.get_closest_marker("lab"):
+        if uses_lab or item.get_closest_marker("stacks"):
             item.add_marker(pytest.mark.lab)
         needs_root = item.get_closest_marker("lab") or item.get_closest_marker("root")
         if needs_root and os.geteuid():

@@ -65,7 +65,7 @@ def _seen(lab: Lab, vm: str, why: str) -> Iterator[tuple[str, str]]:
 
 def _of_node(node: Node, vm: str) -> str:
     """What a node knows of a VM's guest."""
-    domain = next(each.domain_name for each in VMS if each.name == vm)
+    domain = next((each.domain_name for each in VMS if each.name == vm), vm)
     virsh = [f"timeout {ANSWER_S} virsh {words}" for words in OF_A_DOMAIN]
     script = f"exec 2>&1; vm={vm}; domain={domain}; set -v\n" + "\n".join((*OF_A_NODE, *virsh))
     return _answer(lambda: node.run("sh", "-c", script, check=False))

@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 from threading import Thread
 
-from lab import network
+from lab import bmc, network
 from lab.node import Node
 from lab.system import ENVIRONMENT, spawn, wait, write
 from support.waiting import PATIENCE_S
@@ -32,6 +32,7 @@ def keep(base: Path, owner: int) -> bool:
     """Serve until the lab is gone (false) or its owner is (true)."""
     owner_start = _start_time(owner)
     network.build()
+    bmc.start(base)
     write(base / "keeper.pid", f"{os.getpid()}\n")
     while os.path.ismount(base):
         if owner and _start_time(owner) != owner_start:

@@ -12,13 +12,13 @@ from types import TracebackType
 from typing import Self
 from xml.etree.ElementTree import Element
 
-from lab import cache, inquest, keeper, network, pace, releases, reset, seed
-from lab.cib import VMS
+from lab import bmc, cache, inquest, keeper, network, pace, releases, reset, seed
 from lab.cluster import Cluster
 from lab.consoles import Consoles, Silent
 from lab.guest import Guest
 from lab.node import Node
 from lab.profiles import Profile
+from lab.stacks import NODES, install, list_vms, set_up
 from lab.system import LabError, T, call, wait, write
 from support.waiting import PATIENCE_S
 
@@ -34,14 +34,18 @@ def base_directory(name: str | Path | None = None) -> Path:
 class Lab:
     """A running lab. Usable as a context manager that takes it down."""
 
-    def __init__(self, base: Path, nodes: tuple[str, ...], of: Sequence[str] = ()) -> None:
+    def __init__(
+        self, base: Path, nodes: tuple[str, ...], of: Sequence[str] = (), stacks: Sequence[str] = ()
+    ) -> None:
         self.base = base
         self.nodes = nodes
+        self.stacks = tuple(stacks)
+        self.vms = list_vms(stacks)
         self.releases = dict(zip(nodes, of, strict=False))
         self.network = network.Network(base)
         self.members = {name: Node(name, base) for name in nodes}
-        self.consoles = Consoles(base / "shared/console")
-        self.cluster = Cluster(tuple(self.members.values()))
+        self.consoles = Consoles(base / "shared/console", self.vms)
+        self.cluster = Cluster(tuple(self.members.values()), frozenset(vm.name for vm in self.vms))
         self.profile: Profile | None = None
         self._home: int | None = None
 
@@ -52,11 +56,13 @@ class Lab:
         base: str | Path | None = None,
         owner: int | None = None,
         release: str | None = None,
+        stacks: Sequence[str] = (),
     ) -> Self:
         """Bring up a lab: all nodes online, every VM Started (its guest boots for 12 s more).
 
         With an `owner` (a process id) the lab goes down when that process ends. `release`: of all
         nodes, or of each ("bookworm,trixie,trixie"); see `releases.of_nodes`.
+        `stacks`: see `lab.stacks`.
         Raises LabError where a lab is up already or does not come up.
         """
         if os.geteuid():
@@ -64,7 +70,10 @@ class Lab:
         if not 2 <= nodes <= len(cache.NODE_NAMES):
             raise LabError(f"a lab has 2 to {len(cache.NODE_NAMES)} nodes, not {nodes}")
         of = releases.of_nodes(release, nodes)
-        lab = cls(base_directory(base), cache.NODE_NAMES[:nodes], of)
+        if stacks and of != (releases.HOST,) * len(NODES):
+            raise LabError("a lab with a profile has three nodes of this machine's own release")
+        install(stacks)
+        lab = cls(base_directory(base), cache.NODE_NAMES[:nodes], of, stacks)
         if lab.network.keeper_pid:
             raise LabError(f"a lab is up already in {lab.base}")
         lab.down()
@@ -77,6 +86,10 @@ class Lab:
             write(lab.base / "nodes.txt", "".join(lines))
             write(lab.known_hosts, seed.known_hosts(lab.nodes))
             write(lab.ssh_config, seed.ssh_config(lab.nodes, lab.known_hosts))
+            for name in stacks:
+                write(lab.base / "stacks" / name, "")
+            if "ipmi" in stacks:
+                bmc.configure(lab.base, lab.nodes)
             keeper.start(lab.base, owner)
             lab.rebuild()
         except BaseException:
@@ -93,7 +106,7 @@ class Lab:
         except FileNotFoundError:
             raise LabError(f"no lab is up in {directory}") from None
         nodes, of = zip(*(line.split() for line in lines), strict=True)
-        return cls(directory, nodes, of)
+        return cls(directory, nodes, of, sorted(each.name for each in directory.glob("stacks/*")))
 
     def __enter__(self) -> Self:
         return self
@@ -122,12 +135,15 @@ class Lab:
     def rebuild(self) -> None:
         """Give every node a new disk and the cluster its seed; the operator's network stays."""
         self._power_off()
-        seed.fill_storage(self.base / "shared", self.nodes)
+        seed.fill_storage(self.base / "shared", self.nodes, self.stacks)
         roots = releases.prepare(tuple(self.releases.values()))
         for name, node in self.members.items():
-            node.format(self.nodes, roots[self.releases[name]])
+            node.format(self.nodes, roots[self.releases[name]], self.stacks)
+        members = tuple(self.members.values())
         with ThreadPoolExecutor(len(self.nodes)) as pool:
-            list(pool.map(lambda node: node.boot(self.network), self.members.values()))
+            list(pool.map(lambda node: node.power_on(self.network), members))
+            set_up(self.stacks, members)
+            list(pool.map(Node.start_daemons, members))
         wait(self.cluster.is_online, PATIENCE_S, "all nodes online with a DC")
         wait(self._all_started, PATIENCE_S, "every VM Started")
         reset.keep_pristine(self.cluster, self.base)
@@ -312,7 +328,7 @@ class Lab:
             ) from error
 
     def _all_started(self) -> bool:
-        return len(self.cluster.placement()) == len(VMS)
+        return len(self.cluster.placement()) == len(self.vms)
 
     def _power_off(self) -> None:
         for node in self.members.values():

@@ -52,16 +52,21 @@ class Node:
         """The node's root directory as the host reaches it."""
         return Path(f"/proc/{self._power()}/root")
 
-    def format(self, nodes: Sequence[str], root: Root) -> None:
+    def format(self, nodes: Sequence[str], root: Root, stacks: Sequence[str]) -> None:
         """Give the node a new disk."""
         shutil.rmtree(self.directory, ignore_errors=True)
         for part in ("upper", "work", "root"):
             (self.directory / part).mkdir(parents=True)
         (self.directory / "lower").symlink_to(root.directory)
-        seed.fill_upper(self.directory / "upper", self.name, nodes, root)
+        seed.fill_upper(self.directory / "upper", self.name, nodes, root, stacks)
 
     def boot(self, network: Network) -> None:
         """Switch the power on and start the daemons; the cluster takes some seconds more."""
+        self.power_on(network)
+        self.start_daemons("sshd hooks libvirtd cluster")
+
+    def power_on(self, network: Network) -> None:
+        """Switch the power on, and start no daemon."""
         log = self.directory / "init.log"
         (self.directory / "init.pid").unlink(missing_ok=True)
         arguments = (self.name, self.base, cache.DIRECTORY, *shown_paths())
@@ -72,7 +77,6 @@ class Node:
         except LabError as error:
             raise LabError(f"{error}\n{log.read_text().strip()}") from error
         network.plug(self.name, self._power())
-        self.start_daemons()
 
     def command(self, *argv: object) -> list[str]:
         """The words that run a command in the node as root."""
@@ -109,7 +113,7 @@ class Node:
         )
 
     def start_daemons(self, name: str = "") -> None:
-        """Start what does not run: sshd, libvirtd and cluster, or one of them."""
+        """Start what does not run: sshd, libvirtd and cluster, or the named ones."""
         self.run("bash", "-c", files.text("node-daemons.sh"), "lab-daemons", name)
 
     def has_libvirtd(self) -> bool:

@@ -30,7 +30,7 @@ def set_speed(lab: Lab, mib_per_s: int, vms: Collection[str] = tuple(DOMAINS)) -
     """Of the copies of these that run now; VirtualDomain sets it anew at the start of each."""
     for node, vm, operation in lab.cluster.pending():
         if operation == "migrate_to" and vm in vms:
-            _virsh(lab, node, "migrate-setspeed", DOMAINS[vm], mib_per_s)
+            _virsh(lab, node, "migrate-setspeed", DOMAINS.get(vm, vm), mib_per_s)
 
 
 def hurry(lab: Lab) -> None:
@@ -38,9 +38,9 @@ def hurry(lab: Lab) -> None:
     hear its power button until the timeout."""
     for node, vm, operation in lab.cluster.pending():
         if operation == "migrate_to":
-            _virsh(lab, node, "migrate-setspeed", DOMAINS[vm], UNLIMITED_MIB_PER_S)
+            _virsh(lab, node, "migrate-setspeed", DOMAINS.get(vm, vm), UNLIMITED_MIB_PER_S)
         elif operation == "stop":
-            _virsh(lab, node, "destroy", DOMAINS[vm])
+            _virsh(lab, node, "destroy", DOMAINS.get(vm, vm))
 
 
 def _virsh(lab: Lab, node: str, *words: object) -> None:
@@ -65,7 +65,7 @@ def held(lab: Lab, *vms: str) -> Iterator[None]:
         yield
     for node in lab.nodes:  # Pacemaker may have lost track of what is copied
         for vm in vms:
-            _virsh(lab, node, "migrate-setspeed", DOMAINS[vm], UNLIMITED_MIB_PER_S)
+            _virsh(lab, node, "migrate-setspeed", DOMAINS.get(vm, vm), UNLIMITED_MIB_PER_S)
 
 
 @contextmanager

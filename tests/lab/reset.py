@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from lab import profiles
-from lab.cib import VMS, preferred_node
+from lab.cib import preferred_node
 from lab.cluster import Cluster
 from lab.pace import hurry
 from lab.profiles import Profile
@@ -143,7 +143,7 @@ def _bring_home(lab: Lab) -> bool:
     placement = lab.cluster.placement()
     away = {
         vm.group or vm.name: preferred_node(vm, lab.nodes)
-        for vm in VMS
+        for vm in lab.vms
         if placement.get(vm.name) != preferred_node(vm, lab.nodes)
     }
     if away:
@@ -173,7 +173,7 @@ def _forget_stays(lab: Lab) -> bool:
 def _is_home(lab: Lab) -> bool:
     hurry(lab)
     placement = lab.cluster.placement()
-    return all(placement.get(vm.name) == preferred_node(vm, lab.nodes) for vm in VMS)
+    return all(placement.get(vm.name) == preferred_node(vm, lab.nodes) for vm in lab.vms)
 
 
 def _wait_idle(lab: Lab) -> None:

@@ -1,12 +1,11 @@
 """The doctor's advice works when it is pasted."""
 
-import shlex
-
 import pytest
 
 from machines.faults import FAULTS
 from machines.snapshots import start
 from machines.workstation import USUAL_MONITOR, guest_survives, problems, vmferry
+from support.doctor.pasting import list_steps
 
 pytestmark = pytest.mark.root
 
@@ -16,14 +15,7 @@ SETTLE = "crm_resource --wait --timeout 600"
 
 def paste(rack, findings):
     """Each fix once, on its node: into its file, or into a shell that ends at the first error."""
-    steps = dict.fromkeys(
-        (fix["node"] or "alpha", fix["file"], "\n".join(fix["lines"]))
-        for finding in findings
-        for fix in finding["cures"]
-        if fix["family"] in ("any", "debian")
-    )
-    for node, file, text in steps:
-        script = f"echo {shlex.quote(text)} >>{shlex.quote(file)}" if file else text
+    for node, script in list_steps(findings):
         print(f"{node}# {script}", flush=True)
         rack.machines[node].run(script)
     rack.alpha.run(SETTLE)

@@ -6,7 +6,7 @@
   <os>
     <type arch='x86_64' machine='pc'>hvm</type>
     <kernel>/srv/lab/boot/kernel</kernel>
-    <cmdline>lab.name=$name lab.dirty=$dirty_mib_per_s lab.buffer=$buffer_mib</cmdline>
+    <cmdline>lab.name=$name lab.dirty=$dirty_mib_per_s lab.buffer=$buffer_mib$writes</cmdline>
   </os>
   <features><acpi/></features>
   <clock offset='utc'><timer name='hpet' present='no'/></clock>
@@ -15,9 +15,9 @@
   <on_crash>destroy</on_crash>
   <devices>
     <emulator>/opt/lab/qemu-system-x86_64</emulator>
-    <disk type='file' device='disk'>
+    <disk type='$disk_type' device='disk'>
       <driver name='qemu' type='raw' cache='none'/>
-      <source file='/srv/lab/images/$name.img'/>
+      $source
       <target dev='vda' bus='virtio'/>
     </disk>
     <interface type='bridge'>

@@ -1,8 +1,14 @@
-# Starts what a cluster node runs and is not running. No argument: all of it; otherwise one name.
+# Starts what a cluster node runs and is not running. No argument: all of it; otherwise these names.
+# Only a boot asks for `hooks`.
 exec </dev/null
 mkdir -p /var/log/libvirt /var/log/pacemaker /var/log/corosync
 start_sshd() {
   pidof sshd >/dev/null || /usr/sbin/sshd -E /var/log/sshd.log
+}
+start_hooks() {
+  for hook in /etc/lab-boot.d/*; do
+    [ ! -e "$hook" ] || sh -e "$hook" >>/var/log/lab-boot.log 2>&1 || :
+  done
 }
 start_libvirtd() {
   pidof libvirtd >/dev/null && return

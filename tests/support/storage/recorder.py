@@ -1,0 +1,63 @@
+"""Asks real nodes, and stores their answers for `support.storage.recordings`."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+
+from backends.doctor import script
+from backends.doctor.check import ProbeSource
+from backends.doctor.context import CheckContext
+from backends.model.findings import Facts, Probe
+from lab.system import call, write
+from support.storage.recordings import HEALTHY, load
+
+
+def ask(
+    context: CheckContext, ssh_config: Path, rounds: Sequence[ProbeSource]
+) -> dict[str, object]:
+    """Return the result of each probe under `NODE: PROBE`. No probe runs in two rounds."""
+    answers: dict[str, object] = {}
+    for source in rounds:
+        asked = [
+            [
+                *{
+                    p.name: p for p in source(context, node) if f"{node}: {p.name}" not in answers
+                }.values()
+            ]
+            for node in context.nodes
+        ]
+        with ThreadPoolExecutor() as pool:
+            facts = list(pool.map(partial(_collect, ssh_config), context.nodes, asked))
+        context = context.with_facts({each.node: each for each in facts})
+        for each, probes in zip(facts, asked, strict=True):
+            for probe in probes:
+                result = each.outputs[probe.name]
+                answers[f"{each.node}: {probe.name}"] = {
+                    "script": probe.script,
+                    "exit": result.exit_status,
+                    "stdout": result.stdout.split("\n"),
+                    "stderr": result.stderr,
+                }
+    return answers
+
+
+def _collect(ssh_config: Path, node: str, probes: Sequence[Probe]) -> Facts:
+    if not probes:
+        return Facts(node)
+    text = script.script(probes).decode()
+    answer = call("ssh", "-F", ssh_config, node, *script.COMMAND, stdin=text)
+    return Facts(node, script.parse(answer.encode(), probes))
+
+
+def store(directory: Path, state: str, answers: dict[str, object]) -> None:
+    """Write the healthy state, or how another differs from it. `None` marks what was not asked."""
+    if state != HEALTHY:
+        healthy = load(directory.name)
+        changed = [key for key in healthy | answers if answers.get(key) != healthy.get(key)]
+        answers = {key: answers.get(key) for key in changed}
+    write(directory / f"{state}.json", json.dumps(answers, indent=1, sort_keys=True) + "\n")
+    load.cache_clear()
