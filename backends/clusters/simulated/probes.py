@@ -417,6 +417,8 @@ _ANSWERS: Mapping[str, Answer] = {
     "migratable XML": _domains,
     "domcapabilities": _domain_capabilities,
     "network filters": _nothing,
+    "rbd": lambda *_: "20 GiB\n",
+    "ceph-health": lambda *_: "HEALTH_OK\n",
     "guest addresses": print_addresses,
     "guest traffic": print_traffic,
     "definition": _one_domain,

@@ -31,12 +31,12 @@ async def blocking(backend: SimulatedBackend, *vms: str) -> list[tuple[str, str,
     ]
 
 
-async def test_nothing_stands_in_the_way_and_each_end_was_asked_once(
+async def test_nothing_stands_in_the_way_and_each_end_was_asked_in_two_rounds(
     backend: SimulatedBackend,
 ) -> None:
     assert await blocking(backend) == []
     asked = [sent.node for sent in backend.commands.sent if sent.command == "sh -s"]
-    assert sorted(map(str, asked)) == [SOURCE, TARGET]
+    assert sorted(map(str, asked)) == [SOURCE, SOURCE, TARGET, TARGET]  # domains, then disks
 
 
 async def test_a_snapshot_and_a_backup_that_began_since_the_examination(

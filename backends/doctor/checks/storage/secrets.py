@@ -1,6 +1,8 @@
 """Storage: a target needs the secrets that a domain names, for Ceph, iSCSI, LUKS or its TPM.
 
-A migration does not carry them. Their values never leave the node: the probe discards them.
+A migration does not carry them. Their values never leave the node, and are in no command line.
+Nodes are compared by 16 bits of a salted digest, which many passphrases share. The salt is the
+cluster's name: with a new one each time, the bits of several examinations would add up.
 """
 
 from __future__ import annotations
@@ -12,6 +14,8 @@ from collections.abc import Iterator
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import domains, unanswered
 from backends.model.findings import (
+    Code,
+    Doubt,
     Finding,
     Fix,
     MigrationPath,
@@ -24,25 +28,38 @@ from backends.model.impact import CANNOT_RUN, RUN_UNKNOWN
 from backends.model.replace import replace
 
 _VIRSH = "virsh -q -c qemu:///system"
-SECRETS = Probe(
-    "storage secrets",
-    rf"""list=$({_VIRSH} secret-list) || exit
+SECRETS = "storage secrets"
+_STORED = '"/etc/libvirt/secrets/$uuid.base64"'
+"""Where the value of a private secret is, which virsh withholds."""
+_DIGESTS = rf"""
+list=$({_VIRSH} secret-list) || exit
 printf '%s\n' "$list"
-words=$(printf '%s\n' "$list" | sed -n 's/^ *\([0-9a-f-]\{{36\}}\) .*/secret-get-value \1;/p')
-[ -z "$words" ] || {_VIRSH} "$words" >/dev/null || true""",
-)
+words=$(printf '%s\n' "$list" |
+  sed -n 's/^ *\([0-9a-f-]\{{36\}}\) .*/echo @\1:; secret-get-value \1;/p')
+[ -n "$words" ] || exit 0
+{_VIRSH} "$words echo @" | tr -d '\n' | tr @ '\n' | while IFS=: read -r uuid key; do
+  [ -n "$key" ] || read -r key 2>/dev/null <{_STORED}
+  [ -z "$key" ] || printf 'digest %s %.4s\n' "$uuid" "$(printf '%s %s' "$1" "$key" | sha256sum)"
+done"""
+READ_KEY = rf"""  uuid=$({_VIRSH} secret-list | while read -r id _ usage; do
+    if [ "$secret" = "$id" ] || [ "$secret" = "$usage" ]; then echo "$id"; fi
+  done)
+  key=$({_VIRSH} secret-get-value "$uuid" 2>/dev/null || cat {_STORED})"""
+"""Shell code that sets `key` to the value of `$secret`, in base64."""
+_DIGEST = re.compile(r"^digest (\S+) ([0-9a-f]{4})$", re.MULTILINE)
 _LISTED = re.compile(r"^ *([0-9a-f-]{36}) +\S+ *(.*?) *$", re.MULTILINE)
 
 
 def further_probes(context: CheckContext, _node: str) -> Iterator[Probe]:
     if _users(context):
-        yield SECRETS
+        yield Probe(SECRETS, f"set -- {shlex.quote(context.cluster.name or SECRETS)}{_DIGESTS}")
 
 
 def judge(context: CheckContext) -> Iterator[Finding]:
     for secret, vms in _users(context).items():
         for node in filter(context.answered, context.nodes):
-            yield replace(_of_node(context, node, secret), concerns=tuple(vms))
+            finding = _compare(context, node, secret) or _of_node(context, node, secret)
+            yield replace(finding, concerns=tuple(vms), code=Code.SECRETS)
 
 
 @cached_per_context
@@ -68,8 +85,58 @@ def _fault(output: ProbeResult, secret: str) -> str | None:
     return None
 
 
+def _parse_digests(output: ProbeResult) -> dict[str, str]:
+    """Return the digest of each secret, by its UUID and by its usage."""
+    digests = dict(_DIGEST.findall(output.stdout))
+    rows = (row for row in _LISTED.findall(output.stdout) if row[0] in digests)
+    return {name: digests[row[0]] for row in rows for name in row}
+
+
+def _differs(context: CheckContext, secret: str, *nodes: str) -> bool:
+    known = (context.parse_once(_parse_digests, context.output(node, SECRETS)) for node in nodes)
+    return len({each[secret] for each in known if secret in each}) > 1
+
+
+def _compare(context: CheckContext, node: str, secret: str) -> Finding | None:
+    """Compare with a node on which a guest uses the secret. Both values may be valid, as LUKS has
+    several key slots, and overwriting one could lose the only good copy."""
+    vm = context.cluster.vm(next(iter(_users(context)[secret])))
+    if vm is None or vm.node is None or not _differs(context, secret, node, vm.node):
+        return None
+    return Finding(
+        Topic.STORAGE,
+        "secrets",
+        State.UNKNOWN,
+        f"the secret {secret} has a different value than on {vm.node}",
+        "unless both are valid, a guest that needs it cannot start on one of these nodes",
+        node,
+        impact=RUN_UNKNOWN,
+        doubt=Doubt.CANNOT_JUDGE,
+    )
+
+
+def is_missing(context: CheckContext, node: str, secret: str) -> bool:
+    output = context.output(node, SECRETS)
+    return output.ok and _fault(output, secret) is not None
+
+
+def advise_value(context: CheckContext, secret: str, node: str, source: str) -> tuple[Fix, ...]:
+    """Return the fix that gives a node the value of `source`, if it has a different one."""
+    if not _differs(context, secret, node, source):
+        return ()
+    theirs, own = (_uuid(context.output(each, SECRETS), secret) for each in (source, node))
+    return (Fix((_copy_value(source, theirs, own),)),)
+
+
+def _copy_value(source: str, theirs: str | None, own: str | None) -> str:
+    return (
+        f"ssh -n {shlex.quote(source)} cat /etc/libvirt/secrets/{theirs}.base64"
+        f" | {_VIRSH} secret-set-value {own} --file /dev/stdin"
+    )
+
+
 def _of_node(context: CheckContext, node: str, secret: str) -> Finding:
-    output = context.output(node, SECRETS.name)
+    output = context.output(node, SECRETS)
     arrivals = (MigrationPath(target=node),)
     if not output.ok:
         doubt = unanswered(
@@ -95,13 +162,12 @@ def _of_node(context: CheckContext, node: str, secret: str) -> Finding:
 def _copy(context: CheckContext, secret: str) -> tuple[Fix, ...]:
     """From a node that has it. The value is in no command line."""
     for node in context.nodes:
-        output = context.output(node, SECRETS.name)
+        output = context.output(node, SECRETS)
         if _fault(output, secret) is None:
             uuid, ssh = _uuid(output, secret), f"ssh -n {shlex.quote(node)}"
             lines = (
                 f"{ssh} {_VIRSH} secret-dumpxml {uuid} | {_VIRSH} secret-define /dev/stdin",
-                f"{ssh} cat /etc/libvirt/secrets/{uuid}.base64"
-                f" | {_VIRSH} secret-set-value {uuid} --file /dev/stdin",
+                _copy_value(node, uuid, uuid),
             )
             return (Fix(lines),)
     return ()

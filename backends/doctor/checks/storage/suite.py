@@ -22,11 +22,12 @@ from backends.doctor.checks.storage.kind import Judge
 from backends.doctor.checks.storage.kinds import KINDS
 from backends.doctor.context import CheckContext, cached_per_context
 from backends.doctor.probes import VERSION
-from backends.model.findings import Code, Doubt, Finding, Probe, State, Topic
-from backends.model.impact import DATA_UNKNOWN, MIGRATION_FAILS, MIGRATION_UNKNOWN, Now
+from backends.model.findings import TROUBLE, Code, Doubt, Finding, Probe, Report, State, Topic
+from backends.model.impact import DATA_UNKNOWN, MIGRATION_FAILS, MIGRATION_UNKNOWN, RUN_UNKNOWN, Now
 from backends.model.replace import replace
 from backends.model.replicas import DrbdDisks, ReplicaSet
 
+_NOT_PROVIDED = (Code.POOL, Code.SECRETS)
 _PARTS = tuple(kind.opens for kind in KINDS)
 
 
@@ -65,12 +66,40 @@ def judge(context: CheckContext) -> Iterator[Finding]:
         yield Finding(Topic.STORAGE, "disks", State.NOT_USED, seen)
         return
     storage = survey(context)
-    yield from disks.judge(context, storage)
-    yield from (replace(each, code=Code.SECRETS) for each in secrets.judge(context))
+    yield from _judge_disks(context, storage)
     yield from constraints.judge(context, storage)
     yield from guest_files.judge(context, storage)
     for part in _PARTS:
         yield from _judge_part(context, storage, part.judge)
+
+
+def _judge_disks(context: CheckContext, storage: Storage) -> Iterator[Finding]:
+    """Judge the disks and their secrets. A network disk passes only if its kind has examined it."""
+    own = [*_find_unexamined(storage), *secrets.judge(context)]
+    tried = (each for k in KINDS if k.protocols for each in k.opens.judge(context, storage))
+    trouble = Report(tuple(each for each in (*own, *tried) if each.state in TROUBLE))
+    for finding in disks.judge(context, storage):
+        if finding.state is not State.OK or not trouble.affecting(finding.vm or ""):
+            yield finding
+    yield from own
+
+
+def _find_unexamined(storage: Storage) -> Iterator[Finding]:
+    examined = {protocol for kind in KINDS for protocol in kind.protocols}
+    for vm, own in storage.disks.items():
+        for disk in own:
+            # libvirt lists a volume on each node, and a disk that the node serves is an error.
+            if disk.protocol and not (disk.protocol in examined or disk.volume or disk.only_here):
+                yield Finding(
+                    Topic.STORAGE,
+                    "disks",
+                    State.UNKNOWN,
+                    f"{disk.target}: {disk.remote} was not checked",
+                    "the guest cannot migrate to a node that does not reach its server",
+                    vm=vm,
+                    impact=RUN_UNKNOWN,
+                    doubt=Doubt.CANNOT_JUDGE,
+                )
 
 
 def replica_sets(context: CheckContext) -> tuple[ReplicaSet, ...]:
@@ -124,13 +153,14 @@ def state_probes(context: CheckContext, node: str) -> Iterator[Probe]:
         yield from asked
         for part in _PARTS:
             yield from part.probes(context, node)
+    yield from secrets.further_probes(context, node)
     for part in _PARTS:
         yield from part.further_probes(context, node)
 
 
 def _judge_state(context: CheckContext) -> Iterator[Finding]:
     storage = survey(context)
-    for part in (disks.judge, *(each.judge for each in _PARTS)):
+    for part in (_judge_disks, *(each.judge for each in _PARTS)):
         for finding in _judge_part(context, storage, part):
             yield from _allow_for_standby(context, storage, finding)
 
@@ -140,9 +170,9 @@ def _allow_for_standby(
 ) -> Iterator[Finding]:
     """Storage that Pacemaker provides is stopped on a node in standby, and is started before a VM
     arrives. What it will be like is not known, unless the replicas have parted for good, or
-    libvirt's pool is at fault."""
+    libvirt's pool or secret is at fault."""
     standby = {node.name for node in context.cluster.nodes if node.standby}
-    is_lasting = (finding.loses_data and not finding.passes) or finding.code is Code.POOL
+    is_lasting = (finding.loses_data and not finding.passes) or finding.code in _NOT_PROVIDED
     if finding.state is State.OK or is_lasting or not standby:
         yield finding
         return
@@ -167,7 +197,7 @@ CHECK = Check(
     probes,
     further_probes,
     before_move=Recheck(
-        ("disks", "cache", *(name for part in _PARTS for name in part.findings)),
+        ("disks", "cache", "secrets", *(name for part in _PARTS for name in part.findings)),
         _judge_state,
         further_probes=state_probes,
     ),

@@ -143,14 +143,17 @@ def test_libvirt_may_have_been_told_that_it_is_shared() -> None:
     assert finding.state is State.UNKNOWN and finding.effect is None
 
 
-@pytest.mark.parametrize("protocol", ["rbd", "gluster"])
-def test_a_disk_over_the_network_is_shared(protocol: str) -> None:
+@pytest.mark.parametrize("protocol", ["nbd", "iscsi", "https"])
+def test_a_network_disk_of_an_unexamined_kind_is_not_checked(protocol: str) -> None:
     remote = (
         f"<disk type='network' device='disk'><driver name='qemu' type='raw'/>"
         f"<source protocol='{protocol}' name='vm/web'><host name='mon1' port='6789'/></source>"
         "<target dev='vda' bus='virtio'/></disk>"
     )
-    assert bad(found(place(FILE), place(FILE), devices=remote)) == []
+    findings = found(place(FILE), place(FILE), devices=remote)
+    [finding] = (each for each in findings if each.check == "disks")
+    assert finding.seen == f"vda: {protocol} vm/web was not checked"
+    assert finding.state is State.UNKNOWN and not (finding.hinders or finding.doubts_storage)
 
 
 def test_a_disk_that_the_node_serves_to_itself_is_wrong() -> None:

@@ -1,5 +1,7 @@
 """A guest cannot go to a node that lacks a secret which its domain names."""
 
+import subprocess
+
 import pytest
 
 from backends.doctor.checks.storage import secrets
@@ -18,7 +20,7 @@ DEVICES = {
 
 
 def problems(device, on_bravo):
-    outputs = {"alpha": {secrets.SECRETS.name: LISTED}, "bravo": {secrets.SECRETS.name: on_bravo}}
+    outputs = {"alpha": {secrets.SECRETS: LISTED}, "bravo": {secrets.SECRETS: on_bravo}}
     return bad(secrets.judge(context(outputs, DEVICES[device])))
 
 
@@ -34,3 +36,28 @@ def test_a_secret_that_is_missing_or_empty_fails_migrations_to_that_node(device,
 
 def test_no_answer_is_not_a_missing_secret():
     assert [each.state for each in problems("luks", ProbeResult())] == [State.UNKNOWN]
+
+
+def ask(value):
+    """Run the probe against a virsh that has this value."""
+    virsh = 'virsh() { case $4 in secret-list) echo "$LISTED" ;; *) echo "$VALUES" ;; esac; }\n'
+    [probe] = secrets.further_probes(context({"alpha": {}}, DEVICES["luks"]), "alpha")
+    env = {"PATH": "/usr/bin:/bin", "LISTED": LISTED, "VALUES": f"@{UUID}:{value}@"}
+    done = subprocess.run(
+        ["sh", "-c", virsh + probe.script], env=env, capture_output=True, text=True
+    )
+    assert value not in done.stdout + done.stderr
+    return {probe.name: ProbeResult(done.returncode, done.stdout, done.stderr)}
+
+
+@pytest.mark.parametrize("device", ["luks", "usage"])
+def test_values_are_compared_without_leaving_their_nodes(device):
+    def compare(one, other):
+        return bad(
+            secrets.judge(context({"alpha": ask(one), "bravo": ask(other)}, DEVICES[device]))
+        )
+
+    assert compare("b25l", "b25l") == []
+    [finding] = compare("b25l", "dHdv")
+    assert finding.node == "bravo" and "different value than on alpha" in finding.seen
+    assert not finding.hinders and not finding.fixes
