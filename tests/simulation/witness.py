@@ -94,7 +94,8 @@ class Witness:
         return self._settings[1]
 
     def was_just_on(self, vm: str, node: str) -> bool:
-        return any((vm, node) in places for _, places in self._recent)
+        is_there = node in self.state.all_guests[vm].runs_on
+        return is_there or any((vm, node) in places for _, places in self._recent)
 
 
 def list_settings(state: State) -> set[str]:

@@ -97,10 +97,11 @@ def conclude(setbacks: Sequence[Setback], cluster: Cluster) -> VmferryError:
 
 
 def describe_news(text: str, places: Mapping[str, str | None], cluster: Cluster) -> list[str]:
-    """Describe each VM of a message that has left the node which the message names."""
+    """Describe each VM of a message that has since started, or left the node named there."""
     names, now = set(re.findall(r"[\w.-]*\w", text)), list_places(cluster)
     return [
         standing_text(vm)
         for vm in cluster.vms
-        if {vm.id, places.get(vm.id)} <= names and places[vm.id] != now[vm.id]
+        if vm.id in names and (was := places.get(vm.id, now[vm.id])) != now[vm.id]
+        if was is None or was in names
     ]

@@ -111,17 +111,19 @@ async def hold_bystanders(run: Run, intent: RescueIntent) -> None:
         )
     known = {hold.resource for hold in recorded_holds(run.entry)}
     inherited = (hold for hold in find_holds(cluster, name) if hold.resource not in known)
-    record_holds(run.entry, (*inherited, *bystanders.holds, *_hold_arriving(run, name)))
+    record_holds(run.entry, (*inherited, *bystanders.holds))
     await begin_holds(run, name)
 
 
-def _hold_arriving(run: Run, vm: str) -> Iterator[Hold]:
-    """Yield holds for the dependents whose migration is just ending. The scheduler shows what it
-    would do to them only afterwards."""
-    safeguard, ending = run.safeguards.of(vm), (Phase.SWITCHING, Phase.STOPPING)
-    for each in run.cluster.migrations:
-        if safeguard and each.vm in safeguard.dependents and each.phase in ending:
-            yield from filter(None, [plan_hold(run.cluster, each.vm)])
+def find_arrived(run: Run, intent: RescueIntent) -> Iterator[Hold]:
+    """Yield holds for the companions that have gone ahead to the VM's target. If they had to leave
+    it while the VM is guarded, Pacemaker would stop them."""
+    safeguard = run.safeguards.of(intent.vm)
+    for name in sorted(run.safeguards.tied.intersection(safeguard.dependents if safeguard else ())):
+        trip, vm = run.cluster.migration(name), run.cluster.vm(name)
+        is_arriving = trip is not None and trip.phase in (Phase.SWITCHING, Phase.STOPPING)
+        if is_arriving or (vm is not None and vm.node == intent.target):
+            yield from filter(None, [plan_hold(run.cluster, name)])
 
 
 async def locate_bystanders(

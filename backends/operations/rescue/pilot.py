@@ -219,6 +219,8 @@ class Pilot:
 
     def _give_up(self, migration: Migration, copy: Copy, cause: AbortCause | None) -> None:
         self._note(is_given_up=True)
+        # The failure makes Pacemaker plan anew, which may endanger any other copy.
+        self.run.supervisor.watch(each.vm for each in self.run.cluster.migrations)
         what, fix = f"the copy of {self.vm} was aborted, since", None
         if cause is AbortCause.STALE_REPLICA:
             what, fix = f"{what} {copy.stale_replica}", "repair DRBD: see `vmferry doctor`"

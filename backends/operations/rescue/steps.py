@@ -48,8 +48,10 @@ from backends.operations.rescue.absence import fenced_nodes, has_died
 from backends.operations.rescue.holds import (
     begin_holds,
     end_holds,
+    find_arrived,
     hold_bystanders,
     locate_bystanders,
+    record_holds,
     recorded_holds,
     remaining_holds,
     require_no_holds,
@@ -140,13 +142,17 @@ async def _carry_out(
     if not vm.maintenance and (reason := unprotected(run.cluster, vm)):
         run.entry.close("an option stands in the way")
         raise WorkflowFailed(f"{name} was left unchanged: {reason.reason}", fix=reason.fix)
+    has_planned_holds = bool(recorded_holds(run.entry))
     if is_own:
-        await run.during_copy(commands.hold(name, name), Stage.GUARDING)
+        arrived = [*find_arrived(run, intent)] if intent.kind == RescueMode.GUARD else []
+        record_holds(run.entry, arrived)
+        holds = (commands.hold(name, name), *(hold.begin(name) for hold in arrived))
+        await run.during_copy(lambda _: holds, Stage.GUARDING)
         await run.until_vm(name, lambda vm: vm.maintenance, "maintenance", within_s=SHOWN_WITHIN_S)
     if find_guard(run.cluster, name) is None and not is_own_maintenance(run, name):
         # A colleague has set it by hand, perhaps only just now.
         intent = replace(intent, maintenance=require_vm(run.cluster, name).own_maintenance)
-    if recorded_holds(run.entry):
+    if has_planned_holds:
         await begin_holds(run, name)
     elif intent.kind != RescueMode.ABORT:  # an abort has just found that it needs none
         await hold_bystanders(run, intent)

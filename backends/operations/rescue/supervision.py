@@ -39,7 +39,6 @@ from backends.operations.core.steps import (
 )
 from backends.operations.core.turns import find_companions
 from backends.operations.rescue.location import FENCED_WITHIN_S
-from backends.operations.rescue.recovery import blocking_migration
 from backends.pacemaker.cib.overrides import as_records
 
 BEGINS_WITHIN_S = 30.0
@@ -116,21 +115,17 @@ async def _steer(run: Run, *, winds_up: bool = True) -> AsyncIterator[None]:
         except VmferryError as error:
             setbacks += note_setbacks(error, run.cluster)
         left: list[Setback] = []
-        blocked = _list_blocked(run.cluster)
+        known = run.supervisor.list_setbacks()
         try:
             await run.supervisor.wait_for_rescues()
             if winds_up and (run.safeguards.vms or run.records or _is_supervision(run)):
                 await _wind_up(run)
         except VmferryError as error:
             left += note_setbacks(error, run.cluster)
-        if (steered := run.supervisor.list_setbacks()) and blocked != _list_blocked(run.cluster):
+        if (steered := run.supervisor.list_setbacks()) and steered != known:
             setbacks = [replace(each, is_past=True) for each in setbacks]
     if setbacks := [*steered, *setbacks, *left]:
         raise conclude(setbacks, run.cluster)
-
-
-def _list_blocked(cluster: Cluster) -> list[str]:
-    return [vm.id for vm in cluster.vms if blocking_migration(vm)]
 
 
 def _is_supervision(run: Run) -> bool:
