@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-from backends.doctor.context import CheckContext
 from backends.doctor.resources import parse_configuration
-from backends.model.findings import Probe
 from backends.model.replace import replace
 from machines.faults import FAULTS
 from machines.rack import Rack
 from machines.snapshots import start
 from support.storage import cases, recorder
 from support.storage.recordings import HEALTHY, MACHINES, storage_probes
-
-LIMIT_S = 40
 
 
 def record(profile: str) -> None:
@@ -27,10 +23,6 @@ def record(profile: str) -> None:
 def _record_state(rack: Rack, profile: str, state: str) -> None:
     cib = f"<cib>\n{rack.alpha.run('cibadmin --query --scope configuration')}</cib>"
     context = replace(cases.context({}), configuration=parse_configuration(cib.encode()), facts={})
-    answers = recorder.ask(context, rack.ssh_config, [_patient_probes] * 2)
+    answers = recorder.ask(context, rack.ssh_config, [storage_probes] * 2)
     recorder.store(MACHINES / profile, state, {"cib": cib.split("\n"), **answers})
     print(f"recorded {profile}: {state}", flush=True)
-
-
-def _patient_probes(context: CheckContext, node: str) -> list[Probe]:
-    return [replace(probe, limit_s=LIMIT_S) for probe in storage_probes(context, node)]

@@ -12,7 +12,7 @@ from backends.doctor.check import Check
 from backends.model.findings import Probe
 from lab import Lab, bmc
 from support.storage import recorder
-from support.storage.recordings import STACKS, list_rounds, parse_lab
+from support.storage.recordings import HEALTHY, STACKS, list_rounds, parse_lab
 
 _CEPH_KEY = r"\bAQ[\w+/]{36}=="
 _SECRET = re.compile(rf"{_CEPH_KEY}|PRIVATE KEY-----\W+[\w+/]{{60}}|{bmc.PASSWORD}")
@@ -31,7 +31,8 @@ def record(
     status = lab.cluster.ask("crm_mon", "--output-as=xml", "--inactive", "--exclude=operations")
     answers = {"at": int(time.time()), "cib": text.split("\n"), "crm_mon": status.split("\n")}
     rounds = [*list_rounds(checks), lambda _context, _node: extra]
-    answers |= recorder.ask(parse_lab(answers), lab.ssh_config, rounds)
+    least_s = 40 if state == HEALTHY else 0  # the probes of a fault may hang
+    answers |= recorder.ask(parse_lab(answers), lab.ssh_config, rounds, least_s)
     leaks = [key for key, answer in answers.items() if _SECRET.search(json.dumps(answer))]
     assert not leaks, f"a secret has left its node: {leaks}"
     recorder.store(STACKS / name, state, answers)

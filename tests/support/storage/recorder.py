@@ -12,14 +12,18 @@ from backends.doctor import script
 from backends.doctor.check import ProbeSource
 from backends.doctor.context import CheckContext
 from backends.model.findings import Facts, Probe
+from backends.model.replace import replace
 from lab.system import call, write
 from support.storage.recordings import HEALTHY, load
 
 
 def ask(
-    context: CheckContext, ssh_config: Path, rounds: Sequence[ProbeSource]
+    context: CheckContext, ssh_config: Path, rounds: Sequence[ProbeSource], least_s: int = 40
 ) -> dict[str, object]:
-    """Return the result of each probe under `NODE: PROBE`. No probe runs in two rounds."""
+    """Return the result of each probe under `NODE: PROBE`. No probe runs in two rounds.
+
+    Each gets at least `least_s`, so that a busy machine is not recorded as a fault.
+    """
     answers: dict[str, object] = {}
     for source in rounds:
         asked = [
@@ -31,7 +35,7 @@ def ask(
             for node in context.nodes
         ]
         with ThreadPoolExecutor() as pool:
-            facts = list(pool.map(partial(_collect, ssh_config), context.nodes, asked))
+            facts = list(pool.map(partial(_collect, ssh_config, least_s), context.nodes, asked))
         context = context.with_facts({each.node: each for each in facts})
         for each, probes in zip(facts, asked, strict=True):
             for probe in probes:
@@ -45,10 +49,10 @@ def ask(
     return answers
 
 
-def _collect(ssh_config: Path, node: str, probes: Sequence[Probe]) -> Facts:
+def _collect(ssh_config: Path, least_s: int, node: str, probes: Sequence[Probe]) -> Facts:
     if not probes:
         return Facts(node)
-    text = script.script(probes).decode()
+    text = script.script([replace(p, limit_s=max(p.limit_s, least_s)) for p in probes]).decode()
     answer = call("ssh", "-F", ssh_config, node, *script.COMMAND, stdin=text)
     return Facts(node, script.parse(answer.encode(), probes))
 
