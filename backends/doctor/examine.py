@@ -235,9 +235,11 @@ def _run_check(
     for node, names in late.items():
         rounds = (check.probes, check.further_probes, check.last_probes)
         probes = (probe for each in rounds for probe in each(context, node))
-        missing = ", ".join(sorted(names.intersection(probe.name for probe in probes)))
+        missing = sorted(names.intersection(probe.name for probe in probes))
         if missing and not any(_explains_silence(check, each, node) for each in findings):
-            seen = f"{missing}: no answer in time"
+            outputs = (context.output(node, name) for name in missing)
+            why = next((each.said for each in outputs if each.is_skipped), "no answer in time")
+            seen = f"{', '.join(missing)}: {why}"
             findings.append(unknown(seen, node=node))
     for finding in findings:
         if check.code and finding.code is None and finding.check == check.name:

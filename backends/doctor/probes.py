@@ -15,7 +15,7 @@ from backends.domain.model import Domain
 from backends.domain.parser import parse_domains
 from backends.model.cluster import VM
 from backends.model.errors import BadAnswer
-from backends.model.findings import NOT_ASKED, Doubt, Finding, Probe, ProbeResult, State, Topic
+from backends.model.findings import Doubt, Finding, Probe, ProbeResult, State, Topic
 from backends.model.impact import Impact
 from backends.pacemaker import domains as config_names
 from backends.pacemaker.xml import parse
@@ -166,7 +166,7 @@ def unanswered(
 ) -> Finding:
     """An unknown finding, for a probe that did not answer or could not run."""
     if not output.answered:
-        seen = f"{what}: {output.said if output == NOT_ASKED else 'no answer in time'}"
+        seen = f"{what}: {output.said if output.is_skipped else 'no answer in time'}"
     elif output.missing:
         seen = f"{what}: the command for it is not installed there"
     else:

@@ -7,6 +7,10 @@ deletes at its end.
 
 The script times its own first commands, and stretches all limits on a slow node. That also works
 for the first command on a connection, before which `Pace` knows nothing.
+
+A process that waits for dead storage may survive every signal. So that they do not pile up, a probe
+is skipped if it names a path on a network mount that does not answer, or if a process of the same
+probe is left over from an earlier script.
 """
 
 from __future__ import annotations
@@ -15,8 +19,10 @@ import re
 import shlex
 from collections.abc import Sequence
 from math import ceil
+from zlib import crc32
 
 from backends.aio.limits import MOST_SLOWNESS, stretch
+from backends.doctor.checks.storage.filesystem_types import NETWORK
 from backends.model.findings import Probe, ProbeResult
 from backends.model.shell import TEMPORARY_DIRECTORY
 
@@ -24,6 +30,8 @@ MOST_BYTES = 4 << 20
 """The limit for each output stream of a probe."""
 _GRACE_S = 2
 _MORE_EACH_TICK = 2
+_MOUNT_S = 4
+"""The least time for a mount to answer. Each step of a node's slowness adds a second."""
 
 COMMAND = ("sh", "-s")
 
@@ -53,12 +61,62 @@ while [ $i -lt $((2 * cpus + 2)) ]; do echo; i=$((i + 1)); done >&8
 ) </dev/null >/dev/null & ticker=$!
 """
 
-_EACH = r"""read -r _ <&8
-(
-  timeout -k 1 $(({limit} * slow)) sh -c {script} >"$dir/{n}.out" 2>"$dir/{n}.err" 8>&-
-  echo $? >"$dir/{n}.rc"; echo >&8
-) </dev/null >/dev/null 2>&1 & all="$all $!"
+# The stdin of a probe is an empty file that is named after it. A process is stuck if it still has
+# that file when both the directory and its group's leader, timeout(1), are gone.
+_RUN = r"""stuck=$(
+  stat -c %N /proc/[0-9]*/fd/0 2>/dev/null | grep -F '.probe (deleted)' |
+  while IFS=/ read -r _ _ pid link; do
+    read -r state <"/proc/$pid/stat" || continue
+    set -- ${state##*) }
+    [ -d "/proc/$3" ] || echo "$pid/${link##*/} "
+  done | tr -d '\n'
+)
+run() {
+  case $stuck in *"/$1.probe"*)
+    pid=${stuck%%"/$1.probe"*}
+    echo "not asked, since process ${pid##* } of an earlier check is stuck" >&2
+    return 124
+  esac
+  timeout -k 1 "$2" sh -c "$3" <>"$dir/$1.probe" 8>&-
+}
 """
+
+# Unlike stat(2), statfs(2) is not answered from the client's cache. With the `:` after it,
+# timeout(1) waits for a shell, which it can always end.
+_MOUNTS = r"""names() {{
+  case " $2 " in *[\ \'\"=]"$1"[/\ \'\"\;]*) ;; *) return 1 ;; esac
+}}
+findmnt -ln -o MAJ:MIN,FSTYPE,SOURCE,TARGET -t {types} 2>/dev/null | {{
+  while read -r device type source target; do
+    names "$target" "$*" || continue
+    export target
+    {{
+      run "$device" $(({limit} + slow)) 'stat -f -- "$target"; :'
+      [ $? != 124 ] || printf '%s\n' "$type $source $target" >>"$dir/hung"
+    }} </dev/null >/dev/null 2>&1 &
+  done
+  wait
+}}
+"""
+
+_EACH = r"""n=0
+while [ $# -gt 0 ]; do
+  read -r _ <&8
+  (
+    rc=
+    [ ! -e "$dir/hung" ] || while read -r type source target; do
+      names "$target" "$3" || continue
+      printf 'not asked, since %s (%s from %s) hangs\n' "$target" "$type" "$source" >&2
+      rc=124
+    done <"$dir/hung"
+    [ -n "$rc" ] || { run "$1" $(($2 * slow)) "$3"; rc=$?; }
+    echo $rc >"$dir/$n.rc"; echo >&8
+  ) </dev/null >"$dir/$n.out" 2>"$dir/$n.err" & all="$all $!"
+  n=$((n + 1))
+  shift 3
+done
+"""
+_HUNG = re.compile(r"^not asked, since (.+) \((\S+) from (\S+)\) hangs$", re.MULTILINE)
 
 _TAIL = r"""(
   i=0
@@ -101,16 +159,26 @@ def script(probes: Sequence[Probe], slowness: int = 1) -> bytes:
     turns = _TURNS.format(
         least=slowness, most=MOST_SLOWNESS, tick=ceil(stretch(1)), more=r"\n" * _MORE_EACH_TICK
     )
-    parts = [
-        _EACH.format(limit=limits[n], script=shlex.quote(probe.script), n=n)
-        for n, probe in enumerate(probes)
-    ]
-    tail = _TAIL.format(longest=max(limits, default=0), grace=_GRACE_S, count=len(probes))
-    return "".join((_HEAD, turns, *parts, tail)).encode()
+    words = (
+        f"{crc32(probe.script.encode())} {limit} {shlex.quote(probe.script)}"
+        for probe, limit in zip(probes, limits, strict=True)
+    )
+    listed = " \\\n".join(("set --", *words)) + "\n"
+    longest = max(limits, default=0)
+    mounts = _MOUNTS.format(
+        types=",".join(sorted(NETWORK)), limit=max(ceil(stretch(_MOUNT_S)), longest // 2)
+    )
+    tail = _TAIL.format(longest=longest, grace=_GRACE_S, count=len(probes))
+    return "".join((_HEAD, turns, listed, _RUN, mounts, _EACH, tail)).encode()
+
+
+def list_hung_mounts(result: ProbeResult) -> list[tuple[str, str, str]]:
+    """Return the mount point, type and source of each mount for which a probe was skipped."""
+    return _HUNG.findall(result.stderr) if result.is_skipped else []
 
 
 def longest_s(probes: Sequence[Probe]) -> int:
-    """Seconds after which the script ends at the factor 1, even if all probes hang."""
+    """Return the seconds that the probes take at the factor 1, even if all of them hang."""
     last_start_s = len(probes) // _MORE_EACH_TICK
     return last_start_s + max((probe.limit_s for probe in probes), default=0) + _GRACE_S
 

@@ -101,6 +101,7 @@ class Code(StrEnum):
     GROUP_MISSING = "group-missing"
     VOLUME_EXCLUSIVE = "volume-exclusive"
     NOT_MOUNTED = "not-mounted"
+    MOUNT_HUNG = "mount-hung"
     LOCK_MANAGER = "lock-manager"
     ISCSI = "iscsi"
     DRBD = "drbd"
@@ -327,6 +328,11 @@ class ProbeResult(msgspec.Struct, frozen=True):
     def answered(self) -> bool:
         """Whether the probe ended by itself, with whatever exit status."""
         return self.exit_status is not None
+
+    @property
+    def is_skipped(self) -> bool:
+        """Whether the probe was not started, because it would hang. `said` has the reason."""
+        return not self.answered and self.stderr.startswith("not asked, since ")
 
     @property
     def ok(self) -> bool:

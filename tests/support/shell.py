@@ -40,7 +40,7 @@ MEANT = {
     "backends.doctor.checks.network.transport": "2119,2120",  # WORDS within a function
     "backends.doctor.checks.storage.drbd": "2015",
     "backends.doctor.probes": "2154",  # $names is set at run time
-    "backends.doctor.script": "2015,2086",  # lists of processes and files
+    "backends.doctor.script": "2015,2016,2086",  # lists of processes and files; inner scripts
 }
 """The notes that a module is spared. A directive in its script would be sent to the nodes."""
 

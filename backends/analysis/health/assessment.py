@@ -51,7 +51,7 @@ from backends.model.cluster import (
     NodeState,
     VMState,
 )
-from backends.model.findings import TROUBLE, Finding, Report, State
+from backends.model.findings import TROUBLE, Code, Finding, Report, State
 from backends.model.impact import Now, Stop
 from backends.model.record import Life
 from backends.model.replace import replace
@@ -444,9 +444,9 @@ def _of_report(report: Report | None, faulty: frozenset[str]) -> Iterator[Proble
     report = report or Report(())
     for finding in report.findings:
         grade = _grade_finding(report, finding)
-        if grade is not None and not (
-            finding.in_state or finding.cause or finding.involves(faulty)
-        ):
+        # A hung mount is the cause of a silent libvirt, not its consequence.
+        follows = finding.involves(faulty) and finding.code is not Code.MOUNT_HUNG
+        if grade is not None and not (finding.in_state or finding.cause or follows):
             where = f" on {finding.node}" if finding.node else ""
             whose = f"{finding.vm}: " if finding.vm else ""
             what = f"{finding.check}{where}"

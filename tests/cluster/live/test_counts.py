@@ -11,7 +11,7 @@ from support.timeline import read_waits
 
 WITH_TIME = ("libvirt", "state", "memory")
 """These are repeated as time passes."""
-ALWAYS = Counter({"login": 3, "members": 1, "sh -c": 1})
+ALWAYS = Counter({"login": 3, "members": 1, "probes": 1})
 
 
 @pytest.mark.parametrize(

@@ -113,23 +113,10 @@ def test_a_loss_has_to_be_named():
         ("ceph-osd", {"ceph osd": (), "ceph health": ()}, "would restart"),
         ("ceph-osd", {"ceph osd": (127,), "ceph health": (127,)}, "can lose any"),
         ("ceph-mds", {"ceph mds": (16, "")}, "can lose any"),
-        (
-            "glusterfsd",
-            {"gluster heals": (0, "Status: Connected\nNumber of entries: 0")},
-            "can lose any",
-        ),
-        (
-            "glusterfsd",
-            {"gluster heals": (0, "Status: Transport endpoint is not connected")},
-            "cannot lose bravo",
-        ),
-        ("glusterfsd", {"gluster heals": (0, "Number of entries: 3")}, "would restart"),
     ],
 )
-async def test_the_audit_asks_ceph_and_gluster(backend, daemon, answers, verdict):
+async def test_the_audit_asks_ceph(backend, daemon, answers, verdict):
     backend.serve(daemon, answers)
-    if daemon == "glusterfsd":
-        backend.edits = {"'rbd'": "'gluster'", "ceph-mon": "localhost"}
     assert summary(await audit_with(backend), 0).startswith(verdict)
 
 

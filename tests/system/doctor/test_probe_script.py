@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import signal
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -128,3 +130,40 @@ async def test_a_node_that_nobody_has_timed_yet_finds_itself_slow(host, tmp_path
     slow = ("env", f"PATH={tmp_path}:/usr/bin:/bin", *one_round.COMMAND)
     outputs = await ask(host, Probe("late", "sleep 2; echo here", limit_s=1), shell=slow)
     assert outputs["late"] == ProbeResult(0, "here\n")
+
+
+async def test_a_probe_is_skipped_while_its_last_run_has_left_a_process(host, tmp_path):
+    """A child that ignores SIGTERM outlives timeout(1), like one that waits for a dead disk."""
+    pids, cured = tmp_path / "pids", tmp_path / "cured"
+    child = f"sh -c 'trap \"\" TERM; echo $$ >>{pids}; exec sleep 600'"
+    probe = Probe("stuck", f"[ -e {cured} ] || {child}; true", limit_s=1)
+    try:
+        await ask(host, probe)
+        outputs = await ask(host, probe, Probe("other", "true"))
+        (pid,) = pids.read_text().split()
+        assert outputs["stuck"].is_skipped and f"process {pid} " in outputs["stuck"].said
+        assert outputs["other"].ok
+    finally:
+        for pid in pids.read_text().split():
+            os.kill(int(pid), signal.SIGKILL)
+    cured.touch()
+    await until(lambda: not Path(f"/proc/{pid}/fd/0").is_symlink(), "the process has ended")
+    assert (await ask(host, probe))["stuck"].ok
+
+
+async def test_only_the_probes_that_name_a_hung_mount_are_skipped(host, tmp_path):
+    table = "0:91 nfs4 nas:/a /vm disks\n0:92 nfs4 nas:/b /good\n0:93 nfs4 nas:/c /backup"
+    tools = {
+        "findmnt": f"echo '{table}'",
+        "stat": f'[ "$1" = -f ] || exit; echo "$3" >>{tmp_path}/tested; '
+        '[ "$3" = /good ] || sleep 600',
+    }
+    for name, text in tools.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{text}")
+        (tmp_path / name).chmod(0o755)
+    paths = ("/vm disks/web.img", "/good/vm disks/web.img", "/vm disks2/web.img")
+    shell = ("env", f"PATH={tmp_path}:/usr/bin:/bin", *one_round.COMMAND)
+    outputs = await ask(host, *(Probe.of(path, "true", path) for path in paths), shell=shell)
+    assert [outputs[path].ok for path in paths] == [False, True, True]
+    assert one_round.list_hung_mounts(outputs[paths[0]]) == [("/vm disks", "nfs4", "nas:/a")]
+    assert sorted((tmp_path / "tested").read_text().splitlines()) == ["/good", "/vm disks"]

@@ -13,7 +13,7 @@ from backends.doctor.checks.resource.fixes import set_for_migrations
 from backends.doctor.checks.storage import backing, volumes
 from backends.doctor.checks.storage import paths as places
 from backends.doctor.checks.storage.domain_disks import is_copied, is_the_same
-from backends.doctor.checks.storage.filesystem_types import CLUSTERED, SHARED
+from backends.doctor.checks.storage.filesystem_types import CLUSTERED, MOUNTED_AS, SHARED
 from backends.doctor.checks.storage.fixes import probe_again
 from backends.doctor.checks.storage.paths import PathInfo, Sharing
 from backends.doctor.context import CheckContext, cached_per_context
@@ -449,7 +449,10 @@ def _to_bring(
     if home.mount is not None and not home.is_block:
         if home.mount.fstype not in SHARED or home.stable_device is None:
             return ()  # a second mount would destroy it, or might be of another disk
-        command = ("mount", "-t", home.mount.fstype, home.stable_device, home.mount.target)
+        if (fstype := MOUNTED_AS.get(home.mount.fstype)) is None:
+            hint = f"# this needs an entry in /etc/fstab that mounts it as on {vm.node}"
+            return (Fix((hint, shlex.join(("mount", home.mount.target)))),)
+        command = ("mount", "-t", fstype, home.stable_device, home.mount.target)
         return (Fix((shlex.join(command),)),)
     if logical := home.logical_volumes:
         return (Fix((shlex.join(("lvchange", "-asy", "/".join(logical[0]))),)),)

@@ -64,6 +64,13 @@ LOCAL = frozenset(
     ]
 )
 CLUSTERED = frozenset({"gfs2", "ocfs2"})
+NETWORK = frozenset(SHARED - CLUSTERED)
+MOUNTED_AS = {
+    "fuse.glusterfs": "glusterfs",
+    **{name: name for name in ("nfs", "nfs4", "glusterfs", "lustre", "virtiofs", *CLUSTERED)},
+}
+"""The type for `mount -t`, where the source in the mount table is all that it needs. The others
+take credentials or a configuration, and most FUSE clients list a mere label as their source."""
 NUMBERED = frozenset({"fuse.glusterfs", "ceph"})
 """A file has the same inode number on every client, whichever server was mounted. Gluster derives
 the number from the file's UUID."""

@@ -1,10 +1,19 @@
 """All kinds of storage."""
 
-from backends.doctor.checks.storage import ceph, cluster_filesystems, drbd, gluster, iscsi, lvm
+from backends.doctor.checks.storage import (
+    ceph,
+    cluster_filesystems,
+    drbd,
+    gluster,
+    iscsi,
+    lvm,
+    mounts,
+    nfs,
+)
+from backends.doctor.checks.storage.filesystem_types import NETWORK
 from backends.doctor.checks.storage.kind import Kind, Service
 
 _UNEXAMINED = {
-    "NFS": ("nfsd", "ganesha.nfsd"),
     "MooseFS": ("mfschunkserver",),
     "BeeGFS": ("beegfs-storage",),
     "Sheepdog": ("sheep",),
@@ -19,5 +28,7 @@ KINDS = (
     cluster_filesystems.KIND,
     ceph.KIND,
     gluster.KIND,
+    nfs.KIND,
+    Kind("other mounts", serves=mounts.ask_about(NETWORK - gluster.TYPES - nfs.TYPES)),
     *(Kind(name, services=(Service(daemons),)) for name, daemons in _UNEXAMINED.items()),
 )
