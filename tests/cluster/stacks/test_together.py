@@ -15,10 +15,8 @@ def test_every_stack_comes_back_after_a_fencing(site):
         lab.wait(
             lambda: lab.members["charlie"].init_pid not in (None, before), PATIENCE_S, "a boot"
         )
-        site.sh(
-            "charlie", "retry pidof pacemakerd; retry ceph_is_healthy; retry gluster_is_healthy"
-        )
         lab.wait_online()
+        site.sh("charlie", "retry ceph_is_healthy; retry gluster_is_healthy")
         site.settle()
         assert site.sh("charlie", "corosync-cfgtool -s").split().count("connected") == 4
         for vm in lab.vms:

@@ -2,5 +2,9 @@
 case "$2 $3 $4" in
   "get power ") if [ -e "$1.off" ]; then echo power:0; else echo power:1; fi ;;
   "set power 0") : >"$1.request" ;;
-  "set power 1") [ ! -e "$1.off" ] || : >"$1.restart" ;;
+  "set power 1")
+    # Firmware takes its time. Pacemaker ends if it is back soon enough to hear of its own fencing.
+    if rm "$1.off"; then
+      (sleep 15; [ -e "$1.off" ] || : >"$1.restart") &
+    fi </dev/null >/dev/null 2>&1 ;;
 esac
