@@ -5,6 +5,6 @@ case "$2 $3 $4" in
   "set power 1")
     # Firmware takes its time. Pacemaker ends if it is back soon enough to hear of its own fencing.
     if rm "$1.off"; then
-      (sleep 15; [ -e "$1.off" ] || : >"$1.restart") &
+      setsid --fork sh -c 'sleep 15; [ -e "$0.off" ] || : >"$0.restart"' "$1"
     fi </dev/null >/dev/null 2>&1 ;;
 esac
