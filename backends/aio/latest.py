@@ -37,6 +37,11 @@ class Latest(Generic[T]):
         self._closed = True
         self._wake()
 
+    def reopen(self) -> None:
+        """Accept readers again, also in another event loop."""
+        self._closed = False
+        self._wake()
+
     def _wake(self) -> None:
         self._changed.set()
         self._changed = asyncio.Event()

@@ -43,12 +43,16 @@ async def run_proposal(proposal: AnyProposal, consent: Consent, report: Progress
     is_partial = any(last.partial for last in result)
     if proposal.goal and not is_partial and (lacking := [*proposal.goal(backend.cluster)]):
         raise WorkflowFailed(
-            "; ".join((*lacking, *(f"before that, {last.text}" for last in result))),
+            "; ".join((*lacking, *map(_describe_past, result))),
             fix="`vmferry since 10m` shows what else has happened",
         )
     for last in result:
-        news = describe_news(last.text, {last.vm: last.node}, backend.cluster)
-        report(replace(last, text="; before that, ".join((*news, last.text))))
+        news = describe_news(last.text, {last.vm: last.node} if last.node else {}, backend.cluster)
+        report(replace(last, text=f"{news[0]}; {_describe_past(last)}" if news else last.text))
+
+
+def _describe_past(result: Progress) -> str:
+    return f"before that, {f'it was on {result.node}' if result.result else result.text}"
 
 
 @asynccontextmanager

@@ -94,6 +94,7 @@ class SimulatedBackend(Backend):
         ) as recorder:
             await self.pause(_COMMAND_S)
             recorder.exit_status = 0
+        self._states.reopen()
         self._states.publish(self.world.cluster())
         self._looked_at = time.monotonic()
         if self._speed:

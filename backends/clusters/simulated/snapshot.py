@@ -71,7 +71,6 @@ class SnapshotBuilder:
     def __init__(self) -> None:
         self._vms: dict[str, VM] = {}
         self._nodes: dict[str, Node] = {}
-        self._node_inputs: dict[str, tuple[object, ...]] = {}
         self._last: Cluster | None = None
 
     def paint(self, state: State) -> Cluster:
@@ -136,12 +135,7 @@ class SnapshotBuilder:
             activity = state.guests[vm].activity
             if activity is not None and activity.stage is Stage.MIGRATE_TO and activity.target:
                 memory[activity.target] += state.guests[vm].memory_bytes
-        dc, unmanaged = state.dc, [guest.kept() for guest in state.unmanaged.values()]
         for host in state.hosts.values():
-            inputs = (dc, unmanaged, memory[host.name], work[host.name] // host.cpus)
-            if self._node_inputs.get(host.name) == (host, inputs):
-                continue
-            self._node_inputs[host.name] = (replace(host), inputs)
             node = node_of(state, host, memory[host.name], work[host.name])
             if self._nodes.get(host.name) != node:
                 self._nodes[host.name] = node

@@ -79,8 +79,8 @@ def note_setbacks(error: VmferryError, cluster: Cluster) -> list[Setback]:
 
 def conclude(setbacks: Sequence[Setback], cluster: Cluster) -> VmferryError:
     """Return one error for all setbacks: first what is true now, then what was true before."""
-    if len(setbacks) == 1 and not isinstance(setbacks[0].error, WorkflowFailed):
-        return setbacks[0].error
+    if not isinstance(only := join_errors([each.error for each in setbacks]), WorkflowFailed):
+        return only  # its kind decides the exit code
     present: list[VmferryError] = []
     past: list[VmferryError] = []
     for each in setbacks:

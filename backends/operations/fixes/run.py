@@ -111,7 +111,12 @@ async def finish_fix(run: Run, intent: FixIntent) -> None:
     if waited:
         how = "while it was stopped"
     elif (vm := backend.cluster.vm(vm_id)) and was_started(intent.calls, vm):
-        how = "restarted, as confirmed" if intent.reboot else "it was restarted meanwhile"
+        if not intent.reboot:  # the closing check has not seen the time before a resumption
+            raise WorkflowFailed(
+                f"{vm_id} was restarted during this change; {standing_text(vm)}",
+                fix=f"the change itself has been made; `vmferry why {vm_id}` says what happened",
+            )
+        how = "restarted, as confirmed"
     else:
         how = "not restarted yet" if intent.reboot else "nothing was restarted"
     run.say(Stage.DONE, f"{told} ({how})")

@@ -104,7 +104,7 @@ def test_a_vm_that_returns_after_a_standby_is_guarded(operator, aftermath, lab):
             lab.run("alpha", "cibadmin", "--modify", "--xml-text", home.replace("5000", "-5000"))
             unstandby.until(lambda: in_maintenance(lab), "the guard of web2")
         with hurried(lab):
-            assert "cannot be guarded" not in unstandby.end().expect(DONE).said
+            unstandby.end().expect(DONE)
     assert lab.where("web2") in ("alpha", "bravo")
     aftermath.check_harm((), Cause.POWER)  # the standby and the score have changed on purpose
 

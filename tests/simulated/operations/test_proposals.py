@@ -37,6 +37,7 @@ from backends.operations.reboot.plan import plan_rolling_reboot
 from backends.operations.reboot.proposal import propose_reboot
 from backends.operations.rescue.proposal import propose_rescue
 from backends.operations.rescue.steps import RescueMode
+from backends.operations.rescue.supervisor import start_operation
 from backends.operations.runner import run_proposal
 from backends.operations.undo import past_actions, propose_undo
 from backends.operations.unstandby import propose_unstandby
@@ -232,7 +233,8 @@ async def test_a_bystander_that_came_to_harm_is_named_instead_of_a_success(conte
 
 
 async def test_a_stop_that_was_confirmed_at_the_same_time_is_no_surprise(context):
-    async with ClosingCheck(context.backend, context.journal, ()).watching():
+    operation = start_operation(context.backend, context.journal, lambda _: None)
+    async with operation as run, ClosingCheck(run, ()).watching():
         await confirm_and_run(await change(context, ChangeKind.STOP, "cache"))
     assert place(context.backend, "cache") is None
 
@@ -332,7 +334,8 @@ async def test_a_vm_whose_move_stops_a_companion_leaves_only_with_consent(journa
 
 async def test_last_line_names_the_node_to_which_a_vm_returned(context):
     reports = await confirm_and_run(await propose_move(context, ["vpn"], "charlie"))
-    assert place(context.backend, "vpn") == "alpha" and "vpn is on alpha" in reports[-1].text
+    assert place(context.backend, "vpn") == "alpha"
+    assert reports[-1].text == "vpn is running on alpha; before that, it was on charlie"
 
 
 @pytest.mark.parametrize("minutes", [0, 12])
@@ -352,8 +355,10 @@ async def test_a_guest_whose_domain_has_vanished_is_not_taken_for_running(journa
     monkeypatch.setattr("backends.operations.core.closing.IDLE_S", 0.0)
     vm = VM("web1", VMState.RUNNING, node="alpha", nodes=("alpha",))
     async with StillBackend(Cluster(vms=(vm,))) as backend:
+        backend.writer = object()  # only so that it is not read-only
+        operation = start_operation(backend, journal, lambda _: None)
         with pytest.raises(WorkflowFailed, match=r"not known whether .* web1"):
-            async with ClosingCheck(backend, journal, ()).watching():
+            async with operation as run, ClosingCheck(run, ()).watching():
                 backend._states.publish(Cluster(vms=(replace(vm, state=VMState.UNKNOWN),)))
 
 
