@@ -31,6 +31,7 @@ from backends.model.impact import AT_RISK, CANNOT_RUN, RUN_UNKNOWN, UNPROTECTED,
 from backends.model.replace import replace
 from backends.operations.fixes.fitting import plan_fitting
 from support.operations.scene import living
+from support.storage.ceph import osd_answers
 
 NODES = ("alpha", "bravo", "charlie")
 AT_START = Impact(start=Start.LOSES_STATE, lost="its keys")
@@ -103,13 +104,10 @@ def test_a_loss_has_to_be_named():
 @pytest.mark.parametrize(
     ("daemon", "answers", "verdict"),
     [
-        ("ceph-osd", {"ceph osd": (0, "{}"), "ceph health": (0, "HEALTH_OK")}, "can lose any"),
-        (
-            "ceph-osd",
-            {"ceph osd": (16, ""), "ceph health": (0, "1 osds down")},
-            "cannot lose bravo",
-        ),
-        ("ceph-osd", {"ceph osd": (0, "{}"), "ceph health": (0, "1 osds down")}, "would restart"),
+        ("ceph-osd", osd_answers("healthy"), "can lose any"),
+        ("ceph-osd", osd_answers("no-keyring"), "can lose any"),
+        ("ceph-osd", osd_answers("osd-down"), "cannot lose bravo"),
+        ("ceph-osd", osd_answers("healthy", health="osd-down"), "would restart"),
         ("ceph-osd", {"ceph osd": (), "ceph health": ()}, "would restart"),
         ("ceph-osd", {"ceph osd": (127,), "ceph health": (127,)}, "can lose any"),
         ("ceph-mds", {"ceph mds": (16, "")}, "can lose any"),

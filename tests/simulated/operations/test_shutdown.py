@@ -39,6 +39,7 @@ from backends.pacemaker.quorum import parse_votes
 from support.operations.acts import go_on, rolling_reboot
 from support.operations.scene import living
 from support.pacemaker.cibs import SAMPLES, nvpairs, vm
+from support.storage.ceph import osd_answers
 from support.storage.replicas import with_one_disk
 from support.workflow_helpers import carry_out, confirm_and_run, written
 
@@ -237,13 +238,13 @@ async def test_no_node_goes_down_whose_boot_starts_a_vm(backend: SmallCluster) -
 @pytest.mark.parametrize(
     ("daemon", "answers", "waits", "warns"),
     [
-        ("ceph-osd", {"ceph osd": (0, "{}"), "ceph health": (0, "HEALTH_OK")}, False, False),
-        ("ceph-osd", {"ceph osd": (16, "")}, True, False),
-        ("ceph-osd", {"ceph health": (0, "HEALTH_WARN Degraded data redundancy")}, True, False),
+        ("ceph-osd", osd_answers("healthy"), False, False),
+        ("ceph-osd", osd_answers("osd-down", health="healthy"), True, False),
+        ("ceph-osd", osd_answers("healthy", health="osd-down"), True, False),
         ("ceph-osd", {"ceph osd": (11, ""), "ceph health": (0, "HEALTH_OK")}, True, False),
         ("ceph-osd", {"ceph osd": (1, "", "[errno 110] RADOS timed out")}, True, False),
         ("ceph-osd", {"ceph osd": (0, "{}"), "ceph health": (1, "", "timed out")}, True, False),
-        ("ceph-osd", {"ceph osd": (1, "", "[errno 13] RADOS permission denied")}, False, True),
+        ("ceph-osd", osd_answers("no-keyring"), False, True),
         ("ceph-mon", {"ceph mon": (11, "")}, True, False),
         ("ceph-mon", {}, False, True),
         ("glusterfsd", {"gluster heals": (0, "Number of entries: 0\n")}, False, False),
