@@ -76,6 +76,10 @@ class HistorySource(ABC):
         Raises `Unreachable`, `TimedOut`, `NotPermitted`.
         """
 
+    @abstractmethod
+    async def search_configs(self, files: Sequence[str]) -> bytes:
+        """Return the output of `domains.command` on any node. Raises what `ask` raises."""
+
 
 class NodeHistory(ClusterHistory):
     """The records of all nodes together."""
@@ -149,7 +153,7 @@ class NodeHistory(ClusterHistory):
         answer = b""
         if files:
             with suppress(VmferryError):
-                answer = (await self.site.ask(None, domains.command(files))).stdout
+                answer = await self.site.search_configs(files)
         return domains.by_vm(vms, domains.parse(answer))
 
     async def _ends_on(self, node: str) -> Ends:

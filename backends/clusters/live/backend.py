@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, suppress
+from contextlib import AbstractAsyncContextManager
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -15,6 +15,7 @@ from backends.analysis.constraints import ids_kept_by_moves
 from backends.analysis.preconditions import why_unsupported
 from backends.backend import Backend, Console
 from backends.clusters.hypervisor.watcher import Watcher, load_client
+from backends.clusters.live.config_files import search_configs
 from backends.clusters.live.fetch import load_parser
 from backends.clusters.live.merge import MergeCache, Progress, affected_nodes, merge
 from backends.clusters.live.sightings import Sightings
@@ -22,10 +23,8 @@ from backends.clusters.live.signs import Signs
 from backends.clusters.live.watcher import PacemakerWatcher
 from backends.clusters.live.writer import LiveWriter
 from backends.clusters.ssh import HostPool, Login
-from backends.doctor import script as doctor_round
 from backends.model.cluster import Cluster, Migration, NodeKind, Phase, StaleSource
 from backends.model.errors import Refused, Unreachable, VmferryError, is_denial
-from backends.model.findings import NO_ANSWER, Facts, Probe
 from backends.model.plan import Action, Command, FailedOperation, Prediction, Transition
 from backends.model.record import Life
 from backends.model.replace import replace
@@ -37,6 +36,7 @@ if TYPE_CHECKING:
     from backends.clusters.live.state import PacemakerState
     from backends.history.remote import NodeHistory
     from backends.model.audit import Loss, PlannedMoves
+    from backends.model.findings import Facts, Probe
     from backends.model.logs import LogRequest
     from backends.model.prompts import Ask
     from backends.pacemaker.cib.parser import VMResource
@@ -311,20 +311,15 @@ class LiveBackend(Backend):
         self._assign_files_to_vms()
 
     async def _ask_names(self, files: Sequence[str]) -> None:
-        """Read the config files with a probe, since they may be on a mount that hangs."""
-        probe, answer = Probe.of("domain names", *domains.command(files)), NO_ANSWER
-        with suppress(VmferryError):
-            host = await self._pacemaker_watcher.active_host()
-            stdin = doctor_round.script([probe], host.pace.slowness)
-            output = (await host.run(doctor_round.COMMAND, stdin=stdin)).stdout
-            answer = doctor_round.parse(output, [probe]).get(probe.name, NO_ANSWER)
-        if not answer.answered:
+        try:
+            answer = await search_configs(await self._pacemaker_watcher.active_host(), files)
+        except VmferryError:
             for file in files:
                 self._names.pop(file, None)
             self._configured = None  # so that the next state causes another attempt
             return
-        self._names.update(domains.parse(answer.stdout.encode()))
-        self._on_huge_pages.update(domains.on_huge_pages(answer.stdout.encode()))
+        self._names.update(domains.parse(answer))
+        self._on_huge_pages.update(domains.on_huge_pages(answer))
         self._assign_files_to_vms()
         self._publish()
 

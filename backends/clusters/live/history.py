@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from backends.backend import CommandResult
+from backends.clusters.live.config_files import search_configs
 from backends.clusters.live.fetch import fetch_state
 from backends.clusters.live.members import ask_node_names
 from backends.clusters.ssh import Host, HostPool
@@ -44,6 +45,9 @@ class SshHistorySource(HistorySource):
         host_pool = self._host_pool()
         host = await host_pool.first_reachable() if node is None else host_pool.host(node)
         return await host.run(argv, stdin=stdin, timeout_s=timeout_s)
+
+    async def search_configs(self, files: Sequence[str]) -> bytes:
+        return await search_configs(await self._host_pool().first_reachable(), files)
 
 
 def node_history(host_pool: Callable[[], HostPool], agents: Agents) -> NodeHistory:

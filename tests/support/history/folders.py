@@ -12,6 +12,7 @@ from backends.backend import CommandResult
 from backends.history.inputs import pe_files
 from backends.history.remote import HistorySource
 from backends.model.errors import Unreachable
+from backends.pacemaker import domains
 
 
 class Folders(HistorySource):
@@ -35,6 +36,9 @@ class Folders(HistorySource):
 
     async def close(self) -> None:
         pass
+
+    async def search_configs(self, files: Sequence[str]) -> bytes:
+        return (await self.ask(None, domains.command(files))).stdout
 
     async def ask(
         self, node: str | None, argv: Sequence[str], stdin: bytes = b"", *, timeout_s: float = 10.0
