@@ -96,6 +96,8 @@ _REMEDIES = (
         (Topic.MEMORY,),
     ),
 )
+_NO_LOGIN = re.compile("plug status|connect|login|session|timed out", re.IGNORECASE)
+"""Fence agents do not distinguish a wrong password from a device that does not answer."""
 
 
 def _remedy(error: OperationError) -> Remedy | None:
@@ -108,6 +110,11 @@ def _remedy(error: OperationError) -> Remedy | None:
 def fix_for(error: OperationError) -> str | None:
     """What to do, in one sentence; `None` if the error is not a common one."""
     operation = error.operation
+    if operation.of_fence_device and _NO_LOGIN.search(error.message or ""):
+        return (
+            f"check the address, user name and password of {operation.resource}, and that "
+            f"{operation.node} can reach the device"
+        )
     if (remedy := _remedy(error)) is None:
         return None
     node = (operation.peer or "the target") if operation.task == "migrate_to" else operation.node

@@ -20,6 +20,8 @@ _AS_A_REASON = {
 SILENT = frozenset({NodeState.UNCLEAN, NodeState.OFFLINE})
 """The states of nodes that say nothing."""
 
+SLOW_START_S = 10.0
+
 _VM_WORDS = {VMState.FAILED: "has failed", VMState.UNKNOWN: "is in an unknown state"}
 
 
@@ -62,6 +64,8 @@ def presence(cluster: Cluster, vm: VM) -> Presence:
         return Presence.TWICE if len(vm.found_on) > 1 else Presence.RUNS
     if vm.state is VMState.STOPPED:
         return Presence.DOWN if is_down(vm) else Presence.OFF
+    if vm.state is VMState.STARTING and (_is_recovering(cluster, vm) or is_slow_start(cluster, vm)):
+        return Presence.CHANGING if vm.runs_during_start else Presence.DOWN
     if vm.missing:
         return Presence.MISSING
     if vm.state is VMState.RUNNING and len(vm.nodes) > 1 and len(places(vm)) > 1:
@@ -72,6 +76,21 @@ def presence(cluster: Cluster, vm: VM) -> Presence:
         return Presence.RUNS if failed_migration(vm) is not None else Presence.UNKNOWN
     node = cluster.node(vm.node or "")
     return Presence.LOST if node and node.state is NodeState.UNCLEAN else Presence.UNKNOWN
+
+
+def _is_recovering(cluster: Cluster, vm: VM) -> bool:
+    """Return whether a start follows a failure of the VM, or the loss of a node."""
+    is_node_lost = any(node.state in SILENT and not node.standby for node in cluster.nodes)
+    return is_node_lost or any(each.resource == vm.id for each in cluster.failures)
+
+
+def is_slow_start(cluster: Cluster, vm: VM) -> bool:
+    """Return whether the VM's start has been pending for longer than starts usually take."""
+    if vm.state is not VMState.STARTING or vm.runs_during_start:
+        return False
+    now = cluster.history_position.at if cluster.history_position else cluster.taken_at
+    starts = (op.at for op in vm.history if op.task == "start" and op.pending and op.at)
+    return any(now - at > SLOW_START_S for at in starts)
 
 
 def node_state_text(state: NodeState) -> str:

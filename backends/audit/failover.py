@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from backends.audit.storage import Disks, describe_fault, find_silent_replicas
 from backends.model.audit import Audit, Fate, LossReport, VMFate
 from backends.model.cluster import VM, Cluster, ConstraintKind
-from backends.model.findings import Doubt, Finding, Report, State, Topic
+from backends.model.findings import Code, Doubt, Finding, Report, State, Topic
 from backends.model.replace import replace
 from backends.model.replicas import StorageServer
 from backends.model.text import all_of, some_of
@@ -15,6 +15,8 @@ from backends.model.text import all_of, some_of
 
 def with_findings(cluster: Cluster, audit: Audit, report: Report | None) -> Audit:
     """Return the audit with the starts that fail, the state that is lost, and what is not known."""
+    if report is not None and (late := tuple(_warn_of_leases(audit, report))):
+        audit = replace(audit, caveats=(*audit.caveats, *late))
     if report is None or not (
         report.of_restarts.findings or report.replicas or report.servers or report.huge_pages.needs
     ):
@@ -37,6 +39,17 @@ def with_findings(cluster: Cluster, audit: Audit, report: Report | None) -> Audi
     caveats += (each.doubt for each in report.servers if each.doubt and each.may_be_degraded)
     doubts += _doubt_servers(losses, report.servers)
     return replace(audit, reports=losses, caveats=(*dict.fromkeys(caveats),), doubts=(*doubts,))
+
+
+def _warn_of_leases(audit: Audit, report: Report) -> Iterator[str]:
+    """Name the VMs whose start may time out while a lost node still has their lease."""
+    short = {each.vm for each in report.findings if each.code is Code.LEASE_TIMEOUT}
+    fates = (each for loss in audit.reports for each in loss.vms if each.vm in short)
+    if vms := sorted({each.vm for each in fates if each.fate is Fate.STARTED}):
+        yield (
+            f"the start of {some_of(vms)} may time out before the lost node's sanlock lease "
+            "expires: see `vmferry doctor`"
+        )
 
 
 def _judge_loss(

@@ -10,12 +10,15 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 
+from backends.logs.fence_agents import RESULTS, find_device_error
 from backends.logs.sources import OUTPUT
 from backends.model.failures import FailedOperation, OperationError
 from backends.model.logs import Gap, Level, LogLine, Source
 from backends.model.text import all_of
 
-CANDIDATES = "output|stderr|_0:[0-9]|error|crit|PRIORITY.{3,5}[0-3]|^qemu:|Killed process"
+CANDIDATES = (
+    "output|stderr|_0:[0-9]|error|crit|PRIORITY.{3,5}[0-3]|^qemu:|Killed process|" + RESULTS
+)
 """A pattern of `LogRequest` for all lines that are looked at here."""
 _SLACK_S = 2.5
 """Operation histories have whole seconds, and the result is logged after the end."""
@@ -58,6 +61,7 @@ def diagnose(
     during = [line for line in lines if line.at <= operation.ended + _SLACK_S]
     messages = [
         *_find_late_errors(operation, lines),
+        *_quote_fence_agent(operation, during),
         *_output(operation, during),
         *_errors(operation, during),
     ]
@@ -84,6 +88,14 @@ def _find_late_errors(
             is_own = line.at <= operation.ended
         elif is_own and is_late and line.level is Level.ERROR and _OF_OPTION.match(line.text):
             yield line.node, _plain(line.text)
+
+
+def _quote_fence_agent(
+    operation: FailedOperation, lines: Sequence[LogLine]
+) -> Iterator[tuple[str, str]]:
+    own = [line for line in lines if operation.of_fence_device and line.node == operation.node]
+    if said := find_device_error(operation.resource, own):
+        yield operation.node, said
 
 
 def _output(operation: FailedOperation, lines: Sequence[LogLine]) -> Iterator[tuple[str, str]]:

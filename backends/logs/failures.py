@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from functools import partial
 
 from backends.aio.threads import run_in_thread
+from backends.analysis.fencing import members as list_members
 from backends.analysis.health.events import Event
 from backends.backend import Backend
 from backends.logs.coverage import Coverage
 from backends.logs.diagnosis import CANDIDATES, diagnose, period
+from backends.logs.fence_agents import find_fencing_error
 from backends.logs.parser import LineParser
 from backends.logs.reader import secret_mask
 from backends.model.cluster import Cluster, Failure, NodeKind
@@ -22,6 +25,8 @@ ReadLog = Callable[[str, LogRequest], Awaitable[Sequence[str]]]
 """Returns what `script` prints on a node. Raises `VmferryError`."""
 
 PATIENCE_S = 10.0
+_FENCING_S = 120.0
+"""How long before the end of a fencing its agent may have failed."""
 _SOURCES = (Source.PACEMAKER, Source.LIBVIRT, Source.QEMU, Source.KERNEL)
 
 
@@ -34,13 +39,24 @@ async def explain_failures(
     operations = [_operation(failure, state) for failure in failures]
     if not operations:
         return ()
-
-    async def read(node: str, request: LogRequest) -> Sequence[str]:
-        async with backend.read_log(node, request) as lines:
-            return [line async for line in lines]
-
+    read = partial(_read_log, backend)
     members = [node.name for node in state.nodes if node.kind is NodeKind.MEMBER]
     return await find_errors(read, operations, members, await secret_mask(backend))
+
+
+async def explain_fencing(backend: Backend, target: str, ended: float) -> str | None:
+    """Return the fence agent's error in a fencing that failed at that time. Raises nothing."""
+    read, mask = partial(_read_log, backend), await secret_mask(backend)
+    nodes = [node for node in list_members(backend.cluster) if node != target]
+    tries = (FailedOperation(target, "fence", node, ended - _FENCING_S, ended) for node in nodes)
+    logs = await asyncio.gather(*(_read(read, each.node, [each]) for each in tries))
+    error = find_fencing_error(target, [line for lines, _ in logs for line in lines])
+    return error and mask(error)
+
+
+async def _read_log(backend: Backend, node: str, request: LogRequest) -> Sequence[str]:
+    async with backend.read_log(node, request) as lines:
+        return [line async for line in lines]
 
 
 async def with_errors(backend: Backend, events: Sequence[Event], cluster: Cluster) -> list[Event]:
@@ -61,9 +77,11 @@ def _operation(failure: Failure, cluster: Cluster) -> FailedOperation:
             began, ended = each.at, each.at + each.exec_ms / 1000
             peer = each.source if each.target == each.node else each.target
     domain = None if vm is None else vm.domain or vm.id
-    return FailedOperation(
+    operation = FailedOperation(
         failure.resource, failure.task, failure.node, began, ended, failure.reason, peer, domain
     )
+    resource = cluster.resource(failure.resource)
+    return replace(operation, of_fence_device=resource is not None and resource.is_fence_device)
 
 
 async def find_errors(

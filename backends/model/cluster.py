@@ -81,6 +81,14 @@ class Phase(StrEnum):
     STOPPING = "stopping the source"
 
 
+class Preparation(StrEnum):
+    """What a migration is known to do in `Phase.COPYING` before it has sent any memory."""
+
+    SETTING_UP = "setting up"
+    OPENING_DISKS = "opening disks"
+    """QEMU on the target has not finished its start."""
+
+
 LIBVIRT_HUNG_AFTER_S = 15.0
 """A libvirt that has been slow for this long counts as hung."""
 
@@ -316,6 +324,8 @@ class VM(msgspec.Struct, frozen=True):
     """Set only while its state is `PAUSED`."""
     ran_before_pause: bool = False
     """Whether its paused guest is known to have run on its present node."""
+    runs_during_start: bool = False
+    """Whether libvirt runs its guest while Pacemaker still waits for the end of the start."""
 
     @property
     def is_disabled(self) -> bool:
@@ -354,6 +364,14 @@ class Migration(msgspec.Struct, frozen=True):
     """The share of CPU time that auto-converge takes from the guest."""
     stalled: bool = False
     """Whether the passes no longer shrink."""
+    preparation: Preparation | None = None
+
+    @property
+    def activity(self) -> str:
+        """Its phase for display. Only libvirt's figures prove that memory is being copied."""
+        if self.phase is not Phase.COPYING or self.total_bytes:
+            return self.phase.value
+        return self.preparation.value if self.preparation else "migrating"
 
     @property
     def percent(self) -> float | None:

@@ -25,6 +25,7 @@ class FailedOperation(Struct, frozen=True):
     reason: str = ""
     peer: str | None = None
     domain: str | None = None
+    of_fence_device: bool = False
 
     @property
     def nodes(self) -> tuple[str, ...]:

@@ -80,6 +80,7 @@ class Code(StrEnum):
     MIGRATION_TIMEOUT = "migration-timeout"
     ARRIVAL_TIMEOUT = "timeout-of-migrate_from"
     STOP_TIMEOUT = "timeout-of-stop"
+    LEASE_TIMEOUT = "timeout-of-start"
     TRANSPORT = "migration_transport"
     LEFTOVERS = "leftovers"
     CONFINED = "confined"

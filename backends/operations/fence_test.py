@@ -211,6 +211,9 @@ async def _fence(run: Run, node: str, command: Command, before: str) -> None:
         status = await _follow_fencing(backend, node, earlier, report) or "failed"
         reason = error.what
     if status == "failed":
+        from backends.logs.failures import explain_fencing
+
+        reason = await explain_fencing(backend, node, backend.cluster.taken_at) or reason
         raise _disproven(backend, entry, node, f"the fence device does not work: {reason}")
     try:
         await wait_for_new_boot(backend, node, before, report, goes_down_within_s=CUT_WITHIN_S)

@@ -25,16 +25,20 @@ _VALUE = (
     r"""["']?(?P<secret>(?<=')(?:[^'\n]|'"'"'){1,999}|(?<=")[^"\n]{1,999}|[^\s"'<>;,]{1,999})"""
 )
 """One word, or what is in quotes. `'"'"'` is how `shlex` quotes an apostrophe."""
+_QUOTED = r"""(?<=")[^"]+|[^']+"""
 _SETS = r"(?:--[\w-]{0,99}value|--update|-v)"
 """What crm_resource and crm_attribute expect before a value, after its name."""
 _CHANGED = r"[^\n]{0,999}?@value=(?P<secret>[^\n]{1,999}?)(?=, @|\n|\Z)"
 """What Pacemaker logs of a changed value, after its path in the CIB."""
+_ABORTED = r"=(?P<secret>[^\n]{1,999}(?= (?:Configuration|Transient attr))|[^\n]{1,999})"
+"""What Pacemaker logs, without quotes, of a value whose change has aborted a transition."""
 _CALL = r"(?-i:\bfence_\w{1,99}\s[^\n]{0,999}?-p|\bipmitool\s[^\n]{0,999}?-P)"
 """A call of a fence agent, up to its password."""
 _SPELT = tuple(
     re.compile(pattern, re.IGNORECASE | re.DOTALL)
     for pattern in (
-        rf"""{_WORD}[^"'<>]{{0,99}}["'][^<>]{{0,999}}?\bvalue=["'](?P<secret>[^"']+)""",
+        rf"""\bdoing \w{{1,9}} [\w.-]{{0,99}}?{_WORD}[\w.-]{{0,99}}{_ABORTED}""",
+        rf"""{_WORD}[^"'<>]{{0,99}}["'][^<>]{{0,999}}?\bvalue=["'](?P<secret>{_QUOTED})""",
         rf"""\bvalue=["'](?P<secret>[^"'<>]+)["'][^<>]{{0,999}}?\bname=["'][^"'<>]{{0,99}}?{_WORD}""",
         rf"""{_WORD}[\w.-]{{0,99}}["']?\s{{0,9}}[=:]\s{{0,9}}{_VALUE}""",
         rf"""--[\w.-]{{0,99}}?{_WORD}[\w.-]{{0,99}}\s{{1,9}}{_VALUE}""",

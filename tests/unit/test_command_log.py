@@ -121,3 +121,16 @@ def test_what_a_domain_passes_to_its_guest_is_not_shown() -> None:
     log = CommandLog()
     said(log, b"<sysinfo type='fwcfg'><entry name='opt/login'>hunter2</entry></sysinfo>")
     assert "hunter2" not in log.sent[0].stdout.text
+
+
+@pytest.mark.parametrize("password", ["Typo&pa;ss x<8", "a b", "it's: mine"])
+@pytest.mark.parametrize(
+    "line",
+    [
+        "aborted by ipmi-password doing modify password={}: Configuration change | cib=0.9.0",
+        "aborted by ipmi-password doing create password={}",
+        '++ <nvpair name="password" value="{}"/>',
+    ],
+)
+def test_a_former_password_is_masked_to_its_end(line: str, password: str) -> None:
+    assert masked(line.format(password)) == line.replace("{}:", "{}").format(REDACTED)

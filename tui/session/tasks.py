@@ -139,8 +139,8 @@ def _queue(queue: QueueState, migrating: list[str], *, can_stop: bool) -> Task:
 def _migration(vm: VM, migration: Migration, forecast: Forecast | None) -> Task:
     tone, keys = Tone.BUSY, [("a", "Abort")]
     facts: list[Span] = [(percent_text(migration.percent), Tone.STRONG)]
-    if migration.phase is not Phase.COPYING:
-        facts = [(migration.phase.value, Tone.TEXT)]
+    if migration.phase is not Phase.COPYING or migration.preparation:
+        facts = [(migration.activity, Tone.TEXT)]
     elif forecast is not None and forecast.bad:
         _, word, tone = FORECAST_MARKS[forecast.kind]
         if (left_s := reboots_in_s(vm, migration)) is not None:

@@ -185,7 +185,7 @@ def _migrating(card: Card, migration: Migration, width: int, lines: int) -> list
         gap = " " if filled or empty else ""
         return [(title, [(f"{gap}{filled}", mark.tone), (empty, Tone.FAINT), *number])]
     if percent is None or percent >= 100:
-        left: list[Span] = [("  ", Tone.TEXT), (migration.phase.value, mark.tone)]
+        left: list[Span] = [("  ", Tone.TEXT), (migration.activity, mark.tone)]
         return [(title, number), (left, [])]
     numbers = _progress(migration, card.forecast, width - 2 - _SHORTEST_BAR)
     room = width - 2 - _cells(numbers)

@@ -231,7 +231,7 @@ def _migration(
 ) -> Iterator[Content]:
     yield from heading("Migration")
     way = styled(f"{migration.source} → {migration.target or '?'}  ")
-    yield Content.assemble(way, styled(migration.phase.value, Tone.BUSY))
+    yield Content.assemble(way, styled(migration.activity, Tone.BUSY))
     percent = migration.percent
     full, rest = gauge_parts(percent, 24)
     number = styled(f" {percent_text(percent)}")

@@ -102,7 +102,7 @@ def _value(value: float | None, text: str) -> Span:
 def _state(entry: Entry) -> Span:
     if entry.migration is not None and entry.vm is not None:
         percent = entry.migration.percent
-        share = entry.migration.phase.value if percent is None else f"{percent:.0f}%"
+        share = entry.migration.activity if percent is None else f"{percent:.0f}%"
         return f"{VM_MARKS[entry.vm.state].glyph} {share}", Tone.BUSY
     if entry.vm is not None and entry.stale:
         return _marked(last_known(VM_MARKS[entry.vm.state]))

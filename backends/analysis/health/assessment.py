@@ -18,8 +18,10 @@ from backends.analysis.health.causes import (
     fault_of_failure,
     fault_of_lost,
     is_halted,
+    steps_for_failure,
     why_down,
     why_lost,
+    why_starting,
 )
 from backends.analysis.health.holds import judge_holds
 from backends.analysis.health.leftovers import judge_leftovers
@@ -132,7 +134,7 @@ class HealthAssessor:
         yield tuple(_of_cluster(cluster))
         for node in cluster.nodes:
             if node.name not in known.rebooting:
-                yield tuple(_of_node(cluster, node))
+                yield tuple(_of_node(cluster, node, known))
         problems = self._of_resources[1]
         rescued = {*known.rescued, *_list_unprobed(cluster)}
         yield tuple(_while_rescued(each, rescued) for each in problems) if rescued else problems
@@ -150,7 +152,8 @@ class HealthAssessor:
 def _is_same_for_vms(known: HealthInputs, last: HealthInputs | None) -> bool:
     if last is None or known.mobilities is not last.mobilities:
         return False
-    return (known.errors, known.down_since) == (last.errors, last.down_since)
+    is_same = (known.errors, known.down_since) == (last.errors, last.down_since)
+    return is_same and known.lease_waits == last.lease_waits
 
 
 def _list_unprobed(cluster: Cluster) -> Iterator[str]:
@@ -246,7 +249,7 @@ _NODE_PROBLEMS = {
 }
 
 
-def _unclean(cluster: Cluster, name: str) -> Problem:
+def _unclean(cluster: Cluster, name: str, error: str | None) -> Problem:
     meaning = f"its VMs start elsewhere only once {name} is known to be off; until then they may "
     waiting = Problem(
         Grade.ERROR,
@@ -260,10 +263,11 @@ def _unclean(cluster: Cluster, name: str) -> Problem:
         return replace(waiting, text=f"{name} is unclean, and cannot be fenced without quorum")
     if not (failed := failed_fencings(cluster, name)):
         return replace(waiting, steps=(Step("wait for the fencing, and start no VM by hand"),))
+    reason = error or failed[-1].reason
     return replace(
         waiting,
         kind=ProblemKind.FENCING_FAILED,
-        text=f"fencing of {name} FAILED{failed[-1].reason and f' ({failed[-1].reason})'}",
+        text=f"fencing of {name} FAILED{reason and f' ({reason})'}",
         steps=(
             Step(f"cut the power of {name}, and check"),
             Step("only then confirm its fencing", f"vmferry confirm-fencing {name}", "F"),
@@ -271,10 +275,10 @@ def _unclean(cluster: Cluster, name: str) -> Problem:
     )
 
 
-def _of_node(cluster: Cluster, node: Node) -> Iterator[Problem]:
+def _of_node(cluster: Cluster, node: Node, known: HealthInputs) -> Iterator[Problem]:
     fault, name, stale = _fault_of(cluster, node), node.name, cluster.stale
     if node.state is NodeState.UNCLEAN:
-        yield _unclean(cluster, name)
+        yield _unclean(cluster, name, known.fencing_errors.get(name))
     elif (found := _NODE_PROBLEMS.get(node.state)) is not None:
         grade, words = found
         yield Problem(grade, ProblemKind.NODE, f"{name} {words}", node=name, fault=fault)
@@ -315,6 +319,8 @@ def _outage(
         return None
     if guest is Presence.LOST:
         cause = why_lost(cluster, vm.node or "")
+    elif vm.state is VMState.STARTING:
+        cause = why_starting(vm, waits_for_lease=vm.id in known.lease_waits)
     else:
         cause = why_down(cluster, vm, failures, known.errors)
     since = known.down_since.get(vm.id)
@@ -359,7 +365,7 @@ def _of_vm(known: _Judged) -> Iterator[Problem]:
     elif vm.failed and not failures:
         text = f"Pacemaker has recorded a failure of {vm.id}"
         yield Problem(Grade.WARNING, ProblemKind.FAILURE, text, vm.id, fault=own)
-    if grade is None and known.fault:
+    if grade is None and known.fault and not (known.outage and vm.state is VMState.STARTING):
         text = f"not known whether {vm.id} runs: {known.fault} does not answer"
         yield Problem(Grade.WARNING, ProblemKind.SOURCE, text, vm.id, fault=known.fault)
     for text in failures:
@@ -383,7 +389,10 @@ def _of_other_failures(
     """Failures of resources that are no VMs count for their nodes."""
     for failure in chain.from_iterable(failures.values()):
         text, fault = failure_text(failure, errors), fault_of_failure(cluster, failure)
-        yield Problem(Grade.WARNING, ProblemKind.FAILURE, text, node=failure.node, fault=fault)
+        steps = steps_for_failure(failure, errors)
+        yield Problem(
+            Grade.WARNING, ProblemKind.FAILURE, text, node=failure.node, fault=fault, steps=steps
+        )
 
 
 def confined_by_bans(cluster: Cluster, vms: Iterable[VM]) -> Iterator[Problem]:

@@ -9,7 +9,7 @@ from msgspec import Struct
 from backends.analysis.health.problems import Step
 from backends.analysis.remedies import fix_for
 from backends.analysis.states import SILENT, node_state_text
-from backends.model.cluster import VM, Cluster, ConstraintKind, Failure, Fencing, NodeKind
+from backends.model.cluster import VM, Cluster, ConstraintKind, Failure, Fencing, NodeKind, VMState
 from backends.model.failures import OperationError
 from backends.model.text import all_of
 
@@ -70,6 +70,25 @@ def why_lost(cluster: Cluster, node: str) -> Cause:
     if failed_fencings(cluster, node):
         return Cause(f"node {node}", f"{node} is lost, and its fencing FAILED")
     return Cause(f"node {node}", f"{node} is lost, and not fenced yet")
+
+
+def why_starting(vm: VM, *, waits_for_lease: bool) -> Cause:
+    """Explain the outage of a VM whose start is pending."""
+    start = f"the start on {vm.node}" if vm.node else "the start"
+    if waits_for_lease:
+        wait = Step(
+            "wait: a lost node's leases expire after about 140 s, and libvirt is busy until then"
+        )
+        return Cause(f"libvirt on {vm.node}", f"{start} waits for a sanlock lease", (wait,))
+    logs = Step("if it takes long, see the logs", f"vmferry logs --vm {vm.id}", "L")
+    return Cause(start, f"{start} has not finished", (logs,))
+
+
+def steps_for_failure(failure: Failure, errors: Errors) -> tuple[Step, ...]:
+    """Return how to repair a failed resource that is no VM, if its error has a known remedy."""
+    fix = fix_for(error) if (error := errors.get(failure)) else None
+    again = Step("then let Pacemaker try again", f"vmferry cleanup {failure.resource}")
+    return (Step(fix), again) if fix else ()
 
 
 def why_down(cluster: Cluster, vm: VM, failures: Sequence[Failure], errors: Errors) -> Cause:
@@ -170,6 +189,8 @@ def down_no_later_than(cluster: Cluster, vm: VM) -> float | None:
     """Return a time since which a VM that is down or lost has not run, from the cluster state
     alone. Fencing deletes the history of its node, so an older stop elsewhere may not be its
     last."""
+    if vm.state is VMState.STARTING:
+        return next((op.at for op in vm.history if op.task == "start" and op.pending), None)
     if vm.node is not None:
         return next((each.at for each in failed_fencings(cluster, vm.node)), None)
     stops = [op.at for op in vm.history if op.task == "stop" and op.at]

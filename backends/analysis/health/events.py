@@ -210,7 +210,7 @@ def _of_migration(before: Migration | None, after: Migration | None, vm: VM) -> 
             after.target,
         )
     elif after is not None and before is not None and after.phase is not before.phase:
-        text = f"{vm.id}: {after.phase.value}"
+        text = f"{vm.id}: {after.activity}"
         yield _Change("migration-phase", Severity.NEUTRAL, text, vm.id, after.target)
     elif before is not None and after is None:
         if vm.node == before.target and vm.state in (VMState.RUNNING, VMState.PAUSED):

@@ -124,6 +124,10 @@ class HealthInputs(Struct, frozen=True):
     """The real errors of failures, as far as they were looked up."""
     down_since: Mapping[str, float] = field(default_factory=dict)
     """When guests were seen or recorded to go down."""
+    lease_waits: frozenset[str] = frozenset()
+    """The VMs for which sanlock is known to be waiting for a lease."""
+    fencing_errors: Mapping[str, str] = field(default_factory=dict)
+    """What the fence agent has said, for each node whose fencing has failed."""
 
 
 class Health(Struct, frozen=True):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 
 from backends.analysis.moves.forecast import needed_downtime_ms
-from backends.model.cluster import VM, Migration
+from backends.model.cluster import VM, Migration, Preparation
 from backends.model.migration import (
     DEFAULT_MAX_PAUSE_MS,
     QEMU_PAUSE_MS,
@@ -138,6 +138,17 @@ def _spare_s(vm: VM, migration: Migration) -> float | None:
 def explain_abort(migration: Migration, budget_ms: int) -> tuple[str, str]:
     """Return why the copy was given up, and what would let it finish."""
     what = f"the copy of {migration.vm} was aborted after {span_text(migration.elapsed_s)}"
+    target, doctor = migration.target, f"see `vmferry doctor --vm {migration.vm}`"
+    if migration.preparation is Preparation.OPENING_DISKS:
+        return (
+            f"{what}, since QEMU on {target} was still starting, and no memory had been sent",
+            f"check that {target} can open the guest's disks; {doctor}",
+        )
+    if migration.preparation is Preparation.SETTING_UP:
+        return (
+            f"{what}, since no memory had been sent",
+            f"check the storage and the migration ports of {target}; {doctor}",
+        )
     needed_ms = needed_downtime_ms(migration)
     if needed_ms is not None and needed_ms > budget_ms:
         return (

@@ -47,7 +47,7 @@ def forecast_copy(migration: Migration) -> Forecast:
     vm, deadline_s, eta_s = migration.vm, migration.deadline_s, migration.eta_s
     if migration.phase in (Phase.SWITCHING, Phase.STOPPING):
         return Forecast(ForecastKind.FITS, f"the memory of {vm} has been copied: {migration.phase}")
-    if migration.phase is not Phase.COPYING:
+    if migration.phase is not Phase.COPYING or migration.preparation:
         return Forecast(ForecastKind.UNKNOWN, f"the migration of {vm} has not started copying")
     if migration.stalled:
         return Forecast(ForecastKind.STALLED, _why_stalled(migration), _list_helps(migration))

@@ -7,7 +7,7 @@ The reliable sign is whether each pass leaves less than the one before.
 
 from __future__ import annotations
 
-from backends.model.cluster import Migration, Phase
+from backends.model.cluster import Migration, Phase, Preparation
 from backends.model.migration import QEMU_PAUSE_MS
 from backends.model.replace import replace
 from backends.model.text import bytes_text, span_text
@@ -63,8 +63,10 @@ def judge_passes(migration: Migration) -> Migration:
 def progress_text(migration: Migration) -> str:
     """Such as `pass 4, leaves 62 MiB → 60 MiB → 61 MiB, throttled 30 %, does not converge`. What
     is not known is left out."""
+    if migration.preparation is Preparation.OPENING_DISKS:
+        return f"waiting for QEMU on {migration.target} to start and open its disks"
     if migration.phase is not Phase.COPYING or migration.percent is None:
-        return migration.phase.value
+        return migration.activity
     words = [f"pass {migration.iteration or 1}"]
     if migration.pass_bytes:
         words.append(f"leaves {' → '.join(map(bytes_text, migration.pass_bytes))}")

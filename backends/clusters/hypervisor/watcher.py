@@ -314,7 +314,7 @@ class Watcher:
             await asyncio.sleep(LATE_AFTER_S)
         self._fail(TimedOut("it is slow to answer", where=self._node), is_late=True)
         await asyncio.sleep(max(LATE_AFTER_S, hung_at - time.monotonic()))
-        fix = "check whether a guest's storage is hung"
+        fix = "check whether a guest's storage is hung, or a start waits for a lease"
         what = "the node answers, but a call to its libvirt does not return"
         self._fail(LibvirtDown(what, where=self._node, fix=fix), is_late=True)
 

@@ -21,7 +21,9 @@ from backends.model.cluster import (
     Node,
     NodeKind,
     NodeState,
+    PauseReason,
     Phase,
+    Preparation,
     StaleSource,
     VMState,
 )
@@ -255,6 +257,7 @@ def _with_libvirt(
         domain=domain.name,
         state=state,
         ran_before_pause=domain.has_run and state is VMState.PAUSED,
+        runs_during_start=state is VMState.STARTING and domain.state is DomainState.RUNNING,
         pause_reason=domain.pause_reason if state is VMState.PAUSED else None,
         vcpus=domain.vcpus,
         memory_bytes=domain.memory_bytes or vm.memory_bytes,
@@ -285,6 +288,7 @@ def _merge_migration(
     return replace(
         migration,
         phase=Phase.SWITCHING if copying and runs_there else migration.phase,
+        preparation=_judge_preparation(vm, progress.job, arrived) if copying else None,
         remaining_bytes=job.remaining_bytes,
         total_bytes=job.total_bytes,
         rate_bytes_per_s=job.rate_bytes_per_s,
@@ -299,6 +303,15 @@ def _merge_migration(
             else None
         ),
     )
+
+
+def _judge_preparation(vm: VM, job: Job | None, target: Sample | None) -> Preparation | None:
+    if job is not None and job.total_bytes:
+        return None
+    domain = target.domains.get(vm.domain or vm.id) if target else None
+    if domain is not None and domain.pause_reason is PauseReason.STARTING_UP:
+        return Preparation.OPENING_DISKS
+    return None if job is None else Preparation.SETTING_UP
 
 
 def affected_nodes(before: Cluster | None, after: Cluster) -> frozenset[str]:

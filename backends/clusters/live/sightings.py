@@ -7,7 +7,15 @@ from collections.abc import Iterable, Mapping
 
 from backends.analysis.health.sightings import contradicts, corrects
 from backends.clusters.hypervisor.stats import Domain, DomainState, NodeSample, Sample
-from backends.model.cluster import VM, Cluster, HypervisorState, Node, UnmanagedDomain
+from backends.model.cluster import (
+    VM,
+    Cluster,
+    HypervisorState,
+    Node,
+    PauseReason,
+    UnmanagedDomain,
+    VMState,
+)
 from backends.model.replace import replace
 
 CONFIRMED_AFTER_S = 1.0
@@ -64,7 +72,8 @@ class Sightings:
         misplaced: dict[str, VM] = {}
         for vm in suspects:
             nodes, before = _find(vm.domain or vm.id, samples), previous.vm(vm.id)
-            moved = _as_seen(vm, nodes[0], samples) if corrects(cluster, vm, nodes) else None
+            is_located = corrects(cluster, vm, nodes) or _has_stuck_target(vm, nodes, samples)
+            moved = _as_seen(vm, nodes[0], samples) if is_located else None
             if moved is None and not contradicts(cluster, vm, nodes):
                 continue
             has_arisen = before and before.domain and self._sampled.issuperset(nodes)
@@ -78,12 +87,24 @@ class Sightings:
         return misplaced
 
 
+def _has_stuck_target(vm: VM, found_on: tuple[str, ...], samples: Mapping[str, Sample]) -> bool:
+    """Return whether Pacemaker's probe has mistaken a QEMU that is still starting for the guest.
+    Such a process outlasts its migration while it waits for a disk."""
+    if len(found_on) != 1 or vm.state not in (VMState.RUNNING, VMState.PAUSED):
+        return False
+    others = (samples[node] for node in vm.nodes if node in samples and node not in found_on)
+    domains = filter(None, (each.domains.get(vm.domain or vm.id) for each in others))
+    return any(each.pause_reason is PauseReason.STARTING_UP for each in domains)
+
+
 def _as_seen(vm: VM, node: str, samples: Mapping[str, Sample]) -> VM | None:
     """Return the VM on this node. A paused domain proves nothing while another node does not
     answer."""
     domain = samples[node].domains[vm.domain or vm.id]
     if domain.state is not DomainState.RUNNING and not samples.keys() >= set(vm.nodes):
         return None
+    if vm.state is VMState.PAUSED and domain.state is DomainState.RUNNING:
+        vm = replace(vm, state=VMState.RUNNING, pause_reason=None, ran_before_pause=False)
     return replace(
         vm,
         node=node,

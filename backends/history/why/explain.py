@@ -87,12 +87,15 @@ async def explain_in(
     if vm is None:
         return replace(explanation, summary=summary(chain, casualties=casualties))
     outage = outage_of(event)
-    if outage is not None and _waited_for_its_node(outage, event):
+    history = explained.inputs[-1].cib.history.get(vm, ())
+    is_open = outage is not None and outage.ended is None
+    is_starting = is_open and any(op.task == "start" and op.pending for op in history)
+    if outage is not None and not is_starting and _waited_for_its_node(outage, event):
         chain = (*await find_barriers(record, outage, explained.inputs, chain), *chain)
     if outage is not None and _waits_for_fencing(outage, explained):
         text = waiting_text(outage)
     else:
-        text = summary(chain, _kept_down(vm, outage, explained), casualties)
+        text = summary(chain, "" if is_starting else _kept_down(vm, outage, explained), casualties)
     explanation = replace(
         explanation,
         chain=chain,

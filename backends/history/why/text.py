@@ -136,7 +136,7 @@ def outage_text(outage: Outage, now: float | None = None) -> str:
     what = _WHAT[outage.kind].format(node=outage.node or "its node")
     began = moment_text(outage.began, now)
     if outage.ended is None:
-        return f"{outage.vm} {what} at {began}, and was not started again"
+        return f"{outage.vm} {what} at {began}, and has not come back"
     ended = moment_text(outage.ended, now)
     span = f"it was down for {span_text(outage.printed_s)}, from {began} to {ended}"
     return f"{outage.vm} {what}{_AGAIN.get(outage.kind, '')}: {span}"

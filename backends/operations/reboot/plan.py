@@ -21,7 +21,7 @@ from backends.operations.core.protection import with_on_fail_block
 from backends.operations.core.safeguards import can_protect
 from backends.operations.core.steps import require_node
 from backends.operations.evacuation.plan import plan_evacuation
-from backends.operations.evacuation.rules import EvacuationPlan
+from backends.operations.evacuation.rules import EvacuationPlan, describe_strays
 from backends.operations.reboot.own_node import (
     find_own_node,
     reboot_warnings,
@@ -143,6 +143,8 @@ def _warnings(
 ) -> Iterator[str]:
     for name in reboot.nodes:
         yield from shutdowns.get(name, Shutdown()).remarks
+        for text in describe_strays(cluster, name):
+            yield f"{text}: the rolling reboot will stop at {name} unless that guest is gone"
     for name in reboot.voters:
         yield f"{name} is in standby, but its vote counts: it has to stay up"
     for node in cluster.nodes:

@@ -16,6 +16,7 @@ from backends.model.cluster import (
     Operation,
     VMState,
 )
+from backends.model.findings import Facts, ProbeResult
 from backends.model.replace import replace
 from backends.model.resources import Resource
 from support.cli.still_backend import StillBackend
@@ -128,3 +129,29 @@ def test_status_promises_no_live_move_that_it_has_not_checked(vmferry):
 def test_status_shows_the_health_of_a_node(vmferry):
     ill = replace(WELL, nodes=(replace(NODES[0], health="red"),))
     assert "health red" in vmferry("status", on=StillBackend(ill)).out
+
+
+def starting(for_s, lease="", **more):
+    class WithSanlock(StillBackend):
+        async def collect(self, node, probes):
+            status = ProbeResult(0, f"p 71 gitlab\nr LS:6d51:/leases/6d51:0:0 p 71{lease}\n")
+            return Facts(node, {probe.name: status for probe in probes})
+
+    start = Operation("alpha", "start", -1, 193, -1, WELL.taken_at - for_s)
+    vm = VM("gitlab", VMState.STARTING, "gitlab", "alpha", ("alpha",), history=(start,), **more)
+    return WithSanlock(replace(WELL, vms=(vm,)))
+
+
+@pytest.mark.parametrize("words", [("status",), ("check", "--quick"), ("why", "gitlab")])
+@pytest.mark.parametrize(
+    ("lease", "cause"), [("", "has not finished"), (" ADD", "waits for a sanlock lease")]
+)
+def test_a_guest_is_down_while_its_start_waits(vmferry, words, lease, cause):
+    first = vmferry(*words, on=starting(100, lease)).out.splitlines()[0]
+    assert f"gitlab is DOWN for at least 1:40: the start on alpha {cause}" in first
+
+
+@pytest.mark.parametrize(("for_s", "runs", "down"), [(2, False, 0), (99, True, 0), (99, False, 1)])
+def test_an_ordinary_start_is_no_outage(vmferry, for_s, runs, down):
+    backend = starting(for_s, runs_during_start=runs)
+    assert f" vms_down={down} " in vmferry("check", "--quick", on=backend).out

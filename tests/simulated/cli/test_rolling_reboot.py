@@ -10,6 +10,7 @@ import msgspec
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.domains import start_by_hand
 from backends.clusters.simulated.state import MiB
 from support.cli.fixtures import Vmferry
 from support.cli.schema import ProgressLine, ProposalSchema, Strict
@@ -188,3 +189,10 @@ def test_fence_test_cuts_the_power_of_an_empty_node(vmferry: Vmferry, home: Path
     last = json.loads(ended.out.splitlines()[-1])
     assert (last["event"], last["node"], last["state"]) == ("done", "charlie", "standby")
     assert backend.world.state.hosts["charlie"].boots == 2
+
+
+def test_the_plan_names_a_guest_that_pacemaker_does_not_manage(vmferry: Vmferry) -> None:
+    backend = SimulatedBackend(3, 3, 1, 0)
+    start_by_hand(backend.world.state, "wiki", "alpha")
+    ended = vmferry("rolling-reboot", "alpha", "--dry-run", on=backend)
+    assert "wiki runs on alpha, and Pacemaker does not manage it" in ended.out + ended.err

@@ -87,9 +87,15 @@ def context(
     parameters: Mapping[str, str] | None = None,
     agent: str = "ocf:heartbeat:VirtualDomain",
     others: Iterable[Resource] = (),
+    start_timeout: str = "300s",
 ) -> CheckContext:
     """Two nodes, and one VM `web` on alpha with these disks."""
-    resource = Resource("web", agent, {"config": "/etc/vm/web.xml", **(parameters or {})})
+    resource = Resource(
+        "web",
+        agent,
+        {"config": "/etc/vm/web.xml", **(parameters or {})},
+        operations={"start": {"timeout": start_timeout}},
+    )
     common: dict[str, Outputs] = {
         node: {
             "domains": domain(*devices) if node == "alpha" else "",

@@ -12,6 +12,7 @@ from backends.model.cluster import (
     Node,
     NodeState,
     Operation,
+    PauseReason,
     VMState,
 )
 from backends.model.replace import replace
@@ -76,3 +77,12 @@ def test_a_guest_stays_on_its_source_unless_libvirt_proves_otherwise():
     for source in (sample(1, "www"), NodeSample(LibvirtStatus())):
         vm = follow((source, paused), cluster=BLOCKED).vm("web")
         assert (vm.node, vm.found_on, places(vm)) == ("alpha", (), ("alpha",))
+
+
+def test_a_qemu_that_waits_for_its_disk_is_not_taken_for_the_guest():
+    probe = Operation("alpha", "monitor", -1, 193, -1, 1.0)
+    vm = replace(WEB, state=VMState.PAUSED, node="bravo", nodes=("bravo",), history=(probe,))
+    stuck = Domain("www", DomainState.PAUSED, pause_reason=PauseReason.STARTING_UP)
+    bravo = replace(sample(1), sample=Sample(1, {"www": stuck}))
+    seen = follow((sample(1, "www"), bravo), cluster=replace(CLUSTER, vms=(vm,))).vm("web")
+    assert (seen.node, seen.state) == ("alpha", VMState.RUNNING)

@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING
 import click
 
 from backends.analysis.health.assessment import judge_health
-from backends.analysis.health.causes import Errors
+from backends.analysis.health.causes import Errors, steps_for_failure
 from backends.analysis.health.leftovers import advise_on_record, describe_record
 from backends.analysis.health.problems import Assessment, HealthInputs
 from backends.analysis.health.sightings import sighting_text
+from backends.analysis.health.text import step_text
 from backends.analysis.moves.mobility import Mobility, MobilityKind
 from backends.analysis.op_history import in_words_where
 from backends.model.cluster import VM, Cluster, Node, NodeState, StaleSource, VMState
@@ -236,6 +237,8 @@ def _failures(cluster: Cluster, errors: Errors) -> Iterator[str]:
         reason = f": {failure.reason}" if failure.reason else ""
         text = f"{failure.task} of {failure.resource} on {failure.node} (rc {failure.rc}){reason}"
         yield error.added_to(text) if (error := errors.get(failure)) else text
+        if cluster.vm(failure.resource) is None:
+            yield from (f"  → {step_text(step)}" for step in steps_for_failure(failure, errors))
 
 
 def _fencing(cluster: Cluster) -> Iterator[str]:

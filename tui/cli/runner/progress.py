@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 def progress_words(migration: Migration) -> str:
     """Such as `copying pass 1, 41 % of 8 GiB, 118 MiB/s, …`, without unknown values."""
     text = progress_text(migration)
-    if text == migration.phase:
+    if migration.phase is not Phase.COPYING or migration.percent is None:
         return text
     words = [f"{migration.phase} {text}"]
     if migration.rate_bytes_per_s is not None:

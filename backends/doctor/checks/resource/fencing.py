@@ -130,10 +130,23 @@ def _covered(context: CheckContext, setup: FenceSetup) -> Iterator[Finding]:
         if seen := why_not_fenced_by(intact, setup, node.name, others):
             faults.append(_unfenced(State.WRONG, node.name, seen, _ADD))
         elif up and (seen := why_not_fenced_by(cluster, setup, node.name, up)):
-            history = Fix((shlex.join(("stonith_admin", "--history", node.name, "--verbose")),))
-            faults.append(_unfenced(State.WARNING, node.name, seen, history))
+            faults.append(
+                _unfenced(State.WARNING, node.name, seen, _advise(context, setup, node.name))
+            )
     names = ", ".join("by watchdog" if each.id == WATCHDOG else each.id for each in setup.devices)
     yield from faults or [Finding(Topic.RESOURCE, _CHECK, State.OK, f"on: {names}")]
+
+
+def _advise(context: CheckContext, setup: FenceSetup, node: str) -> Fix:
+    """Return how to repair the node's failed devices. The history lists only attempts to fence."""
+    failed = {each.resource for each in context.cluster.failures}
+    lines: list[str] = []
+    for name in (each.id for each in setup.devices if each.id in failed and each.reaches(node)):
+        lines += (
+            f"# check the address and login of {name}; vmferry status quotes its agent. Then:",
+            shlex.join(("crm_resource", "--cleanup", "--resource", name)),
+        )
+    return Fix(tuple(lines) or (shlex.join(("stonith_admin", "--history", node, "--verbose")),))
 
 
 def _unfenced(state: State, node: str, seen: str, fix: Fix) -> Finding:

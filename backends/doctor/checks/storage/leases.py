@@ -11,6 +11,7 @@ import re
 import shlex
 from collections.abc import Iterator, Mapping
 
+from backends.doctor.checks.resource.fixes import set_operation
 from backends.doctor.checks.storage import disks, fixes, providers, sanlock, virtlockd
 from backends.doctor.checks.storage.paths import PathInfo
 from backends.doctor.context import CheckContext
@@ -18,8 +19,9 @@ from backends.doctor.probes import name_of_domain, unanswered
 from backends.doctor.resources import Resource
 from backends.domain.model import Disk
 from backends.model.cluster import VM
-from backends.model.findings import Finding, Fix, Probe, State, Topic
+from backends.model.findings import Code, Finding, Fix, Probe, State, Topic
 from backends.model.impact import NOW_UNKNOWN, UNPROTECTED
+from backends.pacemaker.config.options import timeout_s
 
 LOCKED_FILES = Probe(
     "locking virtlockd files",
@@ -31,11 +33,12 @@ done; true""",
 )
 """The names and the numbers of the files that virtlockd has open. It closes one to unlock it."""
 
-_NAME_BYTES = 47
-"""sanlock cuts off the names of its clients."""
 MEMBER = Resource("libvirt-sanlock", "systemd:libvirt-sanlock", clone="libvirt-sanlock-clone")
 _JOIN_S = 300
 """After a crash, sanlock waits 160 s before it takes its own host id again."""
+_EXPIRY_S = 160
+"""With the default `io_timeout`, a host is dead 140 s after its last renewal was seen. That is
+read every 20 s."""
 
 
 def of_sanlock(context: CheckContext, node: str, settings: sanlock.Settings) -> Iterator[Finding]:
@@ -44,10 +47,30 @@ def of_sanlock(context: CheckContext, node: str, settings: sanlock.Settings) -> 
         return  # the check of the daemon reports that
     clients = re.findall(r"^p (\d+) (.*?) *$", status.stdout, re.MULTILINE)
     owners = set(re.findall(r"^r .* p (\d+)", status.stdout, re.MULTILINE))
-    holders = {name[:_NAME_BYTES] for pid, name in clients if pid in owners}
+    holders = {name[: sanlock.NAME_BYTES] for pid, name in clients if pid in owners}
     for vm, _ in _guests(context, node):
-        if name_of_domain(context, vm)[:_NAME_BYTES] not in holders:
+        if name_of_domain(context, vm)[: sanlock.NAME_BYTES] not in holders:
             yield _without_lease(vm, "sanlock")
+        else:
+            yield from _judge_start_timeout(context.configuration.resources[vm.id])
+
+
+def _judge_start_timeout(resource: Resource) -> Iterator[Finding]:
+    """Warn if a start cannot wait until the lease of a lost node has expired."""
+    limit_s = timeout_s(resource.operations.get("start", {}))
+    if limit_s is None or limit_s <= _EXPIRY_S:
+        given = "set by a rule" if limit_s is None else f"{limit_s:.0f} s"
+        yield Finding(
+            Topic.LOCKING,
+            "timeout of start",
+            State.WARNING,
+            f"{given}, but by default a lost node keeps its sanlock leases for up to {_EXPIRY_S} s",
+            "after a fencing the start waits for the lease, and may time out first",
+            vm=resource.id,
+            fixes=set_operation(resource, "start", timeout=f"{_JOIN_S}s"),
+            impact=UNPROTECTED,
+            code=Code.LEASE_TIMEOUT,
+        )
 
 
 def of_virtlockd(

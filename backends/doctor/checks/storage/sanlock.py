@@ -31,6 +31,8 @@ LEASES = "/var/lib/libvirt/sanlock"
 """Where leases are kept, unless `disk_lease_dir` is set."""
 LIBVIRT = "__LIBVIRT__DISKS__"
 """The lockspace that libvirt joins if `auto_disk_leases` is set."""
+NAME_BYTES = 47
+"""sanlock cuts off the names of its clients."""
 
 
 class Lockspace(Struct, frozen=True):
@@ -96,6 +98,15 @@ def parse_hosts(text: str) -> dict[str, frozenset[int]]:
         else:
             raise BadAnswer(f"sanlock gave an unexpected answer: {line[:80]!r}")
     return found
+
+
+def waits_for_lease(status: ProbeResult, domain: str) -> bool:
+    """Return whether `sanlock client status` lists a lease that the domain is still acquiring."""
+    acquiring = re.findall(r"^r .* p (\d+) ADD *$", status.stdout, re.MULTILINE)
+    clients = re.findall(r"^p (\d+) (.*?) *$", status.stdout, re.MULTILINE)
+    return any(
+        pid in acquiring and name[:NAME_BYTES] == domain[:NAME_BYTES] for pid, name in clients
+    )
 
 
 def settings_of(conf: Mapping[str, str]) -> Settings:

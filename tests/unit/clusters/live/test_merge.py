@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 import pytest
 
+from backends.analysis.moves.convergence import explain_abort
 from backends.clusters.hypervisor.stats import Domain, DomainState, Job, NodeSample, Sample
 from backends.clusters.live.merge import Progress, merge
 from backends.model.cluster import (
@@ -16,12 +17,14 @@ from backends.model.cluster import (
     Migration,
     NodeState,
     Operation,
+    PauseReason,
     Phase,
     StaleSource,
     VMState,
 )
 from backends.model.replace import replace
 from support.core.clusters import NODES, GiB, make_cluster, vm
+from tui.cli.runner.progress import progress_words
 
 UP = LibvirtStatus(HypervisorState.UP, None, 1.0)
 DOWN = LibvirtStatus(HypervisorState.DOWN, "connection refused", 5.0)
@@ -294,3 +297,23 @@ def test_a_page_more_or_less_is_no_new_state() -> None:
 
     assert used(0) == used(4096)
     assert used(0) != used(64 << 20)
+
+
+@pytest.mark.parametrize(
+    ("reason", "job", "words", "advice"),
+    [
+        (PauseReason.STARTING_UP, Job(170), "waiting for QEMU on bravo", "open the guest's disks"),
+        (PauseReason.MIGRATION, Job(170), "setting up", "migration ports"),
+        (PauseReason.MIGRATION, None, "migrating", "longer timeout"),
+        (PauseReason.STARTING_UP, Job(170, GiB, GiB), "copying", "longer timeout"),
+    ],
+)
+def test_a_migration_says_copying_only_once_memory_is_sent(reason, job, words, advice) -> None:
+    pending = Migration("web1", "alpha", "bravo", Phase.COPYING)
+    cluster = replace(make_cluster(vm(state=VMState.MIGRATING)), migrations=(pending,))
+    target = Domain("web1", DomainState.PAUSED, pause_reason=reason)
+    views = {"alpha": view(domain()), "bravo": view(target)}
+    (migration,) = joined(cluster, views, progress={"web1": Progress(170, job)}).migrations
+    assert migration.phase is Phase.COPYING
+    assert progress_words(migration).startswith(words)
+    assert advice in explain_abort(migration, 500)[1]

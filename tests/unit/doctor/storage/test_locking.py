@@ -6,10 +6,12 @@ from hashlib import sha256
 
 import pytest
 
+from backends.audit.failover import with_findings
 from backends.doctor.checks.storage import disks, leases, locking, sanlock, virtlockd
 from backends.doctor.checks.storage.locking import PLACES, parse_settings
 from backends.doctor.checks.storage.sanlock import Lockspace, Status, parse_hosts, parse_status
-from backends.model.findings import Finding, MigrationPath, ProbeResult, State
+from backends.model.audit import Audit, Fate, Loss, LossReport, VMFate
+from backends.model.findings import Finding, MigrationPath, ProbeResult, Report, State
 from backends.model.impact import Effect
 from support.storage.cases import Outputs, answer, bad, context, disk, place, places
 
@@ -205,6 +207,16 @@ def test_a_guest_whose_disk_virtlockd_has_not_locked_is_named(files, unlocked) -
     image = places("alpha", place("/srv/web.img", file=(66, 7)))
     alpha = {leases.LOCKED_FILES.name: files, disks.PLACES: image}
     assert [each.vm for each in bad(found(LOCKD, LOCKD, alpha=alpha))] == unlocked
+
+
+@pytest.mark.parametrize(("timeout", "is_short"), [("90s", True), ("5min", False)])
+def test_the_audit_compares_the_timeout_of_start_with_the_lease(timeout, is_short) -> None:
+    outputs = {"alpha": {sanlock.STATUS.name: LEASE}}
+    case = context(outputs, disk("/srv/web.img"), start_timeout=timeout)
+    findings = leases.of_sanlock(case, "alpha", sanlock.Settings(True, "1", sanlock.LEASES))
+    loss = LossReport(Loss(("alpha",)), (VMFate("web", "alpha", Fate.STARTED, "bravo"),))
+    audit = with_findings(case.cluster, Audit((loss,)), Report(tuple(findings)))
+    assert any("start of web may time out" in each for each in audit.caveats) is is_short
 
 
 def sanlock_found(
