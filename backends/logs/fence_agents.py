@@ -33,6 +33,7 @@ def _find_error(subject: str, lines: Sequence[LogLine]) -> str | None:
         if (result := _RESULT.match(line.text)) and re.search(subject, line.text):
             parts = (_STDERR.fullmatch(each.text) for each in lines if each.node == line.node)
             own = [part for part in parts if part and part["pid"] == result["pid"]]
+            own = [part for part in own if "ERROR" in part["text"]] or own
             texts = filter(None, (_DECORATION.sub("", part["text"].strip()) for part in own))
             if said := "; ".join([*dict.fromkeys(texts)][-3:]):
                 return f"{own[0]['agent']}: {said}"

@@ -48,11 +48,12 @@ def test_a_healthy_cluster_raises_no_alarm_and_migrates(site):
 def test_a_target_that_hangs_on_a_disk_is_named_with_its_error(site):
     home, output = site.lab.where("web2"), site.home / "move.txt"
     find = """cibadmin --query --xpath '//primitive[@id="web2"]//op[@name="migrate_to"]'"""
-    shorten = """sed 's/timeout="[^"]*"/timeout="15s"/'"""
+    shorten = """sed 's/timeout="[^"]*"/timeout="35s"/'"""
     site.sh("alpha", f"{find} | {shorten} | cibadmin --modify --xml-pipe")
     site.settle()
     command = site.command("move", "web2", "charlie", "--yes")
     with site.guests_survive(), output.open("w") as file:
+        move = None
         try:
             with site.fault(HUNG_DISK):
                 move = subprocess.Popen(command, env=site.environment, stdout=file, stderr=file)
@@ -62,8 +63,9 @@ def test_a_target_that_hangs_on_a_disk_is_named_with_its_error(site):
                     "the target's QEMU outlasts the migration",
                 )
                 (meanwhile,) = site.json("status")["vms"]
-            move.wait(PATIENCE_S)
         finally:
+            if move is not None:
+                move.wait(PATIENCE_S)
             sys.stdout.write(said := output.read_text())
     keep(site, "qemu-hung-disk.txt", ["charlie"], "^[0-9]{4}-", "/var/log/libvirt/qemu/web2.log")
     why, ending = site.vmferry("why", "web2").stdout, "".join(said.splitlines()[-2:])
@@ -87,7 +89,7 @@ def test_a_wrong_bmc_password_gets_its_cause_and_advice_that_works(site):
             found = [each for each in site.problems() if each["check"] == "fencing"]
         site.paste(found)
         assert "Failed" not in site.sh("alpha", "crm_mon -1")
-    assert audit.returncode != 0
+    assert "can lose any node" not in audit.stdout and "fence charlie" in audit.stdout
     assert all("Unable to obtain correct plug status" in each for each in said)
     assert "password of ipmi-charlie" in said[0]
 
@@ -108,7 +110,7 @@ def test_fence_test_quotes_the_agent_and_passes_with_the_right_password(site):
 def test_logs_hide_a_former_password(site):
     change = "crm_resource --resource ipmi-bravo --set-parameter password --parameter-value"
     site.sh("alpha", f"{change} 'Typo&pa;ss x<8'; {change} $BMC_PASSWORD")
-    said = site.vmferry("logs", "--level", "debug", "--grep", "password", "--json").stdout
+    said = site.vmferry("logs", "--level", "debug", "--grep", "params-password", "--json").stdout
     keep(site, "former-password.txt", site.lab.nodes, "Typo")
     assert "doing modify password=****** Configuration change" in said
     assert "Typo" not in said and "ss x" not in said

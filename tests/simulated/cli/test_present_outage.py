@@ -5,6 +5,7 @@ import json
 import pytest
 
 from backends.clusters.simulated import SimulatedBackend
+from backends.clusters.simulated.state import Stage
 from backends.model.cluster import (
     VM,
     Cluster,
@@ -155,3 +156,15 @@ def test_a_guest_is_down_while_its_start_waits(vmferry, words, lease, cause):
 def test_an_ordinary_start_is_no_outage(vmferry, for_s, runs, down):
     backend = starting(for_s, runs_during_start=runs)
     assert f" vms_down={down} " in vmferry("check", "--quick", on=backend).out
+
+
+def test_why_does_not_deny_a_start_that_is_under_way(vmferry):
+    backend = after("node-loss", 0)
+    while not (starts := [g for g in backend.world.state.guests.values() if is_starting(g)]):
+        backend.world.advance(0.5)
+    said = vmferry("why", starts[0].id, on=backend).out
+    assert "has not finished" in said and "has not come back" in said
+
+
+def is_starting(guest):
+    return guest.activity is not None and guest.activity.stage is Stage.START
