@@ -30,11 +30,13 @@ chmod 755 /opt/hung-qemu; mount --bind /opt/hung-qemu {EMULATOR}; virsh domcapab
 """An incoming QEMU gets a FIFO as a further disk. It hangs until that is opened, and then fails."""
 
 
-def keep(site, name, nodes, pattern, log=PACEMAKER_LOG):
+def keep(site, name, nodes, pattern):
     """Store lines of a log for `make test`, if VMFERRY_RECORD is set."""
     if os.environ.get("VMFERRY_RECORD"):
         SAMPLES.mkdir(exist_ok=True)
-        lines = (site.lab.run(node, "grep", "-aE", pattern, log, check=False) for node in nodes)
+        lines = (
+            site.lab.run(node, "grep", "-aE", pattern, PACEMAKER_LOG, check=False) for node in nodes
+        )
         (SAMPLES / name).write_text("".join(f"{each.strip()}\n" for each in lines if each))
 
 
@@ -58,7 +60,9 @@ def test_a_target_that_hangs_on_a_disk_is_named_with_its_error(site):
             with site.fault(HUNG_DISK):
                 move = subprocess.Popen(command, env=site.environment, stdout=file, stderr=file)
                 site.lab.wait(
-                    lambda: "still exists" in output.read_text() or move.poll() is not None,
+                    lambda: (
+                        "still has a migration job" in output.read_text() or move.poll() is not None
+                    ),
                     PATIENCE_S,
                     "the target's QEMU outlasts the migration",
                 )
@@ -67,7 +71,6 @@ def test_a_target_that_hangs_on_a_disk_is_named_with_its_error(site):
             if move is not None:
                 move.wait(PATIENCE_S)
             sys.stdout.write(said := output.read_text())
-    keep(site, "qemu-hung-disk.txt", ["charlie"], "^[0-9]{4}-", "/var/log/libvirt/qemu/web2.log")
     why, ending = site.vmferry("why", "web2").stdout, "".join(said.splitlines()[-2:])
     assert "waiting for QEMU on charlie" in said and "web2: copying" not in said
     assert (meanwhile["node"], meanwhile["guest"]) == (home, "runs")

@@ -14,9 +14,9 @@ SAMPLES = Path(__file__).parents[2] / "samples" / "logs"
 NO_LOGIN = "fence_ipmilan: Unable to obtain correct plug status or plug is not available"
 
 
-def read(name, origin="pacemaker:"):
+def read(name):
     parser = LineParser("alpha", {}, near=1.8e9)
-    return [parser.parse(origin + each) for each in (SAMPLES / name).read_text().splitlines()]
+    return [parser.parse(f"pacemaker:{each}") for each in (SAMPLES / name).read_text().splitlines()]
 
 
 def test_a_failed_fence_device_gets_the_error_of_its_own_agent():
