@@ -2,10 +2,16 @@
 mkdir -p "/srv/lab/bricks/$NODE" /mnt/gv
 rm -f /var/lib/glusterd/glusterd.info
 at_boot 40-glusterd <<<'[ -e /dev/fuse ] || mknod /dev/fuse c 10 229; glusterd -p /run/glusterd.pid'
+retry gluster --timeout=20 pool list
+put "/srv/lab/done/glusterd-$NODE" </dev/null
+
+peers_have_joined() { ! gluster peer status | grep ^State | grep -qvF 'Peer in Cluster (Connected)'; }
 
 create_volume() {
   for node in $NODES; do
-    retry gluster peer probe "$node"
+    retry test -e "/srv/lab/done/glusterd-$node"
+    retry gluster --timeout=20 peer probe "$node"
+    retry peers_have_joined
     bricks+=("$node:/srv/lab/bricks/$node/gv")
   done
   retry gluster --mode=script volume create gv replica 3 "${bricks[@]}" force
