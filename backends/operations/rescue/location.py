@@ -33,6 +33,8 @@ from backends.operations.rescue.jobs import (
 
 ENDED_WITHIN_S = 3600.0
 """Long, because a guarded migration may take as long as it needs."""
+DISK_TIMEOUT_S = 300.0
+"""A job survives its abort while the target's QEMU opens a disk. librbd gives up after this."""
 PROBED_WITHIN_S = 60.0
 ABORTED_WITHIN_S = 60.0
 FENCED_WITHIN_S = 300.0
@@ -133,8 +135,12 @@ async def _finish_job(run: Run, intent: RescueIntent, *, ends: bool) -> None:
         await require_maintenance(run.backend, vm.id)
         target, now = run.cluster.node(intent.target or ""), time.monotonic()
         what = f"libvirt on {source.name} still has a migration job for {vm.id}"
-        if aborted_at is not None and now > aborted_at + run.backend.limit_s(ABORTED_WITHIN_S):
+        may_hang = target is not None and target.state not in LOST
+        limit_s = run.backend.limit_s(ABORTED_WITHIN_S) + may_hang * DISK_TIMEOUT_S
+        if aborted_at is not None and now > aborted_at + limit_s:
             fix = f"restart libvirt on {source.name}, which leaves its guests running"
+            if may_hang:
+                fix = f"check whether QEMU on {intent.target} waits for a disk; otherwise {fix}"
             if target is None or target.state is not NodeState.OFFLINE:
                 raise WorkflowFailed(
                     f"{vm.id} stays in maintenance mode: {what}, in spite of an abort",
