@@ -116,7 +116,6 @@ while [ $# -gt 0 ]; do
   shift 3
 done
 """
-_HUNG = re.compile(r"^not asked, since (.+) \((\S+) from (\S+)\) hangs$", re.MULTILINE)
 
 _TAIL = r"""(
   i=0
@@ -170,11 +169,6 @@ def script(probes: Sequence[Probe], slowness: int = 1) -> bytes:
     )
     tail = _TAIL.format(longest=longest, grace=_GRACE_S, count=len(probes))
     return "".join((_HEAD, turns, listed, _RUN, mounts, _EACH, tail)).encode()
-
-
-def list_hung_mounts(result: ProbeResult) -> list[tuple[str, str, str]]:
-    """Return the mount point, type and source of each mount for which a probe was skipped."""
-    return _HUNG.findall(result.stderr) if result.is_skipped else []
 
 
 def longest_s(probes: Sequence[Probe]) -> int:

@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 from backends.clusters.ssh.local import LocalHost
 from backends.command_log import CommandLog
 from backends.doctor import script as one_round
+from backends.doctor.checks.storage.mounts import list_hung_mounts
 from backends.model.findings import Probe, ProbeResult
 from support.waiting import until
 
@@ -165,5 +166,5 @@ async def test_only_the_probes_that_name_a_hung_mount_are_skipped(host, tmp_path
     shell = ("env", f"PATH={tmp_path}:/usr/bin:/bin", *one_round.COMMAND)
     outputs = await ask(host, *(Probe.of(path, "true", path) for path in paths), shell=shell)
     assert [outputs[path].ok for path in paths] == [False, True, True]
-    assert one_round.list_hung_mounts(outputs[paths[0]]) == [("/vm disks", "nfs4", "nas:/a")]
+    assert list_hung_mounts(outputs[paths[0]]) == [("/vm disks", "nfs4", "nas:/a")]
     assert sorted((tmp_path / "tested").read_text().splitlines()) == ["/good", "/vm disks"]

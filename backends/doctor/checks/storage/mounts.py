@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Collection, Iterator
 from functools import partial
 
@@ -11,15 +12,21 @@ from backends.doctor.checks.storage.kind import Question
 from backends.doctor.checks.storage.paths import Mount
 from backends.doctor.context import CheckContext
 from backends.doctor.probes import DOMAINS
-from backends.doctor.script import list_hung_mounts
 from backends.model.cluster import VM
-from backends.model.findings import Code, Finding, Fix, Probe, State, Topic
+from backends.model.findings import Code, Finding, Fix, Probe, ProbeResult, State, Topic
 from backends.model.impact import DATA_UNKNOWN, Effect, Now
 from backends.model.replace import replace
 from backends.model.text import some_of
 
 Advisor = Callable[[Mount], Fix]
 _CHECK = "mount"
+_HUNG = re.compile(r"^not asked, since (.+) \((\S+) from (\S+)\) hangs$", re.MULTILINE)
+"""What `doctor/script.py` prints for a probe that it has skipped."""
+
+
+def list_hung_mounts(result: ProbeResult) -> list[tuple[str, str, str]]:
+    """Return the mount point, type and source of each mount for which a probe was skipped."""
+    return _HUNG.findall(result.stderr) if result.is_skipped else []
 
 
 def _advise_kernel_log(_mount: Mount) -> Fix:
