@@ -46,7 +46,6 @@ def force_move(site, node):
     moved = site.vmferry("move", VM, node, "--yes", "--allow-reboot")
     assert moved.returncode == 1
     site.settle()
-    site.vmferry("clear", VM, "--yes")
     return moved.stderr.rpartition("\nvmferry: ")[2]
 
 
