@@ -38,6 +38,7 @@ _CONSEQUENCE = re.compile(
     r"Broken pipe|Connection reset|unexpectedly failed|cause is unknown|domain is no(t| longer) run"
     r"|End of file while reading|(closed the|connecting to) monitor[^:]*:?$|client socket is closed"
     r"|TLS channel: Input/output error|TLS connection was non-properly terminated"
+    r"|^\S+: live migration to \S+ failed: \d+$"
     r"|^\S+: (Not a migration stream|load of migration failed: [\w/ ]+)$"
 )
 """What one end sees when the other has failed."""

@@ -60,7 +60,6 @@ async def test_a_migration_that_ends_after_its_history_was_deleted_is_looked_at_
         lambda _: None,
         None,
         turn=None,
-        followed=[],
     )
     await location.locate_guest(run, SimpleNamespace(vm="web1", source=None), (), ends=False)
     assert not answers
