@@ -46,6 +46,7 @@ class Referee:
         """When each VM was last failed, stalled, guarded, down in a hold, or being rescued."""
         self.excused: dict[Harm, Excuse] = {}
         self._last_places: dict[tuple[str, int | None], tuple[str, ...]] = {}
+        self._down_at: dict[str, float] = {}
         self._plans: list[dict] = []
         self._failed: set[str] = set()
         self._events: list[_Event] = []
@@ -57,6 +58,9 @@ class Referee:
         self._ledger.expire()
         harms, guests = self._witness.look(), self._state.all_guests
         self._follow_migrations()
+        self._down_at |= {
+            h.name: self._state.now for h in self._state.hosts.values() if not h.alive
+        }
         self._last_places |= {(vm, self._witness.boots[vm]): g.runs_on for vm, g in guests.items()}
         harms.sort(key=lambda each: bool(guests[each.vm].after))
         return [str(each) for each in harms if not self._redeem(each)]
@@ -84,8 +88,10 @@ class Referee:
         return self._last_places[harm.vm, harm.boot - 1] == self._last_places[harm.vm, harm.boot]
 
     def _has_lost_newest_data(self, harm: Harm) -> bool:
-        """Tell whether this is a start after an excused stop, with no current replica left."""
-        up = {(harm.vm, host.name) for host in self._state.hosts.values() if host.alive}
+        """Tell whether this is a start after an excused stop, with no current replica up when
+        Pacemaker ordered it, an instant ago."""
+        ordered_at = self._state.now - BLIND_S
+        up = {(harm.vm, n) for n in self._state.hosts if self._down_at.get(n, 0) < ordered_at}
         was_stopped = Harm(harm.vm, STOPPED, harm.boot - 1) in self.excused
         return harm.what == STALE and was_stopped and up <= self._witness.stale
 

@@ -85,8 +85,10 @@ def judge_release(release: Release, cluster: Cluster, evidence: Evidence) -> Go 
 
 def _list_objections(release: Release, cluster: Cluster, evidence: Evidence) -> Iterator[str]:
     guard, actions = release.guard, (*evidence.actions, *evidence.diverted)
+    probed = {r.resource for r in cluster.records if r.maintenance and r.cause == r.resource}
     is_failover = guard is None and all(
-        prevents_failover(cluster, hold.resource, release.source) for hold in release.holds
+        hold.resource not in probed and prevents_failover(cluster, hold.resource, release.source)
+        for hold in release.holds
     )
     yield from _list_unfenced(cluster, actions)
     if guard and (vm := cluster.vm(guard.vm)) and vm.node is not None and not vm.is_disabled:
