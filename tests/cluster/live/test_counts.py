@@ -11,6 +11,8 @@ from support.timeline import read_waits
 
 WITH_TIME = ("libvirt", "state", "memory")
 """These are repeated as time passes."""
+WHEN_LATE = ("true", "kill -s")
+"""These follow an answer that is late, as that of a new libvirtd or a busy machine is."""
 ALWAYS = Counter({"login": 3, "members": 1, "probes": 1})
 
 
@@ -26,5 +28,6 @@ def test_a_command_asks_no_more_than_it_has_to(settled_lab, tmp_path, command, m
     log = tmp_path / "log"
     done = vmferry(settled_lab, *command.split(), f"--log={log}", state=tmp_path)
     assert done.returncode in (0, 1), done.stderr
-    counts = Counter(wait.kind for wait in read_waits(log) if wait.kind not in WITH_TIME)
+    kinds = (wait.kind for wait in read_waits(log))
+    counts = Counter(kind for kind in kinds if kind not in WITH_TIME + WHEN_LATE)
     assert ALWAYS <= counts <= ALWAYS + most

@@ -1,6 +1,7 @@
 """The target is cut off from the other nodes in mid-copy, while vmferry is connected to it."""
 
 import asyncio
+import re
 from contextlib import contextmanager
 
 import pytest
@@ -43,8 +44,10 @@ async def test_copy_to_partitioned_target_is_aborted_and_next_move_works(
     at_abort = []
 
     def note_abort(progress):
-        if progress.stage is Stage.ABORTING:
-            at_abort.append(backend.cluster.migration(VM))
+        # libvirt is asked, since a new DC does not know the copy.
+        if progress.stage is Stage.ABORTING and not at_abort:
+            job = lab.run(SOURCE, "virsh", "domjobinfo", DOMAINS[VM], check=False)
+            at_abort.extend(int(ms) / 1000 for ms in re.findall(r"Time elapsed: +(\d+)", job))
 
     async with connect(TARGET) as backend:
         proposal = await planned_move(backend, VM, TARGET, journal)
@@ -60,7 +63,7 @@ async def test_copy_to_partitioned_target_is_aborted_and_next_move_works(
         assert isinstance(await failure_of(move), WorkflowFailed)
         vm = found(backend, VM)
         assert (vm.nodes, vm.maintenance, backend.cluster.records) == ((SOURCE,), False, ())
-    assert at_abort[0].elapsed_s < at_abort[0].deadline_s  # in the first half of its timeout
+    assert at_abort[0] < vm.migrate_to_timeout_s / 2
     assert lab.run(SOURCE, "virsh", "domjobinfo", DOMAINS[VM]).split() == ["Job", "type:", "None"]
     rest(lab)
     operator.run("migrate", VM, THIRD, "--yes").expect(DONE)
